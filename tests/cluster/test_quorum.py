@@ -32,7 +32,7 @@ def test_quorum_reads_continue_without_a_leader(tmp_path, monkeypatch, capsys):
         others = [db for name, db in cluster.nodes.items() if name != leader]
         for db in others:
             consensus = db._backend.node._consensus
-            eventually(lambda it=consensus: it._SyncObj__raftElectionDeadline > it.clock() + 500)
+            eventually(lambda it=consensus: it.election_deadline > it.clock() + 500)
         cluster.nodes[leader]._backend.node._stop("it crashed")  # so that it does not hand over
         cluster.stop(leader)
         for db in others:

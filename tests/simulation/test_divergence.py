@@ -52,7 +52,7 @@ def started(nodes=3):
 def release_timers(world):
     for site in world.sites.values():
         if site.node:
-            site.node._SyncObj__raftElectionDeadline = site.clock() + 0.3
+            site.node.election_deadline = site.clock() + 0.3
 
 
 @pytest.mark.parametrize("name", ["n1", "n2"])
@@ -90,7 +90,7 @@ def test_a_returning_voter_overturns_a_dispute():
 def test_a_follower_that_differs_from_the_leader_completes_no_read():
     world = started()
     world.damage("n2")
-    world.sites["n2"].node.checksums.reset(world.sites["n2"].node.raftLastApplied)
+    world.sites["n2"].node.checksums.reset(world.sites["n2"].node.last_applied)
     world.go(0.06)
     done = []
     world.sites["n2"].node.read_index.read(lambda: done.append(True))
@@ -165,7 +165,7 @@ def test_a_leader_that_a_majority_contradicts_steps_down():
     forked.start()
     world.go(0.1)
     for name, site in world.sites.items():
-        site.node._SyncObj__raftElectionDeadline = site.clock() + (0.3 if name == "n3" else 0.6)
+        site.node.election_deadline = site.clock() + (0.3 if name == "n3" else 0.6)
     world.go(0.5, lambda: forked.node.is_leader)
     assert forked.node.is_leader
     world.go(3)

@@ -29,13 +29,13 @@ def write(stage, count, compact=False):
 
 @pytest.mark.parametrize("name", ["n1", "n2"])
 def test_the_backlog_is_bounded(stage, name):
-    site, term = stage.sites[name], stage.sites["n1"].node.raftCurrentTerm
+    site, term = stage.sites[name], stage.sites["n1"].node.term
     site.stalled_until = stage.now + 3
     write(stage, 50)
-    assert site.node.log.last_index - site.node.raftLastApplied <= ShortBacklog.backlog_entries + 2
+    assert site.node.log.last_index - site.node.last_applied <= ShortBacklog.backlog_entries + 2
     assert site.node.lag.seconds() > 2
     stage.go(1)
-    assert site.node.raftLastApplied == stage.commit and site.node.raftCurrentTerm == term
+    assert site.node.last_applied == stage.commit and site.node.term == term
 
 
 def outrun(stage):
@@ -49,7 +49,7 @@ def test_one_snapshot_suffices_if_its_installation_is_slow(stage):
     away = outrun(stage)
     away.stalled_until = stage.now + 5
     write(stage, 110, compact=True)
-    assert away.machine.installed == 1 and away.node.raftLastApplied >= stage.commit - 1
+    assert away.machine.installed == 1 and away.node.last_applied >= stage.commit - 1
 
 
 def test_the_log_is_retained_while_a_snapshot_is_created(stage):
@@ -63,7 +63,7 @@ def test_the_log_is_retained_while_a_snapshot_is_created(stage):
 
     machine.snapshot = create_slowly
     write(stage, 110, compact=True)
-    assert len(begun) == 1 and away.node.raftLastApplied >= stage.commit - 1
+    assert len(begun) == 1 and away.node.last_applied >= stage.commit - 1
 
 
 def test_the_entries_retained_for_a_snapshot_are_bounded(stage):

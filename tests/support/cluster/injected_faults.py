@@ -9,7 +9,6 @@ from velocity.py.cluster.raft.log import RaftLog
 from velocity.py.cluster.raft.membership import Membership
 from velocity.py.cluster.raft.pre_vote import Election
 from velocity.py.cluster.raft.read_index import ReadIndex
-from velocity.py.cluster.raft.syncobj import Peer
 from velocity.py.simulation.disks import SimulatedStateMachine
 from velocity.py.simulation.site import ShortBacklog, SimulatedConsensus, SimulatedNode
 from velocity.py.simulation.world import World
@@ -103,7 +102,7 @@ def no_silence_after_start(parts):
 
 def reads_without_lease(parts):
     parts.read_index.can_read_locally = lambda self: (
-        self.c.is_leader and self.c.raftLastApplied >= self.c.raftCommitIndex
+        self.c.is_leader and self.c.last_applied >= self.c.commit_index
     )
 
 
@@ -123,9 +122,9 @@ def cut_without_conflict(parts):
 
 def commit_with_snapshot(parts):
     def piece(self, peer, m):  # the library's own behaviour
-        if m["term"] >= self.c.raftCurrentTerm:
+        if m["term"] >= self.c.term:
             heartbeat = {"type": "append_entries", "term": m["term"], "commit_index": m["at"][0]}
-            self.c.adapter._onMessageReceived(Peer(peer), heartbeat)
+            self.c.deliver(peer, heartbeat)
         SnapshotTransfer.on_chunk(self, peer, m)
 
     parts.snapshots.on_chunk = piece
@@ -133,7 +132,7 @@ def commit_with_snapshot(parts):
 
 def old_term_acks(parts):
     def answer(self, peer, m):
-        Consensus._on_append_response(self, peer, dict(m, term=self.raftCurrentTerm))
+        Consensus._on_append_response(self, peer, dict(m, term=self.term))
 
     parts.consensus.HANDLERS = dict(Consensus.HANDLERS, next_node_idx=answer)
 
@@ -262,7 +261,7 @@ def session_forgotten(parts):
 def queued_counts_as_applied(parts):
     def advance(self):
         ShortBacklog.advance(self)
-        self.c._SyncObj__raftLastApplied = self.queued
+        self.c.last_applied = self.queued
 
     parts.applier.advance = advance
 

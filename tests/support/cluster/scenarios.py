@@ -71,7 +71,7 @@ class Stage(World):
                 return site
             for other in self.sites.values():
                 if other.node:
-                    other.node._SyncObj__raftElectionDeadline = 0 if other is site else 1e9
+                    other.node.election_deadline = 0 if other is site else 1e9
             self.go(0.05)
         raise Stuck(f"{name} did not become the leader")
 
@@ -85,7 +85,7 @@ class Stage(World):
         """Make these nodes campaign, as if they had won the pre-vote."""
         for site in sites:
             site.node.election.pre_votes = set(self.sites)
-            site.node._SyncObj__raftElectionDeadline = 0
+            site.node.election_deadline = 0
             site.do(site.node.tick)
 
     def put(self, name):
@@ -121,7 +121,7 @@ def no_loyalty(world):
     world.severed = world.links(["n1"], ["n2"])
     world.go(0.1)
     world.held = {("n3", "n1")}  # otherwise n3 would notify the old leader
-    world.sites["n2"].node._SyncObj__raftElectionDeadline = 0
+    world.sites["n2"].node.election_deadline = 0
     world.go(0.05, lambda: world.sites["n2"].node.is_leader)
     world.still = {"n1"}
     if world.sites["n2"].node.is_leader:
@@ -137,7 +137,7 @@ def no_silence_after_start(world):
     world.still = {"n1"}
     world.sites["n3"].crash()
     world.sites["n3"].start()
-    world.sites["n2"].node._SyncObj__raftElectionDeadline = 0
+    world.sites["n2"].node.election_deadline = 0
     world.go(0.03)
     if world.sites["n2"].node.is_leader:
         world.put("n2")
@@ -197,7 +197,7 @@ def vote_counted_twice(world):
     """Two candidates in one term, five nodes; the network repeats a vote."""
     one, two = world.sites["n1"], world.sites["n2"]
     for site in world.sites.values():
-        site.node._SyncObj__raftElectionDeadline = 1e9
+        site.node.election_deadline = 1e9
     world.go(0.3)
     world.stand(one, two)
     world.severed = world.links(["n1", "n3"], ["n2", "n4", "n5"])
@@ -213,7 +213,7 @@ def vote_not_written(world):
     """Two candidates in one term, and the third node restarts between their requests."""
     one, two, third = (world.sites[name] for name in ("n1", "n2", "n3"))
     for site in world.sites.values():
-        site.node._SyncObj__raftElectionDeadline = 1e9
+        site.node.election_deadline = 1e9
     world.go(0.3)
     world.held = {("n2", "n3"), ("n1", "n2"), ("n2", "n1")}
     world.stand(one, two)
@@ -221,7 +221,7 @@ def vote_not_written(world):
     world.held |= {("n1", "n3")}
     third.crash()
     third.start()
-    third.node._SyncObj__raftElectionDeadline = 1e9
+    third.node.election_deadline = 1e9
     world.go(0.3)
     world.held -= {("n2", "n3")}
     world.go(0.05)
@@ -284,7 +284,7 @@ def change_before_settled(world):
     for _ in range(60):  # n2 becomes the leader with n4's vote, but no entry reaches n4
         if second.node.is_leader:
             break
-        second.node._SyncObj__raftElectionDeadline = 0
+        second.node.election_deadline = 0
         world.go(0.05, lambda: second.node.is_leader)
     world.severed |= {("n2", "n4")}
     world.in_flight = [packet for packet in world.in_flight if packet[:2] != ("n2", "n4")]
@@ -359,11 +359,11 @@ def no_poll(world):
     leader = world.lead("n1")
     world.go(0.1)
     world.severed = world.links(["n3"], ["n1", "n2"])
-    term = leader.node.raftCurrentTerm
+    term = leader.node.term
     world.go(3)
     world.severed = set()
     world.go(0.1)
-    if leader.node.raftCurrentTerm != term:
+    if leader.node.term != term:
         raise InvariantViolation("a returning node deposed the leader")
 
 

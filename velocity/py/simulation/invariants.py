@@ -111,7 +111,7 @@ class Invariants:
         node = site.node
         if node is None or not node.is_leader:
             return
-        term, log = node.raftCurrentTerm, node.log
+        term, log = node.term, node.log
         if self.leaders.setdefault(term, site.name) != site.name:
             raise InvariantViolation(f"two leaders in term {term}")
         if site.name not in node.voters:
@@ -123,7 +123,7 @@ class Invariants:
             entry_term, commit_term = self.committed[index]
             if commit_term < term and (index > log.last_index or log.term_at(index) != entry_term):
                 raise InvariantViolation(f"the leader of term {term} lacks committed entry {index}")
-        for index in range(self.commit + 1, node.raftCommitIndex + 1):
+        for index in range(self.commit + 1, node.commit_index + 1):
             entry_term = log.term_at(index) if index >= log.first_index else self.chosen[index][0]
             self.committed[index] = entry_term, term
             self.commit = index

@@ -10,6 +10,7 @@ from velocity.py.cluster.raft.applier import Applier
 from velocity.py.cluster.raft.consensus import Consensus
 from velocity.py.cluster.raft.log import RaftLog
 from velocity.py.cluster.raft.members import Members
+from velocity.py.cluster.raft.messages import Message
 from velocity.py.simulation.disks import SimulatedLogStore, SimulatedStateMachine
 
 
@@ -25,9 +26,6 @@ class SimulatedConsensus(Consensus):
     component_types = tuple(  # type: ignore[assignment]
         ShortBacklog if each is Applier else each for each in Consensus.component_types
     )
-
-    def __dir__(self) -> list[str]:
-        return []  # skips pysyncobj's search for replicated methods at each start
 
 
 class SimulatedNode:
@@ -79,7 +77,7 @@ class SimulatedNode:
                 self.do(self.node.applier.run_next)
                 self.world.count["delayed tasks"] += 1
 
-    def _send(self, to: str, message: dict[str, Any]) -> None:
+    def _send(self, to: str, message: Message) -> None:
         self.step()
         self.world.send(self.name, to, message)
 

@@ -301,11 +301,7 @@ class World(Invariants):
     def _converged(self) -> bool:
         for site in self.sites.values():
             node = site.node
-            if (
-                node
-                and node.is_leader
-                and node.log.last_index == node.raftCommitIndex == self.commit
-            ):
+            if node and node.is_leader and node.log.last_index == node.commit_index == self.commit:
                 members = node.log.latest_members()[1]
                 names = members.all
                 if len(members.voters) != min(self.size, len(names)):
@@ -315,4 +311,4 @@ class World(Invariants):
 
     def _is_up_to_date(self, name: str) -> bool:
         node = self.sites[name].node
-        return bool(node and node.raftLastApplied == self.commit and not node.divergence.stopped)
+        return bool(node and node.last_applied == self.commit and not node.divergence.stopped)

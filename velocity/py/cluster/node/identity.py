@@ -111,7 +111,7 @@ class Identity:
     def _on_caught_up(self) -> None:
         c = self._c
         if c.log.vote is None:  # it may have voted in this term before
-            c._SyncObj__setCurrentTerm(c.raftCurrentTerm, c.leader or self._name)
+            c.set_vote(c.leader or self._name)
         self.restored, self._barrier = False, None
         self._store.save(restored=False)
 
@@ -216,4 +216,4 @@ class Identity:
         c = self._c
         _, report = c.checksums.reports.get(name, (0, None))
         applied = report["wanted"][0] if report and report["wanted"] else 0
-        return int(max(applied, min(c.match_index(name), c.raftCommitIndex) if c.is_leader else 0))
+        return int(max(applied, min(c.match_index(name), c.commit_index) if c.is_leader else 0))

@@ -23,6 +23,7 @@ from velocity.py.cluster.node.readers import ReadQueue
 from velocity.py.cluster.raft.log import RaftLog
 from velocity.py.embedded.backend import engine_of
 from velocity.py.runtime.files import DISK_FULL
+from velocity.py.runtime.threads import no_op
 
 logger = logging.getLogger("velocity")
 
@@ -44,7 +45,7 @@ class ManagedNode(Node):
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         self._suspension: str | None = None  # the last `failure` that a full disk caused
-        self.on_resume: Callable[[], object] = int
+        self.on_resume: Callable[[], object] = no_op
         self.closing = threading.Event()
         self._resuming = threading.Lock()
         self._extra_threads: dict[str, Callable[[], None]] = {}  # started again on resuming

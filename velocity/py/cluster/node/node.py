@@ -31,15 +31,18 @@ from velocity.py.cluster.node.proposals import EXPIRE, RETRY_INTERVAL, ProposalQ
 from velocity.py.cluster.node.readers import ReadQueue
 from velocity.py.cluster.node.request_scope import current
 from velocity.py.cluster.node.transport import PeerRejectedError, Transport
-from velocity.py.cluster.raft.consensus import DATA, ENTRY_MAX, Consensus
+from velocity.py.cluster.raft.consensus import DATA, Consensus
 from velocity.py.cluster.raft.entries import CallBatch, unpack, with_time
 from velocity.py.cluster.raft.log import RaftLog
 from velocity.py.cluster.raft.members import Members
+from velocity.py.cluster.raft.messages import Kind, Message
+from velocity.py.cluster.raft.syncobj import ENTRY_MAX
 from velocity.py.cluster.raft.timing import timing_for
 from velocity.py.cluster.raft.versions import check_version, supported_versions
 from velocity.py.cluster.state.replica import Failure, Reply
 from velocity.py.config.cluster import ClusterConfig
 from velocity.py.rpc.deadline import bounded
+from velocity.py.runtime.threads import no_op
 from velocity.py.wire.errors import OUTCOME_TEXT
 from velocity.py.wire.frames import FrameError
 
@@ -78,7 +81,7 @@ class Node(Driver):
         self.reads = ReadQueue(self._helper_wakeup.end, self._error_for)
         self._task_writes: dict[Any, list[PendingRequest]] = {}  # by event loop
         self.failure: str | None = None  # the reason, if the stop was not requested
-        self.on_failure: Callable[[], object] = int  # called after such a stop
+        self.on_failure: Callable[[], object] = no_op  # called after such a stop
         self._members_changed = threading.Condition()
         self._known_members: tuple[Members, Members] | None = None  # latest and committed
         self._next_compaction = 0.0
@@ -218,7 +221,7 @@ class Node(Driver):
         self.peers.add_addresses(addresses, configured)
         self._enqueue(self._update_peers)
 
-    def receive(self, hello: dict[str, Any], message: dict[str, Any]) -> None:
+    def receive(self, hello: dict[str, Any], message: Message) -> None:
         """Handle a message on the connection that began with `hello`."""
         peer = hello["from"]
         if not self.peers.is_current(hello):
@@ -231,18 +234,18 @@ class Node(Driver):
         elif self._stopped is None:
             self._inbox.append((self._deliver, (hello, message)))
             if not self._can_wait(message):
-                self._drive(wait=False, full_tick=message["type"] != "append_entries")
+                self._drive(wait=False, full_tick=message["type"] != Kind.APPEND_ENTRIES)
 
-    def _deliver(self, hello: dict[str, Any], message: dict[str, Any]) -> None:
+    def _deliver(self, hello: dict[str, Any], message: Message) -> None:
         if self.peers.is_current(hello):  # which may have changed while the message was queued
             self._consensus.receive(hello["from"], message)
 
-    def _can_wait(self, message: dict[str, Any]) -> bool:
+    def _can_wait(self, message: Message) -> bool:
         """Whether a message is a report, or acknowledges only committed entries."""
-        return message["type"] == "alive" or bool(
-            message["type"] == "next_node_idx"
+        return message["type"] == Kind.KEEPALIVE or bool(
+            message["type"] == Kind.APPEND_RESPONSE
             and message["success"]
-            and message["next_node_idx"] <= self._consensus.raftCommitIndex + 1
+            and message["next_node_idx"] <= self._consensus.commit_index + 1
             and not (self._consensus.read_index.rounds or self._consensus.ack_wait.pending)
         )
 
@@ -257,7 +260,7 @@ class Node(Driver):
     @property
     def term(self) -> int:
         """The current Raft term."""
-        return int(self._consensus.raftCurrentTerm)
+        return int(self._consensus.term)
 
     @property
     def members(self) -> Members:
@@ -298,7 +301,7 @@ class Node(Driver):
     def comparing(self) -> Iterator[int]:
         """Request the members' checksums at the newest committed position, and yield it."""
         reports = self.checksums.recent().values()
-        own = 0 if self._consensus.divergence.forked else self._consensus.raftCommitIndex
+        own = 0 if self._consensus.divergence.forked else self._consensus.commit_index
         index = max([own, *(each["wanted"][0] for each in reports if not each["state"])])
         self.checksums.wanted.append(index)
         self._enqueue(self.checksums.report_soon)
@@ -390,7 +393,7 @@ class Node(Driver):
             self._drive(wait=False)
 
     def _recall(self) -> None:
-        self.transport.discard_queued("propose")
+        self.transport.discard_queued(Kind.PROPOSE)
 
     def _error_for(self, outcome: str) -> VelocityError:
         """Return the error for a call that failed with this outcome."""

@@ -136,7 +136,7 @@ class ProposalQueue:
                     self._make_batch(replica.members.version)
         if not self._in_flight:
             return
-        now, leader = consensus.clock(), (consensus.leader, consensus.raftCurrentTerm)
+        now, leader = consensus.clock(), (consensus.leader, consensus.term)
         for number, proposal in list(self._in_flight.items()):
             # If it was applied as part of a snapshot, its replies are lost.
             if replica.is_duplicate(self._session, number):

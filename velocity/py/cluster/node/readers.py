@@ -19,6 +19,7 @@ from velocity._core.waiting import PendingRequest
 from velocity.py.cluster.node.replies import Replies
 from velocity.py.cluster.raft.consensus import Consensus
 from velocity.py.cluster.state.replica import Failure, Reply
+from velocity.py.runtime.threads import no_op
 
 
 class ServedRead(PendingRequest):
@@ -37,7 +38,7 @@ class ReadQueue:
         self._requested: dict[int, list[PendingRequest]] = {}  # by barrier number
         self._shared: set[int] = set()  # the barriers that depend on the leader
         self._ready: deque[list[ServedRead]] = deque()
-        self._replies = Replies(int)
+        self._replies = Replies(no_op)
         self.line = self._replies.line
 
     @property

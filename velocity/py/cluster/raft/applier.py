@@ -10,11 +10,16 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable
 from functools import partial
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from velocity.py.cluster.raft.members import Members
+from velocity.py.runtime.threads import no_op
+
+if TYPE_CHECKING:
+    from velocity.py.cluster.raft.consensus import Consensus
 
 QUICK_MAX = 64  # entries that one tick applies itself
+DISCARD_MAX = 10_000  # entries that one tick discards
 
 
 class _Task(NamedTuple):
@@ -30,9 +35,9 @@ class Applier:
     # The backlog at which a leader stops accepting proposals, and a follower receiving entries.
     backlog_entries, backlog_bytes = 10_000, 64 << 20
 
-    def __init__(self, consensus: Any) -> None:
+    def __init__(self, consensus: Consensus) -> None:
         self.c = consensus
-        self.wake: Callable[[], object] = int  # makes the applying thread call `run_next`
+        self.wake: Callable[[], object] = no_op  # makes the applying thread call `run_next`
         self.tasks: deque[_Task] = deque()  # the first one may be running
         self._finished: deque[Callable[[], None]] = deque()
         self._size = 0
@@ -61,10 +66,10 @@ class Applier:
         c = self.c
         while self._finished:
             self._finished.popleft()()
-        if self.queued >= c.raftCommitIndex or c.snapshots.installing or c.divergence.tickets:
+        if self.queued >= c.commit_index or c.snapshots.installing or c.divergence.tickets:
             return  # a snapshot must not be older than the state that it replaces
         quick_until = self.queued + QUICK_MAX
-        for index in range(self.queued + 1, c.raftCommitIndex + 1):
+        for index in range(self.queued + 1, c.commit_index + 1):
             term, data, members = c.entry_at(index)
             self.queued = index
             if not self.tasks and index <= quick_until and c.machine.is_quick(data):
@@ -76,7 +81,7 @@ class Applier:
         c = self.c
         c.machine.apply(index, term, data, members)
         c.checksums.record(index)  # first, so that no read is served from a state that differs
-        c._SyncObj__raftLastApplied = index
+        c.last_applied = index
 
     def flush(self) -> None:
         """Persist the entries that are applied or queued, unless a flush is in progress."""
@@ -89,7 +94,7 @@ class Applier:
 
     def restart_at(self, index: int) -> None:
         """Continue after a snapshot that ends with this entry."""
-        self.queued = self.flushed = self.c._SyncObj__raftLastApplied = index
+        self.queued = self.flushed = self.c.last_applied = index
 
     def _oldest(self) -> _Task | None:
         try:
@@ -107,5 +112,40 @@ class Applier:
 
     def delay(self) -> float:
         """Return the seconds for which committed entries have been waiting. Thread-safe."""
-        oldest = self._oldest() if self.c.raftLastApplied < self.queued else None
+        oldest = self._oldest() if self.c.last_applied < self.queued else None
         return 0.0 if oldest is None else float(self.c.clock() - oldest.queued_at)
+
+
+class Compaction:
+    """Discards the log entries that the persisted state includes."""
+
+    def __init__(self, consensus: Consensus) -> None:
+        self.c = consensus
+        self.target = 0  # the last entry to discard; 0 if no compaction is in progress
+
+    def start(self, keep: int = 0, keep_max: int | None = None) -> None:
+        """Begin to discard the applied entries, except the last `keep`.
+
+        The entries that a follower needs after its snapshot are also retained, as long as the log
+        has at most `keep_max` entries.
+        """
+        c = self.c
+        if c.snapshots.installing:
+            return
+        target = c.last_applied - keep
+        oldest = 0 if keep_max is None else c.log.last_index - keep_max
+        for index in c.snapshots.retained_indexes():
+            target = min(target, max(index, oldest))
+        if target > c.log.first_index:
+            self.target = target
+            self.advance()
+
+    def advance(self) -> None:
+        """Flush the state if necessary, and then discard the next entries."""
+        c = self.c
+        if c.applier.flushed < self.target:
+            c.applier.flush()
+            return
+        c.log.compact(min(self.target, c.log.first_index + DISCARD_MAX))
+        if c.log.first_index >= self.target:
+            self.target = 0

@@ -13,21 +13,24 @@ Reports travel in keepalives, whose additional fields older releases ignore.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Mapping
-from typing import Any
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING
 
 from velocity.py.cluster.raft.divergence import DISPUTED, OUTVOTED
+from velocity.py.cluster.raft.messages import Kind, Message, Report
 
-Message = dict[str, Any]
+if TYPE_CHECKING:
+    from velocity.py.cluster.raft.consensus import Consensus
+
 
 HISTORY = 20_000  # positions whose checksums are kept
 REPORT_LIFETIME = 6  # in report intervals
 
 
 class Checksums:
-    def __init__(self, consensus: Any) -> None:
+    def __init__(self, consensus: Consensus) -> None:
         self.c = consensus
-        self.reports: dict[str, tuple[float, Message]] = {}  # by node, with the time of arrival
+        self.reports: dict[str, tuple[float, Report]] = {}  # by node, with the time of arrival
         self.wanted: list[int] = []  # positions that callers on this node are comparing
         # The peers that differ from this node, while no checksum has a majority.
         self.unresolved: list[str] = []
@@ -39,7 +42,7 @@ class Checksums:
         self.history: dict[int, int] = {}
         self._positions: deque[int] = deque()
         self.latest: tuple[int, int] | None = None  # position and checksum
-        self._expected: list[int] | None = None  # the leader's, until this node has reached it
+        self._expected: Sequence[int] | None = None  # the leader's, until this node has reached it
         self.differs_since: float | None = None  # from the leader
         self.record(index)
 
@@ -61,7 +64,7 @@ class Checksums:
             return
         # Keep a position until it is reached, or it never would be.
         self._expected = self._expected or m["checksum"]
-        self._compare_with_leader(self.c.raftLastApplied)
+        self._compare_with_leader(self.c.last_applied)
 
     def _compare_with_leader(self, applied: int) -> None:
         expected = self._expected
@@ -93,32 +96,28 @@ class Checksums:
         self._last_report, report = now, self.report()
         for name in c.log.latest_members()[1].all:
             if name != c.name:
-                c.send(name, {"type": "alive", "replica": report})
+                c.send(name, {"type": Kind.KEEPALIVE, "replica": report})
 
     def report_soon(self) -> None:
         """Send the next report in the next tick."""
         self._last_report = -1e9
 
-    def report(self) -> Message:
+    def report(self) -> Report:
         """Return this node's report. Thread-safe."""
         c, history = self.c, self.history
-        wanted = [c.raftLastApplied, *self.wanted]
+        wanted = [c.last_applied, *self.wanted]
         positions = {*wanted, *(i for each in self.recent().values() for i in each["wanted"])}
-        found = [[index, history.get(index)] for index in sorted(positions)]
-        return {
-            "wanted": wanted,
-            "checksums": [pair for pair in found if pair[1] is not None],
-            **c.divergence.report(),
-        }
+        found = [(index, history.get(index)) for index in sorted(positions)]
+        return c.divergence.report(wanted, [[at, each] for at, each in found if each is not None])
 
-    def recent(self) -> dict[str, Message]:
+    def recent(self) -> dict[str, Report]:
         """Return the last report of each peer that is still sending them. Thread-safe."""
         now, lifetime = self.c.clock(), REPORT_LIFETIME * self.c.timing.report_interval
         return {
             name: each for name, (at, each) in self.reports.copy().items() if now - at < lifetime
         }
 
-    def on_report(self, peer: str, report: Message) -> None:
+    def on_report(self, peer: str, report: Report) -> None:
         self.reports[peer] = self.c.clock(), report
         self._vote()
         self.c.divergence.count_objections(self.recent())

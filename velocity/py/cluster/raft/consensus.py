@@ -12,43 +12,28 @@ from __future__ import annotations
 
 import math
 import random
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from functools import partial
-from typing import Any
 
-from velocity.py.cluster.raft.ack_wait import AckWait
-from velocity.py.cluster.raft.applier import Applier
+from velocity.py.cluster.raft.applier import Applier, Compaction
 from velocity.py.cluster.raft.checksums import Checksums
-from velocity.py.cluster.raft.compaction import Compaction
 from velocity.py.cluster.raft.divergence import FORKED, Divergence
 from velocity.py.cluster.raft.install_snapshot import SnapshotTransfer
 from velocity.py.cluster.raft.lag import LagEstimator
 from velocity.py.cluster.raft.log import RaftLog
 from velocity.py.cluster.raft.members import Members
 from velocity.py.cluster.raft.membership import Membership
+from velocity.py.cluster.raft.messages import Kind, Message, append_entries
 from velocity.py.cluster.raft.pre_vote import Election
-from velocity.py.cluster.raft.read_index import ReadIndex
+from velocity.py.cluster.raft.read_index import AckWait, ReadIndex
 from velocity.py.cluster.raft.state_machine import StateMachine
-from velocity.py.cluster.raft.syncobj import (
-    NoPoller,
-    NoSerializer,
-    Peer,
-    TransportAdapter,
-    syncobj,
-    syncobj_time,
-)
+from velocity.py.cluster.raft.syncobj import ENTRY_MAX, SyncObjAdapter, syncobj_time
 from velocity.py.cluster.raft.timing import Timing
 
-Message = dict[str, Any]
-
 DATA = b"\x10"  # type byte of an entry for the state machine
-ENTRY_MAX = 8 << 20  # bytes; pysyncobj would pickle larger entries
-
-# The only keys of AppendEntries that are passed to pysyncobj. Others could make it unpickle data.
-_KEYS = ("type", "term", "commit_index", "prevLogIdx", "prevLogTerm", "entries")
 
 
-class Consensus(syncobj.SyncObj):  # type: ignore[misc]
+class Consensus(SyncObjAdapter):
     """One Raft node.
 
     Args:
@@ -72,42 +57,21 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
         max_voters: int = 3,
         stamp: Callable[[bytes], bytes] = bytes,
     ) -> None:
-        syncobj_time.clock = clock
-        self.name, self.log, self.machine, self.send = name, log, machine, send
-        self.clock, self.rng, self.timing, self.stamp = clock, rng, timing, stamp
+        super().__init__(name, log, clock, rng, timing)
+        self.machine, self.send, self.stamp = machine, send, stamp
         self.sequence = 0  # of the last AppendEntries or snapshot chunk sent
         self.echo = (0, 0.0)  # sequence and send time of the leader's current message
         # Messages that wait for the next log sync: (term, peer, message).
         self.held_replies: list[tuple[int, str, Message]] = []
         self.next_index_override: int | None = None  # replaces next index in pysyncobj's reply
         self._create_components(max_voters)
-        self._on_role_change(0, 0)
+        self._on_role_change()
         index, term = machine.applied
         if self.divergence.state == FORKED and index < log.first_index:  # an interrupted resync
             log.reset(index, term, machine.members)
         log.align_with_state(index, term, machine.members)
-        self.adapter = TransportAdapter(self._on_outgoing)
-        syncobj.SyncObj.__init__(
-            self,
-            Peer(name),
-            [],
-            transport=self.adapter,
-            conf=syncobj.SyncObjConf(
-                autoTick=False,
-                journalFile=log,
-                pollerType="select",
-                onStateChanged=self._on_role_change,
-                appendEntriesPeriod=timing.heartbeat,
-                raftMinTimeout=timing.election_timeout,
-                raftMaxTimeout=timing.election_timeout_max,
-                connectionTimeout=timing.election_timeout_max,  # unused, but validated
-                leaderFallbackTimeout=timing.quorum_timeout,
-                appendEntriesBatchSizeBytes=ENTRY_MAX + 1,
-            ),
-        )
-        self._poller = NoPoller()
-        self._SyncObj__serializer = NoSerializer()
-        self._SyncObj__raftLastApplied = index
+        self.start(self._on_outgoing, self.applier.advance, self._on_role_change, self._on_elected)
+        self.last_applied = index
         self.active_members: tuple[int, Members] | None = None
         self.update_peers()
 
@@ -124,7 +88,7 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
         self.lag = LagEstimator(self)
         self.ack_wait = AckWait(self)
 
-    def _on_role_change(self, old: int, new: int) -> None:
+    def _on_role_change(self) -> None:
         """Reset the leader's volatile state."""
         self.backoff_sequence: dict[str, int] = {}
         self.busy_peers: set[str] = set()  # followers that get only heartbeats
@@ -143,16 +107,6 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
     # --- interface for the node ---
 
     @property
-    def is_leader(self) -> bool:
-        return bool(self._isLeader())
-
-    @property
-    def leader(self) -> str | None:
-        """The name of the last known leader."""
-        node = self._getLeader()
-        return None if node is None else str(node.id)
-
-    @property
     def accepts_proposals(self) -> bool:
         """Whether a leader is known and, if it is this node, can append entries now."""
         if not self.is_leader:
@@ -161,7 +115,7 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
 
     def is_idle(self) -> bool:
         """Whether there is no work before the next heartbeat."""
-        done = self.log.last_index == self.raftLastApplied and not self.unannounced_since
+        done = self.log.last_index == self.last_applied and not self.unannounced_since
         return done and not self.compaction.target and self.election.has_live_leader()
 
     def propose(self, data: bytes, deadline: float = math.inf) -> bool:
@@ -179,18 +133,21 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
         if self.is_leader:
             self.append(DATA + self.stamp(data))
         else:
-            self.forward({"type": "propose", "data": data}, deadline)
+            self.to_leader({"type": Kind.PROPOSE, "data": data}, deadline)
         return True
 
-    def forward(self, request: Message, deadline: float) -> None:
-        """Send a request to the leader, which drops it if it arrives after `deadline`."""
-        if deadline < math.inf:
-            request["until"] = self.lag.leader_time(deadline)
-        self.send(str(self.leader), request)
+    def to_leader(self, request: Message, deadline: float = math.inf) -> None:
+        """Handle a request as the leader, or send it to a known one, to arrive by `deadline`."""
+        if self.is_leader:
+            self.HANDLERS[request["type"]](self, self.name, request)
+        elif (leader := self.leader) is not None:
+            if deadline < math.inf:
+                request["until"] = self.lag.leader_time(deadline)
+            self.send(leader, request)
 
     def _is_late(self, request: Message) -> bool:
         term, time = request["until"]  # in another term, it is a time on another clock
-        return bool(term != self.raftCurrentTerm or self.clock() >= time)
+        return term != self.term or self.clock() >= time
 
     def tick(self) -> None:
         syncobj_time.clock = self.clock
@@ -200,7 +157,7 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
         if not self.is_leader:
             syncobj_time.clock = partial(float, self.clock())
         self.election.defer_campaign()
-        self._onTick(0.0)
+        self.advance()
         syncobj_time.clock = self.clock
         self.election.forced = False
         if self.compaction.target:
@@ -217,7 +174,7 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
 
     def receive(self, peer: str, message: Message) -> None:
         syncobj_time.clock = self.clock
-        if message["type"] != "alive":  # which does not show that the peer receives anything
+        if message["type"] != Kind.KEEPALIVE:  # which does not show that the peer receives anything
             self.membership.last_heard[peer] = self.clock()
         handler = self.HANDLERS.get(message["type"])
         if handler and not ("until" in message and self._is_late(message)):
@@ -226,31 +183,19 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
     # --- log replication ---
 
     def append(self, command: bytes) -> None:
-        self.log.add(command, self.log.last_index + 1, self.raftCurrentTerm)
+        self.log.add(command, self.log.last_index + 1, self.term)
 
     def entry_at(self, index: int) -> tuple[int, bytes | None, Members]:
         """Return the term, the data and the configuration of an entry, for the state machine."""
         command, _, term = self.log[index - self.log.first_index]
         return term, command[1:] if command[:1] == DATA else None, self.log.members_at(index)
 
-    def step_down(self) -> None:
-        self._SyncObj__setState(syncobj._RAFT_STATE.FOLLOWER)
-        self._SyncObj__raftLeader = None
-
     def has_committed_in_term(self) -> bool:
         """Whether an entry of the current term is committed.
 
         Until then a new leader does not know the true commit index.
         """
-        return bool(self.log.term_at(self.raftCommitIndex) == self.raftCurrentTerm)
-
-    def match_index(self, name: str) -> int:
-        return int(self._SyncObj__raftMatchIndex.get(Peer(name), 0))
-
-    def forget_progress(self, name: str) -> None:
-        """Stop relying on a follower's earlier acknowledgements: it may have lost entries."""
-        if Peer(name) in self._SyncObj__raftMatchIndex:
-            self._SyncObj__raftMatchIndex[Peer(name)] = 0
+        return self.log.term_at(self.commit_index) == self.term
 
     def persist(self) -> None:
         """Sync the log once, then send the held replies that belong to the current term."""
@@ -258,15 +203,15 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
             self.log.sync()
         replies, self.held_replies = self.held_replies, []
         for term, peer, message in replies:
-            if term == self.raftCurrentTerm:
+            if term == self.term:
                 self.send(peer, message)
 
     def _replicate(self) -> None:
         """On the leader, send updates without waiting for the next heartbeat."""
         if self.is_leader and (self._has_updates() or self.read_index.needs_round()):
-            self.announced = self.log.last_index, self.raftCommitIndex
+            self.announced = self.log.last_index, self.commit_index
             self.unannounced_since = 0.0
-            self._SyncObj__sendAppendEntries()
+            self.send_entries()
 
     def _has_updates(self) -> bool:
         """Whether the followers should get an AppendEntries now.
@@ -277,7 +222,7 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
         last, committed = self.announced
         if self.log.last_index != last:
             return True
-        if self.raftCommitIndex == committed:
+        if self.commit_index == committed:
             return False
         now = self.clock()
         self.unannounced_since = self.unannounced_since or now
@@ -286,27 +231,17 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
             or not 0 <= now - self.unannounced_since < self.timing.commit_delay
         )
 
-    def _checkCommandsToApply(self) -> None:
-        pass  # pysyncobj's command queue is not used
-
-    def _SyncObj__applyLogEntries(self) -> None:
-        self.applier.advance()
-
-    def _SyncObj__onBecomeLeader(self) -> None:
-        super()._SyncObj__onBecomeLeader()
+    def _on_elected(self) -> None:
         if len(self.voters) == 1:  # pysyncobj commits the term's first entry immediately
             self.persist()
-
-    def _SyncObj__generateRaftTimeout(self) -> float:
-        return self.rng.uniform(self.timing.election_timeout, self.timing.election_timeout_max)
 
     def _on_outgoing(self, peer: str, message: Message) -> None:
         """Amend a message from pysyncobj, and send or hold it."""
         kind = message["type"]
-        if kind == "append_entries":
+        if kind == Kind.APPEND_ENTRIES:
             if "serialized" in message or peer in self.busy_peers:
                 # This ends pysyncobj's send loop. The peer's next response resets next index.
-                self._SyncObj__raftNextIndex[Peer(peer)] = self.log.last_index + 1
+                self.set_next_index(peer, self.log.last_index + 1)
                 if peer not in self.busy_peers and self.snapshots.send_chunk(peer):
                     return
                 message = self._heartbeat_for(peer)
@@ -317,23 +252,22 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
             latest = self.checksums.latest
             if latest and not self.divergence.state and self.has_committed_in_term():
                 message["checksum"] = latest
-        elif kind == "next_node_idx":
-            message.update(term=self.raftCurrentTerm, echo=self.echo)
+        elif kind == Kind.APPEND_RESPONSE:
+            message["term"], message["echo"] = self.term, self.echo
             self._add_follower_state(message)
             if self.next_index_override is not None:
                 message["next_node_idx"] = self.next_index_override
-        elif kind == "request_vote":
+        elif kind == Kind.REQUEST_VOTE:
             self.election.votes = set()
             message["forced"] = self.election.forced
-        if kind == "append_entries" or self.log.synced:
+        if kind == Kind.APPEND_ENTRIES or self.log.synced:
             self.send(peer, message)
         else:  # it refers to a term, vote or entries that are not persisted yet
-            self.held_replies.append((self.raftCurrentTerm, peer, message))
+            self.held_replies.append((self.term, peer, message))
 
     def _heartbeat_for(self, peer: str) -> Message:
         term, index = self.log.last_position
-        message = {"type": "append_entries", "term": self.raftCurrentTerm, "entries": []}
-        message.update(commit_index=self.raftCommitIndex, prevLogIdx=index, prevLogTerm=term)
+        message = append_entries(self.term, self.commit_index, index, term)
         if peer in self.lacks:
             message["lacks"] = self.lacks[peer]
         return message
@@ -350,12 +284,11 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
 
     def follow(self, peer: str, term: int) -> None:
         """Recognize a leader, without taking any information about the log."""
-        heartbeat = {"type": "append_entries", "term": term, "commit_index": 0}
-        self.adapter._onMessageReceived(Peer(peer), heartbeat)
+        self.deliver(peer, {"type": Kind.APPEND_ENTRIES, "term": term, "commit_index": 0})
 
     def decline(self, peer: str) -> None:
         """Respond to the leader without acknowledging or requesting entries."""
-        response = {"type": "next_node_idx", "next_node_idx": 0, "reset": False, "success": False}
+        response = Message(type=Kind.APPEND_RESPONSE, next_node_idx=0, reset=False, success=False)
         self._on_outgoing(peer, response)
 
     def on_append_entries(self, peer: str, m: Message) -> None:
@@ -368,9 +301,11 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
             return
         self.lag.on_append_entries(m)
         self.checksums.on_append_entries(m)
-        m = {key: m[key] for key in _KEYS}
-        self._trim_known_entries(m)
-        self.adapter._onMessageReceived(Peer(peer), m)
+        # Only these fields reach pysyncobj. Others could make it unpickle data.
+        known = append_entries(m["term"], m["commit_index"], m["prevLogIdx"], m["prevLogTerm"])
+        known["entries"] = m["entries"]
+        self._trim_known_entries(known)
+        self.deliver(peer, known)
         self.next_index_override = None
         self.update_peers()
 
@@ -384,7 +319,7 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
 
         pysyncobj then truncates the log only on a real conflict.
         """
-        log, committed = self.log, self.raftCommitIndex
+        log, committed = self.log, self.commit_index
         previous, entries = m["prevLogIdx"], m["entries"]
         if previous < committed:  # `Divergence.rejects` has compared these entries
             entries = [entry for entry in entries if entry[1] > committed]
@@ -411,26 +346,25 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
         m["prevLogIdx"], m["entries"] = previous, entries
 
     def _on_append_response(self, peer: str, m: Message) -> None:
-        node, next_index = Peer(peer), self._SyncObj__raftNextIndex
-        if not self.is_leader or m["term"] != self.raftCurrentTerm or node not in next_index:
+        before = self.next_index(peer)
+        if not self.is_leader or m["term"] != self.term or before is None:
             return
         self.read_index.on_ack(peer, m["echo"])
         self._note_follower_state(peer, m)
-        before = next_index[node]
         if m["reset"]:  # back up once per burst of messages, not once per rejection
             m["reset"] = m["echo"][0] > self.backoff_sequence.get(peer, 0)
             if m["reset"]:
                 self.backoff_sequence[peer] = self.sequence
-        self.adapter._onMessageReceived(node, m)
+        self.deliver(peer, m)
         lowest = max(self.match_index(peer) + 1, before if m["success"] else 0)
-        next_index[node] = max(next_index[node], lowest)
+        self.set_next_index(peer, max(self.next_index(peer) or 0, lowest))
         self.snapshots.on_append_response(peer, m)
 
     def _note_follower_state(self, peer: str, m: Message) -> None:
         if m["success"] and m["next_node_idx"] > self.log.last_index + 1:
             # It has committed entries of another history, which must not count as acknowledged.
             self.lacks[peer] = m["next_node_idx"] - 1
-            m.update(success=False, busy=True)
+            m["success"], m["busy"] = False, True
         elif self.lacks:
             self.lacks.pop(peer, None)
         if m.get("forked"):
@@ -457,45 +391,35 @@ class Consensus(syncobj.SyncObj):  # type: ignore[misc]
     def voters(self) -> tuple[str, ...]:
         return self.log.latest_members()[1].voters
 
-    def is_majority(self, names: Any, voters: Sequence[str] | None = None) -> bool:
+    def is_majority(self, names: Iterable[str], voters: Sequence[str] | None = None) -> bool:
         voters = voters or self.voters
         return 2 * len(set(voters) & set(names)) > len(voters)
 
     def update_peers(self) -> None:
-        """Align pysyncobj's voters and read-only nodes with the latest configuration."""
+        """Align pysyncobj's voters and learners with the latest configuration."""
         if self.active_members == self.log.latest_members():
             return
         self.active_members = self.log.latest_members()
         voters, learners = (set(names) - {self.name} for names in self.active_members[1][:2])
-        for node in sorted(self.readonlyNodes, key=str):
-            if node.id not in learners:
-                self.adapter._onReadonlyNodeDisconnected(node)
-        for node in sorted(self.otherNodes, key=str):
-            if node.id not in voters:
-                self._SyncObj__doChangeCluster(("rem", node.id, node))
-        for name in sorted(voters - {node.id for node in self.otherNodes}):
-            self._SyncObj__doChangeCluster(("add", name, Peer(name)))
-            self.adapter._onNodeConnected(Peer(name))
-        for name in sorted(learners - {node.id for node in self.readonlyNodes}):
-            self.adapter._onReadonlyNodeConnected(Peer(name))
+        self.set_peers(voters, learners)
 
-    HANDLERS: dict[str, Callable[[Any, str, Message], None]] = {
-        "append_entries": on_append_entries,
-        "next_node_idx": _on_append_response,
-        "propose": _on_propose,
-        "alive": _on_keepalive,
-        "request_vote": lambda self, peer, m: self.election.on_request_vote(peer, m),
-        "response_vote": lambda self, peer, m: self.election.on_vote_granted(peer, m),
-        "poll": lambda self, peer, m: self.election.on_pre_vote(peer, m),
-        "aye": lambda self, peer, m: self.election.on_pre_vote_granted(peer, m),
-        "term": lambda self, peer, m: self.election.on_newer_term(peer, m),
-        "stand": lambda self, peer, m: self.election.on_timeout_now(peer, m),
-        "piece": lambda self, peer, m: self.snapshots.on_chunk(peer, m),
-        "more": lambda self, peer, m: self.snapshots.on_chunk_ack(peer, m),
-        "read": lambda self, peer, m: self.read_index.on_read(peer, m),
-        "granted": lambda self, peer, m: self.read_index.on_read_granted(peer, m),
-        "copies": lambda self, peer, m: self.ack_wait.on_request(peer, m),
-        "end": lambda self, peer, m: self.read_index.on_log_end_request(peer, m),
-        "wish": lambda self, peer, m: self.membership.on_change_request(peer, m),
-        "ends": lambda self, peer, m: self.read_index.on_log_end(peer, m),
+    HANDLERS: dict[str, Callable[[Consensus, str, Message], None]] = {
+        Kind.APPEND_ENTRIES: on_append_entries,
+        Kind.APPEND_RESPONSE: _on_append_response,
+        Kind.PROPOSE: _on_propose,
+        Kind.KEEPALIVE: _on_keepalive,
+        Kind.REQUEST_VOTE: lambda self, peer, m: self.election.on_request_vote(peer, m),
+        Kind.VOTE_GRANTED: lambda self, peer, m: self.election.on_vote_granted(peer, m),
+        Kind.PRE_VOTE: lambda self, peer, m: self.election.on_pre_vote(peer, m),
+        Kind.PRE_VOTE_GRANTED: lambda self, peer, m: self.election.on_pre_vote_granted(peer, m),
+        Kind.NEWER_TERM: lambda self, peer, m: self.election.on_newer_term(peer, m),
+        Kind.TIMEOUT_NOW: lambda self, peer, m: self.election.on_timeout_now(peer, m),
+        Kind.SNAPSHOT_CHUNK: lambda self, peer, m: self.snapshots.on_chunk(peer, m),
+        Kind.SNAPSHOT_ACK: lambda self, peer, m: self.snapshots.on_chunk_ack(peer, m),
+        Kind.READ_INDEX: lambda self, peer, m: self.read_index.on_read(peer, m),
+        Kind.READ_GRANTED: lambda self, peer, m: self.read_index.on_read_granted(peer, m),
+        Kind.AWAIT_ACKS: lambda self, peer, m: self.ack_wait.on_request(peer, m),
+        Kind.LOG_END_REQUEST: lambda self, peer, m: self.read_index.on_log_end_request(peer, m),
+        Kind.CHANGE_MEMBERS: lambda self, peer, m: self.membership.on_change_request(peer, m),
+        Kind.LOG_END: lambda self, peer, m: self.read_index.on_log_end(peer, m),
     }

@@ -14,9 +14,13 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Mapping
-from typing import Any
+from typing import TYPE_CHECKING
 
-Message = dict[str, Any]
+from velocity.py.cluster.raft.messages import Kind, Message, Report
+
+if TYPE_CHECKING:
+    from velocity.py.cluster.raft.consensus import Consensus
+
 
 # The states of a diverged node, in ascending order of severity. They are stored and sent.
 DISPUTED = "disputed"  # it differs from the leader; revoked if a majority later agrees with it
@@ -28,7 +32,7 @@ REBUILT_MAX = 16  # completed resync requests that are remembered
 
 
 class Divergence:
-    def __init__(self, consensus: Any) -> None:
+    def __init__(self, consensus: Consensus) -> None:
         self.c = consensus
         self.state, self.reason = consensus.log.store.load_divergence()
         # The term of a leader that contradicts this log, since when, and at which index.
@@ -59,10 +63,12 @@ class Divergence:
         _, report = self.c.checksums.reports.get(name, (0, None))
         return report is None or not (report["state"] or report["rebuilding"])
 
-    def report(self) -> Message:
-        """Return this node's state, as part of its report to the other members."""
+    def report(self, wanted: list[int], checksums: list[list[int]]) -> Report:
+        """Return this node's report to the other members."""
         objection = self._objection
         return {
+            "wanted": wanted,
+            "checksums": checksums,
             "state": self.state,
             "reason": self.reason,
             "objects": objection[0] if objection else 0,
@@ -110,7 +116,7 @@ class Divergence:
 
     def _contradicted_index(self, m: Message) -> int | None:
         """Return the index of an entry in which no leader of the same history can differ."""
-        log, committed = self.c.log, self.c.raftCommitIndex
+        log, committed = self.c.log, self.c.commit_index
         first, last = log.first_index, log.last_index
         for command, index, term in ((None, m["prevLogIdx"], m["prevLogTerm"]), *m["entries"]):
             if index > last:
@@ -126,7 +132,7 @@ class Divergence:
                 return int(index)
         return None
 
-    def count_objections(self, reports: Mapping[str, Message]) -> None:
+    def count_objections(self, reports: Mapping[str, Report]) -> None:
         """On the leader, step down if it contradicts the committed entries of a majority."""
         c = self.c
         names = sorted(name for name, each in reports.items() if each["objects"] == c.log.term)
@@ -141,7 +147,7 @@ class Divergence:
         if name == self.c.name:
             self.on_resync_request(ticket)
         else:
-            self.c.send(name, {"type": "alive", "resync": ticket})
+            self.c.send(name, {"type": Kind.KEEPALIVE, "resync": ticket})
 
     def on_resync_request(self, ticket: int) -> None:
         if ticket not in self._rebuilt and not self.c.is_leader:

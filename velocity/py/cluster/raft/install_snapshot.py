@@ -10,9 +10,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-Message = dict[str, Any]
+from velocity.py.cluster.raft.messages import Kind, Message, append_entries
+
+if TYPE_CHECKING:
+    from velocity.py.cluster.raft.consensus import Consensus
+
 
 PATIENCE = 4  # in quorum timeouts; how long a transfer survives a silent follower
 
@@ -29,7 +33,7 @@ class _Outgoing:
 
 
 class SnapshotTransfer:
-    def __init__(self, consensus: Any) -> None:
+    def __init__(self, consensus: Consensus) -> None:
         self.c = consensus
         self.number = consensus.rng.getrandbits(40) << 20
         # The number and the chunks of the snapshot that is being received.
@@ -61,14 +65,14 @@ class SnapshotTransfer:
         if "resync" in m:
             # A forked follower discards its log, so the snapshot must have every entry that was
             # committed with its acknowledgement.
-            required = self._rebuilding.get(peer, c.raftCommitIndex)
+            required = self._rebuilding.get(peer, c.commit_index)
             self._rebuilding[peer] = max(required, m["resync"])
             transfer = self.outgoing.get(peer)
             if transfer is None or not 0 <= c.clock() - transfer.sent_at < 2 * c.timing.heartbeat:
                 self.send_chunk(peer)
         elif peer in self.needed and m["success"] and not m.get("busy"):
             self._finish(peer)
-            if c.match_index(peer) >= c.raftCommitIndex:
+            if c.match_index(peer) >= c.commit_index:
                 del self.needed[peer]
 
     def _finish(self, peer: str) -> None:
@@ -107,8 +111,8 @@ class SnapshotTransfer:
         c.send(
             peer,
             {
-                "type": "piece",
-                "term": c.raftCurrentTerm,
+                "type": Kind.SNAPSHOT_CHUNK,
+                "term": c.term,
                 "echo": (c.sequence, c.clock()),
                 "number": transfer.number,
                 "part": part,
@@ -122,7 +126,7 @@ class SnapshotTransfer:
 
     def on_chunk_ack(self, peer: str, m: Message) -> None:
         transfer = self.outgoing.get(peer)
-        current = self.c.is_leader and m["term"] == self.c.raftCurrentTerm
+        current = self.c.is_leader and m["term"] == self.c.term
         if transfer and current and m["number"] == transfer.number:
             # A lower chunk number means that the follower has restarted the transfer.
             advanced, transfer.acked = m["part"] > transfer.acked, m["part"]
@@ -143,17 +147,14 @@ class SnapshotTransfer:
         elif self._is_needed(m):
             self._receive(peer, m)
         else:  # respond as to a heartbeat at the snapshot's position
-            heartbeat = {"type": "append_entries", "term": m["term"], "echo": m["echo"]}
-            heartbeat.update(commit_index=index, prevLogIdx=index, prevLogTerm=term, entries=[])
-            c.on_append_entries(peer, heartbeat)
+            heartbeat = append_entries(m["term"], index, index, term)
+            c.on_append_entries(peer, {**heartbeat, "echo": m["echo"]})
 
     def _is_needed(self, m: Message) -> bool:
         c, index = self.c, m["at"][0]
         if c.divergence.forked:
             return bool(c.divergence.tickets and m.get("rebuild"))
-        return bool(
-            index > c.raftCommitIndex or (c.divergence.tickets and index >= c.applier.queued)
-        )
+        return bool(index > c.commit_index or (c.divergence.tickets and index >= c.applier.queued))
 
     def _receive(self, peer: str, m: Message) -> None:
         c = self.c
@@ -163,8 +164,8 @@ class SnapshotTransfer:
         if m["part"] == len(chunks):
             chunks.append(m["data"])
         if len(chunks) < m["parts"]:
-            ack = {"type": "more", "term": m["term"], "number": m["number"], "part": len(chunks)}
-            c.send(peer, ack)
+            ack = Message(term=m["term"], number=m["number"], part=len(chunks))
+            c.send(peer, {"type": Kind.SNAPSHOT_ACK, **ack})
             return
         # The snapshot is persisted immediately, so the leader's term must be. After a crash from
         # here on, `align_with_state` repairs the log at startup.
@@ -180,7 +181,7 @@ class SnapshotTransfer:
         if forked:
             c.log.reset(index, term, c.machine.members)
         c.log.align_with_state(index, term, c.machine.members)
-        c._SyncObj__raftCommitIndex = c.log.commit_index
+        c.commit_index = c.log.commit_index
         c.applier.restart_at(index)
         c.checksums.reset(index)
         self.installing, self.incoming = False, (None, None)

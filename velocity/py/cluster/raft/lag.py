@@ -7,13 +7,18 @@ and the local one.
 
 from __future__ import annotations
 
-from typing import Any
+from typing import TYPE_CHECKING
+
+from velocity.py.cluster.raft.messages import Message
+
+if TYPE_CHECKING:
+    from velocity.py.cluster.raft.consensus import Consensus
 
 DRIFT = 1e-3  # upper bound on the relative drift of two monotonic clocks
 
 
 class LagEstimator:
-    def __init__(self, consensus: Any) -> None:
+    def __init__(self, consensus: Consensus) -> None:
         self.c = consensus
         self.caught_up_at = consensus.clock()  # when this node last had every committed entry
         self.target = self.caught_up_at, 0  # a time, and the commit index at that time
@@ -26,7 +31,7 @@ class LagEstimator:
         self.caught_up_at -= seconds
         self.target = self.caught_up_at, 0
 
-    def on_leader_contact(self, m: dict[str, Any]) -> None:
+    def on_leader_contact(self, m: Message) -> None:
         """Update the offset between the clocks."""
         now, sent = self.c.clock(), m["echo"][1]
         offset = now - sent
@@ -38,23 +43,21 @@ class LagEstimator:
         """Return the leader's term, and the earliest time on its clock at a future local time."""
         return [self.term, time - self.offset - DRIFT * (time - self.last_heard)]
 
-    def on_append_entries(self, m: dict[str, Any]) -> None:
+    def on_append_entries(self, m: Message) -> None:
         """Update the estimate. Must be called before the entries of the message are appended."""
         sent, (at, committed) = m["echo"][1] + self.offset, self.target
         # Keep the target until it is reached, or it never would be.
-        if sent > at and self.c.raftLastApplied >= committed:
+        if sent > at and self.c.last_applied >= committed:
             self.caught_up_at, self.target = at, (sent, m["commit_index"])
 
     def on_leader_tick(self) -> None:
         """Record that this node is the leader, and so has every committed entry."""
         self.caught_up_at = self.c.clock()
-        self.target = self.caught_up_at, self.c.raftCommitIndex
+        self.target = self.caught_up_at, self.c.commit_index
 
     def seconds(self) -> float:
         """Return the seconds since this node had applied every committed entry. Thread-safe."""
         if self.c.is_leader:
-            return float(self.c.applier.delay())
+            return self.c.applier.delay()
         at, committed = self.target
-        return float(
-            self.c.clock() - (at if self.c.raftLastApplied >= committed else self.caught_up_at)
-        )
+        return self.c.clock() - (at if self.c.last_applied >= committed else self.caught_up_at)

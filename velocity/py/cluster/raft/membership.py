@@ -8,21 +8,24 @@ from __future__ import annotations
 
 import math
 from collections import deque
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from velocity.py.cluster.raft.members import Members, pack_members
+from velocity.py.cluster.raft.messages import Kind, Message
 
-Message = dict[str, Any]
+if TYPE_CHECKING:
+    from velocity.py.cluster.raft.consensus import Consensus
+
 
 HISTORY_SECONDS = 600  # length of the commit history, which has one sample per second
 REPLACE_AFTER = 2  # election timeouts for which a member must be silent before it is replaced
 
 
 class Membership:
-    def __init__(self, consensus: Any, max_voters: int) -> None:
+    def __init__(self, consensus: Consensus, max_voters: int) -> None:
         self.c, self.max_voters = consensus, max_voters
         self.last_heard: dict[str, float] = {}  # time of the last message from each peer
-        self.node_info: dict[str, Message] = {}  # from each node's handshake
+        self.node_info: dict[str, dict[str, Any]] = {}  # from each node's handshake
 
     def on_role_change(self) -> None:
         self.role_since = self.last_check = self.c.clock()
@@ -36,20 +39,16 @@ class Membership:
     # --- on any node ---
 
     def request_change(
-        self, action: str, name: str, info: Message, deadline: float = math.inf
+        self, action: str, name: str, info: dict[str, Any], deadline: float = math.inf
     ) -> None:
         """Ask the leader to "add", "replace" or "remove" a member, or to let it "lead".
 
         Without a name, any voter may succeed the leader `info["from"]`. The caller retries until
         the request takes effect, which it does not after `deadline`.
         """
-        if self.c.clock() >= deadline:
-            return
-        request = {"act": action, "name": name, "about": info}
-        if self.c.is_leader:
-            self.on_change_request(self.c.name, request)
-        elif self.c.leader is not None:
-            self.c.forward({"type": "wish", **request}, deadline)
+        if self.c.clock() < deadline:
+            request = Message(type=Kind.CHANGE_MEMBERS, act=action, name=name, about=info)
+            self.c.to_leader(request, deadline)
 
     def on_change_request(self, peer: str, m: Message) -> None:
         name, members = m["name"], self.c.log.latest_members()[1]
@@ -69,7 +68,7 @@ class Membership:
 
     # --- on the leader ---
 
-    def change(self, action: str, name: str, info: Message | None = None) -> bool:
+    def change(self, action: str, name: str, info: dict[str, Any] | None = None) -> bool:
         """Make a node a learner or a voter, or remove it.
 
         Returns False if that is not possible now.
@@ -89,7 +88,7 @@ class Membership:
             return False
         return self._append_members(changed)
 
-    def _replace(self, name: str, info: Message, members: Members) -> None:
+    def _replace(self, name: str, info: dict[str, Any], members: Members) -> None:
         """Give a name to a new directory. As a learner, it does not count until it has the log."""
         if name in members.all and not (
             members.directory_of(name) != info.get("directory")
@@ -110,7 +109,7 @@ class Membership:
         if (
             not c.is_leader
             or not c.has_committed_in_term()
-            or c.log.latest_members()[0] > c.raftCommitIndex
+            or c.log.latest_members()[0] > c.commit_index
         ):
             return False
         c.append(pack_members(members))
@@ -124,7 +123,7 @@ class Membership:
         if not c.is_leader or name == c.name or not ready:
             return False
         c.read_index.revoke_lease()
-        c.send(name, {"type": "stand", "term": c.raftCurrentTerm})
+        c.send(name, {"type": Kind.TIMEOUT_NOW, "term": c.term})
         return True
 
     def is_transferring(self) -> bool:
@@ -170,7 +169,7 @@ class Membership:
             self._append_members(updated)
         else:
             self._balance_voters(members)
-        self.last_check, self.last_commit = now, c.raftCommitIndex
+        self.last_check, self.last_commit = now, c.commit_index
         c.lag.on_leader_tick()
         if not self.commit_history or now - self.commit_history[-1][0] >= 1:
             self.commit_history.append((now, self.last_commit))
@@ -207,12 +206,10 @@ class Membership:
     def _silence(self, name: str) -> float:
         """Return the time since the last message from a node, in election timeouts."""
         since = max(self.last_heard.get(name, self.role_since), self.role_since)
-        return float((self.c.clock() - since) / self.c.timing.election_timeout)
+        return (self.c.clock() - since) / self.c.timing.election_timeout
 
     def _has_failed(self, name: str) -> bool:
-        return bool(
-            self._silence(name) * self.c.timing.election_timeout > self.c.timing.failure_timeout
-        )
+        return self._silence(name) * self.c.timing.election_timeout > self.c.timing.failure_timeout
 
     def _is_fit(self, name: str) -> bool:
         """Whether a node is alive, takes entries and has not diverged."""

@@ -1,95 +1,124 @@
-"""Encoding and validation of the messages between nodes.
-
-The type names are part of the wire protocol:
-
-    append_entries, next_node_idx: AppendEntries and its response
-    request_vote, response_vote: RequestVote and a granted vote
-    poll, aye: a pre-vote request and a granted pre-vote
-    term: the rejection of a message from a stale term
-    stand: TimeoutNow
-    alive: a keepalive with the sender's wall clock, its checksums or a resync request
-    propose: a proposal that is forwarded to the leader
-    piece, more: an InstallSnapshot chunk and its acknowledgement
-    read, granted: a read index request and its response
-    copies: a request to wait for acknowledgements, also answered by `granted`
-    end, ends: a quorum read's request for the end of the log, and its response
-    wish: a request for a membership change or a leadership transfer
-"""
+"""The messages between nodes. Their types and field names are part of the wire protocol."""
 
 from __future__ import annotations
 
-from typing import Any
+from collections.abc import Callable, Sequence
+from typing import Any, TypedDict, get_origin, get_type_hints
 
 from velocity.py.wire.values import decoded, encoded_plain
 
-Message = dict[str, Any]
 
+class Report(TypedDict):
+    """The state of a node's replica (checksums.py, divergence.py)."""
+
+    wanted: list[int]  # the log indexes at which the sender requests checksums
+    checksums: list[list[int]]  # pairs of log index and checksum
+    state: str
+    reason: str
+    objects: int  # the term of a leader that contradicts the sender's log, or 0
+    rebuilding: bool
+    rebuilt: list[int]
+
+
+class _Extensions(TypedDict, total=False):
+    """Fields that older releases neither send nor read, in any kind of message."""
+
+    time: int
+    checksum: Sequence[int]
+    lacks: int
+    lease: int
+    until: Sequence[float]
+    busy: bool
+    forked: bool
+    resync: int
+    rebuild: bool
+    replica: Report
+
+
+class Message(_Extensions, total=False):
+    """A field has the same type in all messages. `Kind` lists the fields that each requires."""
+
+    type: str
+    term: int
+    echo: tuple[int, float]  # the sequence and send time of the leader's message
+    commit_index: int
+    prevLogIdx: int
+    prevLogTerm: int
+    entries: list[tuple[bytes, int, int]]
+    next_node_idx: int
+    reset: bool
+    success: bool
+    last_log_term: int
+    last_log_index: int
+    forced: bool
+    poll: int  # the round of a pre-vote
+    last: tuple[int, int]  # term and index
+    data: bytes
+    number: int  # of a snapshot or a read
+    part: int
+    parts: int
+    at: tuple[int, int]  # index and term
+    mode: str
+    index: int
+    count: int
+    document: Any
+    end: dict[str, Any]
+    act: str
+    name: str
+    about: dict[str, Any]
+
+
+def _decoded_types(declared: type) -> dict[str, Any]:
+    """Return the class that each field of a TypedDict has after decoding."""
+    classes = {name: get_origin(hint) or hint for name, hint in get_type_hints(declared).items()}
+    plain = {tuple: list, Sequence: list, Report: dict}
+    return {name: plain.get(each, each) for name, each in classes.items()}
+
+
+_FIELDS, _OPTIONAL, _REPORT = map(_decoded_types, (Message, _Extensions, Report))
 _NUMBERS = int, float
-_SCHEMAS: dict[str, dict[str, Any]] = {
-    "append_entries": {
-        "term": int,
-        "commit_index": int,
-        "prevLogIdx": int,
-        "prevLogTerm": int,
-        "entries": list,
-        "echo": list,
-    },
-    "next_node_idx": {
-        "term": int,
-        "next_node_idx": int,
-        "reset": bool,
-        "success": bool,
-        "echo": list,
-    },
-    "request_vote": {"term": int, "last_log_term": int, "last_log_index": int, "forced": bool},
-    "response_vote": {"term": int},
-    "poll": {"term": int, "poll": int, "last": list},
-    "aye": {"term": int, "poll": int},
-    "term": {"term": int},
-    "alive": {},
-    "stand": {"term": int},
-    "propose": {"data": bytes},
-    "piece": {
-        "term": int,
-        "number": int,
-        "part": int,
-        "parts": int,
-        "data": bytes,
-        "at": list,
-        "echo": list,
-    },
-    "more": {"term": int, "number": int, "part": int},
-    "read": {"number": int, "mode": str},
-    "granted": {"number": int, "index": int},
-    "copies": {"number": int, "index": int, "count": int},
-    "end": {"number": int},
-    "wish": {"act": str, "name": str, "about": dict},
-    "ends": {"number": int, "end": dict},
-}
-# Fields that older releases neither send nor read, in any type of message.
-_OPTIONAL = {
-    "time": int,
-    "checksum": list,
-    "lacks": int,
-    "lease": int,
-    "until": list,
-    "busy": bool,
-    "forked": bool,
-    "resync": int,
-    "rebuild": bool,
-    "replica": dict,
-}
-_REPORT = {
-    "wanted": list,
-    "checksums": list,
-    "state": str,
-    "reason": str,
-    "objects": int,
-    "rebuilding": bool,
-    "rebuilt": list,
-}
+_SCHEMAS: dict[str, dict[str, Any]] = {}
 
-pack = encoded_plain
+
+def _kind(value: str, required: str = "") -> str:
+    _SCHEMAS[value] = {name: _FIELDS[name] for name in required.split()}
+    return value
+
+
+class Kind:
+    """The values of a message's `type`."""
+
+    APPEND_ENTRIES = _kind(
+        "append_entries", "term commit_index prevLogIdx prevLogTerm entries echo"
+    )
+    APPEND_RESPONSE = _kind("next_node_idx", "term next_node_idx reset success echo")
+    REQUEST_VOTE = _kind("request_vote", "term last_log_term last_log_index forced")
+    VOTE_GRANTED = _kind("response_vote", "term")
+    PRE_VOTE = _kind("poll", "term poll last")
+    PRE_VOTE_GRANTED = _kind("aye", "term poll")
+    NEWER_TERM = _kind("term", "term")  # rejects a message from a stale term
+    TIMEOUT_NOW = _kind("stand", "term")
+    KEEPALIVE = _kind("alive")  # with the sender's wall clock, its report or a resync request
+    PROPOSE = _kind("propose", "data")  # forwards a proposal to the leader
+    SNAPSHOT_CHUNK = _kind("piece", "term number part parts data at echo")
+    SNAPSHOT_ACK = _kind("more", "term number part")
+    READ_INDEX = _kind("read", "number mode")
+    AWAIT_ACKS = _kind("copies", "number index count")
+    READ_GRANTED = _kind("granted", "number index")  # answers READ_INDEX and AWAIT_ACKS
+    LOG_END_REQUEST = _kind("end", "number")  # for a quorum read
+    LOG_END = _kind("ends", "number end")
+    CHANGE_MEMBERS = _kind("wish", "act name about")  # or transfer the leadership
+
+
+def append_entries(term: int, commit_index: int, after_index: int, after_term: int) -> Message:
+    """Return an AppendEntries without entries."""
+    return {
+        "type": Kind.APPEND_ENTRIES, "term": term, "commit_index": commit_index,
+        "prevLogIdx": after_index, "prevLogTerm": after_term, "entries": [],
+    }  # fmt: skip
+
+
+pack: Callable[[Any], bytes] = encoded_plain
 
 
 def unpack(payload: bytes) -> Message:
@@ -104,17 +133,17 @@ def unpack(payload: bytes) -> Message:
     for name in ("echo", "last", "at"):
         if name in schema and not _is_pair(message[name]):
             raise ValueError(f"{message['type']}: {name} must be a pair of numbers")
-    if message["type"] == "append_entries":
+    if message["type"] == Kind.APPEND_ENTRIES:
         message["entries"] = [*map(_checked_entry, message["entries"])]
-    if message["type"] == "ends":
+    if message["type"] == Kind.LOG_END:
         end = message["end"]
         names = end.get("voters")
         if not _is_pair(end.get("last")) or not isinstance(names, list):
             raise ValueError("ends: end must have a log position and a list of voters")
-    return message
+    return message  # type: ignore[return-value]  # validated above
 
 
-def _check_types(where: str, fields: Message, schema: dict[str, Any]) -> None:
+def _check_types(where: str, fields: dict[str, Any], schema: dict[str, Any]) -> None:
     for name, kind in schema.items():
         if type(fields.get(name)) is not kind:
             raise ValueError(
@@ -123,7 +152,7 @@ def _check_types(where: str, fields: Message, schema: dict[str, Any]) -> None:
             )
 
 
-def _check_optional(message: Message) -> None:
+def _check_optional(message: dict[str, Any]) -> None:
     where = message["type"]
     _check_types(where, message, {name: _OPTIONAL[name] for name in message.keys() & _OPTIONAL})
     if "until" in message and not _is_pair(message["until"]):

@@ -9,12 +9,15 @@ from __future__ import annotations
 
 import math
 from collections.abc import Sequence
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from velocity.py.cluster.raft.divergence import FORKED
-from velocity.py.cluster.raft.syncobj import Peer, syncobj_time
+from velocity.py.cluster.raft.messages import Kind, Message
+from velocity.py.cluster.raft.syncobj import syncobj_time
 
-Message = dict[str, Any]
+if TYPE_CHECKING:
+    from velocity.py.cluster.raft.consensus import Consensus
+
 
 DIVERGED_DELAY = 3  # maximum election timeouts without a leader until a diverged node campaigns
 
@@ -30,7 +33,7 @@ ABSTAIN = Minimum(math.inf, (math.inf, math.inf))
 
 
 class Election:
-    def __init__(self, consensus: Any) -> None:
+    def __init__(self, consensus: Consensus) -> None:
         self.c = consensus
         self.last_contact = consensus.clock()  # last message from a leader, or the node's start
         self.round = 0
@@ -49,9 +52,7 @@ class Election:
 
     def has_live_leader(self) -> bool:
         """Whether this node is the leader or is receiving heartbeats."""
-        return bool(
-            self.c.is_leader or self.c.clock() < self.last_contact + 3 * self.c.timing.heartbeat
-        )
+        return self.c.is_leader or self.c.clock() < self.last_contact + 3 * self.c.timing.heartbeat
 
     def on_leader_contact(self, m: Message) -> None:
         self.last_contact, self.pre_votes = self.c.clock(), set()
@@ -60,15 +61,15 @@ class Election:
 
     def reject_stale_term(self, peer: str, m: Message) -> bool:
         """If the message is from an older term, send the current term back and return True."""
-        if m["term"] >= self.c.raftCurrentTerm:
+        if m["term"] >= self.c.term:
             return False
-        self.c.send(peer, {"type": "term", "term": self.c.raftCurrentTerm})
+        self.c.send(peer, {"type": Kind.NEWER_TERM, "term": self.c.term})
         return True
 
     def defer_campaign(self) -> None:
         """Postpone pysyncobj's candidacy until a pre-vote has succeeded."""
         c = self.c
-        due = c._SyncObj__raftElectionDeadline < syncobj_time.clock()
+        due = c.election_deadline < syncobj_time.clock()
         if not c.is_leader and due and not self._may_campaign():
             self._back_off()
 
@@ -78,9 +79,7 @@ class Election:
         It disrupts nobody, so the delay is short. It is random to avoid split votes.
         """
         fraction = self.c.rng.uniform(0.2, 0.6)
-        self.c._SyncObj__raftElectionDeadline = (
-            self.c.clock() + fraction * self.c.timing.election_timeout
-        )
+        self.c.election_deadline = self.c.clock() + fraction * self.c.timing.election_timeout
 
     def _may_campaign(self) -> bool:
         c = self.c
@@ -90,14 +89,14 @@ class Election:
             return False
         if not self.forced and not c.is_majority(self.pre_votes):
             self.round, self.pre_votes = self.round + 1, {c.name}
-            request = {"type": "poll", "term": c.raftCurrentTerm, "poll": self.round}
+            request: Message = {"type": Kind.PRE_VOTE, "term": c.term, "poll": self.round}
             for name in c.voters:
                 if name != c.name:
                     c.send(name, {**request, "last": c.log.last_position})
         ready = self.forced or c.is_majority(self.pre_votes)
         if ready:
             self.pre_votes = set()
-        return bool(ready)
+        return ready
 
     def _is_eligible(self) -> bool:
         """Whether this node's state allows it to lead.
@@ -111,7 +110,7 @@ class Election:
         if not self._meets_minimum(c.log.last_position):
             return False
         waited = c.clock() - self.last_contact > DIVERGED_DELAY * c.timing.election_timeout_max
-        return bool(waited or not c.divergence.stopped)
+        return waited or not c.divergence.stopped
 
     def _meets_minimum(self, last: Sequence[int], term: float = math.inf) -> bool:
         minimum = self.minimum
@@ -119,12 +118,12 @@ class Election:
 
     def _lacks_committed(self, last_index: int) -> bool:
         """Whether a candidate's log is too short. Only in another history can its term be newer."""
-        return bool(last_index < self.c.raftCommitIndex and self.c.divergence.state != FORKED)
+        return last_index < self.c.commit_index and self.c.divergence.state != FORKED
 
     def refuses_votes(self) -> bool:
         """Whether this node is the leader or has heard from one recently (leader stickiness)."""
         until = max(self.last_contact + self.c.timing.election_timeout, self._promised_until)
-        return bool(self.c.is_leader or self.c.clock() < until)
+        return self.c.is_leader or self.c.clock() < until
 
     def has_log(self) -> bool:
         """Whether this node has a configuration.
@@ -145,14 +144,14 @@ class Election:
             and not self._lacks_committed(m["last"][1])
         ):
             self._back_off()  # avoid a split vote
-            self.c.send(peer, {"type": "aye", "term": m["term"], "poll": m["poll"]})
+            self.c.send(peer, {"type": Kind.PRE_VOTE_GRANTED, "term": m["term"], "poll": m["poll"]})
 
     def on_pre_vote_granted(self, peer: str, m: Message) -> None:
-        same = m["poll"] == self.round and m["term"] == self.c.raftCurrentTerm
+        same = m["poll"] == self.round and m["term"] == self.c.term
         if same and self.pre_votes and not self.c.is_leader:
             self.pre_votes.add(peer)
             if self.c.is_majority(self.pre_votes):
-                self.c._SyncObj__raftElectionDeadline = 0
+                self.c.election_deadline = 0
 
     def on_request_vote(self, peer: str, m: Message) -> None:
         if (
@@ -161,23 +160,22 @@ class Election:
             and self._meets_minimum((m["last_log_term"], m["last_log_index"]), m["term"])
             and (m["forced"] or not self.refuses_votes())
         ):
-            self.c.adapter._onMessageReceived(Peer(peer), m)
+            self.c.deliver(peer, m)
 
     def on_vote_granted(self, peer: str, m: Message) -> None:
-        current = m["term"] == self.c.raftCurrentTerm
+        current = m["term"] == self.c.term
         if current and peer in self.c.voters and peer not in self.votes:
             self.votes.add(peer)  # pysyncobj counts messages, not distinct voters
-            self.c.adapter._onMessageReceived(Peer(peer), m)
+            self.c.deliver(peer, m)
 
     def on_newer_term(self, peer: str, m: Message) -> None:
-        if m["term"] > self.c.raftCurrentTerm:
+        if m["term"] > self.c.term:
             # A vote request that cannot be granted makes pysyncobj adopt the term and step down.
-            request = {"type": "request_vote", "term": m["term"]}
-            last = {"last_log_term": -1, "last_log_index": 0}
-            self.c.adapter._onMessageReceived(Peer(peer), {**request, **last})
+            last = Message(last_log_term=-1, last_log_index=0)
+            self.c.deliver(peer, {"type": Kind.REQUEST_VOTE, "term": m["term"], **last})
 
     def on_timeout_now(self, peer: str, m: Message) -> None:
         c = self.c
-        if m["term"] == c.raftCurrentTerm and not c.is_leader and c.name in c.voters:
-            self.forced, c._SyncObj__raftElectionDeadline = True, 0
+        if m["term"] == c.term and not c.is_leader and c.name in c.voters:
+            self.forced, c.election_deadline = True, 0
             c.tick()

@@ -6,7 +6,7 @@ There are four modes:
 - `index` (ReadIndex): the leader confirms its leadership with one round of heartbeats.
 - `lease`: the leader skips that round while the lease from an earlier one is valid.
 - `quorum`: the node asks a majority for the ends of their logs, and needs no leader.
-- `copies`: waits until a given number of nodes have the committed entries (ack_wait.py).
+- `copies`: waits until a given number of nodes have the committed entries (AckWait).
 
 A quorum read can be limited to one document. It completes at once if a majority has the same stamp
 for it and no unapplied entry that may change it. In mode `copies`, which is for writes, the number
@@ -17,9 +17,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-Message = dict[str, Any]
+from velocity.py.cluster.raft.messages import Kind, Message
+
+if TYPE_CHECKING:
+    from velocity.py.cluster.raft.consensus import Consensus
 
 
 @dataclass
@@ -30,13 +33,13 @@ class _Read:
     committed: int  # the local commit index when the read began
     target: tuple[int, int] | None = None  # the (term, index) to apply first; term 0 matches any
     sent_at: float = -1e9
-    log_ends: dict[str, Message] = field(default_factory=dict)  # responses to a quorum read
+    log_ends: dict[str, dict[str, Any]] = field(default_factory=dict)  # of a quorum read
 
 
 class ReadIndex:
     """The pending read barriers of this node and, on the leader, those of its followers."""
 
-    def __init__(self, consensus: Any) -> None:
+    def __init__(self, consensus: Consensus) -> None:
         self.c, self._clock = consensus, consensus.clock
         # Random, so that a response to a request from before a restart does not match.
         self.number: int = consensus.rng.getrandbits(40) << 20
@@ -63,9 +66,7 @@ class ReadIndex:
         c, clock = self.c, self._clock
         if clock() >= self.local_reads_until:
             return False
-        # Hot path: read the attributes directly, without the calls of the properties.
-        caught_up: bool = c._SyncObj__raftCommitIndex <= c._SyncObj__raftLastApplied
-        return caught_up
+        return c.commit_index <= c.last_applied
 
     def _extend_lease(self, sent: float) -> None:
         """Extend the lease: a majority has acknowledged a message that was sent at `sent`."""
@@ -86,7 +87,7 @@ class ReadIndex:
         if mode == "lease" and self.can_read_locally():
             done()
             return self.number
-        self.reads[self.number] = _Read(done, mode, document, self.c.raftCommitIndex)
+        self.reads[self.number] = _Read(done, mode, document, self.c.commit_index)
         self._request(self.number)
         return self.number
 
@@ -111,7 +112,7 @@ class ReadIndex:
         """
         if self.c.is_leader and len(self.c.voters) == 1:
             self._extend_lease(self.c.clock())
-        index = self.c.raftLastApplied  # first: applying it may have ended the trust
+        index = self.c.last_applied  # first: applying it may have ended the trust
         if not self.reads or not self.c.divergence.trusted:
             return
         applied = self.c.log.term_at(index), index
@@ -129,26 +130,24 @@ class ReadIndex:
             self._check_quorum(read)
             voters = {name for end in read.log_ends.values() for name in end["voters"]}
             for name in sorted(voters - set(read.log_ends)):
-                c.send(name, {"type": "end", "number": number, "document": read.document})
+                c.send(
+                    name,
+                    {"type": Kind.LOG_END_REQUEST, "number": number, "document": read.document},
+                )
         elif read.mode == "copies":
-            request = {"number": number, "index": read.committed, "count": read.document}
-            if c.is_leader:
-                c.ack_wait.on_request(c.name, request)
-            elif c.leader is not None:
-                c.send(c.leader, {"type": "copies", **request})
-        elif c.is_leader:
-            self.on_read(c.name, {"number": number, "mode": read.mode})
-        elif c.leader is not None:
-            c.send(c.leader, {"type": "read", "number": number, "mode": read.mode})
+            acks = Message(number=number, index=read.committed, count=read.document)
+            c.to_leader({"type": Kind.AWAIT_ACKS, **acks})
+        else:
+            c.to_leader({"type": Kind.READ_INDEX, "number": number, "mode": read.mode})
 
     def on_read(self, peer: str, m: Message) -> None:
         c = self.c
         if not c.is_leader or not c.has_committed_in_term():
             return
         if m["mode"] == "lease" and c.clock() < self.lease_until or len(c.voters) == 1:
-            self.grant(peer, m["number"], c.raftCommitIndex)
+            self.grant(peer, m["number"], c.commit_index)
         else:  # granted once a majority has acknowledged a message sent after this point
-            self.rounds.append((c.sequence + 1, peer, m["number"], c.raftCommitIndex))
+            self.rounds.append((c.sequence + 1, peer, m["number"], c.commit_index))
 
     def on_ack(self, peer: str, echo: Sequence[Any]) -> None:
         """Record that a follower has acknowledged the message with this sequence and send time."""
@@ -171,7 +170,7 @@ class ReadIndex:
             self.on_read_granted(peer, {"number": number, "index": index})
         else:
             self.c.awaited_index = max(self.c.awaited_index, index)
-            self.c.send(peer, {"type": "granted", "number": number, "index": index})
+            self.c.send(peer, {"type": Kind.READ_GRANTED, "number": number, "index": index})
 
     def on_read_granted(self, peer: str, m: Message) -> None:
         read = self.reads.get(m["number"])
@@ -183,9 +182,9 @@ class ReadIndex:
 
         The document's stamp costs a read, and is useful only in that case.
         """
-        return any(end["last"][1] > self.c.raftLastApplied for end in read.log_ends.values())
+        return any(end["last"][1] > self.c.last_applied for end in read.log_ends.values())
 
-    def _log_end(self, document: Any, with_stamp: bool = True) -> Message:
+    def _log_end(self, document: Any, with_stamp: bool = True) -> dict[str, Any]:
         """Return this node's response to a quorum read.
 
         `last` is the position of the last entry, committed or not, or of the last one that may
@@ -195,7 +194,7 @@ class ReadIndex:
         c = self.c
         if document is None:
             return {"last": c.log.last_position, "voters": c.voters, "state": None}
-        index = c.raftLastApplied
+        index = c.last_applied
         last = c.machine.last_entry_for(document, c.log.entries_from(index + 1))
         readable = not c.applier.tasks and c.divergence.trusted  # and without waiting
         stamp = c.machine.stamp_of(document) if last is None and with_stamp and readable else None
@@ -206,8 +205,8 @@ class ReadIndex:
         if self.c.divergence.forked or self.c.election.minimum is not None:
             return
         end = self._log_end(m["document"])
-        self.c.awaited_index = max(self.c.awaited_index, self.c.raftCommitIndex)
-        self.c.send(peer, {"type": "ends", "number": m["number"], "end": end})
+        self.c.awaited_index = max(self.c.awaited_index, self.c.commit_index)
+        self.c.send(peer, {"type": Kind.LOG_END, "number": m["number"], "end": end})
 
     def on_log_end(self, peer: str, m: Message) -> None:
         if read := self.reads.get(m["number"]):
@@ -230,3 +229,42 @@ class ReadIndex:
             self.c.is_majority(read.log_ends, voters) for voters in configurations
         ):
             read.target = max(tuple(end["last"]) for end in read.log_ends.values())
+
+
+class AckWait:
+    """Requests to wait until more nodes than a majority have persisted a write (`quorum_size`).
+
+    Only the leader knows the match indexes, so a node repeats its request until it is granted.
+    """
+
+    def __init__(self, consensus: Consensus) -> None:
+        self.c = consensus
+        # (peer, request number) -> (time received, log index, required acknowledgements)
+        self.pending: dict[tuple[str, int], tuple[float, int, int]] = {}
+
+    def on_request(self, peer: str, m: Message) -> None:
+        """Queue a request.
+
+        The entry is committed, so every leader has the same one at that index.
+        """
+        if self.c.is_leader:
+            self.pending[peer, m["number"]] = self.c.clock(), m["index"], m["count"]
+
+    def serve(self) -> None:
+        """Grant the requests that have enough acknowledgements.
+
+        Expired requests are dropped, and their senders retry.
+        """
+        c = self.c
+        for (peer, number), (received, index, count) in list(self.pending.items()):
+            if not c.is_leader or c.clock() > received + c.timing.election_timeout:
+                del self.pending[peer, number]
+            elif self._count_acks(index) >= count:
+                del self.pending[peer, number]
+                c.read_index.grant(peer, number, index)
+
+    def _count_acks(self, index: int) -> int:
+        c = self.c
+        return sum(
+            name == c.name or c.match_index(name) >= index for name in c.log.latest_members()[1].all
+        )

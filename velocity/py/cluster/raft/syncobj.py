@@ -1,6 +1,7 @@
-"""A private copy of pysyncobj's main module, with its clock and journal replaced.
+"""The adapter for pysyncobj. No other module uses its private members.
 
-A program that uses pysyncobj itself is not affected.
+It loads a private copy of pysyncobj's main module, with the clock and the journal replaced, so a
+program that uses pysyncobj itself is not affected.
 """
 
 from __future__ import annotations
@@ -13,11 +14,17 @@ import threading
 import time
 import zlib
 from collections.abc import Callable
+from random import Random
 from typing import Any
 
 from velocity._core.errors import ConfigError
+from velocity.py.cluster.raft.log import RaftLog
+from velocity.py.cluster.raft.messages import Message
+from velocity.py.cluster.raft.timing import Timing
 from velocity.py.runtime.extras import missing_extra
+from velocity.py.runtime.threads import no_op
 
+ENTRY_MAX = 8 << 20  # bytes; pysyncobj would pickle larger entries
 VERSION = "0.3.17"
 SOURCE_SHA256 = "e8bdf06797085d734df86e24ab4802fe87893dff77268565ec036f7ad4a1cfe4"
 
@@ -69,10 +76,10 @@ class _Peer(syncobj.Node, int):  # type: ignore[misc]
         return int.__new__(cls, zlib.crc32(name.encode()))
 
 
-Peer = functools.cache(_Peer)
+_peer = functools.cache(_Peer)
 
 
-class NoSerializer:
+class _NoSerializer:
     """Replaces pysyncobj's serializer, which disables its own snapshots."""
 
     def checkSerializing(self) -> tuple[int, None]:
@@ -85,18 +92,137 @@ class NoSerializer:
         pass
 
 
-class NoPoller:
+class _NoPoller:
     def poll(self, timeout: float) -> None:
         pass
 
 
-class TransportAdapter(syncobj.Transport):  # type: ignore[misc]
+class _Transport(syncobj.Transport):  # type: ignore[misc]
     """Intercepts every message that pysyncobj sends."""
 
-    def __init__(self, send: Callable[[str, dict[str, Any]], None]) -> None:
+    def __init__(self, send: Callable[[str, Message], None]) -> None:
         syncobj.Transport.__init__(self, None, None, [])
         self._send = send
 
-    def send(self, node: Any, message: dict[str, Any]) -> bool:
+    def send(self, node: Any, message: Message) -> bool:
         self._send(node.id, message)
         return True
+
+
+# pysyncobj's private attributes, by our names. Both names share a slot, so no access costs a call.
+_SHARED = {
+    "term": "_SyncObj__raftCurrentTerm",
+    "commit_index": "_SyncObj__raftCommitIndex",
+    "last_applied": "_SyncObj__raftLastApplied",
+    "election_deadline": "_SyncObj__raftElectionDeadline",
+}
+
+
+class SyncObjAdapter(syncobj.SyncObj):  # type: ignore[misc]
+    """The part of a Raft node that pysyncobj implements. Nodes are identified by name."""
+
+    __slots__ = tuple(_SHARED)
+    term: int
+    commit_index: int
+    last_applied: int
+    election_deadline: float
+
+    def __init__(
+        self, name: str, log: RaftLog, clock: Callable[[], float], rng: Random, timing: type[Timing]
+    ) -> None:
+        self.name, self.log, self.clock, self.rng, self.timing = name, log, clock, rng, timing
+
+    def start(
+        self,
+        send: Callable[[str, Message], None],
+        apply_committed: Callable[[], None],
+        on_role_change: Callable[[], None],
+        on_elected: Callable[[], None],
+    ) -> None:
+        """Initialize pysyncobj from the log. It makes these calls from then on."""
+        syncobj_time.clock = self.clock
+        self._transport, self._elected = _Transport(send), on_elected
+        conf = syncobj.SyncObjConf(
+            autoTick=False,
+            journalFile=self.log,
+            pollerType="select",
+            onStateChanged=lambda old, new: on_role_change(),
+            appendEntriesPeriod=self.timing.heartbeat,
+            raftMinTimeout=self.timing.election_timeout,
+            raftMaxTimeout=self.timing.election_timeout_max,
+            connectionTimeout=self.timing.election_timeout_max,  # unused, but validated
+            leaderFallbackTimeout=self.timing.quorum_timeout,
+            appendEntriesBatchSizeBytes=ENTRY_MAX + 1,
+        )
+        super().__init__(_peer(self.name), [], transport=self._transport, conf=conf)
+        self._poller, self._SyncObj__serializer = _NoPoller(), _NoSerializer()
+        self._SyncObj__applyLogEntries = apply_committed
+        self._checkCommandsToApply = no_op  # pysyncobj's command queue is not used
+
+    def __dir__(self) -> list[str]:
+        return []  # skips pysyncobj's search for replicated methods
+
+    def _SyncObj__onBecomeLeader(self) -> None:
+        super()._SyncObj__onBecomeLeader()
+        self._elected()
+
+    def _SyncObj__generateRaftTimeout(self) -> float:
+        return self.rng.uniform(self.timing.election_timeout, self.timing.election_timeout_max)
+
+    @property
+    def is_leader(self) -> bool:
+        return bool(self._SyncObj__raftState == syncobj._RAFT_STATE.LEADER)
+
+    @property
+    def leader(self) -> str | None:
+        """The name of the last known leader."""
+        node = self._getLeader()
+        return None if node is None else str(node.id)
+
+    def advance(self) -> None:
+        """Campaign, commit, apply and send heartbeats, as far as these are due."""
+        self._onTick(0.0)
+
+    def deliver(self, peer: str, message: Message) -> None:
+        self._transport._onMessageReceived(_peer(peer), message)
+
+    def send_entries(self) -> None:
+        self._SyncObj__sendAppendEntries()
+
+    def set_vote(self, name: str) -> None:
+        self._SyncObj__setCurrentTerm(self.term, name)
+
+    def step_down(self) -> None:
+        self._SyncObj__setState(syncobj._RAFT_STATE.FOLLOWER)
+        self._SyncObj__raftLeader = None
+
+    def next_index(self, name: str) -> int | None:
+        index: int | None = self._SyncObj__raftNextIndex.get(_peer(name))
+        return index
+
+    def set_next_index(self, name: str, index: int) -> None:
+        self._SyncObj__raftNextIndex[_peer(name)] = index
+
+    def match_index(self, name: str) -> int:
+        return int(self._SyncObj__raftMatchIndex.get(_peer(name), 0))
+
+    def forget_progress(self, name: str) -> None:
+        """Stop relying on a follower's earlier acknowledgements: it may have lost entries."""
+        if _peer(name) in self._SyncObj__raftMatchIndex:
+            self._SyncObj__raftMatchIndex[_peer(name)] = 0
+
+    def set_peers(self, voters: set[str], learners: set[str]) -> None:
+        """Replace the other members. pysyncobj calls learners read-only nodes."""
+        for name in sorted({node.id for node in self.readonlyNodes} - learners):
+            self._transport._onReadonlyNodeDisconnected(_peer(name))
+        for name in sorted({node.id for node in self.otherNodes} - voters):
+            self._SyncObj__doChangeCluster(("rem", name, _peer(name)))
+        for name in sorted(voters - {node.id for node in self.otherNodes}):
+            self._SyncObj__doChangeCluster(("add", name, _peer(name)))
+            self._transport._onNodeConnected(_peer(name))
+        for name in sorted(learners - {node.id for node in self.readonlyNodes}):
+            self._transport._onReadonlyNodeConnected(_peer(name))
+
+
+for _ours, _theirs in _SHARED.items():
+    setattr(SyncObjAdapter, _theirs, getattr(SyncObjAdapter, _ours))

@@ -24,6 +24,7 @@ from velocity.py.api.watch import MakeEvent
 from velocity.py.embedded.collection import EmbeddedCollection, direct
 from velocity.py.records.change_event import ChangeEvent
 from velocity.py.rpc.session import handle_of
+from velocity.py.runtime.threads import no_op
 
 # The ranges of sequence numbers. Those of an engine, which 0.1.0 issued, are below both. All stay
 # below 2**53, so that they are exact in JSON.
@@ -83,7 +84,7 @@ class History:
         self._marker_id, self.reading = marker_id, reading
         self.changed = threading.Condition(threading.Lock())
         self.closed = False
-        self.check_serving: Callable[[], object] = int  # raises if changes must not be delivered
+        self.check_serving: Callable[[], object] = no_op  # raises if changes must not be delivered
 
     def advance(self, tip: Tip) -> None:
         with self.changed:
