@@ -20,7 +20,7 @@ from velocity._core.engine import (
     RemoteNames,
     exchange,
 )
-from velocity._core.errors import SchemaError, collection_dropped_error
+from velocity._core.errors import NotFoundError, SchemaError, collection_dropped_error
 from velocity._core.interrupts import reraise_interrupt
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import METHODS
@@ -165,7 +165,11 @@ class FastPathCalls(FastPathClient):
             if failed.failure is Failure.DISCONNECTED:  # the call itself was not sent
                 failed.failure = Failure.NOT_EXECUTED
             raise
-        if result_of(reply) != number:
+        try:
+            current = result_of(reply)
+        except NotFoundError:
+            current = None
+        if current != number:
             raise collection_dropped_error(name)
         edits, renames = (each in connection.server_info.features for each in (EDITS, RENAMES))
         names = RemoteNames(name, number, self.backend.default, edits, renames)
