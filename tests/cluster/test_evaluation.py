@@ -13,8 +13,8 @@ import velocity
 from support.cluster.clusters import Cluster
 from support.waiting import DEADLINE, eventually
 from velocity import BatchOperation
-from velocity.py.cluster.raft.consensus import DATA
 from velocity.py.cluster.raft.entries import CallBatch, unpack
+from velocity.py.cluster.raft.log import DATA
 from velocity.py.cluster.raft.members import REPLICA_META, Members
 from velocity.py.cluster.state.closed import deterministic_part, is_deterministic_filter
 from velocity.py.cluster.state.replica import Replica

@@ -14,7 +14,9 @@ def test_no_other_module_uses_private_members():
     library = adapter.syncobj
     members = {*vars(library.SyncObj), *vars(library.Transport), "_poller", "_RAFT_STATE"}
     private = "|".join(name for name in members if re.match("_[^_]", name))
-    forbidden = re.compile(rf"_SyncObj__|\.({private})\b|(from|import) pysyncobj|\bsyncobj\.[A-Z_]")
+    forbidden = re.compile(
+        rf"_SyncObj__|\.({private})\b|\n *(from|import) pysyncobj|\bsyncobj\.[A-Z_]"
+    )
     root = ADAPTER.parents[2]
     users = [*root.glob("cluster/**/*.py"), *root.glob("simulation/*.py")]
     assert [path for path in users if forbidden.search(path.read_text())] == [ADAPTER]

@@ -8,23 +8,28 @@ from __future__ import annotations
 
 import os
 import shutil
+from contextlib import closing
 
 from velocity._core.engine import CollectionBase, Engine
 from velocity._core.errors import ConfigError
 from velocity.py.api.database import VelocityDB
 from velocity.py.backup.create import backup
 from velocity.py.backup.restore import restore
+from velocity.py.cluster.node.log_store import EngineLogStore
 from velocity.py.cluster.raft.members import REPLICA_META, Members
+from velocity.py.cluster.raft.versions import supported_versions
 from velocity.py.cluster.state.replica import APPLIED, MEMBERS
 from velocity.py.config.cluster import ClusterConfig
 from velocity.py.config.settings import Config
+from velocity.py.embedded.backend import EmbeddedBackend
 from velocity.py.embedded.indexes import stored_indexes
 from velocity.py.embedded.search.index import drop_index
-from velocity.py.records.enums import Consistency
+from velocity.py.records.enums import Consistency, StorageMode
 from velocity.py.runtime.files import retry_interrupted, sync_directory
 
 # The log starts after this index, so that an empty node never appears to have the existing data.
 START_INDEX = 2
+UNUSED_ADDRESS = "localhost:0"  # the node reports its address when it starts
 
 
 def bootstrap(engine: Engine, config: Config, cluster: ClusterConfig) -> None:
@@ -88,3 +93,19 @@ def _copy(engine: Engine, config: Config, target: str, local: list[str], members
         replica.flush()
     retry_interrupted(os.rename, staging, target)
     sync_directory(os.path.dirname(target))
+
+
+def create_cluster(directory: str, name: str) -> None:
+    """Make `name` the only member of a new cluster, with the data that the directory has.
+
+    Raises ConfigError if the directory already belongs to a node.
+    """
+    cluster = ClusterConfig(name, UNUSED_ADDRESS)
+    members = Members((name,), version=supported_versions()[0])
+    journal = os.path.join(directory, "journal")
+    if os.path.exists(journal):
+        raise ConfigError(f"{directory} is already the data directory of a cluster node")
+    config = Config(directory, storage_mode=StorageMode.PERSISTENT)
+    with closing(EmbeddedBackend(config)) as local:
+        bootstrap(local.engine, config, cluster)
+        EngineLogStore(journal, name, members, 1).close()

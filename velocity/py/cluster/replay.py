@@ -12,7 +12,6 @@ from contextlib import closing, contextmanager
 
 from velocity.py.api.database import VelocityDB
 from velocity.py.cluster.node.log_store import BASE, EngineLogStore
-from velocity.py.cluster.raft.consensus import DATA
 from velocity.py.cluster.raft.log import RaftLog
 from velocity.py.cluster.raft.members import Members
 from velocity.py.cluster.raft.versions import check_version
@@ -41,9 +40,8 @@ def open_stopped(directory: str) -> Iterator[tuple[RaftLog, DocumentStateMachine
 
 def replay(log: RaftLog, state: DocumentStateMachine) -> None:
     """Apply all entries that the state lacks."""
-    for command, index, term in log.entries_from(state.applied[0] + 1):
-        data = command[1:] if command[:1] == DATA else None
-        state.apply(index, term, data, log.members_at(index))
+    for entry in log.entries_from(state.applied[0] + 1):
+        state.apply(entry.log_index, entry.term, entry.data(), log.members_at(entry.log_index))
 
 
 def _release(journal: str) -> str:

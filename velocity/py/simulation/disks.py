@@ -9,7 +9,6 @@ import struct
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from velocity.py.cluster.raft.consensus import DATA
 from velocity.py.cluster.raft.log import LogEntry, PersistentState
 from velocity.py.cluster.raft.members import Members
 
@@ -169,7 +168,7 @@ class SimulatedStateMachine:
         found = [
             (entry.term, entry.log_index)
             for entry in entries
-            if entry.command[:1] == DATA and REQUEST.unpack(entry.command[1:])[2] == document
+            if (data := entry.data()) and REQUEST.unpack(data)[2] == document
         ]
         return found[-1] if found else None
 

@@ -289,7 +289,7 @@ def run_resync(options: argparse.Namespace) -> int:
 
 
 def run_init(options: argparse.Namespace) -> int:
-    from velocity.py.cluster.create import create_cluster  # requires the cluster extra
+    from velocity.py.cluster.bootstrap import create_cluster
 
     path = data_dir(options)
     create_cluster(path, options.node_id)
@@ -302,7 +302,7 @@ def run_init(options: argparse.Namespace) -> int:
 
 
 def run_position(options: argparse.Namespace) -> int:
-    from velocity.py.cluster.position import position_of  # requires the cluster extra
+    from velocity.py.cluster.recover import position_of
 
     path = data_dir(options)
     check_exists(path)
@@ -323,7 +323,7 @@ def run_position(options: argparse.Namespace) -> int:
 
 
 def run_recover(options: argparse.Namespace) -> int:
-    from velocity.py.cluster.recover import recover  # requires the cluster extra
+    from velocity.py.cluster.recover import recover
 
     path = data_dir(options)
     check_exists(path)

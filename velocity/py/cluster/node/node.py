@@ -25,13 +25,12 @@ from velocity.py.cluster.node.clock import ClusterClock
 from velocity.py.cluster.node.driver import Driver
 from velocity.py.cluster.node.identity import Identity
 from velocity.py.cluster.node.log_store import EngineLogStore
-from velocity.py.cluster.node.machine import NodeStateMachine
 from velocity.py.cluster.node.peers import Peers
 from velocity.py.cluster.node.proposals import EXPIRE, RETRY_INTERVAL, ProposalQueue
 from velocity.py.cluster.node.readers import ReadQueue
 from velocity.py.cluster.node.request_scope import current
 from velocity.py.cluster.node.transport import PeerRejectedError, Transport
-from velocity.py.cluster.raft.consensus import DATA, Consensus
+from velocity.py.cluster.raft.consensus import Consensus
 from velocity.py.cluster.raft.entries import CallBatch, unpack, with_time
 from velocity.py.cluster.raft.log import RaftLog
 from velocity.py.cluster.raft.members import Members
@@ -39,6 +38,7 @@ from velocity.py.cluster.raft.messages import Kind, Message
 from velocity.py.cluster.raft.syncobj import ENTRY_MAX
 from velocity.py.cluster.raft.timing import timing_for
 from velocity.py.cluster.raft.versions import check_version, supported_versions
+from velocity.py.cluster.state.machine import DocumentStateMachine
 from velocity.py.cluster.state.replica import Failure, Reply
 from velocity.py.config.cluster import ClusterConfig
 from velocity.py.rpc.deadline import bounded
@@ -99,7 +99,7 @@ class Node(Driver):
             check_version(log.latest_members()[1].version)
             if log.first_index <= 1:  # the directory, not the settings, says how the node began
                 members, start = log.members_at(log.first_index), log.first_index
-            self.state = NodeStateMachine(
+            self.state = DocumentStateMachine(
                 data_dir, settings, self.name, members, start, self._on_applied
             )
         except BaseException:
@@ -505,8 +505,8 @@ class Node(Driver):
 
     def _last_stamp(self) -> int:
         """Return the time of the newest entry in the log, or 0."""
-        commands = (entry.command for entry in reversed(self._consensus.log.entries))
-        return next((unpack(each[1:]).time for each in commands if each[:1] == DATA), 0)
+        entries = reversed(self._consensus.log.entries)
+        return next((unpack(data).time for each in entries if (data := each.data())), 0)
 
     # --- driving Raft: on any thread that holds the drive lock ---
 

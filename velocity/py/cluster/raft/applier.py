@@ -70,7 +70,8 @@ class Applier:
             return  # a snapshot must not be older than the state that it replaces
         quick_until = self.queued + QUICK_MAX
         for index in range(self.queued + 1, c.commit_index + 1):
-            term, data, members = c.entry_at(index)
+            entry = c.log[index - c.log.first_index]
+            term, data, members = entry.term, entry.data(), c.log.members_at(index)
             self.queued = index
             if not self.tasks and index <= quick_until and c.machine.is_quick(data):
                 self._apply(index, term, data, members)

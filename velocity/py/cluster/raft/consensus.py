@@ -20,7 +20,7 @@ from velocity.py.cluster.raft.checksums import Checksums
 from velocity.py.cluster.raft.divergence import FORKED, Divergence
 from velocity.py.cluster.raft.install_snapshot import SnapshotTransfer
 from velocity.py.cluster.raft.lag import LagEstimator
-from velocity.py.cluster.raft.log import RaftLog
+from velocity.py.cluster.raft.log import DATA, RaftLog
 from velocity.py.cluster.raft.members import Members
 from velocity.py.cluster.raft.membership import Membership
 from velocity.py.cluster.raft.messages import Kind, Message, append_entries
@@ -29,8 +29,6 @@ from velocity.py.cluster.raft.read_index import AckWait, ReadIndex
 from velocity.py.cluster.raft.state_machine import StateMachine
 from velocity.py.cluster.raft.syncobj import ENTRY_MAX, SyncObjAdapter, syncobj_time
 from velocity.py.cluster.raft.timing import Timing
-
-DATA = b"\x10"  # type byte of an entry for the state machine
 
 
 class Consensus(SyncObjAdapter):
@@ -184,11 +182,6 @@ class Consensus(SyncObjAdapter):
 
     def append(self, command: bytes) -> None:
         self.log.add(command, self.log.last_index + 1, self.term)
-
-    def entry_at(self, index: int) -> tuple[int, bytes | None, Members]:
-        """Return the term, the data and the configuration of an entry, for the state machine."""
-        command, _, term = self.log[index - self.log.first_index]
-        return term, command[1:] if command[:1] == DATA else None, self.log.members_at(index)
 
     def has_committed_in_term(self) -> bool:
         """Whether an entry of the current term is committed.

@@ -12,6 +12,7 @@ from typing import Any, NamedTuple, Protocol
 from velocity._core.errors import CorruptionError
 from velocity.py.cluster.raft.members import MEMBERS, Members, unpack_members
 
+DATA = b"\x10"  # type byte of an entry for the state machine
 # The remedy for a node that has lost data.
 REPLACE_NODE = "Start the node with an empty data directory, so that it joins its cluster again"
 
@@ -22,6 +23,10 @@ class LogEntry(NamedTuple):
     command: bytes
     log_index: int
     term: int
+
+    def data(self) -> bytes | None:
+        """Return the input of the state machine, or None if the entry is Raft's own."""
+        return self.command[1:] if self.command[:1] == DATA else None
 
 
 class PersistentState(NamedTuple):

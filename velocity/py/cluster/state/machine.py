@@ -9,6 +9,7 @@ entries are applied only to it until it has caught up.
 from __future__ import annotations
 
 import os
+import re
 import shutil
 from collections.abc import Callable, Sequence
 from glob import escape as glob_escape
@@ -26,7 +27,7 @@ from velocity.py.cluster.state.chunks import merge_arguments
 from velocity.py.cluster.state.eventual import EventualConfig, EventualDatabase, Layout
 from velocity.py.cluster.state.last_write_wins import BATCH_SIZE, Merger, write_row
 from velocity.py.cluster.state.outbox import Payload
-from velocity.py.cluster.state.replica import APPLIED, Replica, Reply, is_merge
+from velocity.py.cluster.state.replica import APPLIED, BY_ID, Replica, Reply, is_merge
 from velocity.py.cluster.state.snapshots import Snapshot, SnapshotSink
 from velocity.py.embedded.collection import direct
 from velocity.py.records.enums import Consistency
@@ -35,6 +36,13 @@ from velocity.py.wire.values import encoded
 
 _MERGE = MERGE.encode()
 STORE_INTERVAL = 1000  # the merger's applied index is stored this often if there are no merges
+QUICK_BYTES = 64 << 10  # limit on an entry that is applied within a tick
+
+# Matches a write of one document by id. A call is its number of fields, followed by its method.
+_BY_ID = re.compile(
+    b".(?:%b)" % b"|".join(re.escape(encoded({"method": name})[1:]) for name in sorted(BY_ID)),
+    re.DOTALL,
+)
 
 
 class DocumentStateMachine:
@@ -210,6 +218,17 @@ class DocumentStateMachine:
     def checksum(self) -> int:
         """Return the checksum of the quorum and strong collections as of `replica.applied`."""
         return self.replica.checksum()
+
+    def is_quick(self, data: bytes | None) -> bool:
+        if data is None:
+            return True
+        return len(data) <= QUICK_BYTES and all(map(_BY_ID.match, unpack(data).calls))
+
+    def checksum_at(self, index: int) -> int | None:
+        # After a crash or a snapshot, the replica may be ahead, or in the middle of an entry.
+        tip = self.replica.history.tip
+        exact = self.replica.applied[0] == index and tip.begun == tip.applied
+        return self.checksum() if exact else None
 
     def set_clock(self, now_ns: int) -> None:
         """Set the cluster's time, at which reads of the replica evaluate expiry."""

@@ -6,6 +6,7 @@ Entries of protocol version 1 may have any call.
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from itertools import chain
@@ -13,14 +14,19 @@ from typing import Any, NamedTuple
 
 from velocity._core.codec import sized_split
 from velocity._core.document import Document
-from velocity._core.errors import ConflictError, CorruptionError, QueryError, VelocityError
+from velocity._core.errors import (
+    ConflictError,
+    CorruptionError,
+    DatabaseClosedError,
+    QueryError,
+    VelocityError,
+)
 from velocity.py.api.backend import Op
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.filtered_writes import CompiledUpdate
 from velocity.py.cluster.state.claims import ahead_of, choose
 from velocity.py.cluster.state.closed import is_deterministic
 from velocity.py.cluster.state.collections import ReplicaCollection
-from velocity.py.cluster.state.failures import is_local
 from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.language.arguments import Sort
 from velocity.py.rpc.dispatch import execute, parse
@@ -36,6 +42,13 @@ Named = list[Any]  # the name and the number of a collection
 # A collection, a deterministic filter, a sort, and a key. With a sort, only matches before
 # that key count.
 Search = tuple[Named, Mapping[str, Any], Sort, bytes]
+RECURSION_LIMIT = 1000  # Python's default, which suffices for any value that can be stored
+
+# These depend on the disk, the memory, the threads, the installation or the warning filters.
+_LOCAL = (
+    CorruptionError, DatabaseClosedError, OSError, MemoryError, RuntimeError, SystemError,
+    ImportError, Warning,
+)  # fmt: skip
 
 
 class Pause(NamedTuple):
@@ -160,3 +173,12 @@ class Operations:
         for each in encoded:
             kind, named, id, ttl, expected, fields = decoded(each)["args"]
             yield kind, self._collection(named), id, fields, ttl, expected
+
+
+def is_local(error: BaseException) -> bool:
+    """Whether other nodes may have applied the call that raised `error`, so that this one must
+    stop. Any other error follows from the call and the replicated data.
+    """
+    if isinstance(error, RecursionError):
+        return sys.getrecursionlimit() < RECURSION_LIMIT
+    return isinstance(error, _LOCAL)

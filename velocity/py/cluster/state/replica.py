@@ -38,15 +38,13 @@ from velocity._core.waiting import steady_clock
 from velocity.py.api.backend import Backend
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import MERGE, METHODS, Access, method_names
-from velocity.py.cluster.raft.consensus import DATA
 from velocity.py.cluster.raft.entries import CallBatch, unpack
 from velocity.py.cluster.raft.log import LogEntry
 from velocity.py.cluster.raft.members import REPLICA_META, Members
 from velocity.py.cluster.state.checksum import Checksum
 from velocity.py.cluster.state.collections import ReplicaCollection
-from velocity.py.cluster.state.failures import is_local
 from velocity.py.cluster.state.history import History, Tip, last_begun, sequence_of
-from velocity.py.cluster.state.operations import RECORDS, Operations
+from velocity.py.cluster.state.operations import RECORDS, Operations, is_local
 from velocity.py.cluster.state.replica_backend import (
     ReplicaBackend,
     ReplicaConfig,
@@ -387,8 +385,8 @@ class Replica:
     def last_entry_for(self, document: Any, entries: Sequence[LogEntry]) -> tuple[int, int] | None:
         """As StateMachine.last_entry_for. `document` is a collection name and an ID."""
         for entry in reversed(entries):
-            if entry.command[:1] == DATA:
-                calls = map(decoded, unpack(entry.command[1:]).calls)
+            if data := entry.data():
+                calls = map(decoded, unpack(data).calls)
                 if any(may_change(call, *document) for call in calls):
                     return entry.term, entry.log_index
         return None
