@@ -16,6 +16,8 @@ from support.faults import fault
 from support.waiting import DEADLINE, repeat_until
 from velocity._core import engine
 from velocity._core.codec import sized_join
+from velocity.py.backup.create import open_backup
+from velocity.py.backup.restore import building
 from velocity.py.cluster.raft.entries import CallBatch
 from velocity.py.cluster.raft.members import Members
 from velocity.py.cluster.state.replica import Failure, Replica
@@ -182,6 +184,30 @@ def test_a_snapshot_keeps_numbers_and_documents_that_this_clock_has_expired(foll
         other.watch(last)
     floor = lost.value.floor
     assert described(other.events(floor)) == described(one.events(last))
+
+
+@pytest.mark.slow
+def test_the_snapshot_after_any_entry_passes_verification(follower):
+    one, other = follower("one"), follower("other")
+    for count in range(1, len(LOG) + 1):
+        one.apply(LOG[:count])
+        other.install_from(one)
+        assert other.replica.checksum() == one.replica.checksum()
+
+
+def test_a_replica_that_is_corrupted_while_it_is_built_is_rejected(follower, tmp_path):
+    one, file, target = follower("one"), str(tmp_path / "backup"), tmp_path / "target"
+    one.apply(LOG[:4])
+    one.replica.db.backup(file)
+    with (
+        pytest.raises(velocity.CorruptionError, match="failed verification"),
+        open_backup(file) as reader,
+        building([(file, reader)], str(target), replica=True) as (built, _),
+    ):
+        built.flush()
+        with open(segments(target)[0], "r+b") as segment:
+            segment.seek(used_size(segments(target)[0]) // 2)
+            segment.write(b"corrupt")
 
 
 def crash_images(crashing, log):

@@ -14,7 +14,7 @@ from support.cluster.replacing import check, counted
 from support.waiting import DEADLINE, eventually
 from velocity import ClusterConfig, Config, VelocityDB
 from velocity.py.api.methods import METHODS
-from velocity.py.cluster.raft.members import MEMBERS, unpack_members
+from velocity.py.cluster.raft.members import CONFIGURATION, unpack_members
 from velocity.py.wire.values import encoded
 
 NEWER = 1, 3
@@ -66,7 +66,7 @@ def test_a_cluster_is_upgraded_node_by_node(tmp_path, monkeypatch):
             lists = [
                 at
                 for at, entry in enumerate(entries)
-                if entry[:1] == MEMBERS and unpack_members(entry).version == 3
+                if entry[:1] == CONFIGURATION and unpack_members(entry).version == 3
             ]
             assert newer.index(True) > lists[0]
         check_old_release_is_rejected(nodes, monkeypatch)

@@ -13,7 +13,7 @@ import velocity
 from support.cluster.deployment import Deployment, retried
 from support.cluster.load import under_load
 from support.waiting import after_expiry, eventually, repeat_until
-from velocity.py.cluster.raft.members import MEMBERS, unpack_members
+from velocity.py.cluster.raft.members import CONFIGURATION, unpack_members
 
 OLD_PYTHON = os.environ.get("VELOCITY_OLD_PYTHON")
 OLD = OLD_PYTHON, "-m", "velocity"
@@ -29,7 +29,7 @@ def protocol_version(nodes, name):
     """Return the version in the newest membership entry of a node's Raft log, or 1 without one."""
     with velocity.open(nodes.directory / name / "journal", read_only=True) as journal:
         entries = [each["data"] for each in journal["log"].scan(start="e")]
-    return [1, *(unpack_members(each).version for each in entries if each[:1] == MEMBERS)][-1]
+    return [1, *(unpack_members(each).version for each in entries if each[:1] == CONFIGURATION)][-1]
 
 
 @pytest.mark.parametrize("leader_first", [True, False], ids=["leader-first", "leader-last"])

@@ -14,10 +14,16 @@ import shutil
 import stat
 import time
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, nullcontext, suppress
 from typing import Any
 
-from velocity._core.engine import BackupReader, CollectionBase, Engine, make_directory
+from velocity._core.engine import (
+    BackupReader,
+    CollectionBase,
+    Engine,
+    make_directory,
+    skip_collection_numbers,
+)
 from velocity._core.errors import (
     BackupError,
     CorruptionError,
@@ -27,6 +33,7 @@ from velocity.py.backup.create import Progress, collection_ids, open_backup, rep
 from velocity.py.backup.verify import verify
 from velocity.py.config.values import path_setting
 from velocity.py.runtime.files import retry_interrupted, sync_directory, sync_file
+from velocity.py.values.clock import fixed_time
 
 WORK = "restore.tmp"  # the subdirectory in which the database is built
 STATE = "restore.state"  # exists until the end: the backup's id and the files to move
@@ -83,7 +90,8 @@ def fill(target: str, chain: Chain, progress: Progress | None) -> int:
 
     def build(path: str) -> None:
         nonlocal documents
-        documents = _build(chain, path, progress)
+        with building(chain, path, progress) as (_, restored):
+            documents = restored
 
     install(target, last["id"], build)
     return documents
@@ -170,21 +178,37 @@ def is_done(target: str, id: bytes) -> bool:
     return False
 
 
-def _build(chain: Chain, path: str, progress: Progress | None) -> int:
-    """Build and verify the database in `path`, and return the number of documents."""
+def create_collections(
+    engine: Engine, listed: Iterable[tuple[int, str, int, bytes]], keep_numbers: bool = False
+) -> dict[int, CollectionBase]:
+    """Create collections of a backup. Return them by their numbers in it, for `load`."""
+    collections = {}
+    for number, name, level, metadata in sorted(listed) if keep_numbers else listed:
+        if keep_numbers:
+            skip_collection_numbers(engine, number)
+        engine.create_collection(name, level, metadata)
+        collections[number] = CollectionBase(engine, name)
+    return collections
+
+
+@contextmanager
+def building(
+    chain: Chain, path: str, progress: Progress | None = None, replica: bool = False
+) -> Iterator[tuple[Engine, int]]:
+    """Build a database in `path`, yield its engine and its number of documents, and verify it.
+
+    A `replica` keeps the numbers of the collections, by which Raft entries name them, and the
+    documents that have expired by this machine's clock, which later entries may still change.
+    """
     make_directory(path)
     last = chain[-1][1]
-    engine = Engine(path, bounded=True, cache_size=CACHE)
-    try:
-        collections: dict[int, CollectionBase] = {}
-        for number, name, level, metadata in last.collections():
-            engine.create_collection(name, level, metadata)
-            collections[number] = CollectionBase(engine, name)
+    engine = Engine(path, bounded=True, cache_size=CACHE, deterministic=replica)
+    with closing(engine), fixed_time(1) if replica else nullcontext():
+        collections = create_collections(engine, last.collections(), keep_numbers=replica)
         _load([reader for _, reader in chain], engine, collections, progress)
         expected = last.summary["documents"]
         documents, expired = _counts(engine, expected)
-    finally:
-        engine.close()
+        yield engine, documents
     report = verify(path)
     found = documents + expired
     if report.errors or found < expected:
@@ -192,7 +216,6 @@ def _build(chain: Chain, path: str, progress: Progress | None) -> int:
             f"{chain[-1][0]}: the restored database failed verification: "
             + (report.errors or [f"expected {expected} documents, found {found}"])[0]
         )
-    return documents
 
 
 def _counts(engine: Engine, expected: int) -> tuple[int, int]:

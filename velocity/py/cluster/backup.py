@@ -13,13 +13,12 @@ from contextlib import contextmanager
 from glob import escape as glob_escape
 from glob import glob
 
-from velocity._core.engine import CollectionBase, Engine
+from velocity._core.engine import Engine
 from velocity._core.errors import BackupError
 from velocity.py.api.database import VelocityDB
 from velocity.py.backup.create import BackupReport, backup, open_backup
-from velocity.py.backup.restore import restore
+from velocity.py.backup.restore import create_collections, restore
 from velocity.py.cluster.raft.members import is_internal
-from velocity.py.cluster.state.last_write_wins import APPLIED
 from velocity.py.cluster.state.replica_backend import stage
 from velocity.py.config.settings import Config
 from velocity.py.config.values import path_setting
@@ -59,7 +58,7 @@ def replayed_copy(parts: Mapping[str, Engine], directory: str | None) -> Iterato
     `parts` are the node's engines by subdirectory. The log must come first, so that a running node
     cannot compact entries that the copy of its state lacks.
     """
-    from velocity.py.cluster.replay import open_stopped, replay  # requires the cluster extra
+    from velocity.py.cluster.replay import open_stopped, replay  # slow to import
 
     with tempfile.TemporaryDirectory(prefix=TEMPORARY_PREFIX, dir=directory) as work:
         file = os.path.join(work, "part")
@@ -68,7 +67,7 @@ def replayed_copy(parts: Mapping[str, Engine], directory: str | None) -> Iterato
             backup(engine, file)
             target = os.path.join(work, name)
             if name == "replicated":
-                retry_interrupted(os.rename, stage(file, target, APPLIED), target)
+                retry_interrupted(os.rename, stage(file, target), target)
             else:
                 restore(file, target)
             retry_interrupted(os.unlink, file)
@@ -106,10 +105,6 @@ def backup_node(
 def _add(db: VelocityDB, engine: Engine, part: str) -> None:
     backup(engine, part)
     with open_backup(part) as reader:
-        collections: dict[int, CollectionBase] = {}
-        for number, name, level, metadata in reader.collections():
-            if not is_internal(name):
-                engine_of(db).create_collection(name, level, metadata)
-                collections[number] = CollectionBase(engine_of(db), name)
-        reader.load(engine_of(db), collections)
+        public = [each for each in reader.collections() if not is_internal(each[1])]
+        reader.load(engine_of(db), create_collections(engine_of(db), public))
     retry_interrupted(os.unlink, part)

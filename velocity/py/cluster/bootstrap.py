@@ -16,9 +16,8 @@ from velocity.py.api.database import VelocityDB
 from velocity.py.backup.create import backup
 from velocity.py.backup.restore import restore
 from velocity.py.cluster.node.log_store import EngineLogStore
-from velocity.py.cluster.raft.members import REPLICA_META, Members
+from velocity.py.cluster.raft.members import APPLIED, MEMBERS, REPLICA_META, Members
 from velocity.py.cluster.raft.versions import supported_versions
-from velocity.py.cluster.state.replica import APPLIED, MEMBERS
 from velocity.py.config.cluster import ClusterConfig
 from velocity.py.config.settings import Config
 from velocity.py.embedded.backend import EmbeddedBackend

@@ -26,8 +26,7 @@ from velocity.py.cluster.backup import (
     replayed_copy,
 )
 from velocity.py.cluster.node.log_store import BASE, last_position
-from velocity.py.cluster.raft.members import EVENTUAL_META, REPLICA_META, Members
-from velocity.py.cluster.state.last_write_wins import APPLIED, MEMBERS
+from velocity.py.cluster.raft.members import APPLIED, EVENTUAL_META, MEMBERS, REPLICA_META, Members
 from velocity.py.cluster.status import merged_checks, merged_stats
 from velocity.py.config.settings import Config
 from velocity.py.config.values import path_setting

@@ -23,10 +23,9 @@ from velocity.py.cluster.node.log_store import (
     require_log,
 )
 from velocity.py.cluster.raft.log import RaftLog
-from velocity.py.cluster.raft.members import REPLICA_META, Members, pack_members
+from velocity.py.cluster.raft.members import APPLIED, MEMBERS, REPLICA_META, Members, pack_members
 from velocity.py.cluster.replay import open_stopped, replay
 from velocity.py.cluster.state.machine import DocumentStateMachine
-from velocity.py.cluster.state.replica import APPLIED, MEMBERS
 from velocity.py.config.settings import Config
 from velocity.py.embedded.backend import EmbeddedBackend, engine_of
 from velocity.py.records.enums import StorageMode

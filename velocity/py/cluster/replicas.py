@@ -6,6 +6,7 @@ diverged one.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Any
 
 from velocity._core.errors import ConfigError, UnavailableError
@@ -13,8 +14,6 @@ from velocity._core.waiting import steady_clock
 from velocity.py.cluster.node.node import Node
 from velocity.py.cluster.raft.versions import max_version_of
 from velocity.py.records.replica_check import ReplicaCheck
-
-Message = dict[str, Any]
 
 CHECK_TIMEOUT = 5.0  # seconds until a member without a checksum is reported as unreachable
 ATTEMPT_TIMEOUT = 2.0  # seconds until a newer position is tried; a node may have skipped this one
@@ -71,7 +70,7 @@ def _awaited(node: Node, names: list[str], found: dict[str, int]) -> bool:
 
 
 def _status(
-    node: Node, name: str, report: Message, checksum: int | None, reference: int | None
+    node: Node, name: str, report: Mapping[str, Any], checksum: int | None, reference: int | None
 ) -> tuple[str, str]:
     if report.get("state"):
         return "diverged", report["reason"]

@@ -10,7 +10,7 @@ import random
 import shutil
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
 from velocity._core.errors import (
@@ -293,7 +293,7 @@ class Node(Driver):
         """Return a member's info from its last handshake, or else from the configuration."""
         return self._consensus.membership.node_info.get(name) or self.members.info.get(name, {})
 
-    def reports(self) -> dict[str, dict[str, Any]]:
+    def reports(self) -> dict[str, Mapping[str, Any]]:
         """Return the checksum reports of this node and of the peers that are sending them."""
         return {**self.checksums.recent(), self.name: self.checksums.report()}
 

@@ -10,7 +10,7 @@ from itertools import accumulate, takewhile
 from typing import Any, NamedTuple, Protocol
 
 from velocity._core.errors import CorruptionError
-from velocity.py.cluster.raft.members import MEMBERS, Members, unpack_members
+from velocity.py.cluster.raft.members import CONFIGURATION, Members, unpack_members
 
 DATA = b"\x10"  # type byte of an entry for the state machine
 # The remedy for a node that has lost data.
@@ -83,7 +83,7 @@ class RaftLog:
             self._track_members(entry)
 
     def _track_members(self, entry: LogEntry) -> None:
-        if entry.command[:1] == MEMBERS:
+        if entry.command[:1] == CONFIGURATION:
             self.configurations.append((entry.log_index, unpack_members(entry.command)))
 
     @property

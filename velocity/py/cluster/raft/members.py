@@ -8,9 +8,11 @@ from typing import Any, NamedTuple
 from velocity.py.cluster.raft.versions import max_version_of
 from velocity.py.wire.values import decoded, encoded
 
-MEMBERS = b"\x11"  # type byte of a configuration entry
+CONFIGURATION = b"\x11"  # type byte of a configuration entry
 REPLICA_META = ".replica"  # internal collection with the applied index and the sessions
 EVENTUAL_META = ".node"  # internal collection with the state of eventual replication
+APPLIED = "at"  # the document in each of the two with the applied index: the marker
+MEMBERS = "members"  # the document with the configuration as of that index
 CLOCKS_PREFIX = ".notes."  # prefix of the collections of clock records
 REMOVED_MAX = 1000  # the number of most recently removed names that are remembered
 
@@ -100,7 +102,7 @@ class Members(NamedTuple):
 
 
 def pack_members(members: Members) -> bytes:
-    return MEMBERS + encoded(members.to_dict())
+    return CONFIGURATION + encoded(members.to_dict())
 
 
 def unpack_members(command: bytes) -> Members:

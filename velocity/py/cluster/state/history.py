@@ -21,6 +21,7 @@ from velocity._core.engine import ChangeReader, Engine
 from velocity._core.errors import HistoryLostError, QueryError
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.watch import MakeEvent
+from velocity.py.cluster.raft.members import APPLIED
 from velocity.py.embedded.collection import EmbeddedCollection, direct
 from velocity.py.records.change_event import ChangeEvent
 from velocity.py.rpc.session import handle_of
@@ -74,14 +75,13 @@ class History:
     """The history of a replica, across snapshots.
 
     Args:
-        marker_id: The ID of the marker document.
         reading: Replica.reading.
     """
 
     tip: Tip
 
-    def __init__(self, marker_id: str, reading: Callable[[Callable[[Any], bool]], bool]) -> None:
-        self._marker_id, self.reading = marker_id, reading
+    def __init__(self, reading: Callable[[Callable[[Any], bool]], bool]) -> None:
+        self.reading = reading
         self.changed = threading.Condition(threading.Lock())
         self.closed = False
         self.check_serving: Callable[[], object] = no_op  # raises if changes must not be delivered
@@ -100,7 +100,7 @@ class History:
         """Return a reader that yields (frame, marker) for the batches after `frame`."""
 
         def make(kind: str, id: str, marker: Document | None, *numbers: int) -> Any:
-            return (numbers[1], marker) if id == self._marker_id else None
+            return (numbers[1], marker) if id == APPLIED else None
 
         return ChangeReader(tip.meta, frame, filter={"calls": {"$exists": True}}, make=make)
 

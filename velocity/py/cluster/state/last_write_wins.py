@@ -17,7 +17,7 @@ from typing import Any, NamedTuple
 from velocity._core.document import Document
 from velocity._core.engine import LastWriteWinsBatch, set_fixed_time
 from velocity._core.errors import ConflictError, SchemaError
-from velocity.py.cluster.raft.members import Members
+from velocity.py.cluster.raft.members import APPLIED, MEMBERS, Members
 from velocity.py.cluster.state.chunks import ChunkStore
 from velocity.py.cluster.state.eventual import EventualDatabase, clock_of
 from velocity.py.embedded.collection import EmbeddedCollection
@@ -25,8 +25,6 @@ from velocity.py.wire.values import decode_value, encode_value
 
 logger = logging.getLogger("velocity")
 
-APPLIED = "at"  # the document with the applied index and the watermarks
-MEMBERS = "members"  # the document with the configuration as of that index
 BATCH_SIZE = 256  # writes per engine batch
 
 

@@ -22,12 +22,12 @@ from velocity.py.api.methods import MERGE
 from velocity.py.backup.restore import restore
 from velocity.py.cluster.raft.entries import CallBatch, unpack
 from velocity.py.cluster.raft.log import LogEntry
-from velocity.py.cluster.raft.members import EVENTUAL_META, REPLICA_META, Members
+from velocity.py.cluster.raft.members import APPLIED, EVENTUAL_META, REPLICA_META, Members
 from velocity.py.cluster.state.chunks import merge_arguments
 from velocity.py.cluster.state.eventual import EventualConfig, EventualDatabase, Layout
 from velocity.py.cluster.state.last_write_wins import BATCH_SIZE, Merger, write_row
 from velocity.py.cluster.state.outbox import Payload
-from velocity.py.cluster.state.replica import APPLIED, BY_ID, Replica, Reply, is_merge
+from velocity.py.cluster.state.replica import BY_ID, Replica, Reply, is_merge
 from velocity.py.cluster.state.snapshots import Snapshot, SnapshotSink
 from velocity.py.embedded.collection import direct
 from velocity.py.records.enums import Consistency
@@ -251,10 +251,7 @@ class DocumentStateMachine:
             or (snapshot.at is not None and snapshot.obsolete)
             or (snapshot.at is not None and snapshot.at[0] < first)
         ):
-            parts = [
-                (self.replica.db, REPLICA_META, APPLIED),
-                (self.eventual, EVENTUAL_META, APPLIED),
-            ]
+            parts = [(self.replica.db, REPLICA_META), (self.eventual, EVENTUAL_META)]
             self._snapshot = Snapshot(parts, f"{self._directory}.snapshot")
             return None
         return snapshot if snapshot.at is not None else None

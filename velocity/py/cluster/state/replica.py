@@ -40,7 +40,7 @@ from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import MERGE, METHODS, Access, method_names
 from velocity.py.cluster.raft.entries import CallBatch, unpack
 from velocity.py.cluster.raft.log import LogEntry
-from velocity.py.cluster.raft.members import REPLICA_META, Members
+from velocity.py.cluster.raft.members import APPLIED, MEMBERS, REPLICA_META, Members
 from velocity.py.cluster.state.checksum import Checksum
 from velocity.py.cluster.state.collections import ReplicaCollection
 from velocity.py.cluster.state.history import History, Tip, last_begun, sequence_of
@@ -62,8 +62,6 @@ from velocity.py.wire.values import decoded
 
 T = TypeVar("T")
 
-APPLIED = "at"  # the document in REPLICA_META that is the marker
-MEMBERS = "members"  # the document with the configuration as of that index
 BY_ID = method_names(fast_path=True, by_id="one", access=Access.WRITE)
 CATALOG_CHANGES = {method.wire for method in METHODS.values() if method.changes_catalog}
 REPEATED = {*CATALOG_CHANGES, METHODS["clear"].wire, METHODS["expire"].wire}  # after a crash
@@ -136,7 +134,7 @@ class Replica:
         self._time: tuple[int, float] | None = None  # the cluster's, and the steady clock's then
         self._swapping = threading.Lock()  # held while a snapshot replaces the engine
         self._swaps = 0  # the number of those that have completed
-        self.history = History(APPLIED, self.reading)
+        self.history = History(self.reading)
         remove_replaced(directory)
         self._open((start, members))
 
@@ -427,7 +425,7 @@ class Replica:
 
     def install(self, backup: str) -> None:
         """Replace the state with that of a backup, atomically with respect to crashes."""
-        stage(backup, self.directory, APPLIED)
+        stage(backup, self.directory)
         self._replace_engine(swap)
         remove_replaced(self.directory)
 

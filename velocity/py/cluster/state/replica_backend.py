@@ -6,14 +6,14 @@ import os
 import shutil
 from typing import Any
 
-from velocity._core.engine import CollectionBase, Engine, make_directory, skip_collection_numbers
+from velocity._core.engine import CollectionBase
 from velocity._core.errors import ConsistencyError, NotFoundError
 from velocity.py.api.backend import Backend
 from velocity.py.api.collection import Collection
 from velocity.py.api.watch import MakeEvent
 from velocity.py.backup.create import open_backup
-from velocity.py.backup.restore import CACHE
-from velocity.py.cluster.raft.members import REPLICA_META
+from velocity.py.backup.restore import building
+from velocity.py.cluster.raft.members import APPLIED, REPLICA_META
 from velocity.py.cluster.state.collections import ReplicaCollection
 from velocity.py.cluster.state.history import History, ReplicaReader
 from velocity.py.config.settings import Config
@@ -21,7 +21,6 @@ from velocity.py.embedded.backend import EmbeddedBackend
 from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.records.enums import Consistency
 from velocity.py.runtime.files import retry_interrupted, sync_directory
-from velocity.py.values.clock import fixed_time
 
 
 class ReplicaConfig(Config):
@@ -67,29 +66,17 @@ class ReplicaBackend(EmbeddedBackend):
         return ReplicaReader(self._history, collection, since, position, filter, make)
 
 
-def stage(backup: str, directory: str, marker_id: str) -> str:
-    """Build the replacement of a replica's directory from a replica's backup. Return its path.
-
-    Unlike `restore`, this keeps the numbers of the collections, by which entries name them, and the
-    documents that have expired by this machine's clock, which later entries may still change.
-    """
+def stage(backup: str, directory: str) -> str:
+    """Build the replacement of a replica's directory from a replica's backup. Return its path."""
     staging = f"{directory}.new"
     shutil.rmtree(staging, ignore_errors=True)
-    make_directory(staging)
-    engine = Engine(staging, bounded=True, cache_size=CACHE, deterministic=True)
-    try:
-        with open_backup(backup) as reader, fixed_time(1):
-            collections: dict[int, CollectionBase] = {}
-            for number, name, level, metadata in sorted(reader.collections()):
-                skip_collection_numbers(engine, number)
-                engine.create_collection(name, level, metadata)
-                collections[number] = CollectionBase(engine, name)
-            reader.load(engine, collections)
-            meta = CollectionBase(engine, REPLICA_META)
-            if marker_id in meta:  # else the node was killed during its first start
-                meta.update(marker_id, {"first": None})  # the history of changes begins after this
-    finally:
-        engine.close()
+    with (
+        open_backup(backup) as reader,
+        building([(backup, reader)], staging, replica=True) as (engine, _),
+    ):
+        meta = CollectionBase(engine, REPLICA_META)
+        if APPLIED in meta:  # else the node was killed during its first start
+            meta.update(APPLIED, {"first": None})  # the history of changes begins after this
     return staging
 
 

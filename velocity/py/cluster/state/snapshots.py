@@ -13,6 +13,7 @@ from typing import Any
 
 from velocity.py.api.database import VelocityDB
 from velocity.py.backup.create import open_backup
+from velocity.py.cluster.raft.members import APPLIED
 from velocity.py.embedded.backend import engine_of
 from velocity.py.embedded.collection import direct
 from velocity.py.runtime.files import retry_interrupted
@@ -23,23 +24,23 @@ CHUNK_SIZE = 1 << 20  # bytes
 _SIZE = struct.Struct("<Q")  # the size that precedes each backup
 
 
-def _read_applied(path: str, meta: str, document: str) -> tuple[int, int]:
+def _read_applied(path: str, meta: str) -> tuple[int, int]:
     """Return the applied index and term that are stored in a backup."""
     with open_backup(path) as reader, VelocityDB() as memory:
         found = memory.create_collection(meta)
         numbers = [number for number, name, *_ in reader.collections() if name == meta]
         reader.load(engine_of(memory), {numbers[0]: direct(found)})
-        at = found[document]
+        at = found[APPLIED]
         return at["index"], at["term"]
 
 
 class Snapshot(Sequence[bytes]):
     """Concatenated backups, which a background thread creates.
 
-    Each of `parts` is a database, and the collection and ID of the document with its applied index.
+    Each of `parts` is a database, and the collection with its applied index.
     """
 
-    def __init__(self, parts: Sequence[tuple[VelocityDB, str, str]], path: str) -> None:
+    def __init__(self, parts: Sequence[tuple[VelocityDB, str]], path: str) -> None:
         self._parts, self._path = parts, path
         self.at: tuple[int, int] | None = None  # index and term; None until it is complete
         self.failed = False
@@ -62,10 +63,10 @@ class Snapshot(Sequence[bytes]):
         positions = []
         part = f"{self._path}.part"
         with open(self._path, "wb") as file:
-            for db, meta, document in self._parts:
+            for db, meta in self._parts:
                 db.backup(part)
                 db.flush()  # local writes that another node receives must not be lost here
-                positions.append(_read_applied(part, meta, document))
+                positions.append(_read_applied(part, meta))
                 file.write(_SIZE.pack(os.path.getsize(part)))
                 with open(part, "rb") as backup:
                     shutil.copyfileobj(backup, file)

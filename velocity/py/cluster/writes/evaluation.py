@@ -20,11 +20,10 @@ from velocity.py.api.dry_run import validate_ops
 from velocity.py.api.handles import CollectionHandle
 from velocity.py.api.methods import METHODS, Call, Method, Timeout
 from velocity.py.cluster.node.admission import admit
-from velocity.py.cluster.raft.members import REPLICA_META
+from velocity.py.cluster.raft.members import APPLIED, REPLICA_META
 from velocity.py.cluster.state.claims import key_of
 from velocity.py.cluster.state.closed import deterministic_part
 from velocity.py.cluster.state.operations import Search
-from velocity.py.cluster.state.replica import APPLIED
 from velocity.py.cluster.writes.claims import Claims
 from velocity.py.cluster.writes.contention import Attempts
 from velocity.py.cluster.writes.proposer import Proposer, named
