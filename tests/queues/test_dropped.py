@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 import velocity
-from support.waiting import DEADLINE, eventually
+from support.waiting import DEADLINE, eventually, run_async
 
 
 @pytest.fixture(params=["embedded", "served"])
@@ -72,3 +72,14 @@ def test_a_rejected_rename_keeps_the_queue(handles):
         db.rename_collection("jobs", "taken")
     assert db.queue("jobs")._state is queue._state
     assert queue.put(1) and queue.claim().done()
+
+
+def test_an_asyncio_database_releases_a_dropped_collection():
+    async def main():
+        async with velocity.aio.open() as db:
+            runner = weakref.ref((await db.create_collection("users"))._runner)
+            assert db["users"]._runner is runner()
+            await db.drop_collection("users")
+            assert runner() is None
+
+    run_async(main())

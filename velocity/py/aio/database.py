@@ -11,7 +11,7 @@ import asyncio
 import functools
 import inspect
 import os
-from collections.abc import AsyncIterator, Awaitable, Callable, Generator, Mapping
+from collections.abc import Awaitable, Callable, Generator, Mapping
 from contextlib import suppress
 from datetime import datetime, timedelta
 from types import TracebackType
@@ -27,6 +27,7 @@ from velocity.py.aio.queue import AsyncJob, AsyncLock, AsyncQueue
 from velocity.py.aio.remote import RemoteCollectionRunner, RemoteRunner
 from velocity.py.aio.typed import AsyncTypedCollection
 from velocity.py.aio.wrappers import (
+    AsyncCollectionBase,
     AsyncWrapper,
     by_name,
     cursors,
@@ -36,7 +37,6 @@ from velocity.py.aio.wrappers import (
     never_inline,
     reads,
     scans,
-    streamed,
     watches,
     writes,
 )
@@ -57,7 +57,6 @@ from velocity.py.client.remote import RemoteBackend, RemoteCollection
 from velocity.py.config.settings import Config
 from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.records.enums import Consistency
-from velocity.py.records.index_info import IndexInfo
 from velocity.py.records.results import VerifyReport
 from velocity.py.rpc.backend import RpcCollection
 from velocity.py.rpc.requests import BY_ONE_ID, WRITES, request_for
@@ -114,7 +113,7 @@ class PopByName(Protocol):
     async def __call__(self, collection: str, id: str, default: D) -> Document | D: ...
 
 
-class AsyncCollection(AsyncWrapper[Collection]):
+class AsyncCollection(AsyncCollectionBase[Collection]):
     """The asyncio version of `Collection`.
 
     Get one with `db["users"]` or `await db.collection("users")`. It is not a mapping: use
@@ -124,44 +123,8 @@ class AsyncCollection(AsyncWrapper[Collection]):
 
     __slots__ = ()
 
-    @property
-    def name(self) -> str:
-        """The collection's name."""
-        return self._sync.name
-
-    @property
-    def level(self) -> int:
-        """The consistency level as a number: 0 local, 1 eventual, 2 quorum, 3 strong."""
-        return self._sync.level
-
-    @property
-    def consistency(self) -> Consistency:
-        """The consistency level of all writes, and of reads that do not specify a weaker one."""
-        return self._sync.consistency
-
-    @property
-    def change_count(self) -> int:
-        """A counter that increases with every change to this collection."""
-        return self._sync.change_count
-
-    async def fetch_change_count(self) -> int:
-        """Return `change_count` without blocking the event loop."""
-        return await self._runner.wait(lambda: self._sync.change_count)
-
-    @property
-    def schema(self) -> Schema | None:
-        """A copy of the collection's schema, or None. Use `evolve` to change it."""
-        return self._sync.schema
-
-    async def fetch_schema(self) -> Schema | None:
-        """Return `schema` without blocking the event loop."""
-        return await self._runner.wait(lambda: self._sync.schema)
-
     def __repr__(self) -> str:
         return f"<velocity.aio.AsyncCollection {self.name!r}, {self.consistency.value}>"
-
-    def __aiter__(self) -> AsyncIterator[str]:
-        return streamed(iter(self._sync), self._runner)
 
     get = cast(Get, reads(Collection.get))
     """Return a document by its id. See `Collection.get`."""
@@ -237,11 +200,6 @@ class AsyncCollection(AsyncWrapper[Collection]):
     """Build an index on one or more fields. See `Collection.create_index`."""
     drop_index = never_inline(Collection.drop_index)
     """Drop an index. See `Collection.drop_index`."""
-
-    async def indexes(self) -> list[IndexInfo]:
-        """Return the collection's indexes, in the order in which they were created."""
-        return await self._runner.wait(lambda: self._sync.indexes)
-
     search = never_inline(Collection.search)
     """Run a full-text search. See `Collection.search`."""
     column = never_inline(Collection.column)
@@ -390,24 +348,18 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
     use the database in an `async with` block.
     """
 
-    __slots__ = ("_collections", "_loops")
+    __slots__ = ("_loops",)
 
     def __init__(self, db: VelocityDB, runner: Runner) -> None:
         self._loops = LoopPools()
         super().__init__(db, _database_runner(db, runner, self._loops))
-        self._collections: dict[str, AsyncCollection] = {}
         db._backend.prepare_for_tasks()
 
     async def __aenter__(self) -> AsyncVelocityDB:
         self._sync.__enter__()
         return self
 
-    async def __aexit__(
-        self,
-        kind: type[BaseException] | None,
-        error: BaseException | None,
-        trace: TracebackType | None,
-    ) -> None:
+    async def __aexit__(self, *exception: object) -> None:
         await self.close()
 
     def __repr__(self) -> str:
@@ -461,11 +413,11 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
         return self._handle(self._sync.collection(name))
 
     def _handle(self, collection: Collection) -> AsyncCollection:
-        known = self._collections.get(collection.name)
+        wrappers = self._sync._entries.of(collection).wrappers
+        known: AsyncCollection | None = wrappers.get(self._loops)
         if known is None or known._sync is not collection:
             runner = _collection_runner(collection, self._runner, self._loops)
-            known = AsyncCollection(collection, runner)
-            self._collections[collection.name] = known
+            known = wrappers[self._loops] = AsyncCollection(collection, runner)
         return known
 
     def _known(self, name: Any) -> AsyncCollection | None:
@@ -762,12 +714,7 @@ class _Opening:
         self._db = await self._open()
         return self._db
 
-    async def __aexit__(
-        self,
-        kind: type[BaseException] | None,
-        error: BaseException | None,
-        trace: TracebackType | None,
-    ) -> None:
+    async def __aexit__(self, *exception: object) -> None:
         if self._db is not None:
             await self._db.close()
 

@@ -23,12 +23,12 @@ from velocity.py.aio.watch import AsyncWatch
 from velocity.py.aio.wrappers import (
     CLAIMS,
     Async,
+    AsyncCollectionBase,
     AsyncWrapper,
     copy_metadata,
     cursors,
     never_inline,
     scans,
-    streamed,
 )
 from velocity.py.api.collection import REQUIRED, Filter, Level
 from velocity.py.api.typed.collection import TypedCollection
@@ -40,10 +40,7 @@ from velocity.py.runtime.threads import no_op
 if TYPE_CHECKING:
     from velocity.py.aio.database import AsyncCollection, AsyncTransaction
     from velocity.py.records.change_event import ChangeEvent
-    from velocity.py.records.enums import Consistency
-    from velocity.py.records.index_info import IndexInfo
     from velocity.py.runtime.runner import Runner
-    from velocity.py.schema.definition import Schema
 
 D = TypeVar("D")
 P = ParamSpec("P")
@@ -184,7 +181,9 @@ class AsyncTypedWatch(AsyncIterator[TypedChangeEvent[T]]):
         await self._watch.close()
 
 
-class AsyncTypedCollection(AsyncTypedDocuments[TypedCollection[T], T]):
+class AsyncTypedCollection(
+    AsyncTypedDocuments[TypedCollection[T], T], AsyncCollectionBase[TypedCollection[T]]
+):
     """The asyncio version of `TypedCollection`.
 
     Get one with `await db.collection(name, type=...)` or `await db.create_collection(name,
@@ -205,9 +204,6 @@ class AsyncTypedCollection(AsyncTypedDocuments[TypedCollection[T], T]):
 
     def __repr__(self) -> str:
         return f"<velocity.aio.AsyncTypedCollection {self.name!r} of {self.type.__name__}>"
-
-    def __aiter__(self) -> AsyncIterator[str]:
-        return streamed(iter(self._sync), self._runner)
 
     def _method(self, name: str) -> Callable[..., Any]:
         method: Callable[..., Any] = getattr(self.untyped, name)
@@ -238,43 +234,6 @@ class AsyncTypedCollection(AsyncTypedDocuments[TypedCollection[T], T]):
     def in_transaction(self, transaction: AsyncTransaction) -> AsyncTypedTransaction[T]:
         """Return a handle for a transaction. See `TypedCollection.in_transaction`."""
         return AsyncTypedTransaction(self._sync.in_transaction(transaction._sync), transaction)
-
-    @property
-    def name(self) -> str:
-        """The collection's name."""
-        return self._sync.name
-
-    @property
-    def level(self) -> int:
-        """The consistency level as a number. See `Collection.level`."""
-        return self._sync.level
-
-    @property
-    def consistency(self) -> Consistency:
-        """The collection's consistency level. See `Collection.consistency`."""
-        return self._sync.consistency
-
-    @property
-    def change_count(self) -> int:
-        """A counter that increases with every change to this collection."""
-        return self._sync.change_count
-
-    async def fetch_change_count(self) -> int:
-        """Return `change_count` without blocking the event loop."""
-        return await self._runner.wait(lambda: self._sync.change_count)
-
-    @property
-    def schema(self) -> Schema | None:
-        """A copy of the collection's schema, or None. Use `evolve` to change it."""
-        return self._sync.schema
-
-    async def fetch_schema(self) -> Schema | None:
-        """Return `schema` without blocking the event loop."""
-        return await self._runner.wait(lambda: self._sync.schema)
-
-    async def indexes(self) -> list[IndexInfo]:
-        """Return the collection's indexes, in the order in which they were created."""
-        return await self.untyped.indexes()
 
     async def keys(self) -> list[str]:
         """Return a list of the ids, in id order."""

@@ -29,11 +29,16 @@ from velocity.py.api.collection import Collection
 from velocity.py.api.cursor import Cursor
 from velocity.py.api.methods import METHODS, method_names
 from velocity.py.api.signatures import ByName, method_signature
+from velocity.py.api.typed.collection import TypedCollection
 from velocity.py.api.usage import CHECKS, check_arguments
 from velocity.py.api.watch import Watch
 from velocity.py.embedded.backend import EmbeddedBackend
+from velocity.py.records.enums import Consistency
+from velocity.py.records.index_info import IndexInfo
 from velocity.py.runtime.runner import Runner
+from velocity.py.schema.definition import Schema
 
+C = TypeVar("C", bound=Collection | TypedCollection[Any], covariant=True)
 P = ParamSpec("P")
 T = TypeVar("T")
 S = TypeVar("S", covariant=True)
@@ -55,6 +60,52 @@ class AsyncWrapper(Generic[S]):
     def __init__(self, sync: S, runner: Runner) -> None:
         self._sync = sync
         self._runner = runner
+
+
+class AsyncCollectionBase(AsyncWrapper[C]):
+    """The members that typed and untyped collections have in common."""
+
+    __slots__ = ()
+
+    def __aiter__(self) -> AsyncIterator[str]:
+        return streamed(iter(self._sync), self._runner)
+
+    @property
+    def name(self) -> str:
+        """The collection's name."""
+        return self._sync.name
+
+    @property
+    def level(self) -> int:
+        """The consistency level as a number: 0 local, 1 eventual, 2 quorum, 3 strong."""
+        return self._sync.level
+
+    @property
+    def consistency(self) -> Consistency:
+        """The consistency level of all writes, and of reads that do not specify a weaker one."""
+        return self._sync.consistency
+
+    @property
+    def change_count(self) -> int:
+        """A counter that increases with every change to this collection."""
+        return self._sync.change_count
+
+    async def fetch_change_count(self) -> int:
+        """Return `change_count` without blocking the event loop."""
+        return await self._runner.wait(lambda: self._sync.change_count)
+
+    @property
+    def schema(self) -> Schema | None:
+        """A copy of the collection's schema, or None. Use `evolve` to change it."""
+        return self._sync.schema
+
+    async def fetch_schema(self) -> Schema | None:
+        """Return `schema` without blocking the event loop."""
+        return await self._runner.wait(lambda: self._sync.schema)
+
+    async def indexes(self) -> list[IndexInfo]:
+        """Return the collection's indexes, in the order in which they were created."""
+        return await self._runner.wait(lambda: self._sync.indexes)
 
 
 def _bound_method(

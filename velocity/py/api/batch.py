@@ -163,7 +163,7 @@ def apply_batch(db: VelocityDB, operations: Iterable[BatchOperation]) -> list[in
     """Apply all operations and return the version of each. A delete yields 1 if the document
     existed, else 0; an operation with a filter yields the number of documents.
     """
-    batch = checked(operations, WRITES, db._backend.default)
+    batch = checked(operations, WRITES, db._opened.default)
     if not any(op.reads for op in batch):
         return apply_plain(db, batch, [])
     with suppress(*EDIT_FAILURES, NotFoundError, DuplicateKeyError):

@@ -15,7 +15,7 @@ from contextlib import contextmanager
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any, Concatenate, NoReturn, ParamSpec, TypeVar, cast, overload
 
-from velocity._core.engine import QueryResult, begin_transaction
+from velocity._core.engine import CASResult, QueryResult, begin_transaction
 from velocity._core.errors import (
     ConfigError,
     ConflictError,
@@ -26,6 +26,7 @@ from velocity._core.errors import (
     SchemaError,
     VelocityError,
 )
+from velocity._core.foreign import Fields, TimeToLive
 from velocity._core.limits import within
 from velocity._core.suggestions import similar
 from velocity._core.usage import forwarder
@@ -52,7 +53,7 @@ if TYPE_CHECKING:
     from velocity.py.records.index_info import IndexInfo
     from velocity.py.records.operation import BatchOperation
     from velocity.py.records.query import Query
-    from velocity.py.records.results import Compare, Health, Stats, TransactResult
+    from velocity.py.records.results import CASRequest, Compare, Health, Stats, TransactResult
     from velocity.py.schema.definition import Schema
 
 P = ParamSpec("P")
@@ -814,8 +815,23 @@ class VelocityDB:
     """Return documents as a `pandas.DataFrame`. See `Collection.to_pandas`."""
     put_arrow = _by_name(Collection.put_arrow)
     """Store one document for each row of a table. See `Collection.put_arrow`."""
-    compare_and_swap = _by_name(Collection.compare_and_swap)
-    """Write a document if it is as expected. See `Collection.compare_and_swap`."""
+
+    @forwarder
+    def compare_and_swap(
+        self,
+        collection: str,
+        id: str | CASRequest,
+        expected: Fields | None = None,
+        value: Fields | None = None,
+        expected_version: int | None = None,
+        replace: bool = False,
+        ttl: TimeToLive | None = None,
+        consistency: Consistency | str | None = None,
+    ) -> CASResult:
+        """Write a document if it is as expected. See `Collection.compare_and_swap`."""
+        return self.collection(collection).compare_and_swap(
+            id, expected, value, expected_version, replace, ttl, consistency
+        )
 
     def indexes(self, collection: str) -> list[IndexInfo]:
         """Return the indexes of the named collection. See `Collection.indexes`."""

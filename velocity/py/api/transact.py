@@ -32,11 +32,12 @@ def transact(
     """Run `then` when every comparison holds, else `otherwise`. Retries after a conflict."""
     if not isinstance(compare, Iterable):
         raise QueryError(f"compare must be an iterable, got {type(compare).__name__}")
-    default = db._backend.default
+    default = db._opened.default
     conditions = [checked_condition(item, at, default) for at, item in enumerate(compare)]
     branches = checked(otherwise, _KINDS, default), checked(then, _KINDS, default)
-    if any(op.reads for branch in branches for op in branch):
-        return _transact_reading(db, conditions, branches)
+    for op in branches[0] + branches[1]:
+        if op.reads:
+            return _transact_reading(db, conditions, branches)
     while True:
         succeeded = True
         checks: list[Op] = []
