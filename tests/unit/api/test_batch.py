@@ -8,7 +8,6 @@ import pytest
 
 import velocity
 import velocity.py.api.batch
-import velocity.py.api.transact
 from support.waiting import join
 from velocity import (
     BatchOperation,
@@ -142,7 +141,7 @@ def test_concurrent_batches_lose_no_increment(db):
 
 def test_concurrent_write_after_the_comparison_selects_the_other_branch(db, monkeypatch):
     """If a concurrent write invalidates the comparison, the other branch is applied."""
-    apply = velocity.py.api.transact.apply_plain
+    apply = velocity.py.api.batch.apply_plain
     rivals = [7]
 
     def apply_after_rival(*arguments):
@@ -150,7 +149,7 @@ def test_concurrent_write_after_the_comparison_selects_the_other_branch(db, monk
             db.put("users", "a", {"n": rivals.pop()})
         return apply(*arguments)
 
-    monkeypatch.setattr("velocity.py.api.transact.apply_plain", apply_after_rival)
+    monkeypatch.setattr("velocity.py.api.batch.apply_plain", apply_after_rival)
     then, otherwise = [op("put", "b", {})], [op("put", "c", {})]
     result = db.transact([Compare("users", "a", fields={"n": 1})], then, otherwise)
     assert not result.succeeded

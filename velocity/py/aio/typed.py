@@ -27,6 +27,7 @@ from velocity.py.aio.wrappers import (
     AsyncWrapper,
     copy_metadata,
     cursors,
+    lists,
     never_inline,
     scans,
 )
@@ -63,8 +64,7 @@ def _forwards(method: Callable[Concatenate[S, P], R]) -> Async[S, P, R]:
     async def call(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> Any:
         return await (self._claim if name in CLAIMS else self._forward)(name, *args, **kwargs)
 
-    copy_metadata(call, method)
-    return call
+    return copy_metadata(call, method)
 
 
 class AsyncTypedDocuments(AsyncWrapper[Sync], Generic[Sync, T]):
@@ -235,17 +235,12 @@ class AsyncTypedCollection(
         """Return a handle for a transaction. See `TypedCollection.in_transaction`."""
         return AsyncTypedTransaction(self._sync.in_transaction(transaction._sync), transaction)
 
-    async def keys(self) -> list[str]:
-        """Return a list of the ids, in id order."""
-        return await self._runner.wait(lambda: list(self._sync.keys()))
-
-    async def values(self) -> list[T]:
-        """Return a list of the instances, in id order."""
-        return await self._runner.wait(lambda: list(self._sync.values()))
-
-    async def items(self) -> list[tuple[str, T]]:
-        """Return a list of the `(id, instance)` pairs, in id order."""
-        return await self._runner.wait(lambda: list(self._sync.items()))
+    keys = lists(TypedCollection[T].keys)
+    """Return a list of the ids, in id order."""
+    values = lists(TypedCollection[T].values)
+    """Return a list of the instances, in id order."""
+    items = lists(TypedCollection[T].items)
+    """Return a list of the `(id, instance)` pairs, in id order."""
 
     @overload
     async def pop(self, key: Id) -> T: ...

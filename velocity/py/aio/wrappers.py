@@ -39,6 +39,7 @@ from velocity.py.runtime.runner import Runner
 from velocity.py.schema.definition import Schema
 
 C = TypeVar("C", bound=Collection | TypedCollection[Any], covariant=True)
+F = TypeVar("F", bound=Callable[..., Any])
 P = ParamSpec("P")
 T = TypeVar("T")
 S = TypeVar("S", covariant=True)
@@ -116,11 +117,12 @@ def _bound_method(
     return bound
 
 
-def copy_metadata(call: Any, method: Any) -> None:
+def copy_metadata(call: F, method: Any) -> F:
     """Give a wrapper the name, docstring and signature of the wrapped method."""
     call.__name__ = call.__qualname__ = method.__name__
     call.__doc__ = inspect.getdoc(method)
-    call.__signature__ = method_signature(method, first=("self",))
+    vars(call)["__signature__"] = method_signature(method, first=("self",))
+    return call
 
 
 @forwarder
@@ -162,7 +164,7 @@ def _run_claim(
     return uninterrupted_claim(claim, limits.cancel)
 
 
-def _inline_first(method: Any, may_wait: str | None) -> Any:
+def _inline_first(method: Callable[Concatenate[S, P], T], may_wait: str | None) -> Async[S, P, T]:
     """`may_wait` names the runner's flag for a call by id, whose positional arguments are small."""
     name = method.__name__
     run = _run_claim if name in CLAIMS else _run
@@ -192,8 +194,7 @@ def _inline_first(method: Any, may_wait: str | None) -> Any:
             _check_usage(self._sync, name, args, kwargs)
         return await run(self, name, args, kwargs)
 
-    copy_metadata(call, method)
-    return call
+    return copy_metadata(call, method)
 
 
 def exit_inline(wrapper: AsyncWrapper[Any], *error: Any) -> bool:
@@ -208,18 +209,15 @@ def exit_inline(wrapper: AsyncWrapper[Any], *error: Any) -> bool:
 
 
 def reads(method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
-    call: Async[S, P, T] = _inline_first(method, "reads_may_wait")
-    return call
+    return _inline_first(method, "reads_may_wait")
 
 
 def writes(method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
-    call: Async[S, P, T] = _inline_first(method, "writes_may_wait")
-    return call
+    return _inline_first(method, "writes_may_wait")
 
 
 def inline_if_small(method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
-    call: Async[S, P, T] = _inline_first(method, None)
-    return call
+    return _inline_first(method, None)
 
 
 def never_inline(method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
@@ -233,8 +231,7 @@ def never_inline(method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
         result: T = await run(self, name, args, kwargs)
         return result
 
-    copy_metadata(call, method)
-    return call
+    return copy_metadata(call, method)
 
 
 def by_name(
@@ -266,8 +263,7 @@ def lists(
 
         return await self._runner.wait(read)
 
-    copy_metadata(call, method)
-    return call
+    return copy_metadata(call, method)
 
 
 def scans(
@@ -280,8 +276,7 @@ def scans(
         async for document in streamed(scan, self._runner):
             yield document
 
-    copy_metadata(call, method)
-    return call
+    return copy_metadata(call, method)
 
 
 async def streamed(scan: Any, runner: Runner) -> AsyncIterator[Any]:
@@ -302,8 +297,7 @@ def cursors(
     def call(self: AsyncWrapper[S], /, *args: P.args, **kwargs: P.kwargs) -> AsyncCursor[T]:
         return AsyncCursor(lambda: _bound_method(self, method)(*args, **kwargs), self._runner)
 
-    copy_metadata(call, method)
-    return call
+    return copy_metadata(call, method)
 
 
 def watches(
@@ -318,8 +312,7 @@ def watches(
                 return AsyncWatch(without_commit_wait(open), runner.wait)
         return AsyncWatch(WatchOpening(open, runner), runner.wait)
 
-    copy_metadata(call, method)
-    return call
+    return copy_metadata(call, method)
 
 
 def _is_embedded(sync: Any) -> bool:

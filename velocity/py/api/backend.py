@@ -10,6 +10,7 @@ import os
 from abc import abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from importlib import import_module
 from typing import TYPE_CHECKING, Any, Literal, Protocol, get_args
 
 from velocity._core.document import Document
@@ -56,6 +57,12 @@ exist, or None for no condition. The kinds are:
 - `"unwritten"`: like `"unchanged"`, but expiry and eviction do not count as changes.
 - `"edit"`, `"restore"` and `"merge"`: internal to the embedded engine.
 """
+
+# Backends are built on this package, so they are named here and imported on first use.
+_EMBEDDED = "velocity.py.embedded.backend:EmbeddedBackend"
+_SHARED = "velocity.py.shared.opening:open_shared"
+_NODE = "velocity.py.cluster.backend:NodeBackend"
+_OFFLINE_NODE = "velocity.py.cluster.offline:OfflineBackend"
 
 
 @dataclass(frozen=True)
@@ -469,3 +476,21 @@ class Backend(Protocol):
     def prepare_for_tasks(self) -> None:
         """Prepare for `velocity.aio`, whose tasks make consecutive calls from different threads."""
         return None
+
+
+def backend_for_config(config: Config) -> Backend:
+    """Open the database that the settings describe."""
+    if config.cluster is not None:
+        name = _NODE
+    elif config.data_dir and os.path.exists(os.path.join(config.data_dir, "replicated/MANIFEST")):
+        name = _OFFLINE_NODE
+    else:
+        name = _SHARED if config.share else _EMBEDDED
+    backend: Backend = load(name)(config)
+    return backend
+
+
+def load(name: str) -> Any:
+    """Import the object that a name of the form "module:attribute" refers to."""
+    module, _, attribute = name.partition(":")
+    return getattr(import_module(module), attribute)

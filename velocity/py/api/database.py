@@ -30,10 +30,9 @@ from velocity._core.foreign import Fields, TimeToLive
 from velocity._core.limits import within
 from velocity._core.suggestions import similar
 from velocity._core.usage import forwarder
-from velocity.py.api.backend import Backend, Capabilities
+from velocity.py.api.backend import Backend, Capabilities, backend_for_config
 from velocity.py.api.collection import Collection
 from velocity.py.api.handles import CollectionEntries, ProxyCollection, Tracer
-from velocity.py.api.local_backends import backend_for_config
 from velocity.py.api.memoize import memoize
 from velocity.py.api.methods import METHODS, Call, Method, Timeout, intercepted
 from velocity.py.api.outcomes import finishing
@@ -544,7 +543,7 @@ class VelocityDB:
         Raises:
             QueryError: A condition or an operation is invalid.
         """
-        from velocity.py.api.transact import transact
+        from velocity.py.api.batch import transact
 
         self._check_open()
         return transact(self, compare, then, otherwise)

@@ -12,8 +12,7 @@ from typing import TYPE_CHECKING
 from velocity._core.errors import ConfigError
 from velocity._core.foreign import Default
 from velocity._core.suggestions import similar
-from velocity.py.api.backend import Backend
-from velocity.py.api.local_backends import load
+from velocity.py.api.backend import Backend, load
 from velocity.py.runtime.extras import missing_extra
 
 if TYPE_CHECKING:
