@@ -40,6 +40,16 @@ def test_the_fields_to_return_are_not_in_the_log(tmp_path):
     assert [b"fields" in each for each in claims] == [False, False]
 
 
+def test_jobs_are_claimed_with_conditional_writes_until_the_upgrade(tmp_path):
+    nodes = Cluster(tmp_path, timeout=DEADLINE)  # without n3, the log keeps protocol version 1
+    with nodes.start("n1") as db, nodes.start("n2"):
+        db.create_collection("jobs", consistency="strong")
+        db.queue("jobs").put("a")
+        assert db.queue("jobs").claim().done()
+    with velocity.open(tmp_path / "n1" / "journal", read_only=True) as log:
+        assert not any(b"_claim" in each["data"] for each in log["log"].scan(start="e"))
+
+
 def test_documents_are_loaded_only_once_all_nodes_support_it(tmp_path):
     nodes = Cluster(tmp_path, timeout=DEADLINE)  # without n3, the log keeps protocol version 1
     with nodes.start("n1") as db, nodes.start("n2"):

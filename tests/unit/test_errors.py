@@ -80,6 +80,9 @@ def test_a_cancelled_call_is_answered_with_the_stop_notice():
         ("this server knows no call 'load': it may be older", {"code": "unsupported_method"}),
         ("the server does not support the method 'load'. Upgrade", {"code": "unsupported_method"}),
         ("this database is not part of a cluster. To run it", {"code": "not_a_cluster"}),
+        ("$set '_id': a document's id cannot be changed: 'a' to 'b'", {"code": "id_mismatch"}),
+        ("$set '_id': a document's id cannot be changed (from 'a'", {"code": "id_mismatch"}),
+        ("$set '_id': a document's id cannot be changed", {"code": "error"}),  # not even by upserts
         ("operation 3: collection 'a' has no document 'b'", {"position": 3}),
         ("no leader. The request had no effect", {"effect": OUTCOME_TEXT["not-applied"]}),
         ("collection 'a' does not exist. Create it with f()", {"remedy": "Create it with f()"}),

@@ -114,6 +114,21 @@ def test_concurrent_upserts_insert_one_document(jobs):
     assert [(job["n"], job.version) for job in jobs.untyped.scan()] == [(6, 6)] * 4
 
 
+@pytest.mark.parametrize("filter", [{"state": "x"}, {"id": "rival"}], ids=str)
+def test_upsert_updates_a_match_that_appears_before_its_insert(db, filter):
+    rivals = ["rival"]
+
+    @dataclass
+    class Raced(Job):
+        def __post_init__(self):
+            if rivals and self.n == 1:
+                db["c"].put(rivals.pop(), {"state": "x", "n": 10})
+
+    jobs = db.create_collection("c", type=Raced, id_field="id")
+    assert jobs.find_one_and_update(filter, {"$inc": {"n": 1}}, upsert=True).n == 11
+    assert [(job.id, job.version) for job in jobs.untyped.scan()] == [("rival", 2)]
+
+
 def test_claim_keeps_or_sets_the_expiry(jobs):
     jobs.put("a", Job(1), ttl=3600)
     expires = jobs.untyped["a"].expires

@@ -1320,8 +1320,9 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
 
     _apply_operators = filtered_writes.apply_operators
     _upsert = upsert_by_id
-    _claim = filtered_writes.claim
-    _take = filtered_writes.take
+    _claim: Callable[..., Document | None] = filtered_writes.claim
+    _insert_unless_found = filtered_writes.insert_unless_found
+    _take: Callable[..., Document | None] = filtered_writes.take
     _update_where = filtered_writes.update_where
     _write_matches = filtered_writes.write_matches
 

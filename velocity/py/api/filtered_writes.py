@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import nullcontext, suppress
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.arguments import as_object
@@ -40,6 +41,10 @@ EDIT_FAILURES = EditDeclinedError, SchemaError, UniqueError
 
 Filter = Mapping[str, Any]
 Write = tuple[OpKind, Any]  # the kind of an operation, and its fields
+# Gets the document that a claim would return, and returns the result in its place, or raises to
+# prevent the write. It is called again after a conflict.
+BeforeWrite = Callable[[Document], Any]
+NewDocument = Callable[[Filter, Change], Document]  # builds the document that an upsert inserts
 
 
 class CompiledUpdate:
@@ -155,38 +160,52 @@ def claim(
     return_new: bool,
     ttl: TimeToLive | None = None,
     array_filters: Sequence[Mapping[str, Any]] | None = None,
-) -> Document | None:
+    before_write: BeforeWrite | None = None,
+    create: NewDocument = new_document,
+) -> Any:
     """Collection.find_one_and_update."""
     filter = collection._plain_filter(filter)
     update = CompiledUpdate(collection, changes, filter, array_filters)
-    new: Document | None = None
-    attempts = 0
+    inserts = 0
     while True:
         check()
-        document = collection.find_one(filter, sort)
-        if document is not None:
-            written = update.apply(document, ttl)
-            if written is not None:
-                return written if return_new else document
-            continue
-        change = update.change()
-        if not upsert:
-            return None
-        if new is None:
-            new = new_document(filter, change)
-        insert: Op = "insert", collection, new.id, new.fields, ttl, None
-        if _insert_unless_found(collection, filter, insert, attempts < STRICT_MAX):
-            return as_written(insert, 1) if return_new else None
-        attempts += 1
+        if (old := collection.find_one(filter, sort)) is None:
+            change = update.change()  # an invalid update is reported even without a match
+            if not upsert:
+                return None
+            new = create(filter, change)
+            result = before_write(new._as_version(1)) if before_write and return_new else None
+            insert: Op = "insert", collection, new.id, new.fields, ttl, None
+            if _inserts(collection, filter, insert, inserts < STRICT_MAX):
+                return as_written(insert, 1) if return_new and not before_write else result
+            inserts += 1
+        elif before_write:
+            kind, changed = update.write_of(old)
+            fields = {**old.to_dict(), **changed} if kind == "update" else changed
+            new = Document(old.id, fields)._as_version(old.version + 1)
+            result = before_write(new if return_new else old)
+            rewrite: Op = "rewrite", collection, old.id, fields, ttl, old._stamp
+            with suppress(ConflictError):
+                collection._backend.apply([rewrite])
+                return result
+        elif (written := update.apply(old, ttl)) is not None:
+            return written if return_new else old
 
 
-def take(collection: Collection, filter: Filter, sort: Any) -> Document | None:
-    """Collection.find_one_and_delete."""
-    while (document := collection.find_one(filter, sort)) is not None:
+def take(
+    collection: Collection,
+    filter: Filter | None = None,
+    sort: Any = None,
+    before_write: BeforeWrite | None = None,
+    find: Callable[[Collection], Document | None] | None = None,
+) -> Any:
+    """Collection.find_one_and_delete. `find` selects the document in place of a query."""
+    while (document := find(collection) if find else collection.find_one(filter, sort)) is not None:
         check()
+        result = before_write(document) if before_write else document
         if delete_if_unchanged(collection, document):
-            break
-    return document
+            return result
+    return None
 
 
 def update_where(
@@ -201,10 +220,24 @@ def update_where(
                 return collection._write_matches(edit)
         return collection._write_matches(FilteredWrite(collection, filter, update.write_of, limit))
 
-    while not (count := collection._timed("update", write, filter)) and upsert and limit != 0:
-        new = new_document(filter, update.change())
+    if not upsert or limit == 0:
+        return collection._timed("update", write, filter)
+    return update_or_insert(collection, filter, update, partial(collection._timed, "update", write))
+
+
+def update_or_insert(
+    collection: Collection,
+    filter: Filter,
+    update: CompiledUpdate,
+    write: Callable[[Filter], int],
+    create: NewDocument = new_document,
+) -> int:
+    """Return the number of matches that `write` has updated, or else insert one document."""
+    while not (count := write(filter)):
+        check()
+        new = create(filter, update.change())
         insert: Op = "insert", collection, new.id, new.fields, None, None
-        if _insert_unless_found(collection, filter, insert, False):
+        if _inserts(collection, filter, insert, False):
             return 1
     return count
 
@@ -250,7 +283,19 @@ def write_matches(collection: Collection, write: FilteredWrite) -> int:
     raise write.given_up(f"all {ROUNDS_MAX} attempts")
 
 
-def _insert_unless_found(collection: Collection, filter: Filter, insert: Op, strict: bool) -> bool:
+def _inserts(collection: Collection, filter: Filter, insert: Op, strict: bool) -> bool:
+    """Insert the document of an upsert. Return False to search again."""
+    try:
+        return collection._insert_unless_found(filter, insert, strict)
+    except ConflictError:
+        return False
+    except (DuplicateKeyError, UniqueError):
+        if collection.find_one(filter) is None:
+            raise
+        return False  # a match was inserted in the meantime
+
+
+def insert_unless_found(collection: Collection, filter: Filter, insert: Op, strict: bool) -> bool:
     """Search once more, and insert if nothing matches. Upserts run one at a time, so that later
     ones find what the first has inserted.
 
@@ -263,12 +308,5 @@ def _insert_unless_found(collection: Collection, filter: Filter, insert: Op, str
         unchanged: Op = "unchanged", collection, None, None, None, expected
         if observed.find_one(filter) is not None:
             return False
-        try:
-            collection._backend.apply([unchanged, insert] if strict or lock is None else [insert])
-        except ConflictError:
-            return False
-        except (DuplicateKeyError, UniqueError):
-            if collection.find_one(filter) is None:
-                raise
-            return False  # a match was inserted in the meantime
+        collection._backend.apply([unchanged, insert] if strict or lock is None else [insert])
     return True

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any
 
 from velocity._core.document import Document
@@ -15,7 +15,9 @@ from velocity.py.values.equality import values_equal
 from velocity.py.values.ids import new_id
 
 
-def new_document(filter: Mapping[str, Any], change: Change) -> Document:
+def new_document(
+    filter: Mapping[str, Any], change: Change, new_id: Callable[[], str] = new_id
+) -> Document:
     """Build a document from a filter's equalities, and apply the update to it.
 
     Raises QueryError if the equalities conflict.

@@ -15,13 +15,15 @@ from velocity._core.engine import (
     make_documents,
     records_of,
 )
-from velocity._core.errors import DuplicateKeyError, database_closed
+from velocity._core.errors import DuplicateKeyError, QueryError, database_closed
 from velocity.py.api.backend import Backend, DocumentScan, Op, unsupported
 from velocity.py.api.collection import Collection, Level
 from velocity.py.api.cursor import Batch, Batches, checked_size
 from velocity.py.api.handles import CollectionHandle
 from velocity.py.api.methods import METHODS, Call, Method, Target
 from velocity.py.api.paged_scan import PagedScan
+from velocity.py.language.id_field import ID
+from velocity.py.language.upsert import equalities
 from velocity.py.records.enums import Consistency
 from velocity.py.records.index_info import IndexDefinition, IndexInfo, signed_fields
 from velocity.py.rpc.requests import UNCHANGED, request_for
@@ -270,6 +272,22 @@ class RpcCollection(CollectionHandle):
         if consistency is None:
             return self._documents.request("get", (id, default), {})
         return super().get(id, default, consistency=consistency)
+
+    def _insert_unless_found(self, filter: Mapping[str, Any], insert: Op, strict: bool) -> bool:
+        """Send an upsert that fails on a match, so that it is ordered with all other upserts."""
+        _, _, id, fields, ttl, _ = insert
+        assert id is not None
+        if ID in equalities(filter or {}):
+            return bool(self.insert(id, fields, ttl=ttl))
+        update = {"$set": {ID: id}, "$setOnInsert": fields}
+        try:
+            if self.consistency is Consistency.EVENTUAL:  # which has no claims
+                return bool(self.update_where(filter, update, upsert=True))
+            return self.find_one_and_update(filter, update, None, True, False, ttl=ttl) is None
+        except QueryError as error:
+            if error.code != "id_mismatch":
+                raise
+            return False
 
     def _batches(self, query: Mapping[str, Any], size: Any, consistency: Level) -> Batches:
         return RemoteBatches(self._backend.conversation(), self, query, size, consistency)

@@ -18,13 +18,16 @@ _sharing = native_lock()
 class LimitedLock:
     """A context manager that holds a reentrant lock."""
 
+    __slots__ = ("__exit__", "_lock")
+
     def __init__(self, lock: Any) -> None:
         self._lock = lock
+        self.__exit__ = lock.__exit__  # has no Python frame in which a signal handler could raise
 
     def __enter__(self) -> None:
         was_held = self._lock._is_owned()
         try:
-            while not self._lock.acquire(timeout=POLL):
+            while not self._lock.acquire(True, POLL):
                 check()
                 if in_greenlet():  # a native lock has blocked the other greenlets
                     time.sleep(POLL)
@@ -32,10 +35,6 @@ class LimitedLock:
             if self._lock._is_owned() and not was_held:  # a signal handler has raised
                 self._lock.release()
             raise
-
-    @property
-    def __exit__(self) -> Any:
-        return self._lock.__exit__  # it has no Python frame in which a signal handler could raise
 
 
 @lru_cache

@@ -23,6 +23,7 @@ _CODES = {
     "collection_not_found": "collection '[^']*' does not exist",
     "collection_dropped": "collection '[^']*' was (dropped|renamed)",
     "document_not_found": "collection '[^']*' has no document ",
+    "id_mismatch": r"\S+ '_id': a document's id cannot be changed[: ]",
     "document_exists": "document .* already exists in collection ",
 }
 

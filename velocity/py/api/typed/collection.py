@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 from collections.abc import (
     Callable,
     ItemsView,
@@ -14,8 +15,8 @@ from collections.abc import (
 )
 from contextlib import suppress
 from decimal import Decimal
-from functools import partial
-from typing import TYPE_CHECKING, Any, TypeVar, overload
+from functools import cache, partial
+from typing import TYPE_CHECKING, Any, TypeVar, cast, overload
 
 from velocity._core.document import Document
 from velocity._core.engine import check_write
@@ -32,10 +33,11 @@ from velocity.py.api.collection import (
     ScannedValues,
 )
 from velocity.py.api.cursor import BATCH_SIZE, Cursor
+from velocity.py.api.filtered_writes import CompiledUpdate, claim, take, update_or_insert
+from velocity.py.api.handles import ProxyCollection
 from velocity.py.api.indexes import IndexFields
 from velocity.py.api.interface import SearchFields
-from velocity.py.api.methods import Timeout
-from velocity.py.api.typed.claims import Claim, Upsert, run_as, take
+from velocity.py.api.methods import METHODS, Call, Method, Timeout
 from velocity.py.api.typed.documents import Id, TypedDocuments, TypedTransaction, Update, given
 from velocity.py.api.typed.filters import stored_filter
 from velocity.py.api.typed.pipelines import stored_pipeline, stored_projection
@@ -45,6 +47,8 @@ from velocity.py.api.usage import checks_arguments
 from velocity.py.language.arguments import SortOrder
 from velocity.py.language.id_field import ID
 from velocity.py.language.projections import returned_part
+from velocity.py.language.updates import Change
+from velocity.py.language.upsert import new_document
 from velocity.py.schema.binding import Binding
 from velocity.py.schema.places import Place
 
@@ -176,7 +180,7 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
 
     def drop_index(self, name: str) -> None:
         """Drop an index. See `Collection.drop_index`."""
-        return self._call("drop_index", _nothing, name)
+        return self._call("drop_index", _same, name)
 
     # --- several documents by id ---
 
@@ -289,7 +293,8 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
     def pop(self, key: Id, default: Any = REQUIRED) -> Any:
         """Atomically delete a document and return its instance. See `Collection.pop`."""
         id = self._binding.key(key)
-        taken = self._atomic("pop", lambda of: take(of, lambda: of.get(id), self._convert))
+        run = partial(take, find=lambda of: of.get(id), before_write=self._item)
+        taken = self._atomic("pop", run)
         if taken is None and default is REQUIRED:
             raise self.untyped._not_found(id)
         return default if taken is None else taken[1]
@@ -301,12 +306,13 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         Raises:
             NotFoundError: The collection is empty.
         """
-        taken = self._atomic(
-            "popitem", lambda of: take(of, lambda: next(of.scan(limit=1), None), self._convert)
-        )
-        if taken is None:
+        run = partial(take, find=lambda of: next(of.scan(limit=1), None), before_write=self._item)
+        if (taken := self._atomic("popitem", run)) is None:
             raise NotFoundError(f"collection {self._name!r} is empty")
-        return taken
+        return cast("tuple[str, T]", taken)
+
+    def _item(self, document: Document) -> tuple[str, T]:
+        return document.id, _validated(self._convert, document)
 
     @forwarder
     def setdefault(self, key: Id, default: T | None = None) -> T:
@@ -323,7 +329,7 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
     @forwarder
     def clear(self, *, timeout: Timeout = None) -> None:
         """Delete all documents, valid or not. See `Collection.clear`."""
-        return self._call("clear", _nothing, timeout=timeout)
+        return self._call("clear", _same, timeout=timeout)
 
     # --- queries ---
 
@@ -429,21 +435,23 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         consistency: Level = None,
         timeout: Timeout = None,
     ) -> R:
-        """Run one of the writes of claims.py."""
+        """Run a write of filtered_writes.py as a call of the method `name`."""
         check_write(self.untyped)
         self.untyped._check_level(consistency, True)
-        return within(timeout, lambda: run_as(name, self.untyped, function))
+        return within(timeout, lambda: _run_as(name, self.untyped, function))
 
     def _returned(self, fields: Iterable[str] | None) -> Callable[[Document], T]:
         if fields is None:
-            return self._convert
+            return partial(_validated, self._convert)
         fields, convert = self._projection(fields)
         part: Any = returned_part(fields)
-        return lambda document: convert(part(document))
+        return lambda document: _validated(convert, part(document))
 
-    def _upsert(self, filter: Filter) -> Upsert:
+    def _new_document(self, filter: Filter, _stored: object, change: Change) -> Document:
+        """An upsert inserts the filter's values as they were given, and the type's defaults."""
         seed = stored_filter(self._scope, filter or {}, literal=True)
-        return Upsert(seed, self._binding.new_id, self._completed)
+        new = new_document(seed, change, self._binding.new_id)
+        return Document(new.id, self._completed(new))
 
     @checks_arguments
     @forwarder
@@ -466,16 +474,16 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         Raises:
             SchemaError: The document to return is not valid for the type. Nothing was changed.
         """
-        scope = self._scope
-        claim = Claim(
-            *self._query(filter, sort),
-            stored_update(scope, update),
-            stored_array_filters(scope, update, array_filters),
-            self._upsert(filter) if upsert else None,
-            return_new,
-            ttl,
-        )
-        run = partial(claim.run, convert=self._returned(fields))
+        matching, order = self._query(filter, sort)
+        changes = stored_update(self._scope, update)
+        filters = stored_array_filters(self._scope, update, array_filters)
+        arguments = matching, changes, order, upsert, return_new, ttl, filters
+        convert, create = self._returned(fields), partial(self._new_document, filter)
+
+        def run(of: Collection) -> T | None:
+            claimed: T | None = claim(of, *arguments, before_write=convert, create=create)
+            return claimed
+
         return self._atomic("find_one_and_update", run, consistency, timeout)
 
     @forwarder
@@ -493,14 +501,9 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         Raises:
             SchemaError: The document is not valid for the type. It was not deleted.
         """
-        query, convert = self._query(filter, sort), self._returned(fields)
-        taken = self._atomic(
-            "find_one_and_delete",
-            lambda of: take(of, lambda: of.find_one(*query), convert),
-            consistency,
-            timeout,
-        )
-        return None if taken is None else taken[1]
+        matching, order = self._query(filter, sort)
+        run = partial(take, filter=matching, sort=order, before_write=self._returned(fields))
+        return cast("T | None", self._atomic("find_one_and_delete", run, consistency, timeout))
 
     @forwarder
     def update_where(
@@ -522,9 +525,15 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         matching, update = self._filter(filter), stored_update(self._scope, fields)
         filters = stored_array_filters(self._scope, fields, array_filters)
         options = given({"limit": limit, "array_filters": filters})
+
+        def run(of: Collection) -> int:
+            write = partial(of.update_where, fields=update, **options)
+            compiled = CompiledUpdate(of, update, matching, filters)
+            create = partial(self._new_document, filter)
+            return update_or_insert(of, matching, compiled, write, create)
+
         if upsert and limit != 0:
-            run = partial(self._upsert(filter).update_where, filter=matching, update=update)
-            return self._atomic("update_where", partial(run, **options), consistency, timeout)
+            return self._atomic("update_where", run, consistency, timeout)
         options |= {"consistency": consistency, "timeout": timeout}
         return self._call("update_where", int, matching, update, **options)
 
@@ -574,8 +583,33 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         return self.untyped.__arrow_c_stream__(requested_schema)
 
 
-def _nothing(result: None) -> None:
+@cache
+def _local(name: str) -> Method:
+    return dataclasses.replace(METHODS[name], push_down=False)
+
+
+def _run_as(name: str, collection: Collection, function: Callable[[Collection], T]) -> T:
+    """Run a function in this process as a call of a method, with its checks and tracing."""
+    result: T
+    if isinstance(collection, ProxyCollection):
+        call = Call(_local(name), collection._inner, (), {}, lambda of: _run_as(name, of, function))
+        result = collection._around(call)
+    elif collection._intercepts:
+        handle = getattr(collection, "_moved", None)  # set in a forked child
+        handle = collection if handle is None else handle
+        result = handle._backend.intercept(Call(_local(name), handle, (), {}, function))
+    else:
+        result = function(collection)
     return result
+
+
+def _validated(convert: Callable[[Document], T], document: Document) -> T:
+    """Build an instance before its claim, so that the call cannot raise after it has written."""
+    try:
+        return convert(document)
+    except SchemaError as error:
+        error.args = (f"{error}\nNothing was changed. Fix or delete it through `untyped`",)
+        raise
 
 
 def _same(result: R) -> R:

@@ -21,6 +21,7 @@ from velocity.py.schema.text_types import written
 
 P = ParamSpec("P")
 
+PATHS_MAX = 256  # resolved paths that a scope caches
 _AWARE = {"datetime", "AwareDatetime", "PastDatetime", "FutureDatetime"}
 _WITHOUT_ZONE = {"NaiveDatetime", "date", "PastDate", "FutureDate"}
 
@@ -54,9 +55,17 @@ class Scope:
     binding: Binding[Any] | None = None
     variables: Mapping[str, Place] = field(default_factory=dict)
     source: tuple[str, Binding[Any]] | None = None
+    _located: dict[str, tuple[str, Place]] = field(default_factory=dict, init=False, compare=False)
 
     def locate(self, path: str) -> tuple[str, Place]:
         """Return the stored path and its place. Raises QueryError for the version field."""
+        if (found := self._located.get(path)) is None:
+            found = self._resolve(path)
+            if len(self._located) < PATHS_MAX:
+                self._located[path] = found
+        return found
+
+    def _resolve(self, path: str) -> tuple[str, Place]:
         binding = self.binding
         if binding is None or not self.is_special(path):
             return self.root.resolve(path)

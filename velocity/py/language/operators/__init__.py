@@ -95,7 +95,8 @@ class Update:
             if value != id and (inserting or operator != "$setOnInsert"):
                 raise QueryError(
                     f"{operator} '_id': a document's id cannot be changed (from {id!r} to "
-                    f"{value!r:.80})"
+                    f"{value!r:.80})",
+                    code="id_mismatch",
                 )
         result: Fields = copied(fields)
         changes = self._resolve_positions(result) if self._positional else self._changes
