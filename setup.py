@@ -136,6 +136,7 @@ def extensions():
             include_dirs=[CORE],
             depends=headers,
             define_macros=macros,
+            libraries=["dl"] if name == "engine" and sys.platform == "linux" else [],
             extra_compile_args=compile_args,
             extra_link_args=[*link_args, "-pthread"],
         )

@@ -263,3 +263,10 @@ def _no_faults_left():
     if engine is not None:
         engine.fault_clear()
         engine.file_watch(None)
+
+
+@pytest.fixture(params=["core", "relay"])
+def tls_mode(request, monkeypatch):
+    """Whether the core has OpenSSL, in this process and its children."""
+    monkeypatch.setenv("VELOCITY_OPENSSL", "none" if request.param == "relay" else "")
+    return request.param

@@ -13,7 +13,7 @@ from support.access import GRANTS, issue_certificates
 from support.cluster.clusters import free_ports
 from support.waiting import DEADLINE
 from velocity import BatchOperation, ClusterConfig, Grant, PermissionDeniedError
-from velocity.py.server import acceptor
+from velocity.py.server import clients
 from velocity.py.wire.addresses import address_of
 from velocity.py.wire.frames import PEER, Channel
 from velocity.py.wire.values import decoded, encoded
@@ -111,7 +111,7 @@ def test_a_client_certificate_cannot_act_as_a_node(cluster):
 
 
 def test_nodes_connect_when_clients_have_used_up_the_limit(tmp_path, monkeypatch):
-    monkeypatch.setattr(acceptor, "CLIENTS_MAX", 1)
+    monkeypatch.setattr(clients, "CLIENTS_MAX", 1)
     with SecuredCluster(tmp_path) as cluster:
         n1 = cluster.start("n1", peers={"n2": cluster.addresses["n2"]})
         cluster.connect()

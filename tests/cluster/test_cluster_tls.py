@@ -12,7 +12,7 @@ from support.certificates import Authority
 from support.cluster.clusters import Cluster
 from support.waiting import DEADLINE, eventually, run_async
 
-pytestmark = pytest.mark.unsampled
+pytestmark = [pytest.mark.unsampled, pytest.mark.usefixtures("tls_mode")]
 
 
 class SecureCluster(Cluster):

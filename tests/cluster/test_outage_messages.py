@@ -55,4 +55,4 @@ def test_a_rejected_connection_is_logged_with_its_address(tmp_path, caplog):
             port = channel.socket.getsockname()[1]
             channel.send(1, CALL, b"")
             assert channel.receive().kind == ERROR
-    assert f"rejected the connection from 127.0.0.1:{port}: protocol error" in caplog.text
+    assert f"client 127.0.0.1:{port}: connection closed: missing handshake" in caplog.text

@@ -12,7 +12,6 @@ import velocity
 from support.cluster.clusters import Cluster
 from support.pauses import paused
 from support.waiting import DEADLINE, eventually, join, waitpid
-from velocity.py.server import threads as server_threads
 from velocity.py.wire.frames import CALL, ERROR
 from velocity.py.wire.values import encoded
 
@@ -104,9 +103,8 @@ def test_fork_has_its_own_connection(cluster):
         assert len(jobs) == 3 * THREADS
 
 
-def test_stopping_node_still_receives_from_its_peers(tmp_path, monkeypatch):
+def test_stopping_node_still_receives_from_its_peers(tmp_path):
     """Otherwise it could not complete a write that is in flight."""
-    monkeypatch.setattr(server_threads, "GRACE", 60)
     with Cluster(tmp_path, 2, timeout=60) as cluster, ThreadPoolExecutor() as threads:
         one = cluster.nodes["n1"]
         with velocity.connect(cluster.addresses["n1"], timeout=60) as db:
@@ -115,7 +113,7 @@ def test_stopping_node_still_receives_from_its_peers(tmp_path, monkeypatch):
                 written = threads.submit(jobs.put, "a", {})
                 eventually(one._backend.node.writes.calls)
                 stopped = threads.submit(cluster.stop, "n1")
-                join(one._backend.server._acceptor.thread)
+                eventually(lambda: one._backend.server._closed)
             assert written.result(DEADLINE) == 1
             stopped.result(DEADLINE)
 
@@ -146,7 +144,7 @@ def test_stopping_server_completes_calls_in_flight(cluster):
         assert [jobs[f"{n}"].version for n in range(THREADS)] == made
 
 
-def test_call_refused_before_the_shutdown_is_announced_is_resent(cluster):
+def test_call_refused_before_the_shutdown_is_announced_is_resent(cluster, monkeypatch):
     with velocity.connect(cluster.addresses["n1"], timeout=DEADLINE) as db:
         jobs = db.create_collection("jobs", consistency="strong")
         server, multiplexer = cluster.nodes["n1"]._backend.server, db._backend.multiplexer
@@ -154,9 +152,15 @@ def test_call_refused_before_the_shutdown_is_announced_is_resent(cluster):
             jobs.put("a", {})
             jobs.put("a", {})
             shared = multiplexer._shared
-            with server._lock:  # delays the announcement
+            announcement, close = threading.Lock(), server._close_listeners
+            monkeypatch.setattr(
+                server,
+                "_close_listeners",
+                lambda: (announcement.acquire(timeout=DEADLINE), close()),
+            )
+            with announcement:
                 stopped = threads.submit(cluster.stop, "n1")
-                join(server._acceptor.thread)
+                eventually(lambda: server._closed)
                 written = threads.submit(jobs.put, "a", {})
                 eventually(lambda: shared.stopping or written.done())
             stopped.result(DEADLINE)

@@ -74,7 +74,7 @@ def test_unauthorized_connections_are_rejected_and_logged(tmp_path, caplog):
         for unauthorized in clients.values():
             caplog.clear()
             send_raw(port, *unauthorized)
-            eventually(lambda: "the connection from" in caplog.text)
+            eventually(lambda: "connection closed: " in caplog.text)
         with velocity.open(
             tmp_path / "n2",
             cluster=ClusterConfig("n2", f"{HOST}:{other}", {"n1": address}, tls=tls("n2")),

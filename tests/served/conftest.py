@@ -8,9 +8,6 @@ import velocity
 from support.waiting import DEADLINE
 from velocity.py.client import connection
 from velocity.py.console import queries
-from velocity.py.server.sockets import Listener
-from velocity.py.server.threads import ThreadServer
-from velocity.py.wire.addresses import address_of
 
 
 @pytest.fixture(autouse=True)
@@ -24,7 +21,7 @@ def served(tmp_path):
     """The address of a database that is served, and the database itself."""
     address = f"unix:{tmp_path}/velocity.sock"
     with velocity.open(tmp_path / "data") as db:
-        server = ThreadServer(db, Listener(address_of(address)).socket)
+        server = velocity.serve(db, address)
         yield address, db
         server.close()
 

@@ -1,4 +1,4 @@
-"""Roles hold on every path of the core's server and of the thread server."""
+"""Roles hold on every path of the server."""
 
 from __future__ import annotations
 
@@ -46,12 +46,13 @@ def db():
         yield db
 
 
-@pytest.fixture(params=["core", "threads"])
-def connect(request, db, tls, tmp_path):
+@pytest.fixture(params=["unix", "tls", "relay"])
+def connect(request, db, tls, tmp_path, monkeypatch):
     """A function that connects with a token."""
-    on_core = request.param == "core"
-    address = f"unix:{tmp_path}/s" if on_core else "127.0.0.1:0"
-    certificate = None if on_core else tls["nobody"]
+    monkeypatch.setenv("VELOCITY_OPENSSL", "none" if request.param == "relay" else "")
+    local = request.param == "unix"
+    address = f"unix:{tmp_path}/s" if local else "127.0.0.1:0"
+    certificate = None if local else tls["nobody"]
     with (
         velocity.serve(db, address, tls=tls["server"]) as server,
         contextlib.ExitStack() as clients,

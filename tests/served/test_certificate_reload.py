@@ -14,7 +14,10 @@ import velocity
 from support.certificates import HOST, Authority
 from support.waiting import DEADLINE
 from velocity import UnavailableError
-from velocity.py.config.tls import endpoint_of, reload_certificates
+from velocity.py.config.tls import endpoint_of
+from velocity.py.tls.certificates import reload_certificates
+
+pytestmark = pytest.mark.usefixtures("tls_mode")
 
 
 @pytest.fixture

@@ -6,7 +6,7 @@ import pytest
 
 from support.access import issue_certificates
 from velocity import ConfigError
-from velocity.py.console.certificate import Certificate
+from velocity.py.tls.certificates import HTTPSCertificate
 
 serialization = pytest.importorskip("cryptography.hazmat.primitives.serialization")
 
@@ -26,11 +26,11 @@ def test_errors_name_the_file_and_the_problem(tmp_path, monkeypatch):
         ("a.pem", "encrypted.key"): "encrypted.key is encrypted",
     }.items():
         with pytest.raises(ConfigError, match=f"^API: {message}"):
-            Certificate(*files, "API")
+            HTTPSCertificate(*files, "API")
 
 
 def test_files_may_have_a_byte_order_mark_and_crlf(tmp_path):
     tls = issue_certificates(tmp_path, "a")["a"]
     for path in (tls.cert, tls.key):
         path.write_bytes(path.read_text().replace("\n", "\r\n").encode("utf-8-sig"))
-    Certificate(str(tls.cert), str(tls.key), "API")
+    HTTPSCertificate(str(tls.cert), str(tls.key), "API")

@@ -3,19 +3,18 @@
 from __future__ import annotations
 
 import contextlib
+import tempfile
 
 import pytest
 
 import velocity
+from support.cluster.clusters import free_ports
 from support.serving import Raw
 from support.slow_queries import ENDLESS_FILTER, ENDLESS_PIPELINE, is_evaluating
 from support.waiting import DEADLINE, eventually
 from velocity import ConfigError, MemoryLimitError, QueryTimeoutError
 from velocity.py.client.fast_path import result_of
 from velocity.py.server import limits, welcome
-from velocity.py.server.sockets import Listener
-from velocity.py.server.threads import ThreadServer
-from velocity.py.wire.addresses import address_of
 from velocity.py.wire.frames import CALL, ERROR
 from velocity.py.wire.handshake import STOP_NOTICE
 from velocity.py.wire.values import encoded
@@ -23,55 +22,53 @@ from velocity.py.wire.values import encoded
 pytestmark = pytest.mark.unsampled
 
 BUDGET, COUNT = 100_000, 3000
-either_server = pytest.mark.parametrize("threads", [False, True], ids=["core", "threads"])
+either_server = pytest.mark.parametrize("node", [False, True], ids=["standalone", "node"])
 
 
 @contextlib.contextmanager
-def serving(threads=False, count=3, **settings):
+def serving(node=False, count=3, **settings):
     """Yield the address of a server, its collection and the server."""
-    with velocity.open(**settings) as db:
-        items = db.create_collection("items")
+    with contextlib.ExitStack() as stack:
+        if node:
+            settings["cluster"] = velocity.ClusterConfig("n1", f"127.0.0.1:{free_ports(1)[0]}")
+            settings["data_dir"] = stack.enter_context(tempfile.TemporaryDirectory())
+        db = stack.enter_context(velocity.open(**settings))
+        items = db.create_collection("items", consistency="local")
         items.put_many((f"{n:05}", {"n": n, "text": f"{n:050}"}) for n in range(count))
-        if threads:
-            listener = Listener(address_of("127.0.0.1:0"))
-            server, address = ThreadServer(db, listener.socket), listener.text
-        else:
-            server = velocity.serve(db, "127.0.0.1:0")
-            [address] = server.addresses
-        with contextlib.closing(server):
-            yield address, items, server
+        server = db._backend.server if node else velocity.serve(db, "127.0.0.1:0")
+        yield server.addresses[0], items, server
 
 
 def begin_endless(address, items):
     """Return a connection whose call is running."""
     raw = Raw(address)
     raw.greet()
-    call = {"method": "aggregate", "collection": ["items", items._number]}
+    call = {"method": "aggregate", "collection": ["items", items._wire_number]}
     raw.send(1, CALL, encoded({**call, "args": [[*ENDLESS_PIPELINE, {"$out": "new"}]]}))
     eventually(is_evaluating)
     return raw
 
 
 @either_server
-def test_a_disconnect_stops_the_query(threads):
-    with serving(threads) as (address, items, _):
+def test_a_disconnect_stops_the_query(node):
+    with serving(node) as (address, items, _):
         begin_endless(address, items).socket.close()
         eventually(lambda: not is_evaluating())
         assert items._backend.list_collections() == ["items"]
 
 
 @either_server
-def test_closing_the_server_stops_the_query_and_lets_the_client_resend_it(threads, monkeypatch):
+def test_closing_the_server_stops_the_query_and_lets_the_client_resend_it(node, monkeypatch):
     monkeypatch.setattr(limits, "GRACE", 0)
-    with serving(threads) as (address, items, server), begin_endless(address, items) as raw:
+    with serving(node) as (address, items, server), begin_endless(address, items) as raw:
         server.close()
         eventually(lambda: not is_evaluating())
         assert raw.channel.receive()[1:] == (ERROR, STOP_NOTICE)
 
 
 @either_server
-def test_the_default_timeout_applies_unless_a_call_has_its_own(threads):
-    with serving(threads, query_timeout=1e-9) as (address, items, _):
+def test_the_default_timeout_applies_unless_a_call_has_its_own(node):
+    with serving(node, query_timeout=1e-9) as (address, items, _):
         with velocity.connect(address, timeout=DEADLINE) as db:
             remote = db["items"]
             for call in (remote.count, remote.find, remote.delete_where):

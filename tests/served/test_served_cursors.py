@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import subprocess
 import sys
 
@@ -15,9 +14,6 @@ from support.waiting import DEADLINE, eventually
 from velocity import MemoryLimitError, PermissionDeniedError, QueryError, UnavailableError
 from velocity.py.api.methods import METHODS, WIRE_METHODS
 from velocity.py.rpc import cursors
-from velocity.py.server.sockets import Listener
-from velocity.py.server.threads import ThreadServer
-from velocity.py.wire.addresses import address_of
 
 COUNT = 30
 
@@ -29,15 +25,13 @@ def open_cursors(monkeypatch):
     return cursors._open
 
 
-@pytest.fixture(params=["core", "threads"])
-def serve(request, tmp_path):
+@pytest.fixture
+def serve(tmp_path):
     """A function that serves a database, always at one address."""
     address = f"unix:{tmp_path}/s"
 
     def start(db):
-        if request.param == "core":
-            return velocity.serve(db, address)
-        return contextlib.closing(ThreadServer(db, Listener(address_of(address)).socket))
+        return velocity.serve(db, address)
 
     start.address = address
     return start

@@ -1,4 +1,4 @@
-"""The core's server: its replies, and how it handles misbehaving clients."""
+"""The server: its replies, and how it handles misbehaving clients."""
 
 from __future__ import annotations
 

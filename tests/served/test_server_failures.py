@@ -35,9 +35,8 @@ from velocity.py.client.connection import RequestFailed
 from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.rpc.dispatch import answer, answer_documents
 from velocity.py.rpc.session import Session
-from velocity.py.server import threads
+from velocity.py.server import serving
 from velocity.py.server.sockets import Listener
-from velocity.py.server.threads import ThreadServer
 from velocity.py.server.welcome import welcome
 from velocity.py.wire.addresses import address_of
 from velocity.py.wire.frames import APPLY, CALL, ERROR, HELLO, MORE, RESULT, WELCOME, Channel
@@ -46,7 +45,7 @@ from velocity.py.wire.values import encoded
 
 
 def serve(db, path, **more):
-    return ThreadServer(db, Listener(address_of(f"unix:{path}")).socket, **more)
+    return serving.Server(db, [address_of(f"unix:{path}")], **more)
 
 
 @pytest.fixture
@@ -67,7 +66,6 @@ def test_client_reconnects_after_a_server_restart(db, tmp_path):
         users = remote["users"]
         watch = users.watch()
         first.close()
-        os.unlink(tmp_path / "s")
         second = serve(db, tmp_path / "s")
         assert users.put("a", {"n": 2}) == 2
         assert users["a"]["n"] == 2
@@ -78,9 +76,8 @@ def test_client_reconnects_after_a_server_restart(db, tmp_path):
 @pytest.fixture
 def tcp(db):
     """A server with a long stall timeout, and a client's connection to it."""
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        server = ThreadServer(db, listener, stall_timeout=3600)
-        with Raw("{}:{}".format(*listener.getsockname())) as raw:
+    with serving.Server(db, [address_of("127.0.0.1:0")], stall_timeout=3600) as server:
+        with Raw(*server.addresses) as raw:
             raw.greet()
             yield server, raw
 
@@ -104,8 +101,9 @@ def test_busy_client_does_not_block_shutdown(tcp):
         server.close()
 
 
+@pytest.mark.slow
 def test_client_that_does_not_read_does_not_block_shutdown(db, tcp, monkeypatch):
-    monkeypatch.setattr(threads, "GRACE", 0.1)
+    monkeypatch.setattr(serving, "GRACE", 0.1)
     server, raw = tcp
     db["users"].put("large", {"data": bytes(1 << 20)})
     call = encoded(
@@ -120,7 +118,7 @@ def test_client_that_does_not_read_does_not_block_shutdown(db, tcp, monkeypatch)
 
 @pytest.mark.slow
 def test_slow_call_does_not_block_shutdown(db, tmp_path, monkeypatch):
-    monkeypatch.setattr(threads, "GRACE", 0.1)
+    monkeypatch.setattr(serving, "GRACE", 0.1)
     begun, ended = threading.Event(), threading.Event()
 
     def count(users):
@@ -169,10 +167,8 @@ def test_client_fails_over_to_the_next_address(db, tmp_path):
     ) as remote:
         assert len(remote["users"]) == 1
         servers["a"].close()
-        os.unlink(tmp_path / "a")
         assert remote["users"].put("b", {}) == 1
         servers["b"].close()
-        os.unlink(tmp_path / "b")
         remote._backend.pool.timeout = 0
         with pytest.raises(UnavailableError, match="cannot connect to a server") as gone:
             remote["users"].put("c", {})
@@ -305,7 +301,7 @@ def test_crashed_client_leaves_no_connection_or_transaction(db, tmp_path):
         tx.put("users", "never", {})
         os.kill(os.getpid(), 9)
     waitpid(pid)
-    eventually(lambda: not server._connections)
+    eventually(lambda: not server.clients and not server._clients.all())
     assert len(db["users"]) == 1
     server.close()
 
@@ -333,6 +329,7 @@ GARBAGE = {
     "huge": frame(size=0xFFFFFFFF),
     "too small": frame(size=3),
     "a large hello": frame(HELLO, bytes(5000)),
+    "an endless hello": frame(HELLO, bytes(200_000), flags=MORE),
     "no hello": frame(CALL, encoded({"method": "stats"})),
     "another protocol": frame(HELLO, struct.pack("<8sHH16s", b"VELWIRE1", 7, 9, bytes(16))),
     "an unknown kind": HANDSHAKE + frame(200),
@@ -351,7 +348,7 @@ def test_garbage_is_rejected_and_the_server_keeps_serving(what, db, tmp_path, ca
         with contextlib.suppress(ConnectionError):
             client.sendall(GARBAGE[what])
             wait_until_closed(client)
-    assert "rejected the connection from" in caplog.text
+    eventually(lambda: "connection closed: " in caplog.text)
     with velocity.connect(f"unix:{tmp_path}/s") as remote:
         assert len(remote["users"]) == 1
     server.close()
@@ -446,7 +443,7 @@ def test_silent_client_is_disconnected_and_others_are_served(db, tmp_path):
                 assert len(remote["users"]) == 1
                 wait_until_closed(client)
         assert len(remote["users"]) == 1  # a client that is idle between calls stays connected
-        eventually(lambda: len(server._connections) == 1)
+        eventually(lambda: server.clients == 1)
     server.close()
 
 

@@ -12,13 +12,14 @@ import velocity
 from support.cluster.clusters import free_ports
 from support.processes.children import run_in_fork
 from support.processes.owner import Owner
+from support.sockets import sockets_at
 from support.waiting import wait_until_closed
 from velocity import ConfigError, TLSConfig, UnavailableError
-from velocity.py.server.sockets import Listener
-from velocity.py.server.threads import ThreadServer
 from velocity.py.wire.addresses import address_of
 from velocity.py.wire.frames import ERROR
 from velocity.py.wire.handshake import STOP_NOTICE
+
+pytestmark = pytest.mark.usefixtures("tls_mode")
 
 FILES = Path(__file__).parent / "certificates"
 
@@ -31,10 +32,7 @@ def certificates(name, ca="ca", **more):
 def serving(name):
     with velocity.open() as db:
         db.create_collection("users").put("a", {"n": 1})
-        listener = Listener(address_of("127.0.0.1:0")).socket
-        server = ThreadServer(db, listener, certificates(name))
-        yield f"127.0.0.1:{listener.getsockname()[1]}"
-        server.close()
+        yield velocity.serve(db, "127.0.0.1:0", tls=certificates(name)).addresses[0]
 
 
 def test_trusted_client_and_server_connect():
@@ -143,11 +141,9 @@ def test_a_fork_does_not_keep_the_port():
         with velocity.connect(*server.addresses, tls=certificates("node")) as remote:
 
             def child():
-                (secured,) = server._threaded
-                assert {each.fileno() for each in (secured._listener, *secured._connections)} == {
-                    -1
-                }
+                assert sockets_at(*server.addresses) == []
 
+            assert len(sockets_at(*server.addresses)) == 2
             assert run_in_fork(child) == ""
             assert remote.list_collections() == []
 

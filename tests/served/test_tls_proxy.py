@@ -23,7 +23,7 @@ from velocity.py.wire.handshake import hello, read_welcome
 
 
 @pytest.fixture
-def tls(tmp_path):
+def tls(tmp_path, tls_mode):
     return Authority(tmp_path / "certificates", "n1").tls("n1")
 
 
@@ -51,7 +51,7 @@ def proxy(tls, target):
 
     def relay(connected, *_):
         connected.settimeout(DEADLINE)
-        client = endpoint.wrap_socket(connected, server_side=True)
+        client = endpoint.wrap_socket(connected)
         with Raw(target) as server, running(lambda: forward(server.socket, client)):
             forward(client, server.socket)
 

@@ -22,7 +22,7 @@ def threads():
 
 
 @pytest.fixture
-def connect(tmp_path, threads):
+def connect(tmp_path, threads, tls_mode):
     """Return a function that connects a client's and a server's channel."""
     tls, channels = Authority(tmp_path, "n1").tls("n1"), []
 
@@ -30,7 +30,7 @@ def connect(tmp_path, threads):
         near, far = socket.socketpair()
         near.settimeout(DEADLINE)
         far.settimeout(DEADLINE)
-        server = threads.submit(endpoint_of(tls, server=True).wrap_socket, far, server_side=True)
+        server = threads.submit(endpoint_of(tls, server=True).wrap_socket, far)
         client = tls.for_client() if standard_client else endpoint_of(tls, server=False)
         channels.append(Channel(client.wrap_socket(near, server_hostname=HOST)))
         channels.append(Channel(server.result(DEADLINE)))
@@ -111,4 +111,4 @@ def test_a_corrupt_record_is_an_error_after_the_data_before_it(connect):
 def test_peer_names_come_from_the_certificate(connect):
     assert [each.peer_names() for each in connect()] == [["n1"], ["n1"]]
     with socket.socket() as plain:
-        assert Channel(plain).peer_names() == []
+        assert Channel(plain).peer_names() is None

@@ -1031,25 +1031,70 @@ class Statements:
     ) -> None: ...
     def clear(self) -> None: ...
 
-class Request:
-    """A request for Python to handle, once. A `kind` of 0 means that its connection has closed."""
+def load_openssl(path: bytes | None) -> bool: ...
 
-    kind: int
-    request: int
+class TLSContext:
+    def __init__(
+        self, ca: bytes, cert: bytes, key: bytes, security_level: int, check_hostname: bool
+    ) -> None: ...
+    def accept(self) -> TLSFilter: ...
+    def connect(self, host: bytes) -> TLSFilter: ...
+
+class TLSFilter:
+    established: bool
+    def is_open(self) -> bool: ...
+    def decrypt(self, records: bytes) -> bytes: ...
+    def encrypt(self, plain: bytes) -> bytes: ...
+    def peer_names(self) -> list[str]: ...
+
+ON_ENDED: int
+ON_WARNING: int
+ON_ACCEPTED: int
+ON_BURST: int
+
+class Roles:
+    def __init__(self, roles: dict[str | None, int]) -> None: ...
+
+class Request:
+    """A request or an event (serve/server.h) for Python to handle, once.
+
+    One of kind RESULT is a slow query that the core has executed, with the payload of its CALL.
+    """
+
+    server: SocketServer
+    kind: int  # of its frame, or one of ON_*
     connection: int
+    connected: bool  # false from before the connection's ON_ENDED
     payload: bytes
     seconds: float  # the duration of a slow query
+    origin: str  # in a handshake: describes the client
+    names: list[str] | None  # in a handshake: those of its certificate, or None without TLS
     def begin(self) -> None:
         """Mark the request as being executed by this thread."""
     def suspend(self) -> None:
         """Stop attributing this thread's writes to the request, which another thread answers."""
     def park(self) -> None:
         """Leave a wait for the jobs of a queue to the core, which sends the reply."""
-    def finish(self) -> None:
-        """Send the reply of a slow query, which the core has executed."""
-    def restrict(self, reads: bool, writes: bool) -> None: ...
     def answer(self, kind: int, payload: bytes) -> None: ...
+    def answer_later(self, kind: int, payload: bytes) -> None:
+        """Like `answer`, but the reply may wait for `server.flush` or the next `finish`."""
+    def finish(self) -> None:
+        """Return it to the core unless it is answered, as freeing it does.
 
+        A slow query gets its reply, a begun request an unknown outcome, and any other none.
+        """
+    def take_members(self) -> list[Request]:
+        """Return the requests of a burst, which count as begun."""
+    def secure(self, context: TLSContext) -> None:
+        """For ON_ACCEPTED: give the connection a TLS filter."""
+    def take_sockets(self) -> list[int]:
+        """Take ownership of the descriptor of a PEER, or of the two that a relay connects."""
+    def take_filter(self) -> TLSFilter | None:
+        """Take the filter of a PEER."""
+    def restrict(self, roles: Mapping[str | None, int]) -> None:
+        """For a HELLO: set the connection's role on each collection, or on all for None."""
+
+NOTHING_CHANGED: str
 MARK_SIZE: int
 MARK_SLOTS: int
 
@@ -1066,11 +1111,18 @@ class SocketServer:
         self,
         handler: FastPathHandler,
         statements: Statements,
-        sockets: list[int],
+        sockets: dict[int, bool],
         refusals: tuple[bytes, ...],
-        stall_timeout: float = 60.0,
-        marks: memoryview | None = None,
+        *,
+        stall_timeout: float,
+        handshake_timeout: float,
+        handshakes_max: int,
+        relays: bool,
+        forwards: bool,
+        marks: memoryview | None,
+        welcome: bytes,
     ) -> None: ...
+    def flush(self) -> None: ...
     def register_thread(self) -> None: ...
     def take(self, control: bool = False, timeout: float = -1.0) -> Request | None: ...
     def counts(self) -> tuple[int, int, int]: ...
@@ -1144,12 +1196,12 @@ class Renewer:
     def run(
         self,
         collection: CollectionBase | None = None,
-        fd: int = -1,
+        socket: tuple[Any, TLSFilter | None] | None = None,
         head: bytes = b"",
         timeout: float = 0,
     ) -> tuple[str, int, int] | None:
-        """Renew leases without the GIL: in a collection, or over the socket `fd` with payloads that
-        begin with `head`, waiting `timeout` seconds for each reply.
+        """Renew leases without the GIL: in a collection, or over a native socket with payloads
+        that begin with `head`, waiting `timeout` seconds for each reply.
 
         Return None once the renewer is stopped. Otherwise return the id, token and length of a
         lease that the caller must renew, followed by `finish`. The socket is then unusable.

@@ -12,7 +12,6 @@ cdef extern from "base/limits.h" nogil:
     ctypedef struct vel_limits:
         int64_t deadline
         uint64_t memory
-        int peer
         vel_limits *outer
         void **running
         const void *owner

@@ -19,7 +19,6 @@ class Limits:
     Args:
         timeout: Seconds, or None for no deadline. Raises QueryError unless it is positive.
         memory: Bytes for each sort, group table or result, or None for no budget.
-        peer: The descriptor of a socket whose peer cancels the work by disconnecting.
         remedy: The last sentence of the timeout's message.
         nested: Whether the limits that enclose these apply as well.
     """
@@ -29,7 +28,6 @@ class Limits:
         timeout: float | timedelta | None = None,
         *,
         memory: int | None = None,
-        peer: int = -1,
         remedy: str | None = None,
         nested: bool = True,
     ) -> Limits: ...

@@ -72,11 +72,10 @@ cdef class Limits:
     cdef long thread         # that has entered them
     cdef list callbacks
 
-    def __cinit__(self, timeout=None, *, memory=None, int peer=-1, str remedy=None,
-                  bint nested=True):
+    def __cinit__(self, timeout=None, *, memory=None, str remedy=None, bint nested=True):
         limits_begin(&self.scope.limits)
         self.scope.object = <PyObject *>self
-        self.scope.limits.peer, self.remedy, self.nested = peer, remedy, nested
+        self.remedy, self.nested = remedy, nested
         self.seconds = seconds_of(timeout)
         if self.seconds != INFINITY:
             self.scope.limits.deadline = clock_monotonic_ns() + <int64_t>(self.seconds * 1e9)

@@ -220,6 +220,14 @@ vel_status buffer_grow(vel_buffer *b, size_t more) __attribute__((cold, noinline
 VEL_INLINE vel_status buffer_reserve(vel_buffer *b, size_t more) {
     return vel_likely(b->capacity - b->size >= more) ? VEL_OK : buffer_grow(b, more);
 }
+/* VEL_OK or VEL_E_NOMEM. */
+VEL_INLINE vel_status buffer_append(vel_buffer *b, const void *data, size_t size) {
+    vel_status status = buffer_reserve(b, size);
+    if (status || !size) return status;
+    memcpy(b->data + b->size, data, size);
+    b->size += size;
+    return VEL_OK;
+}
 /* Initialize a buffer with a copy of `data` and no spare capacity. VEL_OK or VEL_E_NOMEM. */
 vel_status buffer_copy(vel_buffer *b, const void *data, size_t size);
 #define BUFFER_LARGE ((size_t)64 << 10)

@@ -1,16 +1,5 @@
 /* limits.c: see limits.h. */
-#ifndef _GNU_SOURCE
-#define _GNU_SOURCE  /* POLLRDHUP */
-#endif
 #include "base/limits.h"
-
-#include <poll.h>
-
-#define POLL_NS ((int64_t)50000000)  /* between two polls of a peer, and before the first */
-
-#ifndef POLLRDHUP
-#define POLLRDHUP 0  /* macOS reports the end of the input as POLLHUP */
-#endif
 
 static pthread_key_t key;  /* its value is the thread's list of limits */
 static bool has_key;       /* set while the module is imported */
@@ -27,7 +16,7 @@ void limits_use_key(pthread_key_t shared) {
 }
 
 void limits_begin(vel_limits *l) {
-    *l = (vel_limits){.deadline = LIMITS_NO_DEADLINE, .memory = LIMITS_NO_BUDGET, .peer = -1};
+    *l = (vel_limits){.deadline = LIMITS_NO_DEADLINE, .memory = LIMITS_NO_BUDGET};
 }
 
 vel_status limits_enter(vel_limits *l) {
@@ -55,17 +44,9 @@ vel_limits *limits_current(void) {
     return l;
 }
 
-static void poll_peer(vel_limits *l, int64_t now) {
-    struct pollfd peer = {.fd = l->peer, .events = POLLIN | POLLRDHUP};
-    if (l->next_poll && poll(&peer, 1, 0) > 0 && peer.revents & (POLLRDHUP | POLLHUP | POLLERR))
-        limits_cancel(l);
-    l->next_poll = now + POLL_NS;
-}
-
 static limit_kind exceeded(vel_limits *l) {
     for (int64_t now = 0; l; l = l->outer) {
-        if (!now && (l->deadline != LIMITS_NO_DEADLINE || l->peer >= 0)) now = clock_monotonic_ns();
-        if (l->peer >= 0 && now >= l->next_poll) poll_peer(l, now);
+        if (!now && l->deadline != LIMITS_NO_DEADLINE) now = clock_monotonic_ns();
         if (atomic_get_acquire(&l->cancelled)) return LIMIT_CANCELLED;
         if (now >= l->deadline) return LIMIT_TIME;
     }

@@ -23,7 +23,6 @@ typedef enum { LIMIT_NONE, LIMIT_TIME, LIMIT_CANCELLED, LIMIT_MEMORY } limit_kin
 typedef struct vel_limits {
     int64_t deadline;          /* monotonic ns */
     uint64_t memory;           /* bytes for each sort, group table or result */
-    int peer;                  /* a socket whose peer cancels the call by disconnecting, or -1 */
     struct vel_limits *outer;  /* the limits of the enclosing call, which also apply, or NULL */
     /* Coroutines share a thread. If `running` is set, the limits apply only while *running equals
      * `owner`. */
@@ -31,7 +30,6 @@ typedef struct vel_limits {
     const void *owner;
     limit_kind exceeded;       /* the reason for the last VEL_E_STOPPED */
     uint32_t cancelled;        /* atomic */
-    int64_t next_poll;         /* monotonic ns: when to poll `peer`; 0: not scheduled yet */
     struct vel_limits *next;   /* in the thread's list, newest first */
 } vel_limits;
 

@@ -1,37 +1,26 @@
 /* connection.c: see connection.h. */
-#ifdef __linux__
-#define _GNU_SOURCE  /* struct ucred */
-#endif
 #include "serve/connection.h"
 
-#include "base/report.h"
 #include "index/index.h"
 
-#include <arpa/inet.h>
-#include <netinet/in.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #define OPEN_JOBS_MAX 1024u                 /* queued requests per connection */
 #define OUT_MAX ((size_t)1 << 20)           /* unsent bytes at which its requests are paused */
 #define HELD_MAX ((size_t)2 << 30)          /* bytes of requests, over all connections */
-#define HANDSHAKE_NS ((int64_t)10000000000) /* timeout for the handshake */
-#define SHUT_NS ((int64_t)2000000000)       /* time for the client to read a final error */
-#define IDLE_BUFFER_MAX ((size_t)256 << 10) /* a larger buffer is freed once it is empty */
-
-#ifndef MSG_NOSIGNAL
-#define MSG_NOSIGNAL 0  /* such systems use SO_NOSIGPIPE (server.c) */
-#endif
+#define BURST_MAX ((size_t)1 << 20)         /* bytes of a burst at which its requests are paused */
+#define SHUT_NS (2 * SECOND)                /* time for the client to read a final error */
 
 static vel_job_queue *writes_of(vel_server *s, const vel_connection *c) {
-    return &s->writes[(size_t)(c - s->slots) % WRITE_POOLS].queue;
+    return &s->writes[slot_of(s, c) % WRITE_POOLS].queue;
 }
 
 /* --- closing ---------------------------------------------------------------------------------- */
 
 void connection_end(vel_server *s, vel_connection *c) {
     /* The client has reported its waiting writes as failed, and may send newer ones. */
-    if (c->open) job_queue_withdraw(writes_of(s, c), (uint32_t)(c - s->slots));
+    if (c->open) job_queue_withdraw(writes_of(s, c), slot_of(s, c));
     parked_end(s, c);
     poller_remove(s->poller, c->fd, key_of(s, c));
     fork_lock();
@@ -39,95 +28,58 @@ void connection_end(vel_server *s, vel_connection *c) {
     atomic_set_release(&c->fd, -1);
     fork_unlock();
     if (c->mail) mail_end(c->mail);
-    if (c->stage != STAGE_NEW) {
-        vel_job *job = job_new(0, FRAME_ENDED, NULL, 0);
-        if (job) {
-            job->slot = (uint32_t)(c - s->slots);
-            job->generation = c->generation;
-            job_queue_put(&s->control, job);
-        }
+    uint32_t generation = __atomic_fetch_add(&c->generation, 1, __ATOMIC_SEQ_CST);
+    vel_job *job = c->stage != STAGE_NEW || c->secured ? job_new(0, EVENT_ENDED, NULL, 0) : NULL;
+    if (job) {
+        job->slot = slot_of(s, c);
+        job->generation = generation;
+        job_queue_put(&s->control, job);
     }
+    burst_discard(s, c);
+    s->handshakes -= !c->admitted;
     s->held -= c->held;
     s->timer_count -= c->timer_armed;
     atomic_add_relaxed(&s->connection_count, -1);
     frame_reader_free(&c->reader);
     buffer_free(&c->in);
-    buffer_free(&c->out);
-    *c = (vel_connection){.fd = -1, .generation = c->generation + 1, .mail = c->mail};
+    output_free(&c->out);
+    tls_free(c->tls);
+    size_t kept = offsetof(vel_connection, stage);
+    memset((uint8_t *)c + kept, 0, sizeof *c - kept);
 }
 
-/* A description of the peer, for log messages. */
-static const char *peer_name(const vel_connection *c, char *out, size_t size) {
-    struct sockaddr_storage address;
-    socklen_t length = sizeof address;
-    char host[INET6_ADDRSTRLEN] = "";
-    if (!getpeername(c->fd, (struct sockaddr *)&address, &length)) {
-        if (address.ss_family == AF_INET) {
-            const struct sockaddr_in *in = (const struct sockaddr_in *)&address;
-            inet_ntop(AF_INET, &in->sin_addr, host, sizeof host);
-            snprintf(out, size, "client %s:%u", host, ntohs(in->sin_port));
-            return out;
-        }
-        if (address.ss_family == AF_INET6) {
-            const struct sockaddr_in6 *in = (const struct sockaddr_in6 *)&address;
-            inet_ntop(AF_INET6, &in->sin6_addr, host, sizeof host);
-            snprintf(out, size, "client [%s]:%u", host, ntohs(in->sin6_port));
-            return out;
-        }
-    }
-#ifdef SO_PEERCRED
-    struct ucred peer;
-    length = sizeof peer;
-    if (!getsockopt(c->fd, SOL_SOCKET, SO_PEERCRED, &peer, &length)) {
-        snprintf(out, size, "client process %d", (int)peer.pid);
-        return out;
-    }
-#endif
-    return "local client";
+void connection_warn(vel_server *s, const vel_connection *c, const char *cause) {
+    char event[ORIGIN_SIZE + 32];
+    snprintf(event, sizeof event, "%s: connection closed", c->origin);
+    server_warn(s, event, cause);
+    atomic_add_relaxed(&s->refused, 1);
+}
+
+static void put_refusal(vel_server *s, vel_connection *c, server_refusal how, uint32_t request) {
+    const vel_buffer *payload = &s->options.refusals[how];
+    (void)frame_put(&c->out.frames, request, FRAME_ERROR, payload->data, payload->size);
 }
 
 static void refuse(vel_server *s, vel_connection *c, server_refusal how, uint32_t request,
                    const char *why) {
-    char name[80];
-    const vel_buffer *payload = &s->refusals[how];
-    vel_report(REPORT_WARNING, peer_name(c, name, sizeof name), "connection closed: %s",
-               why);
-    atomic_add_relaxed(&s->refused, 1);
-    (void)frame_put(&c->out, request, FRAME_ERROR, payload->data, payload->size);
+    connection_warn(s, c, why);
+    put_refusal(s, c, how, request);
     c->stage = STAGE_ENDING;
-}
-
-/* --- sending ---------------------------------------------------------------------------------- */
-
-/* Send the pending output. Returns false if the connection is broken. */
-static bool send_out(vel_connection *c) {
-    bool progressed = false;
-    while (c->sent < c->out.size) {
-        ssize_t sent = send(c->fd, c->out.data + c->sent, c->out.size - c->sent,
-                            MSG_NOSIGNAL | MSG_DONTWAIT);
-        if (sent < 0 && errno == EINTR) continue;
-        if (sent < 0 && (errno == EAGAIN || errno == EWOULDBLOCK)) break;
-        if (sent < 0) return false;
-        c->sent += (size_t)sent;
-        progressed = true;
-    }
-    if (progressed && c->timer_armed) c->since = clock_monotonic_ns();
-    if (c->sent == c->out.size) {
-        c->sent = c->out.size = 0;
-        if (c->out.capacity > IDLE_BUFFER_MAX) buffer_free(&c->out);
-    }
-    return true;
 }
 
 /* --- requests --------------------------------------------------------------------------------- */
 
-/* Put a job in a queue, or park it if that is NULL. */
-static void put_job(vel_server *s, vel_connection *c, vel_job_queue *queue, vel_job *job) {
-    job->slot = (uint32_t)(c - s->slots);
+void connection_adopt(vel_server *s, vel_connection *c, vel_job *job) {
+    job->slot = slot_of(s, c);
     job->generation = c->generation;
-    job->checked = c->checked;
+    job->roles = c->roles;
     s->held += job->held;
     c->open++;
+}
+
+/* Put a job in a queue, or park it if that is NULL. */
+static void put_job(vel_server *s, vel_connection *c, vel_job_queue *queue, vel_job *job) {
+    connection_adopt(s, c, job);
     if (queue) job_queue_put(queue, job);
     else parked_begin(s, c, job);
 }
@@ -144,13 +96,22 @@ static void enqueue(vel_server *s, vel_connection *c, vel_job_queue *queue,
     put_job(s, c, queue, job);
 }
 
+static void forward(vel_server *s, vel_connection *c, const vel_message *m) {
+    vel_job *job = job_new(m->request, m->kind, m->payload, m->size);
+    c->multiplexed |= m->kind == FRAME_CALL && m->request == REQUEST_MULTIPLEX;
+    if (job && burst_add(s, c, job)) return;
+    if (job) job_free(job);
+    refuse(s, c, REFUSE_FULL, m->request, "out of memory for the request");
+}
+
 /* Move the reply that begins at `at` into a new job. Returns NULL, and closes the connection, if
  * out of memory. */
 static vel_job *hold_reply(vel_server *s, vel_connection *c, const vel_message *m, size_t at) {
     vel_job *job = job_new(m->request, m->kind, m->payload, m->size);
     size_t from = at + FRAME_HEAD;
-    bool held = job && !buffer_copy(&job->reply, c->out.data + from, c->out.size - from);
-    c->out.size = at;
+    vel_buffer *out = &c->out.frames;
+    bool held = job && !buffer_copy(&job->reply, out->data + from, out->size - from);
+    out->size = at;
     if (held) return job;
     if (job) job_free(job);
     refuse(s, c, REFUSE_FULL, m->request, "out of memory for the reply");
@@ -178,7 +139,8 @@ static void end_reply(vel_server *s, vel_connection *c, const vel_message *m, si
     vel_job *job;
     if (!slow_ns) {
         /* Cannot fail: the handlers limit the size of a reply. */
-        (void)frame_end(&c->out, at, m->request, m->kind == FRAME_CALL ? FRAME_RESULT : m->kind);
+        (void)frame_end(&c->out.frames, at, m->request,
+                        m->kind == FRAME_CALL ? FRAME_RESULT : m->kind);
     } else if ((job = hold_reply(s, c, m, at))) {
         job->kind = FRAME_RESULT;
         job->slow_ns = slow_ns;
@@ -201,12 +163,13 @@ static void handle_inline(vel_server *s, vel_connection *c, const vel_message *m
         enqueue(s, c, &s->calls, m);
         return;
     }
-    status = frame_begin(&c->out, &at);
+    status = frame_begin(&c->out.frames, &at);
     if (!status) {
-        mark_enter(mark_of(s, (uint32_t)(c - s->slots)));
-        status = server_handle(s, m, c->checked, MODE_NONBLOCK, &c->out, &result, &timing, &error);
+        mark_enter(mark_of(s, slot_of(s, c)));
+        status =
+            server_handle(s, m, c->roles, MODE_NONBLOCK, &c->out.frames, &result, &timing, &error);
         mark_leave();
-        if (status) c->out.size = at;
+        if (status) c->out.frames.size = at;
         else if (result.seq && e->options.sync_writes) {
             wait_for_sync(s, c, m, at, result.seq, timing);
             return;
@@ -231,21 +194,24 @@ static void handle_inline(vel_server *s, vel_connection *c, const vel_message *m
 
 static void dispatch_message(vel_server *s, vel_connection *c, const vel_message *m) {
     atomic_add_relaxed(&s->requests, 1);
-    if (s->stop_by) return;  /* connection_stop reports that it had no effect */
-    if ((c->stage == STAGE_NEW) != (m->kind == FRAME_HELLO)) {
-        refuse(s, c, REFUSE_WRONG, m->request,
-               c->stage == STAGE_NEW ? "missing handshake" : "duplicate handshake");
+    if (s->stop_by) {  /* see connection_stop */
+        if (c->multiplexed) put_refusal(s, c, REFUSE_STOPPING, m->request);
+        return;
+    }
+    if (c->stage == STAGE_NEW) {
+        if (m->kind != FRAME_HELLO && !(m->kind == FRAME_PEER && s->options.forwards))
+            refuse(s, c, REFUSE_WRONG, m->request, "missing handshake");
+        else if (!handshake_receive(s, c, m))
+            refuse(s, c, REFUSE_FULL, m->request, "out of memory or descriptors");
         return;
     }
     if (m->kind == FRAME_CALL || m->kind >= FRAME_READ)
-        mark_begin(mark_of(s, (uint32_t)(c - s->slots)), m->request);
+        mark_begin(mark_of(s, slot_of(s, c)), m->request);
     switch (m->kind) {
     case FRAME_HELLO:
-        c->stage = STAGE_HANDSHAKE;
-        enqueue(s, c, &s->control, m);
+        refuse(s, c, REFUSE_WRONG, m->request, "duplicate handshake");
         break;
-    case FRAME_CANCEL:
-        enqueue(s, c, &s->control, m);
+    case FRAME_CANCEL:  /* only a disconnect stops a call */
         break;
     case FRAME_MAILBOX:
         mail_open(s, c, m->request);
@@ -253,7 +219,7 @@ static void dispatch_message(vel_server *s, vel_connection *c, const vel_message
     case FRAME_CALL:
     case FRAME_READ:
     case FRAME_APPLY:
-        if (needs_check(c->checked, m->kind)) enqueue(s, c, &s->calls, m);
+        if (s->options.forwards) forward(s, c, m);
         else if (deferred_precede(&c->deferred, m)) enqueue(s, c, writes_of(s, c), m);
         else handle_inline(s, c, m);
         break;
@@ -264,7 +230,7 @@ static void dispatch_message(vel_server *s, vel_connection *c, const vel_message
 
 static bool accepts_requests(const vel_connection *c) {
     return (c->stage == STAGE_NEW || c->stage == STAGE_OPEN) && c->open < OPEN_JOBS_MAX &&
-           c->out.size - c->sent < OUT_MAX;
+           output_backlog(&c->out) < OUT_MAX && c->burst.bytes < BURST_MAX;
 }
 
 /* Process the messages in `bytes`. Returns the number of bytes consumed. */
@@ -285,6 +251,8 @@ static size_t process_messages(vel_server *s, vel_connection *c, const uint8_t *
     c->held = held;
     if (s->held > HELD_MAX && held > RECEIVE_BYTES && c->stage == STAGE_OPEN)
         refuse(s, c, REFUSE_FULL, 0, "pending requests of all clients exceed 2 GiB");
+    if (held > RECEIVE_BYTES && c->stage == STAGE_NEW)
+        refuse(s, c, REFUSE_WRONG, 0, "the handshake is too large");
     return (size_t)(at - bytes);
 }
 
@@ -297,8 +265,42 @@ static void process_buffered(vel_server *s, vel_connection *c) {
     }
 }
 
-/* Receive once, for fairness: remaining input raises another event. Returns false if the connection
- * has ended. */
+/* --- the socket. Each function returns false if the connection has ended. --------------------- */
+
+/* Restart the stall timer. A handshake has one deadline, however slowly it proceeds. */
+static void note_progress(vel_connection *c) {
+    if (c->timer_armed && c->admitted) c->since = clock_monotonic_ns();
+}
+
+static bool send_out(vel_connection *c) {
+    int64_t sent = c->stage == STAGE_GONE ? -1 : output_send(&c->out, c->fd, c->tls);
+    if (sent > 0) note_progress(c);
+    return sent >= 0;
+}
+
+static bool consume(vel_server *s, vel_connection *c, const uint8_t *bytes, size_t size) {
+    size_t used = process_messages(s, c, bytes, size);
+    if (used == size || c->stage >= STAGE_ENDING) return true;
+    return !buffer_copy(&c->in, bytes + used, size - used);
+}
+
+/* Requests that arrive together with an error or a close_notify are discarded. */
+static bool consume_records(vel_server *s, vel_connection *c, size_t size) {
+    s->decrypted.size = 0;
+    bool open = tls_decrypt(c->tls, s->buffer, size, &s->decrypted);
+    if (!(open && c->admitted) && !tls_encrypt(c->tls, NULL, 0, &c->out.records)) return false;
+    if (open) return !s->decrypted.size || consume(s, c, s->decrypted.data, s->decrypted.size);
+    const tls_end *end = tls_ended(c->tls);
+    if (!end->reason) return false;
+    char cause[VEL_WHAT_MAX];
+    snprintf(cause, sizeof cause, "%s%s%s", end->reason, end->verify_code ? ": " : "",
+             end->verify_code ? end->verify_message : "");
+    connection_warn(s, c, cause);
+    c->stage = STAGE_ENDING;  /* so that the client can read the alert */
+    return true;
+}
+
+/* Receive once, for fairness: remaining input raises another event. */
 static bool receive(vel_server *s, vel_connection *c) {
     ssize_t size;
     do size = recv(c->fd, s->buffer, RECEIVE_BYTES, MSG_DONTWAIT);
@@ -306,39 +308,39 @@ static bool receive(vel_server *s, vel_connection *c) {
     if (size < 0) return errno == EAGAIN || errno == EWOULDBLOCK;
     if (!size) return false;
     if (c->stage >= STAGE_ENDING) return true;  /* discard: unread input would cut off the reply */
-    /* A long request takes several turns, so newer ones may have overtaken a failed write. */
-    if (c->held && socket_has_hung_up(c->fd)) return false;
-    if (c->timer_armed) c->since = clock_monotonic_ns();
-    size_t used = process_messages(s, c, s->buffer, (size_t)size);
-    if (used == (size_t)size || c->stage == STAGE_ENDING) return true;
-    return !buffer_copy(&c->in, s->buffer + used, (size_t)size - used);
+    /* A client that has hung up has reported its write as failed. Newer ones may have overtaken it
+     * if it takes several turns to arrive, or if they have gone to another node. */
+    if ((c->held || s->options.forwards) && c->admitted && socket_has_hung_up(c->fd)) return false;
+    note_progress(c);
+    return c->tls ? consume_records(s, c, (size_t)size) : consume(s, c, s->buffer, (size_t)size);
 }
 
 /* --- event handling --------------------------------------------------------------------------- */
 
 /* Start or stop the stall timer, and update the events that the poller watches for. */
 static void update_interest(vel_server *s, vel_connection *c) {
-    bool has_output = c->out.size != 0;
-    bool timer_armed = has_output || c->held || c->stage == STAGE_NEW || c->stage == STAGE_SHUT;
+    bool has_output = output_is_pending(&c->out);
+    bool reads = (!c->in.size && accepts_requests(c)) || c->stage >= STAGE_ENDING;
+    bool timer_armed =
+        has_output || (c->held && reads) || c->stage == STAGE_NEW || c->stage == STAGE_SHUT;
     if (timer_armed && !c->timer_armed) c->since = clock_monotonic_ns();
     s->timer_count += timer_armed;
     s->timer_count -= c->timer_armed;
     c->timer_armed = timer_armed;
-    bool reads = (!c->in.size && accepts_requests(c)) || c->stage >= STAGE_ENDING;
     uint32_t interest = (reads ? POLLER_READ : 0) | (has_output ? POLLER_WRITE : 0);
     if (interest == c->watched) return;
     if (poller_watch(s->poller, c->fd, key_of(s, c), interest, true)) c->watched = interest;
     else connection_end(s, c);
 }
 
-/* After any change to a connection: send output, process buffered input and update the poller. */
-static void make_progress(vel_server *s, vel_connection *c) {
+void connection_advance(vel_server *s, vel_connection *c) {
     bool alive = send_out(c);
     while (alive && c->in.size && accepts_requests(c)) {
         process_buffered(s, c);
         alive = send_out(c);
     }
-    if (c->stage == STAGE_ENDING && !c->out.size && !c->open) {
+    if (alive) burst_submit(s, c);
+    if (c->stage == STAGE_ENDING && !output_is_pending(&c->out) && !c->open) {
         alive = alive && !shutdown(c->fd, SHUT_WR);
         c->stage = STAGE_SHUT;
         c->since = clock_monotonic_ns();
@@ -348,17 +350,20 @@ static void make_progress(vel_server *s, vel_connection *c) {
 }
 
 void connection_begin(vel_server *s, vel_connection *c) {
-    mark_connect(mark_of(s, (uint32_t)(c - s->slots)), c->generation);
+    mark_connect(mark_of(s, slot_of(s, c)), c->generation);
     c->watched = POLLER_READ;
     atomic_add_relaxed(&s->connection_count, 1);
-    if (poller_watch(s->poller, c->fd, key_of(s, c), POLLER_READ, false)) update_interest(s, c);
+    s->handshakes++;
+    bool begun = (!c->secured || handshake_secure(s, c)) &&
+                 poller_watch(s->poller, c->fd, key_of(s, c), POLLER_READ, false);
+    if (begun) update_interest(s, c);
     else connection_end(s, c);
 }
 
 void connection_serve(vel_server *s, vel_connection *c, uint32_t what) {
     if ((what & POLLER_READ) && !receive(s, c)) connection_end(s, c);
     else if (what == POLLER_ENDED) connection_end(s, c);
-    else make_progress(s, c);
+    else connection_advance(s, c);
 }
 
 void connection_reply(vel_server *s, vel_connection *c, vel_job *job) {
@@ -369,44 +374,42 @@ void connection_reply(vel_server *s, vel_connection *c, vel_job *job) {
     if (job == c->parked) c->parked = NULL;
     if (!job->mail) c->open--;
     if (job->deferred) deferred_remove(&c->deferred);
+    if (job->is_burst) c->burst.running = false;
     if (job->fault) {
         refuse(s, c, REFUSE_WRONG, job->request, job->fault);
     } else if (job->kind) {
         vel_status status =
-            frame_put(&c->out, job->request, job->kind, job->reply.data, job->reply.size);
+            frame_put(&c->out.frames, job->request, job->kind, job->reply.data, job->reply.size);
         if (status) refuse(s, c, REFUSE_FULL, job->request, "the reply is too large");
     }
-    if (c->stage == STAGE_HANDSHAKE) {
-        c->stage = job->kind == FRAME_WELCOME ? STAGE_OPEN : STAGE_ENDING;
-        c->checked = job->checked;
-    }
+    if (job->arrival) handshake_continue(s, c, job);
     job_free(job);
-    make_progress(s, c);
 }
 
 void connection_stop(vel_server *s, vel_connection *c) {
-    const vel_buffer *notice = &s->refusals[REFUSE_STOPPING];
     if (c->mail) mail_end(c->mail);
     parked_end(s, c);
-    if (c->open || c->out.size || c->in.size || (c->mail && !mail_has_ended(c->mail))) return;
-    if (!frame_put(&c->out, 0, FRAME_ERROR, notice->data, notice->size)) (void)send_out(c);
-    connection_end(s, c);
+    bool busy = c->open || c->in.size || (c->mail && !mail_has_ended(c->mail));
+    if (!c->notified && (c->multiplexed || !busy)) {
+        c->notified = true;
+        put_refusal(s, c, REFUSE_STOPPING, 0);
+        connection_advance(s, c);
+    }
+    if (c->notified && !c->multiplexed && !output_is_pending(&c->out)) connection_end(s, c);
 }
 
 void connection_check_time(vel_server *s, vel_connection *c, int64_t now) {
-    int64_t limit = s->stall_timeout;
-    if (c->stage == STAGE_NEW && limit > HANDSHAKE_NS) limit = HANDSHAKE_NS;
+    int64_t limit = c->stage == STAGE_NEW ? s->options.handshake_timeout : s->options.stall_timeout;
     if (c->stage == STAGE_SHUT && limit > SHUT_NS) limit = SHUT_NS;
-    char name[80];
     if (!c->timer_armed || now - c->since < limit) return;
     if (c->stage != STAGE_SHUT) {
-        vel_report(REPORT_WARNING, peer_name(c, name, sizeof name),
-                   "connection closed: %s for %.0f seconds",
-                   c->stage == STAGE_NEW ? "no handshake"
-                   : c->out.size         ? "the client read no replies"
-                                         : "an incomplete message stalled",
-                   (double)limit / 1e9);
-        atomic_add_relaxed(&s->refused, 1);
+        char cause[80];
+        snprintf(cause, sizeof cause, "%s for %.0f seconds",
+                 c->stage == STAGE_NEW        ? "no handshake"
+                 : output_is_pending(&c->out) ? "the client read no replies"
+                                              : "an incomplete message stalled",
+                 (double)limit / 1e9);
+        connection_warn(s, c, cause);
     }
     connection_end(s, c);
 }

@@ -6,6 +6,7 @@
 #define VEL_CONNECTION_H
 
 #include "serve/deferred.h"
+#include "serve/output.h"
 #include "serve/poller.h"
 #include "serve/queue_handler.h"
 #include "serve/server.h"
@@ -13,6 +14,7 @@
 
 #include <sys/types.h>
 
+#define SECOND ((int64_t)1000000000)
 #define RECEIVE_BYTES ((size_t)64 << 10)   /* per recv call */
 #define POOL_THREADS_MAX 4u
 #define WRITE_POOLS 4u
@@ -21,17 +23,30 @@ typedef struct vel_mail vel_mail;
 
 typedef enum {
     STAGE_NEW,        /* no handshake received yet */
+    STAGE_SECURING,   /* before that, Python is providing its TLS filter or relay */
     STAGE_HANDSHAKE,  /* its handshake is being answered */
     STAGE_OPEN,
     STAGE_ENDING,     /* pending replies are sent, but no more requests are accepted */
-    STAGE_SHUT        /* all replies are sent; input is discarded until the client closes */
+    STAGE_SHUT,       /* all replies are sent; input is discarded until the client closes */
+    STAGE_GONE        /* it must be closed without any further I/O */
 } connection_stage;
 
 typedef struct {
+    vel_job *next, **tail;  /* the burst that is being collected, or NULL; the end of its members */
+    size_t bytes;           /* of their payloads */
+    bool running;           /* Python has the previous one */
+} burst_state;
+
+typedef struct {
     int fd;                /* -1: the slot is free; written under fork_lock */
-    uint32_t generation;   /* how many connections have used the slot before */
+    uint32_t generation;   /* atomic: how many connections have used the slot before */
+    vel_mail *mail;        /* its mailbox, or that of the slot's previous connection; NULL: none */
+    /* The rest is zero in a free slot. */
     uint8_t stage;
-    uint8_t checked;       /* CHECK_* */
+    bool secured;          /* by `tls`, or by a relay */
+    bool admitted;         /* it has been sent a WELCOME */
+    bool multiplexed;      /* the client has announced that */
+    bool notified;         /* the stop notice is in `out` */
     bool timer_armed;      /* the stall timer is running, from `since` */
     uint32_t watched;      /* POLLER_* */
     uint32_t open;         /* its requests in job queues */
@@ -39,12 +54,14 @@ typedef struct {
     size_t held;           /* bytes buffered in `reader`, as counted in the server's `held` */
     vel_buffer in;         /* received, but not processed because of backpressure */
     size_t taken;          /* bytes of `in` already processed */
-    vel_buffer out;
-    size_t sent;           /* bytes of `out` already sent */
+    vel_output out;
+    vel_tls *tls;          /* NULL: none */
+    const vel_roles *roles;
     int64_t since;         /* monotonic ns: its last progress */
     vel_job *parked;       /* its wait for jobs, until the reply is sent; NULL: none */
-    vel_mail *mail;        /* its mailbox, or that of the slot's previous connection; NULL: none */
     deferred_requests deferred;  /* those that went to its `writes` queue */
+    burst_state burst;
+    char origin[ORIGIN_SIZE];
 } vel_connection;
 
 /* A job queue, and the threads of the core that serve it. */
@@ -60,19 +77,18 @@ struct vel_server {
     vel_statements *statements;
     pid_t pid;                        /* of the serving process */
     vel_poller *poller;
-    int sockets[SERVER_SOCKETS_MAX];  /* listening; -1: closed */
-    uint32_t socket_count;
-    vel_buffer refusals[REFUSALS];
-    vel_connection *slots;            /* [CONNECTIONS_MAX] */
-    vel_mark *marks;                  /* [CONNECTIONS_MAX], owned by the caller; NULL: not used */
+    server_options options;
+    vel_connection *slots;            /* [slots_max] */
+    uint32_t slots_max;
     uint32_t slot_count;              /* slots ever used; atomic */
     uint32_t connection_count;        /* atomic */
+    uint32_t handshakes;              /* connections that are not admitted */
     uint32_t timer_count;             /* connections whose stall timer is running */
     uint32_t mail_count;
     uint32_t stopping, stopped;       /* atomic */
-    int64_t stall_timeout;            /* ns */
     int64_t stop_by;                  /* monotonic ns; 0: not stopping yet */
     int64_t accept_again;             /* monotonic ns; 0: accepting */
+    bool crowded;                     /* it is paused only until a handshake ends */
     size_t held;                      /* bytes of requests received and not yet answered */
     uint64_t requests, refused;       /* atomic */
     worker_pool reads, waits, synced;
@@ -81,61 +97,92 @@ struct vel_server {
     vel_job_queue calls, control, done;
     pthread_t thread;
     struct vel_server *next;          /* for forks (server_fork.c) */
+    vel_buffer decrypted;             /* from `buffer` */
     uint8_t buffer[RECEIVE_BYTES];
 };
 
-/* The slot's key in the poller. Listening sockets come first. */
-VEL_INLINE uint32_t key_of(const vel_server *s, const vel_connection *c) {
-    return s->socket_count + (uint32_t)(c - s->slots);
+VEL_INLINE uint32_t slot_of(const vel_server *s, const vel_connection *c) {
+    return (uint32_t)(c - s->slots);
 }
 
-/* Whether Python must check a fast path request of this kind. checked: CHECK_*. For a FRAME_CALL,
- * server_handle also declines writes that Python must check. */
-VEL_INLINE bool needs_check(uint8_t checked, uint8_t kind) {
-    return checked & (kind == FRAME_READ || kind == FRAME_CALL ? CHECK_READS : CHECK_WRITES);
+/* The slot's key in the poller. Listening sockets come first. */
+VEL_INLINE uint32_t key_of(const vel_server *s, const vel_connection *c) {
+    return s->options.socket_count + slot_of(s, c);
 }
 
 /* Pass a request to handle_request, handle_transaction, handle_queue or handle_query. */
-VEL_INLINE vel_status server_handle(vel_server *s, const vel_message *m, uint8_t checked,
+VEL_INLINE vel_status server_handle(vel_server *s, const vel_message *m, const vel_roles *roles,
                                     call_mode mode, vel_buffer *out, handler_result *result,
                                     query_timing *timing, vel_error *error) {
     timing->start = 0;
     result->reads = m->kind == FRAME_READ;
     if (m->kind != FRAME_CALL)
-        return handle_request(s->handler, m->kind, m->payload, m->size, mode, out, result, error);
+        return handle_request(s->handler, roles, m->kind, m->payload, m->size, mode, out, result,
+                              error);
     transaction_request request;
     if (transaction_request_read(m->payload, m->size, &request)) {
         result->applied = false;
-        if (request.call == TRANSACTION_COMMIT && checked & CHECK_WRITES) return VEL_MISMATCH;
-        return handle_transaction(s->handler, &request, mode, out, result, error);
+        return handle_transaction(s->handler, roles, &request, mode, out, result, error);
     }
     queue_request call;
     if (queue_request_read(m->payload, m->size, &call)) {
         result->applied = false;
-        if (queue_request_writes(&call) && checked & CHECK_WRITES) return VEL_MISMATCH;
-        return handle_queue(s->handler, &call, mode, out, result, error);
+        return handle_queue(s->handler, roles, &call, mode, out, result, error);
     }
-    return handle_query(s->statements, m->payload, m->size, mode, checked & CHECK_WRITES, out,
-                        result, timing);
+    return handle_query(s->statements, m->payload, m->size, mode, roles, out, result, timing);
 }
 
-/* Begin a connection. c->fd is the socket that was accepted. */
+/* Begin a connection. The caller has set `fd`, `origin` and `secured`. */
 void connection_begin(vel_server *s, vel_connection *c);
 /* Handle a poller event. */
 void connection_serve(vel_server *s, vel_connection *c, uint32_t what);
-/* Send the reply of a finished job, and free the job. */
+/* Count a job as an open request of the connection. */
+void connection_adopt(vel_server *s, vel_connection *c, vel_job *job);
+/* Buffer the reply of a finished job, and free the job. Call connection_advance afterwards. */
 void connection_reply(vel_server *s, vel_connection *c, vel_job *job);
+/* After any change: send output, process buffered input and update the poller. */
+void connection_advance(vel_server *s, vel_connection *c);
 /* Called repeatedly while the server stops. Once every request that was begun has its reply, send
  * the stop notice and close. Clients take the notice as proof that their unanswered requests had no
- * effect, and resend them: it must never come earlier. */
+ * effect, and resend them: it must never come earlier. A multiplexed connection instead gets it at
+ * once, and as the reply to each later request, until the client closes. */
 void connection_stop(vel_server *s, vel_connection *c);
 /* Close the connection if it has made no progress for too long. */
 void connection_check_time(vel_server *s, vel_connection *c, int64_t now);
+/* Count and log that the connection is about to be closed. */
+void connection_warn(vel_server *s, const vel_connection *c, const char *cause);
 void connection_end(vel_server *s, vel_connection *c);
+
+/* Log a warning through Python, which limits their rate. */
+void server_warn(vel_server *s, const char *event, const char *cause);
+
+/* accept.c: the listening sockets. */
+/* Accept the connections that wait at a listener, or pause if a limit is reached. */
+void accept_all(vel_server *s, uint32_t listener);
+/* End a pause, if it is due. */
+void accept_resume(vel_server *s);
+/* Replace a new connection's socket with one of a socket pair. The arrival gets the other two. */
+bool accept_relay(vel_connection *c, vel_arrival *to);
+
+/* handshake.c. The first two return false if a resource is exhausted. */
+/* Request TLS for a new connection. Python has the certificates, and reloads them. */
+bool handshake_secure(vel_server *s, vel_connection *c);
+/* Handle the first message: a FRAME_HELLO or a FRAME_PEER. */
+bool handshake_receive(vel_server *s, vel_connection *c, const vel_message *m);
+/* Continue with the job that Python has returned for either. */
+void handshake_continue(vel_server *s, vel_connection *c, vel_job *job);
+
+/* burst.c. */
+/* Add a request to the next burst. Returns false if out of memory. */
+bool burst_add(vel_server *s, vel_connection *c, vel_job *job);
+/* Pass that burst to Python, unless the previous one is running. */
+void burst_submit(vel_server *s, vel_connection *c);
+/* Free it, when the connection ends. */
+void burst_discard(vel_server *s, vel_connection *c);
 
 /* The request mark of a slot, or NULL. */
 VEL_INLINE vel_mark *mark_of(const vel_server *s, uint32_t slot) {
-    return s->marks ? &s->marks[slot] : NULL;
+    return s->options.marks ? &s->options.marks[slot] : NULL;
 }
 
 /* workers.c: the worker pools. */

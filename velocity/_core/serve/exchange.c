@@ -5,6 +5,8 @@
 #include <sys/socket.h>
 #include <sys/uio.h>
 
+#define STACK_BYTES 4096u
+
 #ifndef MSG_NOSIGNAL
 #define MSG_NOSIGNAL 0  /* Python ignores SIGPIPE */
 #endif
@@ -39,15 +41,41 @@ static bool send_all(int fd, struct iovec parts[2], int ms) {
     return true;
 }
 
-int64_t frame_exchange(int fd, uint32_t request, uint8_t kind, const uint8_t *payload, size_t size,
-                       int ms, vel_spin *spin, uint8_t *reply, size_t capacity) {
+/* The parts are joined first, so that a small frame is one record. */
+static bool send_encrypted(client_socket to, const struct iovec parts[2], int ms) {
+    uint8_t stack[2][STACK_BYTES];
+    vel_buffer frame, records;
+    buffer_borrow(&frame, stack[0], STACK_BYTES);
+    buffer_borrow(&records, stack[1], STACK_BYTES);
+    bool sent = !tls_ended(to.tls) && !buffer_append(&frame, parts[0].iov_base, parts[0].iov_len) &&
+                !buffer_append(&frame, parts[1].iov_base, parts[1].iov_len) &&
+                tls_encrypt(to.tls, frame.data, frame.size, &records) &&
+                send_all(to.fd, (struct iovec[2]){{records.data, records.size}, {stack, 0}}, ms);
+    buffer_free(&frame);
+    buffer_free(&records);
+    return sent;
+}
+
+/* The next receive sees the end of the input, or the filter's error, again. */
+static void receive_once(client_socket from, vel_buffer *reply) {
+    uint8_t records[2 * STACK_BYTES];
+    ssize_t size = from.tls ? recv(from.fd, records, sizeof records, MSG_DONTWAIT)
+                            : recv(from.fd, reply->data, reply->capacity, MSG_DONTWAIT);
+    if (size <= 0) return;
+    if (from.tls) (void)tls_decrypt(from.tls, records, (size_t)size, reply);
+    else reply->size = (size_t)size;
+}
+
+bool frame_exchange(client_socket to, uint32_t request, uint8_t kind, const uint8_t *payload,
+                    size_t size, int ms, vel_spin *spin, vel_buffer *reply) {
     uint8_t head[FRAME_HEAD];
     struct iovec parts[2] = {{head, sizeof head}, {(void *)(uintptr_t)payload, size}};
     frame_write_head(head, size, request, kind, false);
     /* A read can safely be resent, so it skips the check for a closed connection. */
-    if ((kind != FRAME_READ && socket_has_input(fd)) || !send_all(fd, parts, ms)) return -1;
+    if (kind != FRAME_READ && socket_has_input(to.fd)) return false;
+    if (!(to.tls ? send_encrypted(to, parts, ms) : send_all(to.fd, parts, ms))) return false;
     /* A signal interrupts the wait, so that the caller can handle it. */
-    if (!spin_until(spin, SPIN_SOCKET_NS, has_reply, &fd) && !wait_for(fd, POLLIN, ms)) return 0;
-    ssize_t received = recv(fd, reply, capacity, MSG_DONTWAIT);
-    return received > 0 ? received : 0;  /* the next receive sees the end of file again */
+    if (spin_until(spin, SPIN_SOCKET_NS, has_reply, &to.fd) || wait_for(to.fd, POLLIN, ms))
+        receive_once(to, reply);
+    return true;
 }

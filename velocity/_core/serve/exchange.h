@@ -8,15 +8,21 @@
 
 #include "serve/frame.h"
 #include "serve/spin.h"
+#include "serve/tls.h"
+
+typedef struct {
+    int fd;
+    vel_tls *tls;  /* NULL: none */
+} client_socket;
 
 /* Whether bytes have arrived, or the peer has closed the connection. Does not wait. */
 bool socket_has_input(int fd);
 
 /* Send one frame and receive once. Each step may take at most `ms`. The payload has at most
- * FRAME_PAYLOAD_MAX bytes. Returns the number of reply bytes received; 0: none yet. Returns -1 if
- * the server had closed the connection, or if the frame could not be sent completely: in both cases
- * the server has not processed it. spin: the connection's spin state. */
-int64_t frame_exchange(int fd, uint32_t request, uint8_t kind, const uint8_t *payload, size_t size,
-                       int ms, vel_spin *spin, uint8_t *reply, size_t capacity);
+ * FRAME_PAYLOAD_MAX bytes. *reply must be empty, and have a capacity. It gets what has
+ * arrived. Returns false if the server had closed the connection, or if the frame could not be sent
+ * completely: in both cases the server has not processed it. spin: the connection's spin state. */
+bool frame_exchange(client_socket to, uint32_t request, uint8_t kind, const uint8_t *payload,
+                    size_t size, int ms, vel_spin *spin, vel_buffer *reply);
 
 #endif

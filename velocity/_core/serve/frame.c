@@ -3,14 +3,6 @@
 
 #define RESERVE_STEP ((size_t)1 << 20)  /* bytes: grow with the data, not the declared size */
 
-static vel_status append(vel_buffer *b, const void *data, size_t size) {
-    vel_status status = buffer_reserve(b, size);
-    if (status || !size) return status;
-    memcpy(b->data + b->size, data, size);
-    b->size += size;
-    return VEL_OK;
-}
-
 static const char *header_error(const uint8_t *head) {
     uint32_t size = load_u32(head);
     if (size < 8 || size > FRAME_PAYLOAD_MAX + 8) return "invalid frame size";
@@ -35,7 +27,7 @@ static const uint8_t *next_frame(frame_reader *r, const uint8_t **at, const uint
         size_t size = needed - r->bytes.size;
         if (size > (size_t)(end - *at)) size = (size_t)(end - *at);
         if (size > RESERVE_STEP) size = RESERVE_STEP;
-        if ((*status = append(&r->bytes, *at, size))) return NULL;
+        if ((*status = buffer_append(&r->bytes, *at, size))) return NULL;
         *at += size;
         if (r->bytes.size < FRAME_HEAD) return NULL;
         if ((*why = header_error(r->bytes.data))) return NULL;
@@ -54,7 +46,7 @@ static vel_status join(frame_reader *r, const uint8_t *frame, vel_message *m, bo
         *why = "the message exceeds 1 GiB";
         return VEL_E_TOO_LARGE;
     }
-    vel_status status = append(&r->joined, m->payload, m->size);
+    vel_status status = buffer_append(&r->joined, m->payload, m->size);
     r->request = m->request;
     r->kind = m->kind;
     r->joining = more;
@@ -140,7 +132,7 @@ vel_status frame_put(vel_buffer *out, uint32_t request, uint8_t kind, const void
                      size_t size) {
     size_t at, before = out->size;
     vel_status status = frame_begin(out, &at);
-    if (!status) status = append(out, payload, size);
+    if (!status) status = buffer_append(out, payload, size);
     if (!status) return frame_end(out, at, request, kind);
     out->size = before;
     return status;

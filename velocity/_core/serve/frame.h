@@ -15,10 +15,12 @@
 #define FRAME_PAYLOAD_MAX ((16u << 20) + (64u << 10) - 8)
 #define MESSAGE_SIZE_MAX ((size_t)1 << 30)         /* total payload bytes of a message */
 
+#define REQUEST_MULTIPLEX 2u                       /* this id announces concurrent requests */
+
 enum { FRAME_MORE = 1 };
 typedef enum {
     FRAME_HELLO = 1, FRAME_WELCOME, FRAME_ERROR, FRAME_CALL, FRAME_RESULT, FRAME_CANCEL,
-    FRAME_MAILBOX = 8,
+    FRAME_PEER, FRAME_MAILBOX,
     FRAME_READ = 16, FRAME_APPLY
 } frame_kind;
 

@@ -266,8 +266,8 @@ static vel_status handle_entered(request_state *q, uint8_t kind, size_t reply_at
     return status;
 }
 
-vel_status handle_request(vel_handler *a, uint8_t kind, const uint8_t *data, size_t size,
-                          call_mode mode, vel_buffer *out, handler_result *result,
+vel_status handle_request(vel_handler *a, const vel_roles *roles, uint8_t kind, const uint8_t *data,
+                          size_t size, call_mode mode, vel_buffer *out, handler_result *result,
                           vel_error *error) {
     request_state q = {.a = a, .mode = mode, .out = out, .result = result, .error = error,
                        .call = CALL_KINDS};
@@ -280,11 +280,12 @@ vel_status handle_request(vel_handler *a, uint8_t kind, const uint8_t *data, siz
     vel_status status = fast_path_begin_reply(out, &reply_at);
     if (status) return status;
     status = handler_enter(a, q.request.collection, mode, &q.collection);
-    if (!status) q.name = collection_name(q.collection);
-    uint32_t tag = q.request.name_tag;
-    if (!status && tag && tag != fast_path_name_tag(q.name)) {
-        handler_leave(a);
-        status = VEL_NOT_FOUND;
+    if (!status) {
+        uint32_t tag = q.request.name_tag;
+        q.name = collection_name(q.collection);
+        if (!roles_allow(roles, q.name, kind != FRAME_READ)) status = VEL_MISMATCH;
+        else if (tag && tag != fast_path_name_tag(q.name)) status = VEL_NOT_FOUND;
+        if (status) handler_leave(a);
     }
     if (status == VEL_NOT_FOUND) {
         fast_path_reply dropped = {.result = FAST_PATH_UNMET, .unmet = UNMET_DROPPED};

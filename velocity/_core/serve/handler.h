@@ -13,6 +13,7 @@
 #include "db/engine.h"
 #include "serve/fast_path.h"
 #include "serve/message.h"
+#include "serve/roles.h"
 
 /* The largest request that is handled with MODE_NONBLOCK. */
 #define NONBLOCK_ITEMS 256u
@@ -56,11 +57,12 @@ typedef struct {
 } handler_result;
 
 /* Handle a request and append the reply to *out. Returns VEL_OK; VEL_E_INVALID if the request is
- * malformed; VEL_E_*. After an error *out is unchanged, and so is the database unless
+ * malformed; VEL_MISMATCH if the roles do not allow it; VEL_E_*.
+ * After an error *out is unchanged, and so is the database unless
  * result->applied is set. With MODE_NONBLOCK it returns VEL_BUSY, with nothing done, if the request
  * is large or must wait for a lock or the disk. Without the GIL. Requires: engine_enter. */
-vel_status handle_request(vel_handler *a, uint8_t kind, const uint8_t *data, size_t size,
-                          call_mode mode, vel_buffer *out, handler_result *result,
+vel_status handle_request(vel_handler *a, const vel_roles *roles, uint8_t kind, const uint8_t *data,
+                          size_t size, call_mode mode, vel_buffer *out, handler_result *result,
                           vel_error *error);
 
 #endif

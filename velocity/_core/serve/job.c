@@ -1,6 +1,8 @@
 /* job.c: see job.h. */
 #include "serve/job.h"
 
+#include <unistd.h>
+
 vel_job *job_new(uint32_t request, uint8_t kind, const void *payload, size_t size) {
     vel_job *job = calloc(1, sizeof *job);
     if (!job) return NULL;
@@ -15,9 +17,26 @@ vel_job *job_new(uint32_t request, uint8_t kind, const void *payload, size_t siz
     return job;
 }
 
+static void arrival_free(vel_arrival *a) {
+    if (a->socket >= 0) close(a->socket);
+    if (a->relay >= 0) close(a->relay);
+    tls_free(a->tls);
+    buffer_free(&a->names);
+    free(a);
+}
+
+static void free_list(vel_job *first) {
+    for (vel_job *job = first, *next; job; job = next) {
+        next = job->next;
+        job_free(job);
+    }
+}
+
 void job_free(vel_job *job) {
     if (__atomic_sub_fetch(&job->references, 1, __ATOMIC_ACQ_REL)) return;
     if (job->end) job_free(job->end);
+    if (job->arrival) arrival_free(job->arrival);
+    free_list(job->members);
     buffer_free(&job->payload);
     buffer_free(&job->reply);
     free(job);
@@ -30,10 +49,7 @@ void job_queue_open(vel_job_queue *l) {
 }
 
 void job_queue_close(vel_job_queue *l) {
-    for (vel_job *job = l->first, *next; job; job = next) {
-        next = job->next;
-        job_free(job);
-    }
+    free_list(l->first);
     pthread_cond_destroy(&l->wake);
     pthread_mutex_destroy(&l->lock);
 }

@@ -6,13 +6,28 @@
 #define VEL_JOB_H
 
 #include "serve/query_handler.h"
+#include "serve/tls.h"
+
+#define ORIGIN_SIZE 64u
+
+/* What a job of a connection's handshake carries. The job owns all of it. */
+typedef struct {
+    char origin[ORIGIN_SIZE];  /* describes the client, for log output */
+    bool secured;              /* its listener requires TLS */
+    vel_buffer names;          /* from tls_peer_names */
+    int socket, relay;         /* for Python to take (server.h), or -1 */
+    vel_tls *tls;              /* from or to Python, or NULL */
+} vel_arrival;
 
 typedef struct vel_job {
     struct vel_job *next;
     uint32_t slot, generation;  /* identify the connection */
     uint32_t request;
     uint8_t kind;          /* of the request; once answered, of the reply (0: no reply) */
-    uint8_t checked;       /* the connection's CHECK_* (server.h); FRAME_WELCOME sets them */
+    const vel_roles *roles;  /* of the connection; FRAME_WELCOME sets them */
+    vel_arrival *arrival;  /* NULL unless it is part of a handshake */
+    bool is_burst;
+    struct vel_job *members;  /* owned: the requests of a burst that Python has not taken */
     const char *fault;     /* if set, why the connection must be closed instead; static */
     struct vel_mail *mail; /* the mailbox that delivered it, or NULL */
     bool deferred;         /* it is counted in the connection's `deferred` */

@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #ifndef MSG_NOSIGNAL
-#define MSG_NOSIGNAL 0  /* such systems use SO_NOSIGPIPE (server.c) */
+#define MSG_NOSIGNAL 0  /* such systems use SO_NOSIGPIPE (accept.c) */
 #endif
 
 #define MAILS_MAX 256u                      /* mailboxes, each with a thread */
@@ -22,7 +22,7 @@ struct vel_mail {
     vel_server *server;
     vel_mailbox *box;
     uint32_t slot, generation;  /* of the connection */
-    uint8_t checked;            /* likewise */
+    const vel_roles *roles;     /* likewise */
     pthread_t thread;
     uint32_t ending, ended;  /* atomic */
     uint32_t pending;        /* atomic: queued jobs whose replies are outstanding */
@@ -44,7 +44,6 @@ static vel_status handle(vel_mail *m, vel_job *job) {
     vel_error error;
     error_begin(&error);
     mark_begin(mark_of(s, m->slot), job->request);
-    if (needs_check(m->checked, job->kind)) return VEL_BUSY;
     vel_status status = engine_enter(e);
     if (status) return status;
     status = job_execute(s, job, &result, &error);
@@ -65,7 +64,7 @@ static vel_job *serve_one(vel_mail *m, uint32_t count, vel_job *job) {
     job->slot = m->slot;
     job->generation = m->generation;
     job->mail = m;
-    job->checked = m->checked;
+    job->roles = m->roles;
     job->reply.size = 0;
     vel_status status = mailbox_take(m->box, &job->request, &job->kind, &job->payload);
     if (!status) status = handle(m, job);
@@ -142,9 +141,9 @@ static vel_mail *mail_begin(vel_server *s, vel_connection *c, int *fd) {
     *fd = mailbox_make(&m->box);
     if (*fd >= 0) {
         m->server = s;
-        m->slot = (uint32_t)(c - s->slots);
+        m->slot = slot_of(s, c);
         m->generation = c->generation;
-        m->checked = c->checked;
+        m->roles = c->roles;
         if (!thread_start(&m->thread, mail_main, m)) return m;
         mailbox_unmap(m->box);
         close(*fd);
@@ -156,7 +155,8 @@ static vel_mail *mail_begin(vel_server *s, vel_connection *c, int *fd) {
 void mail_open(vel_server *s, vel_connection *c, uint32_t request) {
     int fd;
     bool sent = false;
-    if (!c->mail && !c->out.size && s->mail_count < MAILS_MAX && is_unix(c->fd)) {
+    bool offered = !c->secured && !s->options.forwards && is_unix(c->fd);
+    if (offered && !c->mail && !output_is_pending(&c->out) && s->mail_count < MAILS_MAX) {
         fork_lock();
         c->mail = mail_begin(s, c, &fd);
         if (c->mail) {
@@ -166,7 +166,7 @@ void mail_open(vel_server *s, vel_connection *c, uint32_t request) {
         }
         fork_unlock();
     }
-    if (!sent) (void)frame_put(&c->out, request, FRAME_MAILBOX, NULL, 0);
+    if (!sent) (void)frame_put(&c->out.frames, request, FRAME_MAILBOX, NULL, 0);
 }
 
 void mail_end(vel_mail *m) {

@@ -171,7 +171,7 @@ bool poller_watch(vel_poller *p, int fd, uint32_t key, uint32_t what, bool added
 
 void poller_remove(vel_poller *p, int fd, uint32_t key) {
     (void)fd;
-    p->fds[key + 1].fd = -1;
+    if (key + 1 < p->count) p->fds[key + 1].fd = -1;
 }
 
 int poller_wait(vel_poller *p, int64_t ns, poller_event out[POLLER_EVENTS]) {

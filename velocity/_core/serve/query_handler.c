@@ -254,7 +254,7 @@ static vel_status execute(execution *x, const vel_statement *statement, vel_buff
 }
 
 vel_status handle_query(vel_statements *t, const uint8_t *payload, size_t size, call_mode mode,
-                        bool read_only, vel_buffer *out, handler_result *result,
+                        const vel_roles *roles, vel_buffer *out, handler_result *result,
                         query_timing *timing) {
     /* find_one_and_delete has no statistics of its own: it counts as a find and a batch. */
     static const uint8_t kinds[QUERY_VERBS] = {
@@ -265,8 +265,7 @@ vel_status handle_query(vel_statements *t, const uint8_t *payload, size_t size, 
     size_t before = out->size;
     result->seq = 0;
     result->applied = false;
-    if (!query_call_read(payload, size, &x.call) || (read_only && query_call_writes(&x.call)))
-        return VEL_MISMATCH;
+    if (!query_call_read(payload, size, &x.call)) return VEL_MISMATCH;
     vel_statement *statement = statements_enter(t, x.call.key, x.call.key_size);
     if (!statement) return VEL_MISMATCH;
     vel_calls *calls = atomic_get_acquire(&t->engine->calls);
@@ -275,7 +274,8 @@ vel_status handle_query(vel_statements *t, const uint8_t *payload, size_t size, 
     x.locked = false;
     x.timeout = isfinite(x.call.timeout) ? x.call.timeout : t->timeout;
     x.start = calls || isfinite(x.timeout) ? clock_monotonic_ns() : 0;
-    vel_status status = execute(&x, statement, out, result);
+    bool allowed = roles_allow(roles, statement->name, query_call_writes(&x.call));
+    vel_status status = allowed ? execute(&x, statement, out, result) : VEL_MISMATCH;
     statements_leave(t, statement);
     if (status) {
         out->size = before;

@@ -21,10 +21,10 @@ typedef struct {
 
 /* Execute a call and append the payload of its FRAME_RESULT to *out. Returns VEL_OK; VEL_BUSY, with
  * MODE_NONBLOCK, if it would read from disk or take too long for an event loop; VEL_MISMATCH if it
- * declines. With `read_only` it declines claims. Unless it returns VEL_OK, *out is unchanged,
+ * declines, or the roles do not allow it. Unless it returns VEL_OK, *out is unchanged,
  * and so is the database unless result->applied is set. Requires: engine_enter. */
 vel_status handle_query(vel_statements *t, const uint8_t *payload, size_t size, call_mode mode,
-                        bool read_only, vel_buffer *out, handler_result *result,
+                        const vel_roles *roles, vel_buffer *out, handler_result *result,
                         query_timing *timing);
 /* Count a call in the statistics. Returns its duration in ns if it is a slow query, otherwise 0. */
 int64_t query_timing_end(vel_engine *e, query_timing timing);

@@ -75,14 +75,15 @@ vel_status queue_execute(vel_queue *q, const queue_request *request, vel_buffer 
     return !status || status == VEL_BUSY ? status : VEL_MISMATCH;
 }
 
-vel_status handle_queue(vel_handler *a, const queue_request *request, call_mode mode,
-                        vel_buffer *out, handler_result *result, vel_error *error) {
+vel_status handle_queue(vel_handler *a, const vel_roles *roles, const queue_request *request,
+                        call_mode mode, vel_buffer *out, handler_result *result, vel_error *error) {
     vel_queue q = {.e = a->engine, .mode = mode, .error = error};
     if (!a->transactions || a->read_only ||
         handler_enter(a, request->collection.number, mode, &q.c))
         return VEL_MISMATCH;
     q.name = handler_usable_name(q.c, request->collection);
-    vel_status status = q.name ? queue_execute(&q, request, out, &result->applied) : VEL_MISMATCH;
+    bool usable = q.name && roles_allow(roles, q.name, queue_request_writes(request));
+    vel_status status = usable ? queue_execute(&q, request, out, &result->applied) : VEL_MISMATCH;
     handler_leave(a);
     result->seq = q.seq;
     return status;

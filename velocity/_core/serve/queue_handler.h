@@ -20,7 +20,7 @@
 vel_status queue_execute(vel_queue *q, const queue_request *request, vel_buffer *out,
                          bool *applied);
 /* queue_execute for a client that may make this call. */
-vel_status handle_queue(vel_handler *a, const queue_request *request, call_mode mode,
-                        vel_buffer *out, handler_result *result, vel_error *error);
+vel_status handle_queue(vel_handler *a, const vel_roles *roles, const queue_request *request,
+                        call_mode mode, vel_buffer *out, handler_result *result, vel_error *error);
 
 #endif

@@ -1,7 +1,6 @@
 /* renewal.c: see renewal.h. */
 #include "serve/renewal.h"
 
-#include "serve/exchange.h"
 #include "serve/queue_handler.h"
 #include "value/value_write.h"
 #include "write/apply.h"
@@ -154,8 +153,9 @@ static renewal_outcome renew_here(const renewal_target *t, const lease_copy *lea
 
 static renewal_outcome renew_remotely(renewal_target *t, const lease_copy *lease) {
     enum { SIZE = RESULT_HEAD_SIZE + 1 };
-    uint8_t payload[HEAD_MAX + ID_SIZE_MAX + 32], reply[FRAME_HEAD + SIZE + 1], head[FRAME_HEAD];
+    uint8_t payload[HEAD_MAX + ID_SIZE_MAX + 32], stack[FRAME_HEAD + SIZE + 1], head[FRAME_HEAD];
     vel_spin spin = {0};
+    vel_buffer reply;
     if (t->head_size > HEAD_MAX) return RENEWAL_FAILED;
     uint8_t *list = (uint8_t *)memcpy(payload, t->head, t->head_size) + t->head_size, *p = list + 5;
     *p++ = 3;
@@ -163,20 +163,23 @@ static renewal_outcome renew_remotely(renewal_target *t, const lease_copy *lease
     *list = TAG_LIST32;
     store_u32(list + 1, (uint32_t)(p - list - 5));
     if (++t->request < FIRST_REQUEST) t->request = FIRST_REQUEST;
-    int64_t size = frame_exchange(t->fd, t->request, FRAME_CALL, payload, (size_t)(p - payload),
-                                  t->timeout_ms, &spin, reply, sizeof reply);
     frame_write_head(head, SIZE, t->request, FRAME_RESULT, false);
-    if (size != FRAME_HEAD + SIZE || memcmp(reply, head, FRAME_HEAD) ||
-        memcmp(reply + FRAME_HEAD, RESULT_HEAD, RESULT_HEAD_SIZE))
-        return RENEWAL_FAILED;
-    return reply[size - 1] == TAG_TRUE ? RENEWAL_DONE : RENEWAL_LOST;
+    buffer_borrow(&reply, stack, sizeof stack);
+    renewal_outcome outcome = RENEWAL_FAILED;
+    if (frame_exchange(t->socket, t->request, FRAME_CALL, payload, (size_t)(p - payload),
+                       t->timeout_ms, &spin, &reply) &&
+        reply.size == FRAME_HEAD + SIZE && !memcmp(reply.data, head, FRAME_HEAD) &&
+        !memcmp(reply.data + FRAME_HEAD, RESULT_HEAD, RESULT_HEAD_SIZE))
+        outcome = reply.data[reply.size - 1] == TAG_TRUE ? RENEWAL_DONE : RENEWAL_LOST;
+    buffer_free(&reply);
+    return outcome;
 }
 
 bool renewer_run(vel_renewer *r, renewal_target *target) {
     while (take_next(r)) {
-        renewal_outcome outcome = target->c         ? renew_here(target, &r->copy)
-                                  : target->fd >= 0 ? renew_remotely(target, &r->copy)
-                                                    : RENEWAL_FAILED;
+        renewal_outcome outcome = target->c                ? renew_here(target, &r->copy)
+                                  : target->socket.fd >= 0 ? renew_remotely(target, &r->copy)
+                                                           : RENEWAL_FAILED;
         if (outcome == RENEWAL_FAILED) return true;
         renewer_finish(r, outcome);
     }

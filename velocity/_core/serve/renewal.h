@@ -11,6 +11,7 @@
 #define VEL_RENEWAL_H
 
 #include "db/engine.h"
+#include "serve/exchange.h"
 
 typedef struct {
     const uint8_t *id;    /* borrowed */
@@ -45,7 +46,7 @@ typedef struct {
     vel_engine *e;
     vel_collection *c;
     const char *name;     /* of the collection, as in vel_write */
-    int fd;               /* -1: none */
+    client_socket socket; /* its fd is -1 if there is none */
     int timeout_ms;       /* for a reply */
     uint32_t request;     /* the id of the last request on it */
     const uint8_t *head;  /* the payload of a renewal, up to its arguments */

@@ -12,15 +12,18 @@
  * - `calls`: requests that need Python. The Python layer gets them from server_take. A job of
  *   kind FRAME_RESULT is a slow query that the core has executed: Python logs it, and then calls
  *   server_done.
- * - `control`: likewise, for short requests that must not wait behind calls (handshakes,
- *   cancellations, disconnects).
+ * - `control`: likewise, for short requests that must not wait behind calls: handshakes and
+ *   the events below.
  * - `done`: finished jobs from all of these. The server thread sends their replies.
+ *
+ * With the option `forwards`, the core executes nothing. The requests that a connection has sent go
+ * to `calls` together, as a *burst*, and its next burst waits until that one is done. So requests
+ * begin in their order, and one that blocks delays no other connection. Replies may come later.
  *
  * The server stops reading from a connection that has too many outstanding requests or does not
  * read its replies. It closes a connection that sends malformed data or stalls within a message.
  *
- * Threads: any thread may call server_take, server_reply, server_done, server_park and server_stop.
- * One thread calls the others.
+ * Threads: one thread calls server_open, server_join and server_free. Any may call the others.
  */
 #ifndef VEL_SERVER_H
 #define VEL_SERVER_H
@@ -32,28 +35,47 @@
 
 #define SERVER_SOCKETS_MAX 16u
 #define CONNECTIONS_MAX 10000u
+#define HANDSHAKES_MAX 1024u
 
 /* Payloads of FRAME_ERROR for the errors that the server itself reports. */
 typedef enum { REFUSE_STOPPING, REFUSE_WRONG, REFUSE_FULL, REFUSALS } server_refusal;
 
-/* The fast path requests of a connection that go to the `calls` queue, where Python checks the
- * client's permissions. The reply to the handshake sets them. */
-enum { CHECK_READS = 1, CHECK_WRITES = 2 };
+/* The memory that they refer to, and all roles, must outlast the server. */
+typedef struct {
+    int sockets[SERVER_SOCKETS_MAX];   /* listening; -1: closed */
+    bool secured[SERVER_SOCKETS_MAX];  /* whether each requires TLS */
+    uint32_t socket_count;
+    bool relays;              /* Python terminates TLS, because OpenSSL is not loaded */
+    bool forwards;            /* all requests go to Python */
+    vel_buffer refusals[REFUSALS];
+    int64_t stall_timeout;    /* ns for which a client may stall in a message or read no replies */
+    int64_t handshake_timeout;  /* ns for TLS and the first message together */
+    uint32_t handshakes_max;  /* connections that are not admitted yet; 1 to HANDSHAKES_MAX */
+    /* Only for a shared directory: */
+    vel_mark *marks;          /* [CONNECTIONS_MAX] */
+    vel_buffer welcome;       /* the reply to every valid HELLO, with fewer than 126 fields */
+} server_options;
 
 typedef struct vel_server vel_server;
 
-/* Serve on listening sockets. The server takes ownership of them, also on failure. `refusals` are
- * copied. stall_timeout: ns for which a client may stall within a message or leave replies unread;
- * the handshake has at most 10 seconds. marks: CONNECTIONS_MAX request marks, owned by the caller,
- * or NULL. Returns VEL_OK; VEL_E_NOMEM; VEL_E_IO with *error. */
-vel_status server_open(vel_handler *handler, vel_statements *statements, const int *sockets,
-                       uint32_t count, const vel_buffer refusals[REFUSALS], int64_t stall_timeout,
-                       vel_mark *marks, vel_server **out, vel_error *error);
+/* Serve on listening sockets. The server takes ownership of them, also on failure. Returns VEL_OK;
+ * VEL_E_NOMEM; VEL_E_IO with *error. */
+vel_status server_open(vel_handler *handler, vel_statements *statements,
+                       const server_options *options, vel_server **out, vel_error *error);
+/* Whether the connection of a job is still open. It is false before EVENT_ENDED is queued. */
+bool server_is_connected(const vel_server *s, uint32_t slot, uint32_t generation);
 /* Attribute this thread's writes to the request, until server_reply. */
 void server_work_on(vel_server *s, const vel_job *job);
 
 typedef enum { SERVER_CALLS, SERVER_CONTROL } server_queue;
-enum { FRAME_ENDED = 0 };  /* a job of this kind reports a closed connection; it has no reply */
+/* The kinds of jobs that are not frames. None has a reply, and neither has a FRAME_PEER: its
+ * connection leaves the server, with the arrival's `socket` and `tls`. */
+enum {
+    EVENT_ENDED = 128,  /* a connection has closed */
+    EVENT_WARNING,      /* to be logged: the payload is the event, a newline and the cause */
+    EVENT_ACCEPTED,     /* a connection needs `tls`, or a relay from `socket` to `relay` */
+    EVENT_BURST
+};
 
 /* Take a request, which the caller answers with server_reply. Waits at most ns, or indefinitely if
  * ns is negative. Returns NULL on timeout or if the server has stopped. Without the GIL. */
@@ -65,6 +87,10 @@ bool server_has_stopped(vel_server *s);
 /* Answer a request. kind 0: send no reply, for a request that had no effect. The server takes
  * ownership of the job. The payload is copied. */
 void server_reply(vel_server *s, vel_job *job, uint8_t kind, const void *payload, size_t size);
+/* The same, but the reply may wait for server_flush or another reply, to share its write. */
+void server_reply_later(vel_server *s, vel_job *job, uint8_t kind, const void *payload,
+                        size_t size);
+void server_flush(vel_server *s);
 /* Return a job that has its reply to the server thread, which takes ownership of it. */
 void server_done(vel_server *s, vel_job *job);
 /* Return a wait for jobs (queue_request.h) to the server thread, which answers it when it ends. */

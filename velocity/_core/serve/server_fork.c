@@ -13,8 +13,8 @@ void fork_unlock(void) { pthread_mutex_unlock(&lock); }
 static void close_all(const vel_server *s) {
     int own[3], count = poller_descriptors(s->poller, own);
     for (int i = 0; i < count; i++) close(own[i]);
-    for (uint32_t i = 0; i < s->socket_count; i++)
-        if (s->sockets[i] >= 0) close(s->sockets[i]);
+    for (uint32_t i = 0; i < s->options.socket_count; i++)
+        if (s->options.sockets[i] >= 0) close(s->options.sockets[i]);
     for (uint32_t i = 0; i < atomic_get_acquire(&s->slot_count); i++)
         if (s->slots[i].fd >= 0) close(s->slots[i].fd);
 }

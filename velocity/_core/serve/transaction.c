@@ -15,6 +15,7 @@
 
 typedef struct {
     vel_handler *a;
+    const vel_roles *roles;
     call_mode mode;
     bool returns_unmet;
     vel_collection *collection;  /* of the current operation */
@@ -25,13 +26,13 @@ typedef struct {
     vel_error *error;
 } request_state;
 
-static vel_status enter_collection(request_state *q, const transaction_operation *op) {
+static vel_status enter_collection(request_state *q, const transaction_operation *op, bool writes) {
     if (!q->collection || q->collection->id != op->collection.number) {
         if (handler_enter(q->a, op->collection.number, q->mode, &q->collection)) return DECLINED;
         q->entered++;
     }
     q->name = handler_usable_name(q->collection, op->collection);
-    return q->name ? VEL_OK : DECLINED;
+    return q->name && roles_allow(q->roles, q->name, writes) ? VEL_OK : DECLINED;
 }
 
 /* Append the body of a put to q->bodies, and replace w->body_size with its size. */
@@ -108,8 +109,9 @@ static vel_status read_writes(request_state *q, message_list operations, vel_wri
     vel_engine *e = q->a->engine;
     vel_write *w = writes;
     for (transaction_operation op; operations.left; w++) {
-        if (!transaction_operation_read(&operations, &op) || enter_collection(q, &op))
-            return DECLINED;
+        if (!transaction_operation_read(&operations, &op)) return DECLINED;
+        bool modifies = op.write.kind == WRITE_PUT || op.write.kind == WRITE_DELETE;
+        if (enter_collection(q, &op, modifies)) return DECLINED;
         *w = op.write;
         w->collection = q->collection;
         w->name = q->name;
@@ -160,17 +162,18 @@ static vel_status answer(request_state *q, transaction_request *r, handler_resul
     put_varint(q->out, 1);
     put_name(q->out, "value");
     if (r->call == TRANSACTION_COMMIT) return commit(q, r->operations, result);
-    if (enter_collection(q, &r->operation)) return DECLINED;
+    if (enter_collection(q, &r->operation, false)) return DECLINED;
     if (r->call == TRANSACTION_VALIDATE) return validate(q, &r->operation.write);
     put_int(q->out, (int64_t)collection_changes(q->collection));
     return VEL_OK;
 }
 
-vel_status handle_transaction(vel_handler *a, transaction_request *request, call_mode mode,
-                              vel_buffer *out, handler_result *result, vel_error *error) {
+vel_status handle_transaction(vel_handler *a, const vel_roles *roles, transaction_request *request,
+                              call_mode mode, vel_buffer *out, handler_result *result,
+                              vel_error *error) {
     uint8_t stack[STACK_BYTES];
     request_state q = {.a = a, .mode = mode, .returns_unmet = request->returns_unmet,
-                       .out = out, .error = error};
+                       .roles = roles, .out = out, .error = error};
     size_t before = out->size;
     result->seq = 0;
     result->applied = false;

@@ -13,7 +13,8 @@
  * handle_request does; VEL_MISMATCH or VEL_E_* if Python must execute the call. Unless it returns
  * VEL_OK, *out and the database are unchanged. Requires: engine_enter; the client may read all
  * collections and, for a commit, write to them. */
-vel_status handle_transaction(vel_handler *a, transaction_request *request, call_mode mode,
-                              vel_buffer *out, handler_result *result, vel_error *error);
+vel_status handle_transaction(vel_handler *a, const vel_roles *roles, transaction_request *request,
+                              call_mode mode, vel_buffer *out, handler_result *result,
+                              vel_error *error);
 
 #endif

@@ -13,7 +13,7 @@ vel_status job_execute(vel_server *s, vel_job *job, handler_result *result, vel_
     vel_message m = {job->request, job->kind, job->payload.data, job->payload.size};
     mark_enter(mark_of(s, job->slot));
     vel_status status =
-        server_handle(s, &m, job->checked, MODE_BLOCKING, &job->reply, result, &job->timing, error);
+        server_handle(s, &m, job->roles, MODE_BLOCKING, &job->reply, result, &job->timing, error);
     mark_leave();
     return status;
 }
@@ -21,7 +21,7 @@ vel_status job_execute(vel_server *s, vel_job *job, handler_result *result, vel_
 vel_job_queue *job_complete(vel_server *s, vel_job *job) {
     if (job->kind != FRAME_CALL) return &s->done;
     if (!job->reply.size) {  /* applied, but no memory for the reply */
-        const vel_buffer *unknown = &s->refusals[REFUSE_FULL];
+        const vel_buffer *unknown = &s->options.refusals[REFUSE_FULL];
         buffer_free(&job->reply);
         (void)buffer_copy(&job->reply, unknown->data, unknown->size);
         job->kind = FRAME_ERROR;
@@ -111,6 +111,7 @@ static void pool_stop(worker_pool *pool) {
 }
 
 vel_status workers_start(vel_server *s) {
+    if (s->options.forwards) return VEL_OK;
     bool syncs = s->handler->engine->options.sync_writes;
     bool started = (!syncs || pool_start(s, &s->synced, sync_main, 1)) &&
                    pool_start(s, &s->waits, parked_main, 1) &&

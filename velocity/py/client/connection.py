@@ -79,7 +79,7 @@ class Connection(Channel):
         self.server_info = ServerInfo()
         self.instance = b""  # a copy from there, which every call reads
         self.mailbox: Mailbox | None = None  # faster than the socket
-        self.fast_path_ready = False  # no TLS, and the mailbox has been negotiated
+        self.fast_path_ready = False  # it is native, and the mailbox has been negotiated
         # With a request mark: whether the lost request with this ID provably had no effect.
         self.had_no_effect: Callable[[int], bool] | None = None
         self.probe = probe
@@ -139,10 +139,10 @@ class Connection(Channel):
 
         Raises one of BROKEN.
         """
-        if self.fast_path_ready or self.encrypted:
+        if self.fast_path_ready or self.native is None:
             return self.mailbox
         self.fast_path_ready = True
-        if not self.server_info.mailboxes or self.socket.family != socket.AF_UNIX:
+        if self.encrypted or not self.server_info.mailboxes or self.socket.family != socket.AF_UNIX:
             return None
         self.reply_pending = True  # also if a signal interrupts this
         request = self.state.next_request()

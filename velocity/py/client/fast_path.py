@@ -191,7 +191,7 @@ def result_of(reply: Message) -> Any:
 
 def _send(connection: Connection, call: FastPathCall) -> Any:
     """Send a call and return the result of FastPathCall.answer. Raises RequestFailed."""
-    sent = not connection.encrypted and len(call.payload) <= FRAGMENT_SIZE
+    sent = connection.native is not None and len(call.payload) <= FRAGMENT_SIZE
     if sent:
         try:
             mailbox = connection.find_mailbox()

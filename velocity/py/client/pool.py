@@ -94,7 +94,7 @@ class Pool:
     ) -> None:
         detect_fork()
         self.addresses = list(addresses)
-        self.encrypted, self._tls_config = tls is not None, tls
+        self._tls_config = tls
         self._tls = None if tls is None else endpoint_of(tls, server=False)
         self._token = token
         self._cluster = ClusterCheck()

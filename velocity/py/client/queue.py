@@ -29,7 +29,7 @@ class RemoteJobStore(EncodedJobStore):
             verb: call_encoder(call_fields(verb, jobs), backend.default, MESSAGE_MAX)
             for verb in VERBS
         }
-        # A probe is a handshake, which an owner that holds the GIL would fail.
+        # A probe is a handshake, which a server that holds the GIL would fail.
         self.wait_slice = min(self.wait_slice, SLICE_SHARE * silence_for(self._pool.timeout))
         # Renewals never wait for a connection, and under gevent share none with the greenlets.
         self._renewals = self._pool.separate()
@@ -54,21 +54,24 @@ class RemoteJobStore(EncodedJobStore):
         return self._read("wait", topics, duration)
 
     def prepare_renewals(self) -> None:
-        if not self._pool.encrypted:  # the core does not implement TLS
-            self._renewals.keep(self._renewals.take())
+        if (connection := self._renewals.take()).native is None:
+            connection.close()  # under gevent, only its creator's thread can use it
+        else:
+            self._renewals.keep(connection)
 
     def run_renewer(self, renewer: Renewer) -> tuple[str, int, int] | None:
         try:
-            connection = None if self._pool.encrypted else self._renewals.take_idle()
+            connection = self._renewals.take_idle()
         except DatabaseClosedError:
             return None
         if connection is None:
             return renewer.run()
+        if connection.native is None:
+            self._renewals.keep(connection)
+            return renewer.run()
         head = self._encode["renew"]((), NO_KEYWORDS).removesuffix(encode_value([]))
         try:
-            return renewer.run(
-                None, connection.socket.fileno(), head, max(connection.silence, SILENCE)
-            )
+            return renewer.run(None, connection.native, head, max(connection.silence, SILENCE))
         finally:
             connection.close()
 

@@ -32,8 +32,8 @@ from velocity.py.cluster.monitoring import NodeAdmin
 from velocity.py.cluster.node.batching import RequestBatcher
 from velocity.py.cluster.node.join import enter_cluster
 from velocity.py.cluster.node.lifecycle import ManagedNode
+from velocity.py.cluster.node.links import IncomingLinks
 from velocity.py.cluster.node.sender import Sender
-from velocity.py.cluster.node.transport import serve_peer
 from velocity.py.cluster.raft.log import REPLACE_NODE
 from velocity.py.cluster.raft.members import REPLICA_META, is_internal
 from velocity.py.cluster.replicated import ReplicatedBackend
@@ -50,10 +50,10 @@ from velocity.py.rpc.dispatch import WireCall, execute
 from velocity.py.rpc.session import Session
 from velocity.py.runtime.threads import in_greenlet
 from velocity.py.schema.definition import Schema
+from velocity.py.server.clients import NodeHooks
+from velocity.py.server.serving import Server
 from velocity.py.server.sockets import Listener
-from velocity.py.server.threads import ThreadServer
 from velocity.py.wire.addresses import address_of
-from velocity.py.wire.frames import Channel
 
 REPLICA_SETTINGS = (
     "storage_mode", "cache_size", "max_memory", "default", "sync_writes", "flush_interval",
@@ -84,7 +84,7 @@ class LocalCollection(EmbeddedCollection):
 class NodeBackend(EmbeddedBackend):
     """The backend of VelocityDB(Config(cluster=...))."""
 
-    server: ThreadServer | None = None
+    server: Server | None = None
 
     def __init__(self, config: Config) -> None:
         cluster, directory = _checked(config)
@@ -118,7 +118,7 @@ class NodeBackend(EmbeddedBackend):
         self.node.replica.belong_to(self)
         self.node.replica.history.check_serving = self.node.check_serving
         self.sequence_base = per_node_base(self.engine)
-        self.sender = Sender(self.node)
+        self.sender, self._links = Sender(self.node), IncomingLinks(self.node, config.access)
         try:
             self._start(cluster, listener)
         except BaseException:
@@ -135,38 +135,33 @@ class NodeBackend(EmbeddedBackend):
             self.replicated.needs_extra_acks,
             self.replicated.writer.is_ready,
         )
-        self.server = ThreadServer(
-            VelocityDB(backend=self),
-            listener.socket,
-            cluster.tls,
-            peers=self._serve_peer,
-            batcher=batcher,
-            execute=self._serve_call,
-            cluster_id=lambda: node.replica.members.cluster,
+        self._hooks = NodeHooks(
+            self._serve_call,
+            lambda: node.replica.members.cluster,
+            batcher.begin,
+            node.drive_if_pending,
+            self._links.add,
         )
-        self.admin.servers.append(self.server)
+        self.server = Server(VelocityDB(backend=self), [listener], cluster.tls, node=self._hooks)
         node.on_failure, node.on_resume = self._on_failure, self._on_resume
         if node.fatal:  # it failed before on_failure was set
             self._on_failure()
         enter_cluster(node, cluster, timeout)
 
-    def serve_clients(self, listener: Listener) -> ThreadServer:
+    def serve_clients(self, listener: Listener) -> Server:
         """Serve clients, but not other nodes, on a further socket. The caller closes the server."""
-        server = ThreadServer(
-            VelocityDB(backend=self),
-            listener.socket,
-            peers=lambda channel, hello: None,
-            execute=self._serve_call,
-            cluster_id=lambda: self.node.replica.members.cluster,
-        )
-        self.admin.servers.append(server)
-        return server
+        return Server(VelocityDB(backend=self), [listener], node=self._hooks._replace(link=None))
+
+    def _stop_serving(self) -> None:
+        if self.server is not None:
+            self.server.close()
+        self._links.close()  # last, because the calls in flight need them
 
     def _on_failure(self) -> None:
         self.sender.stop()
         self.sender.join()
-        if self.node.fatal and self.server is not None:
-            self.server.close()  # its clients go to other nodes
+        if self.node.fatal:
+            self._stop_serving()  # its clients go to other nodes
 
     def _on_resume(self) -> None:
         self.sender = Sender(self.node)
@@ -181,8 +176,7 @@ class NodeBackend(EmbeddedBackend):
     def _close_node(self) -> None:
         try:
             self.node.prepare_to_close()
-            if self.server is not None:
-                self.server.close()
+            self._stop_serving()
         finally:
             self.sender.stop()
             self.node.close()  # fails the waiting calls
@@ -191,9 +185,6 @@ class NodeBackend(EmbeddedBackend):
 
     def prepare_for_tasks(self) -> None:
         self.replicated.prepare_for_tasks()
-
-    def _serve_peer(self, channel: Channel, hello: bytes) -> None:
-        serve_peer(channel, hello, self.node.accept_peer, self.node.receive)
 
     def _serve_call(self, db: VelocityDB, call: WireCall, session: Session) -> Any:
         if call.collection is not None:

@@ -18,8 +18,7 @@ from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 from velocity._core.errors import ConfigError
 from velocity._core.foreign import plain
 from velocity._core.suggestions import similar, unknown_name_error
-from velocity.py.config.values import path_setting as path_setting
-from velocity.py.config.values import reject, size_of
+from velocity.py.config.values import path_setting, reject, size_of
 from velocity.py.records.enums import Consistency, ModeName, StorageMode, choices
 
 if TYPE_CHECKING:

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.errors import ConfigError
-from velocity.py.config.settings import path_setting
+from velocity.py.config.values import path_setting
 
 if TYPE_CHECKING:
     import ssl  # slow to import, and most programs do not need it
@@ -64,9 +64,9 @@ class TLSConfig:
         return self._context(server=False)
 
     def _context(self, server: bool) -> ssl.SSLContext:
-        from velocity.py.tls.endpoint import Files, load_context  # imports ssl
+        from velocity.py.tls.certificates import load_context  # imports ssl
 
-        return load_context(Files(*self._paths()), server, self.check_hostname)
+        return load_context(self._paths(), server, self.check_hostname)
 
     def _paths(self) -> list[str]:
         return [os.fspath(each) for each in (self.ca, self.cert, self.key)]
@@ -77,19 +77,10 @@ def endpoint_of(tls: TLSConfig, server: bool) -> TLSEndpoint:
 
     Unlike an SSL context, the result reloads changed files, and its sockets support batching.
     """
-    from velocity.py.tls.endpoint import Files, TLSEndpoint  # imports ssl
+    from velocity.py.tls.endpoint import TLSEndpoint  # imports ssl
 
-    return TLSEndpoint(Files(*tls._paths()), server, tls.check_hostname)
-
-
-def reload_certificates() -> None:
-    """Load all changed certificate files now, instead of before the next handshake.
-
-    Invalid files are logged, and the previous certificates stay in use.
-    """
-    from velocity.py.tls.endpoint import refreshed_endpoints  # imports ssl
-
-    refreshed_endpoints()
+    ca, cert, key = tls._paths()
+    return TLSEndpoint(ca, cert, key, server, tls.check_hostname)
 
 
 def tls_setting(tls: Any) -> TLSConfig | None:

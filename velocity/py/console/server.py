@@ -23,7 +23,6 @@ from velocity._core.suggestions import did_you_mean
 from velocity.py.api.database import VelocityDB
 from velocity.py.config.access import Role
 from velocity.py.config.settings import Config
-from velocity.py.console.certificate import Certificate
 from velocity.py.console.connections import Connections, HeaderReader, QuerySlots
 from velocity.py.console.http import PROBES, Request, Response, asset, error_response, probe
 from velocity.py.console.routes import QUERIES, ROUTES, exposition, respond
@@ -31,6 +30,7 @@ from velocity.py.console.sampler import Sampler
 from velocity.py.console.sources import Source
 from velocity.py.console.subject import Access
 from velocity.py.server.permissions import UNRESTRICTED, Permissions, authenticate
+from velocity.py.tls.certificates import HTTPSCertificate
 from velocity.py.wire.addresses import Address
 
 logger = logging.getLogger("velocity")
@@ -74,7 +74,7 @@ class PageServer:
                 f"{address.text} is not a loopback address, so the web UI requires a TLS "
                 "certificate, its key and a token"
             )
-        self.certificate = None if certificate is None else Certificate(*certificate, "web UI")
+        self.certificate = None if certificate is None else HTTPSCertificate(*certificate, "web UI")
         self._certificate_path = certificate and certificate[0]
         try:
             self._server = _Server(config, address, token, self.certificate)
@@ -128,7 +128,11 @@ class _Server(ThreadingHTTPServer):
     request_queue_size = socket.SOMAXCONN  # a burst of connections must not displace a probe
 
     def __init__(
-        self, config: Config, address: Address, token: str | None, certificate: Certificate | None
+        self,
+        config: Config,
+        address: Address,
+        token: str | None,
+        certificate: HTTPSCertificate | None,
     ) -> None:
         self.config, self.token, self.certificate = config, token, certificate
         self.sampler: Sampler | None = None
@@ -150,7 +154,9 @@ class _Server(ThreadingHTTPServer):
     def get_request(self) -> tuple[socket.socket, Any]:
         request, client_address = super().get_request()
         if self.certificate is not None:
-            request = self.certificate.wrap(request)
+            request = self.certificate.context().wrap_socket(
+                request, server_side=True, do_handshake_on_connect=False
+            )
         return request, client_address
 
     def verify_request(self, request: Any, client_address: Any) -> bool:

@@ -22,13 +22,13 @@ class CertificateStatus(NamedTuple):
 def certificate_status(paths: Iterable[str | os.PathLike[str]]) -> CertificateStatus:
     """Describe the certificates that were loaded from these files, whatever the files hold now.
 
-    A file that no TLSConfig has loaded is read instead.
+    A file that is not in use is read instead.
     """
-    from velocity.py.tls.endpoint import refreshed_endpoints  # imports ssl
+    from velocity.py.tls.certificates import reload_certificates  # imports ssl
 
-    endpoints, ends, error = refreshed_endpoints(), {}, None
+    in_use, ends, error = reload_certificates(), {}, None
     for path in map(os.path.abspath, paths):
-        users = [each for each in endpoints if path in each.loaded]
+        users = [each for each in in_use if path in each.loaded]
         found = [_earliest_end(each.loaded[path]) for each in users] or [certificate_end(path)]
         if end := min(filter(None, found), default=None):
             ends[path] = end

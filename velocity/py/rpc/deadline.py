@@ -15,10 +15,9 @@ class _Client(threading.local):
 _client = _Client()
 
 
-def serve_client(timeout: float | None) -> float:
-    """Dedicate this thread to a client with this timeout. Return the bound on each wait."""
+def serve_client(timeout: float | None) -> None:
+    """Make this thread work for a client with this timeout, until the next call."""
     _client.timeout = timeout - min(timeout * REPLY_SHARE, REPLY_MAX) if timeout else math.inf
-    return _client.timeout
 
 
 def bounded(timeout: float) -> float:

@@ -34,7 +34,7 @@ RELEASED_CLUSTER_SETTINGS = "node_id", "listen", "peers", "metadata", "tls", "in
 
 
 class QueueIsIdle(BaseException):
-    """A wait for jobs is authorized, and the core's server must complete it."""
+    """A wait for jobs is authorized, and the core must complete it."""
 
 
 class Session:
@@ -116,7 +116,7 @@ def _commit(db: VelocityDB, session: Session, ops: list[list[Any]]) -> list[int]
 
 
 def _validate(
-    collection: Collection, session: Session, kind: str, id: str, fields: Any, ttl: Any
+    collection: Collection, session: Session, kind: Any, id: str, fields: Any, ttl: Any
 ) -> Any:
     return collection._backend.validate((kind, collection, id, fields, ttl, None))
 

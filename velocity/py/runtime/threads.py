@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from importlib.machinery import BuiltinImporter
 from importlib.util import module_from_spec
 from typing import Any, TypeVar
@@ -83,6 +83,13 @@ class BackgroundThread:
             self._thread.join(timeout)
         elif self._running.acquire(timeout=-1 if timeout is None else timeout):
             self._running.release()
+
+
+def join_all(threads: Iterable[BackgroundThread], seconds: float) -> None:
+    """Wait until the threads have exited, at most `seconds` in total."""
+    end = time.monotonic() + seconds
+    for thread in threads:
+        thread.join(max(0, end - time.monotonic()))
 
 
 def native_lock() -> Any:

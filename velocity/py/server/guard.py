@@ -26,7 +26,6 @@ from velocity.py.server.limits import RunningQueries
 from velocity.py.server.permissions import Permissions
 from velocity.py.server.requirements import requirements
 from velocity.py.wire.frames import READ
-from velocity.py.wire.readiness import Readiness
 from velocity.py.wire.values import decoded
 
 
@@ -34,21 +33,13 @@ class Guard:
     """Answers the requests of one connection. Thread-safe."""
 
     def __init__(
-        self,
-        db: VelocityDB,
-        permissions: Permissions,
-        execute: Execute = execute,
-        peer: Readiness | None = None,
+        self, db: VelocityDB, permissions: Permissions, execute: Execute = execute
     ) -> None:
-        """For `peer`, see RunningQueries."""
-        self.queries = RunningQueries(db.config, peer)
+        self.queries = RunningQueries(db.config)
         self._db, self._permissions, self._execute = db, permissions, execute
         self._is_admin = permissions.allows(Role.ADMIN)
         self._default = db._backend.default
         self._handles: dict[int, Collection] = {}  # by their numbers, which are not reused
-        # Whether READ and APPLY frames are allowed only for some collections, or for none.
-        self.checks_reads = not permissions.allows(Role.READ_ONLY)
-        self.checks_writes = not permissions.allows(Role.READ_WRITE)
 
     def allows(self, payload: bytes) -> bool:
         """Return whether a CALL frame is allowed. If not, `answer` returns the reason."""
@@ -68,7 +59,7 @@ class Guard:
         self, handler: FastPathHandler, kind: int, payload: bytes
     ) -> tuple[int, bytes]:
         """Like `answer`, for a READ or an APPLY frame."""
-        if self.checks_reads if kind == READ else self.checks_writes:
+        if not self._permissions.allows(Role.READ_ONLY if kind == READ else Role.READ_WRITE):
             try:
                 self._authorize_documents(kind, int.from_bytes(payload[:4], "little"))
             except Exception as error:

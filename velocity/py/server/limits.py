@@ -12,7 +12,6 @@ from velocity._core.limits import Limits
 from velocity.py.config.settings import Config
 from velocity.py.rpc.dispatch import WireCall
 from velocity.py.wire.handshake import shutting_down
-from velocity.py.wire.readiness import Readiness
 
 MEMORY_MIN = 4 << 30  # the default query_memory is at least four times the largest reply
 GRACE, POLL = 1.0, 0.005  # seconds that running queries get during a shutdown
@@ -29,14 +28,10 @@ def query_memory(config: Config) -> int:
 
 
 class RunningQueries:
-    """The queries and bulk writes of one connection. Thread-safe.
+    """The queries and bulk writes of one connection. Thread-safe."""
 
-    `peer` is the connection's socket, if no other thread would notice a disconnect.
-    """
-
-    def __init__(self, config: Config, peer: Readiness | None = None) -> None:
+    def __init__(self, config: Config) -> None:
         self._timeout, self._memory = config.query_timeout, query_memory(config)
-        self._limits = Limits if peer is None else peer.limits
         self._running: set[Limits] = set()
         self._stopped = False
 
@@ -45,7 +40,7 @@ class RunningQueries:
         timeout, remedy = call.timeout, None
         if timeout is None and not call.method.untimed:
             timeout, remedy = self._timeout, _DEFAULT_REMEDY
-        limits = self._limits(timeout, memory=self._memory, remedy=remedy)
+        limits = Limits(timeout, memory=self._memory, remedy=remedy)
         self._running.add(limits)
         try:
             if self._stopped:

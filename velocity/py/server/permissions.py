@@ -29,16 +29,16 @@ class Permissions:
         on_node: bool = False,
     ) -> None:
         self._client, self._on_node = client, on_node
-        self._roles: dict[str | None, Role] = {}
+        self.roles: dict[str | None, Role] = {}
         for role, collections in roles:
             for name in [None] if collections is None else collections:
-                self._roles[name] = max(role, self._roles.get(name, role))
+                self.roles[name] = max(role, self.roles.get(name, role))
 
     def allows(self, role: Role, collection: str | None = None) -> bool:
         """Return whether the client has at least this role."""
-        if self._roles.get(collection, 0) >= role:
+        if self.roles.get(collection, 0) >= role:
             return True
-        return self._roles.get(None, 0) >= self._needed(role, collection)
+        return self.roles.get(None, 0) >= self._needed(role, collection)
 
     def require(self, action: str, role: Role, collection: str | None = None) -> None:
         """Raise PermissionDeniedError unless the client has at least this role."""

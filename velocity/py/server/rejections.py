@@ -35,6 +35,10 @@ class RejectionLog:
             self._logged[cause] += 1
         logger.warning("%s: %s", event, cause)
 
+    def next_summary(self) -> float:
+        """Return the seconds after which to call `end_period_if_due`."""
+        return max(self._period_end - time.monotonic(), 0.0) if self._logged else PERIOD
+
     def end_period_if_due(self) -> None:
         with self._lock:
             if time.monotonic() < self._period_end:

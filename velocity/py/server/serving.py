@@ -1,59 +1,67 @@
 """Server: serves an open database to other processes.
 
 The core handles reads and writes of documents, and prepared queries, without waiting for the GIL.
-All other calls run here, on a pool of threads that grows and shrinks with the load.
+All other calls run here, on a pool of threads that grows and shrinks with the load. So does every
+request to a cluster node, or to a read-only handle that must first catch up with a local owner.
 """
 
 from __future__ import annotations
 
 import contextlib
 import os
+import socket
 from collections.abc import Callable, Sequence
 from types import TracebackType
 
-from velocity._core.engine import FastPathHandler, Request, SocketServer
-from velocity._core.errors import PermissionDeniedError, UnavailableError, VelocityError
+from velocity._core.engine import (
+    ON_ACCEPTED,
+    ON_BURST,
+    ON_ENDED,
+    ON_WARNING,
+    FastPathHandler,
+    Request,
+    SocketServer,
+)
+from velocity._core.errors import QueryError, UnavailableError
 from velocity._core.waiting import Wait
 from velocity.py.api.database import VelocityDB
 from velocity.py.config.tls import TLSConfig
 from velocity.py.embedded.backend import embedded_backend
+from velocity.py.rpc.deadline import serve_client
+from velocity.py.rpc.dispatch import reply_of
 from velocity.py.rpc.session import QueueIsIdle, Session
 from velocity.py.rpc.watch_request import WatchIsIdle
 from velocity.py.runtime.shutdown import stop_at_exit
-from velocity.py.runtime.threads import BackgroundThread, native_lock
-from velocity.py.server.guard import Guard
+from velocity.py.runtime.threads import BackgroundThread, join_all, native_lock
+from velocity.py.server.clients import Client, Clients, NodeHooks, descriptor_shares
 from velocity.py.server.idle_watches import IdleWatches
 from velocity.py.server.limits import RunningQueries
-from velocity.py.server.permissions import UNRESTRICTED, authenticate
 from velocity.py.server.prepared_queries import PreparedQueries
-from velocity.py.server.rejections import RejectionLog
 from velocity.py.server.sockets import Listener
-from velocity.py.server.threads import STALL_TIMEOUT, ThreadServer, join_with_grace
-from velocity.py.server.welcome import welcome
+from velocity.py.server.welcome import core_welcome
 from velocity.py.wire.addresses import Address
-from velocity.py.wire.errors import OUTCOME_TEXT, error_data
-from velocity.py.wire.features import MAILBOX_CALLS, UNMET
-from velocity.py.wire.frames import CALL, ERROR, HELLO, RESULT, WELCOME
-from velocity.py.wire.handshake import STOP_NOTICE, check_hello
+from velocity.py.wire.errors import error_data, unavailable
+from velocity.py.wire.frames import CALL, ERROR, HELLO, RESULT
+from velocity.py.wire.handshake import STOP_NOTICE
 from velocity.py.wire.values import encoded
 
-ENDED = 0  # the request kind that reports a closed connection
-THREADS_MAX = 256  # concurrent calls
+STALL_TIMEOUT = 60.0  # seconds for which a client may stall in the middle of a transfer
+HANDSHAKE_TIMEOUT = 10.0  # seconds for TLS and the first message together
+GRACE = 5.0  # seconds that closing waits for threads. A longer call ends with the database
+THREADS_MAX = 256  # concurrent calls. Bursts are instead limited to one per connection
 IDLE = 5.0  # seconds without a call before a thread exits; one always remains idle
 REGISTRATION = 1.0  # seconds to wait for a thread to start
 
 
 def _refusals() -> tuple[bytes, ...]:
     """Return the errors that the core sends itself, ordered as server_refusal (serve/server.h)."""
-    texts = (
-        ("protocol error: the server received an invalid request", "not-applied"),
-        (
-            "the server could not complete the request, probably for lack of memory. "
-            f"{OUTCOME_TEXT['unknown']}",
-            "unknown",
+    errors = (
+        UnavailableError("protocol error: the server received an invalid request", "not-applied"),
+        unavailable(
+            "the server could not complete the request, probably for lack of memory", "unknown"
         ),
     )
-    return STOP_NOTICE, *(encoded(error_data(UnavailableError(*each))) for each in texts)
+    return STOP_NOTICE, *(encoded(error_data(each)) for each in errors)
 
 
 class Server:
@@ -66,58 +74,57 @@ class Server:
     def __init__(
         self,
         db: VelocityDB,
-        addresses: Sequence[Address],
+        addresses: Sequence[Address | Listener],
         tls: TLSConfig | None = None,
         stall_timeout: float = STALL_TIMEOUT,
         marks: memoryview | None = None,
+        node: NodeHooks | None = None,
     ) -> None:
         """`marks` is the memory in which the core keeps each connection's request mark. It is given
         for the processes that share a directory. They can open its files, so no grant applies.
         """
         self._db, backend = db, embedded_backend(db)
         self._registry = backend.admin.servers  # closing the database closes these
-        self._shared = marks is not None
-        self._pid = os.getpid()
+        self._node, self._stall_timeout = node, stall_timeout
+        self._pid, self._closed = os.getpid(), False
         self._listeners: list[Listener] = []
-        self._threaded: list[ThreadServer] = []
         self._threads: dict[Wait, BackgroundThread] = {}
-        self._sessions: dict[int, tuple[Session, Guard]] = {}  # by connection
-        self._engine, self._idle_watches = backend.engine, IdleWatches()
-        self._rejections = RejectionLog()
-        self._lock = native_lock()  # guards _threads
+        self._lock = native_lock()  # guards _threads and _closed
+        self._idle_watches = IdleWatches()
         self._handler = FastPathHandler(backend.engine, db._transaction_engine is not None)
         self._queries = PreparedQueries(db)
-        sockets = []
+        forwards, shared = node is not None or backend.engine.has_local_owner, marks is not None
         try:
-            for address in addresses:
-                listener = Listener(address)
-                self._listeners.append(listener)
-                its_tls = tls if address.path is None else None
-                # The core's threads can neither terminate TLS nor catch up with a local owner.
-                if its_tls is None and not backend.engine.has_local_owner:
-                    sockets.append(listener.socket)
-                else:
-                    self._threaded.append(ThreadServer(db, listener.socket, its_tls, stall_timeout))
-            descriptors = [each.detach() for each in sockets]
+            for each in addresses:
+                self._listeners.append(each if isinstance(each, Listener) else Listener(each))
+            sockets = [each.socket for each in self._listeners]
+            secured = [each for each in sockets if tls and (node or each.family != socket.AF_UNIX)]
+            engine, tls = None if forwards else backend.engine, tls if secured else None
+            self._clients = Clients(db, engine, tls, node, shared)
             self._core = SocketServer(
                 self._handler,
                 self._queries.statements,
-                descriptors,
+                {each.detach(): each in secured for each in sockets},
                 _refusals(),
-                stall_timeout,
-                marks,
+                stall_timeout=stall_timeout,
+                handshake_timeout=HANDSHAKE_TIMEOUT,
+                handshakes_max=descriptor_shares()[1] // self._clients.descriptors,
+                relays=self._clients.relayed,
+                forwards=forwards,
+                marks=marks,
+                welcome=core_welcome(db) if shared else b"",
             )
         except BaseException:
             self._close_listeners()
             raise
+        for path in (tls.cert, tls.ca) if tls else ():
+            backend.admin.monitor_certificate(path)
         self._start(self._handle_control)
         self._start(self._handle_calls)
         self._registry.append(self)
         stop_at_exit(self)
 
     def _close_listeners(self) -> None:
-        for server in self._threaded:
-            server.close()
         for listener in self._listeners:
             listener.socket.close()
             listener.remove_file()
@@ -133,7 +140,7 @@ class Server:
     @property
     def clients(self) -> int:
         """The number of open client connections. One client may have several."""
-        return int(self._core.counts()[0]) + sum(each.clients for each in self._threaded)
+        return self._core.counts()[0]
 
     def __repr__(self) -> str:
         return f"<velocity.Server {', '.join(self.addresses)}>"
@@ -155,18 +162,22 @@ class Server:
         Running queries are stopped after a second, and other requests get a few seconds to finish.
         The database stays open. Calling this method again, or in a forked child, has no effect.
         """
-        if self._pid != os.getpid() or self not in self._registry:
+        if self._pid != os.getpid():
             return  # a forked child does not own the server
+        with self._lock:
+            if self._closed:
+                return
+            self._closed = True
         self._registry.remove(self)
         self._close_listeners()
         self._core.stop()
-        for session, _ in list(self._sessions.values()):
-            session.close()  # ends blocked calls
-        RunningQueries.stop_all([guard.queries for _, guard in list(self._sessions.values())])
+        for client in self._clients.all():
+            client.session.close()  # ends blocked calls
+        RunningQueries.stop_all([each.guard.queries for each in self._clients.all()])
         self._core.join()
         with self._lock:
             threads = list(self._threads.values())
-        join_with_grace(threads + self._idle_watches.close())
+        join_all(threads + self._idle_watches.close() + self._clients.relay_threads(), GRACE)
         self._queries.statements.clear()
 
     def _start(self, work: Callable[..., None], *args: object) -> None:
@@ -187,41 +198,40 @@ class Server:
 
     def _handle_control(self) -> None:
         """Handle handshakes and disconnects, which must not queue behind calls."""
-        while (request := self._core.take(control=True)) is not None:
-            if request.kind == HELLO:
-                request.answer(*self._handshake(request))
-            elif request.kind == ENDED and request.connection in self._sessions:
-                session, guard = self._sessions.pop(request.connection)
-                guard.queries.stop()
-                self._end_session(session)
+        rejections = self._clients.rejections
+        while True:
+            stopped = self._core.stopped  # then all events are in the queue
+            request = self._core.take(control=True, timeout=rejections.next_summary())
+            rejections.end_period_if_due()
+            if request is not None:
+                try:
+                    self._handle_event(request)
+                except Exception as error:  # for example, at a thread limit
+                    rejections.warn("cannot serve a connection", str(error) or repr(error))
+                request.finish()
+            elif stopped:
+                return
 
-    def _end_session(self, session: Session) -> None:
+    def _handle_event(self, request: Request) -> None:
+        clients = self._clients
+        if request.kind == ON_ACCEPTED:
+            clients.secure(request, self._stall_timeout)
+        elif request.kind == HELLO:
+            clients.admit(request)
+        elif request.kind == ON_ENDED:
+            self._end_session(clients.end(request))
+        elif request.kind == ON_WARNING:
+            clients.rejections.warn(*request.payload.decode(errors="replace").split("\n", 1))
+        else:
+            clients.hand_over(request, self._stall_timeout)
+
+    def _end_session(self, session: Session | None) -> None:
         """Release a session's resources in another thread, since that may wait for a commit."""
-        session.closed = True
-        if session.has_resources():
+        if session is not None and session.has_resources():
             try:
                 self._start(session.close)
             except RuntimeError:  # at a thread limit, or during exit
                 session.close()
-
-    def _handshake(self, request: Request) -> tuple[int, bytes]:
-        try:
-            token = check_hello(request.payload).get("token")
-            permissions = UNRESTRICTED if self._shared else authenticate(self._db.config, token)
-            guard = Guard(self._db, permissions)
-            slot, generation = divmod(request.connection, 1 << 32)
-            mark = {"place": slot, "turn": generation} if self._shared else {}
-            # A mailbox is no faster for requests that Python must check.
-            features = [MAILBOX_CALLS, UNMET]
-            about = welcome(self._db, features, mailboxes=not guard.checks_reads, **mark)
-        except VelocityError as error:
-            if isinstance(error, PermissionDeniedError):
-                self._rejections.warn("rejected a connection", str(error))
-            return ERROR, encoded(error_data(error))
-        if guard.checks_writes:
-            request.restrict(guard.checks_reads, guard.checks_writes)
-        self._sessions[request.connection] = Session(self._engine), guard
-        return WELCOME, about
 
     def _next_call(self) -> Request | None:
         """Return None if the server has stopped, or if this thread is idle and not the only one."""
@@ -232,30 +242,58 @@ class Server:
 
     def _handle_calls(self) -> None:
         while (request := self._next_call()) is not None:
-            if self._core.backlogged and len(self._threads) < THREADS_MAX:
+            is_burst = request.kind == ON_BURST
+            if self._core.backlogged and (is_burst or len(self._threads) < THREADS_MAX):
                 with contextlib.suppress(RuntimeError):  # at a thread limit, or during exit
                     self._start(self._handle_calls)
             if request.kind == RESULT:
                 self._queries.log_slow(request.payload, request.seconds)
                 request.finish()
-                continue
-            client = self._sessions.get(request.connection)
-            if client is None:
-                continue  # the client has disconnected
-            session, guard = client
-            request.begin()
-            if request.kind == CALL:
-                try:
-                    reply = guard.answer(request.payload, session)
-                except WatchIsIdle as waiting:
-                    request.suspend()
-                    self._idle_watches.add(waiting.request, request)
-                    continue
-                except QueueIsIdle:
-                    request.park()
-                    continue
-                if reply[0] == RESULT:
-                    self._queries.prepare(request.payload)
+            elif (client := self._clients.of(request)) is None:
+                request.finish()
+            elif is_burst:
+                self._handle_burst(client, request)
             else:
-                reply = guard.answer_documents(self._handler, request.kind, request.payload)
+                self._handle_request(client, request)
+
+    def _handle_request(self, client: Client, request: Request) -> None:
+        request.begin()
+        payload = request.payload
+        try:
+            reply = self._execute(client, request.kind, payload)
+        except WatchIsIdle as waiting:
+            request.suspend()
+            self._idle_watches.add(waiting.request, request)
+        except QueueIsIdle:
+            request.park()
+        else:
+            if reply[0] == RESULT:
+                self._queries.prepare(payload)
             request.answer(*reply)
+
+    def _handle_burst(self, client: Client, burst: Request) -> None:
+        """Begin a connection's requests in order. Those that a node batches finish later."""
+        serve_client(client.timeout)
+        node, allows = self._node, client.guard.allows
+        for position, request in enumerate(burst.take_members()):
+            kind, payload = request.kind, request.payload
+            if self._closed or not request.connected:
+                request.answer_later(ERROR, STOP_NOTICE)
+            elif not (node and kind == CALL and allows(payload) and node.batch(payload, request)):
+                if position:  # this one may block
+                    self._core.flush()
+                    self._flush_batch()
+                request.answer_later(*self._execute(client, kind, payload))
+        burst.finish()
+        self._flush_batch()
+
+    def _flush_batch(self) -> None:
+        if self._node is not None:
+            self._node.flush()
+
+    def _execute(self, client: Client, kind: int, payload: bytes) -> tuple[int, bytes]:
+        if kind == CALL:
+            return client.guard.answer(payload, client.session)
+        if self._node is None:
+            return client.guard.answer_documents(self._handler, kind, payload)
+        return reply_of(QueryError("a cluster node accepts only CALL frames"), failed=True)

@@ -16,6 +16,7 @@ from velocity._core.errors import StorageError
 from velocity.py.runtime.files import retry_interrupted
 from velocity.py.runtime.forks import closed_on_fork
 from velocity.py.wire.addresses import Address, host_and_port, reachable
+from velocity.py.wire.tcp import configure_tcp
 
 BACKLOG = 512  # connections that wait to be accepted
 IN_USE = "the address is already in use. Stop the server that uses it, or choose another address"
@@ -60,6 +61,7 @@ def _listening(address: Address) -> socket.socket:
     listener = socket.socket(address.family, socket.SOCK_STREAM)
     try:
         listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        configure_tcp(listener)  # its connections inherit the options
         listener.bind((address.host, address.port))
         listener.listen(BACKLOG)
     except BaseException:

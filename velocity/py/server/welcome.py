@@ -10,7 +10,7 @@ from typing import Any
 
 from velocity.py.api.database import VelocityDB
 from velocity.py.embedded.backend import embedded_backend, engine_of
-from velocity.py.wire.features import OFFERED
+from velocity.py.wire.features import MAILBOX_CALLS, OFFERED, UNMET
 from velocity.py.wire.frames import PROTOCOL
 from velocity.py.wire.handshake import WELCOME_HEAD
 from velocity.py.wire.values import encoded
@@ -28,7 +28,7 @@ def welcome(db: VelocityDB, features: Sequence[str] = (), **more: Any) -> bytes:
 
     `features` are those that this connection has in addition to the ones of every server.
     """
-    about = {
+    server_info = {
         "instance": instance_of(db),
         "pid": os.getpid(),
         "version": sys.modules["velocity"].__version__,  # an import would reach higher layers
@@ -39,4 +39,9 @@ def welcome(db: VelocityDB, features: Sequence[str] = (), **more: Any) -> bytes:
         "final_notice": True,  # an ERROR with id 0 follows the replies to all started requests
         **more,
     }
-    return WELCOME_HEAD.pack(PROTOCOL, 0) + encoded(about)
+    return WELCOME_HEAD.pack(PROTOCOL, 0) + encoded(server_info)
+
+
+def core_welcome(db: VelocityDB) -> bytes:
+    """Return the WELCOME of a server whose core executes requests."""
+    return welcome(db, [MAILBOX_CALLS, UNMET], mailboxes=True)

@@ -10,7 +10,7 @@ import os
 import socket
 import struct
 from collections.abc import Callable, Iterator
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, cast
 
 from velocity._core.errors import UnavailableError
 from velocity.py.runtime.forks import closed_on_fork
@@ -69,29 +69,22 @@ class Channel:
 
     def __init__(self, connected: socket.socket) -> None:
         self.socket = closed_on_fork(connected)
-        self.encrypted = hasattr(connected, "getpeercert")
+        self.encrypted = hasattr(connected, "peer_names")
+        # For the core: the underlying socket and its TLS filter, or None if it cannot use them.
+        self.native = getattr(connected, "native", (connected, None))
         self.readiness: Readiness = getattr(connected, "readiness", None) or Readiness(connected)
         self._send_now: Callable[[bytes], int] | None = getattr(connected, "send_now", None)
         self._recv_now: Callable[[int], bytes] | None = getattr(connected, "recv_now", None)
         self._buffer = bytearray()  # received but not yet parsed
         self._complete = 0  # for `messages_in`: bytes of it that are known to be complete fragments
-        self.mid_message = False  # part of a message has been received
 
     def __del__(self) -> None:
         if hasattr(self, "socket"):  # an interrupt may have ended __init__
             self.close()
 
-    def peer_names(self) -> list[str]:
-        """Return the names that the peer's certificate authenticates, or none without TLS.
-
-        They are its common name or, if it has none, its DNS subject alternative names.
-        """
-        certificate: dict[str, Any] = getattr(self.socket, "getpeercert", dict)() or {}
-        subject = [pair for part in certificate.get("subject", ()) for pair in part]
-        common = [value for key, value in subject if key == "commonName"]
-        return common or [
-            value for key, value in certificate.get("subjectAltName", ()) if key == "DNS"
-        ]
+    def peer_names(self) -> list[str] | None:
+        """Return the names that the peer's certificate authenticates, or None without TLS."""
+        return cast(Any, self.socket).peer_names() if self.encrypted else None
 
     def send(self, request: int, kind: int, payload: bytes) -> None:
         if len(payload) <= FRAGMENT_SIZE:
@@ -118,31 +111,28 @@ class Channel:
         buffer = self._buffer
         return len(buffer) >= HEADER.size and len(buffer) >= HEADER.unpack_from(buffer)[0] + 4
 
-    def receive(self, most: int = MESSAGE_MAX) -> Message:
-        """Return the next message, of at most `most` bytes.
+    def receive(self) -> Message:
+        """Return the next message.
 
         Raises EOFError if the peer has closed the connection, and FrameError for invalid data.
         """
-        self.mid_message = bool(self._buffer)
-        if not self.mid_message:
+        if not self._buffer:
             received = self._receive_some(BUFFER_SIZE)
-            self.mid_message = True
-            if HEADER.size <= len(received) <= HEADER.size + most:
+            if len(received) >= HEADER.size:
                 size, request, kind, flags, zero = HEADER.unpack_from(received)
                 if size + 4 == len(received) and not (flags or zero):  # exactly one message
                     return tuple.__new__(Message, (request, kind, received[HEADER.size :]))
             self._buffer += received
-        request, kind, flags, payload = self._frame(most)
+        request, kind, flags, payload = self._frame()
         if not flags & MORE:
             return tuple.__new__(Message, (request, kind, payload))  # three times as fast
         fragments, size = [payload], len(payload)
         while flags & MORE:
-            next_request, next_kind, flags, payload = self._frame(most)
+            next_request, next_kind, flags, payload = self._frame()
             size += len(payload)
-            if (next_request, next_kind) != (request, kind) or size > most:
+            if (next_request, next_kind) != (request, kind) or size > MESSAGE_MAX:
                 raise FrameError(
-                    f"protocol error: the fragments of a message do not match, or exceed {most} "
-                    "bytes"
+                    "protocol error: the fragments of a message do not match, or exceed 1 GiB"
                 )
             fragments.append(payload)
         return Message(request, kind, b"".join(fragments))
@@ -181,17 +171,12 @@ class Channel:
         """Buffer data that the caller has read from the socket itself, for the next `receive`."""
         self._buffer += buffer
 
-    def _frame(self, most: int) -> tuple[int, int, int, bytes]:
+    def _frame(self) -> tuple[int, int, int, bytes]:
         buffer = self._buffer
         if len(buffer) < HEADER.size:
             self._fill(HEADER.size)
         size, request, kind, flags, zero = HEADER.unpack_from(buffer)
-        if (
-            not HEADER_TAIL <= size <= FRAME_MAX
-            or size > HEADER_TAIL + most
-            or flags & ~MORE
-            or zero
-        ):
+        if not HEADER_TAIL <= size <= FRAME_MAX or flags & ~MORE or zero:
             raise FrameError(INVALID_HEADER)
         end = HEADER.size - HEADER_TAIL + size
         if len(buffer) < end:
@@ -205,7 +190,6 @@ class Channel:
         buffer = self._buffer
         while len(buffer) < size:
             buffer += self._receive_some(max(BUFFER_SIZE, min(size - len(buffer), FRAGMENT_SIZE)))
-            self.mid_message = True
 
     def _receive_some(self, size: int) -> bytes:
         more = self.socket.recv(size)

@@ -15,7 +15,6 @@ from velocity.py.wire.values import decoded, encoded
 _HELLO = struct.Struct("<8sHH16s")  # magic, lowest and highest version, the client's random name
 WELCOME_HEAD = struct.Struct("<HH")  # protocol version, zero
 
-HELLO_MAX = 4096  # bytes that a client may send before its handshake is accepted
 STOP_NOTICE = encoded(STOP_DATA)  # the payload of an ERROR
 
 

@@ -5,10 +5,9 @@ from __future__ import annotations
 import select
 import socket
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from velocity._core.engine import has_input
-from velocity._core.limits import Limits
 
 if TYPE_CHECKING:
     from asyncio import AbstractEventLoop
@@ -32,10 +31,6 @@ class Readiness:
         poller = select.poll()
         poller.register(self._socket, HUNG_UP)
         return bool(poller.poll(0))
-
-    def limits(self, timeout: float | None, **more: Any) -> Limits:
-        """Return limits that the peer cancels by disconnecting."""
-        return Limits(timeout, peer=self._socket.fileno(), **more)
 
     def add_reader(self, loop: AbstractEventLoop, callback: Callable[[], object]) -> None:
         loop.add_reader(self._key, callback)

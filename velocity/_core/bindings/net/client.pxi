@@ -1,8 +1,11 @@
 # The client's fast path for collection calls. Included by engine.pyx, after mailbox.pxi.
 
 cdef extern from "serve/exchange.h" nogil:
-    int64_t frame_exchange(int fd, uint32_t request, uint8_t kind, const uint8_t *payload,
-                           size_t size, int ms, vel_spin *spin, uint8_t *answer, size_t capacity)
+    ctypedef struct client_socket:
+        int fd
+        vel_tls *tls
+    bint frame_exchange(client_socket to, uint32_t request, uint8_t kind, const uint8_t *payload,
+                        size_t size, int ms, vel_spin *spin, vel_buffer *reply)
     bint socket_has_input(int fd)
 
 cdef extern from "serve/transaction_request.h" nogil:
@@ -30,6 +33,14 @@ cdef class ConnectionState:
         return self.request
 
 
+cdef int unpack_socket(tuple native, client_socket *out) except -1:
+    """Read the `native` of a FramedSocket, which the caller must keep alive."""
+    cdef TLSFilter filter
+    socket, filter = native
+    out.fd, out.tls = socket.fileno(), NULL if filter is None else filter.tls
+    return 0
+
+
 def has_input(int fd):
     """Return whether a socket has input, or its peer has closed it."""
     return socket_has_input(fd)
@@ -54,25 +65,33 @@ def exchange(connection not None, FastPathCall call not None):
     cdef bytes request = call.payload
     cdef const uint8_t *payload = <const uint8_t *><const char *>request
     cdef size_t size = len(request)
-    cdef int64_t received
+    cdef tuple native = connection.native
+    cdef client_socket to
+    cdef vel_buffer reply
+    cdef bint sent
     cdef double silence = connection.silence
-    cdef int fd = connection.socket.fileno(), ms = <int>min(1000 * silence, WAIT_MS)
+    cdef int ms = <int>min(1000 * silence, WAIT_MS)
     if size > FRAME_PAYLOAD_MAX:
         raise ValueError("the request does not fit in one frame")
+    unpack_socket(native, &to)
+    buffer_borrow(&reply, stack, sizeof(stack))
     with nogil:
-        received = frame_exchange(fd, id, call.kind, payload, size, ms, &state.spin, stack,
-                                  sizeof(stack))
+        sent = frame_exchange(to, id, call.kind, payload, size, ms, &state.spin, &reply)
         gil_request()
     gil_acquired()
-    if received < 0:
+    if not sent:
         return ENDED
-    # Exactly one complete frame, with the expected request id and kind.
-    if (received > FRAME_HEAD and load_u32(stack) == received - 4 and load_u32(stack + 4) == id
-            and load_u32(stack + 8) == <uint32_t>call.kind):
-        return call._finish(stack + FRAME_HEAD, received - FRAME_HEAD)
-    connection.reply_pending = True
-    connection.put_back(PyBytes_FromStringAndSize(<const char *>stack, received))
-    return WAITING
+    try:
+        # Exactly one complete frame, with the expected request id and kind.
+        if (FRAME_HEAD < reply.size <= sizeof(stack) and load_u32(reply.data) == reply.size - 4
+                and load_u32(reply.data + 4) == id
+                and load_u32(reply.data + 8) == <uint32_t>call.kind):
+            return call._finish(reply.data + FRAME_HEAD, reply.size - FRAME_HEAD)
+        connection.reply_pending = True
+        connection.put_back(PyBytes_FromStringAndSize(<const char *>reply.data, reply.size))
+        return WAITING
+    finally:
+        buffer_free(&reply)
 
 
 cdef class FastPathClient:

@@ -1,6 +1,15 @@
 # The Python interface of the server (serve/server.h). Included by engine.pyx.
 
 cdef extern from "serve/handler.h" nogil:
+    ctypedef enum vel_role:
+        ROLE_WRITE
+    ctypedef struct collection_role:
+        const char *collection
+        vel_role role
+    ctypedef struct vel_roles:
+        vel_role everywhere
+        size_t count
+        collection_role *collections
     ctypedef struct vel_handler:
         c_bool transactions
     ctypedef struct handler_result:
@@ -9,18 +18,28 @@ cdef extern from "serve/handler.h" nogil:
         const char *why
         c_bool applied
     void handler_open(vel_handler *a, vel_engine *e, bint read_only)
-    vel_status handle_request(vel_handler *a, uint8_t kind, const uint8_t *data, size_t size,
-                              call_mode mode, vel_buffer *out, handler_result *result,
-                              vel_error *error)
+    vel_status handle_request(vel_handler *a, const vel_roles *roles, uint8_t kind,
+                              const uint8_t *data, size_t size, call_mode mode, vel_buffer *out,
+                              handler_result *result, vel_error *error)
 
 cdef extern from "serve/handler.h":
     void handler_release_dropped(vel_handler *a)
     void handler_close(vel_handler *a)
 
 cdef extern from "serve/job.h" nogil:
+    ctypedef struct vel_arrival:
+        char *origin
+        c_bool secured
+        vel_buffer names
+        int socket, relay
+        vel_tls *tls
     ctypedef struct vel_job:
-        uint32_t slot, generation, request
-        uint8_t kind, checked
+        vel_job *next
+        vel_job *members
+        vel_arrival *arrival
+        const vel_roles *roles
+        uint32_t slot, generation
+        uint8_t kind
         int64_t slow_ns
         vel_buffer payload
 
@@ -30,22 +49,35 @@ cdef extern from "serve/server.h" nogil:
     ctypedef enum server_queue:
         SERVER_CALLS, SERVER_CONTROL
     enum:
-        REFUSALS, SERVER_SOCKETS_MAX, CONNECTIONS_MAX, CHECK_READS, CHECK_WRITES
+        REFUSALS, SERVER_SOCKETS_MAX, CONNECTIONS_MAX, HANDSHAKES_MAX
+        EVENT_ENDED, EVENT_WARNING, EVENT_ACCEPTED, EVENT_BURST
     ctypedef struct vel_mark:
         uint64_t seq
         uint32_t generation, request, catalog
     uint64_t engine_recovered(const vel_engine *e)
     ctypedef struct server_counts:
         uint64_t connections, requests, refused
-    vel_status server_open(vel_handler *handler, vel_statements *statements, const int *sockets,
-                           uint32_t count, const vel_buffer *refusals, int64_t stall_timeout,
-                           vel_mark *marks, vel_server **out, vel_error *error)
+    ctypedef struct server_options:
+        int *sockets
+        c_bool *secured
+        uint32_t socket_count, handshakes_max
+        c_bool relays, forwards
+        vel_buffer *refusals
+        int64_t stall_timeout, handshake_timeout
+        vel_mark *marks
+        vel_buffer welcome
+    vel_status server_open(vel_handler *handler, vel_statements *statements,
+                           const server_options *options, vel_server **out, vel_error *error)
+    bint server_is_connected(const vel_server *s, uint32_t slot, uint32_t generation)
     void mark_leave()
     void server_work_on(vel_server *s, const vel_job *job)
     vel_job *server_take(vel_server *s, server_queue queue, int64_t ns)
     bint server_is_backlogged(vel_server *s, server_queue queue)
     bint server_has_stopped(vel_server *s)
     void server_reply(vel_server *s, vel_job *job, uint8_t kind, const void *payload, size_t size)
+    void server_reply_later(vel_server *s, vel_job *job, uint8_t kind, const void *payload,
+                            size_t size)
+    void server_flush(vel_server *s)
     void server_done(vel_server *s, vel_job *job)
     void server_park(vel_server *s, vel_job *job)
     void server_abandon(vel_server *s, vel_job *job)
@@ -113,8 +145,8 @@ cdef class FastPathHandler:
         with nogil:
             status = engine_enter(e)
             if not status:
-                status = handle_request(&self.a, kind, data, size, MODE_BLOCKING, &out, &result,
-                                        &error)
+                status = handle_request(&self.a, NULL, kind, data, size, MODE_BLOCKING, &out,
+                                        &result, &error)
                 if not status:
                     status = engine_wait_synced(e, result.seq, &error)
                 engine_leave(e)
@@ -132,123 +164,52 @@ cdef class FastPathHandler:
 
 @cython.final
 @cython.no_gc
-cdef class Request:
-    """A request for Python to handle. If it is freed before `begin`, no reply is sent.
-
-    One of kind RESULT is a slow query that the core has executed. Its payload is that of the CALL,
-    and `finish` sends the reply.
-    """
-
-    cdef SocketServer _server
-    cdef vel_job *job
-    cdef readonly int kind         # frame kind; 0: the connection has closed
-    cdef readonly uint32_t request
-    cdef readonly uint64_t connection
-    cdef readonly double seconds   # the duration of a slow query
-    cdef bint _begun
-
-    def __dealloc__(self):
-        if self.seconds:
-            self.finish()
-        elif self.job != NULL and self._begun:
-            server_abandon(self._server.s, self.job)
-        elif self.job != NULL:
-            server_reply(self._server.s, self.job, 0, NULL, 0)
-
-    @property
-    def payload(self):
-        if self.job == NULL:
-            raise ValueError("the request has already been answered")
-        return PyBytes_FromStringAndSize(<const char *>self.job.payload.data,
-                                         self.job.payload.size)
-
-    def begin(self):
-        """Mark the request as being executed by this thread."""
-        self._begun = True
-        server_work_on(self._server.s, self.job)
-
-    def suspend(self):
-        """Stop attributing this thread's writes to the request, which another thread answers."""
-        mark_leave()
-
-    def park(self):
-        """Leave a wait for the jobs of a queue to the core, which sends the reply."""
-        cdef vel_job *job = self.job
-        if job == NULL:
-            raise ValueError("the request has already been answered")
-        self.job = NULL
-        server_park(self._server.s, job)
-
-    cpdef finish(self):
-        """Send the reply of a slow query. Idempotent."""
-        cdef vel_job *job = self.job
-        self.job = NULL
-        if job != NULL:
-            server_done(self._server.s, job)
-
-    def restrict(self, bint reads, bint writes):
-        """For a handshake: pass the connection's reads or writes to Python, to be checked."""
-        if self.job == NULL:
-            raise ValueError("the request has already been answered")
-        self.job.checked = (CHECK_READS if reads else 0) | (CHECK_WRITES if writes else 0)
-
-    def answer(self, int kind, const uint8_t[::1] payload not None):
-        """Send the reply. May be called only once."""
-        cdef vel_job *job = self.job
-        cdef const uint8_t *data = &payload[0] if payload.shape[0] else NULL
-        cdef size_t size = payload.shape[0]
-        if job == NULL:
-            raise ValueError("the request has already been answered")
-        self.job = NULL
-        with nogil:
-            server_reply(self._server.s, job, kind, data, size)
-
-
-@cython.final
-@cython.no_gc
 cdef class SocketServer:
     """Serves on listening sockets, and takes ownership of their descriptors.
 
-    Args:
-        refusals: The ERROR payloads for shutdown, an invalid request and lack of capacity.
-        stall_timeout: Seconds for which a client may stall in a message or leave replies unread.
-        marks: Memory for the request mark of each connection (write/request_mark.h).
+    The arguments are those of server_options (serve/server.h), with times in seconds. `sockets`
+    maps each descriptor to whether it requires TLS.
     """
 
     cdef FastPathHandler _handler
     cdef Statements _statements
     cdef vel_server *s
     cdef bint _joined
-    cdef uint8_t[::1] _marks  # keeps the memory alive
+    cdef tuple _borrowed  # the memory that the options refer to
+    cdef dict _roles      # each Roles that a client has had; the grants bound their number
 
     def __cinit__(self, FastPathHandler handler not None, Statements statements not None,
-                  list sockets not None, tuple refusals not None, double stall_timeout=60.0,
-                  uint8_t[::1] marks=None):
-        cdef int fds[SERVER_SOCKETS_MAX]
-        cdef vel_buffer payloads[REFUSALS]
+                  dict sockets not None, tuple refusals not None, *, double stall_timeout,
+                  double handshake_timeout, int64_t handshakes_max, bint relays, bint forwards,
+                  uint8_t[::1] marks, bytes welcome not None):
+        cdef server_options o
         cdef vel_error error
         cdef vel_status status
         cdef size_t i
-        cdef uint32_t count = len(sockets)
-        cdef int64_t ns = <int64_t>(stall_timeout * 1e9)
-        cdef vel_mark *mark_memory = NULL
-        if count > SERVER_SOCKETS_MAX or len(refusals) != REFUSALS:
+        if len(sockets) > <Py_ssize_t>SERVER_SOCKETS_MAX or len(refusals) != REFUSALS:
             raise ValueError(
                 f"expected at most {SERVER_SOCKETS_MAX} sockets and {REFUSALS} refusals")
-        for i in range(count):
-            fds[i] = sockets[i]
+        memset(&o, 0, sizeof(o))
+        for fd, secured in sockets.items():
+            o.sockets[o.socket_count], o.secured[o.socket_count] = fd, secured
+            o.socket_count += 1
         for i in range(<size_t>REFUSALS):
-            payloads[i].data = <uint8_t *><const char *><bytes>refusals[i]
-            payloads[i].size = len(<bytes>refusals[i])
+            o.refusals[i].data = <uint8_t *><const char *><bytes>refusals[i]
+            o.refusals[i].size = len(<bytes>refusals[i])
         if marks is not None:
             if <size_t>marks.shape[0] < CONNECTIONS_MAX * sizeof(vel_mark):
                 raise ValueError(f"marks must hold at least {CONNECTIONS_MAX} request marks")
-            mark_memory = <vel_mark *>&marks[0]
+            o.marks = <vel_mark *>&marks[0]
+        o.welcome.data, o.welcome.size = <uint8_t *><const char *>welcome, len(welcome)
+        o.relays, o.forwards = relays, forwards
+        o.stall_timeout = <int64_t>(stall_timeout * 1e9)
+        o.handshake_timeout = <int64_t>(min(handshake_timeout, stall_timeout) * 1e9)
+        o.handshakes_max = <uint32_t>max(1, min(handshakes_max, <int64_t>HANDSHAKES_MAX))
         error.path[0] = error.what[0] = 0
-        self._handler, self._statements, self._marks = handler, statements, marks
+        self._handler, self._statements = handler, statements
+        self._borrowed, self._roles = (refusals, marks, welcome), {}
         with nogil:
-            status = server_open(&handler.a, &statements.table, fds, count, payloads, ns,
-                                 mark_memory, &self.s, &error)
+            status = server_open(&handler.a, &statements.table, &o, &self.s, &error)
         if status:
             raise_status(NULL, status, &error)
         pyfork_init()
@@ -269,7 +230,6 @@ cdef class SocketServer:
         short requests. Return None on timeout, or if the server has stopped.
         """
         cdef vel_job *job
-        cdef Request request
         cdef server_queue queue = SERVER_CONTROL if control else SERVER_CALLS
         cdef int64_t ns = <int64_t>(timeout * 1e9) if timeout >= 0 else -1
         handler_release_dropped(&self._handler.a)
@@ -279,14 +239,11 @@ cdef class SocketServer:
             pyfork_busy()
             gil_request()
         gil_acquired()
-        if job == NULL:
-            return None
-        request = Request.__new__(Request)
-        request._server, request.job = self, job
-        request.kind, request.request = job.kind, job.request
-        request.seconds = job.slow_ns / 1e9
-        request.connection = <uint64_t>job.slot << 32 | job.generation
-        return request
+        return None if job == NULL else request_of(self, job)
+
+    def flush(self):
+        """Send the replies from `Request.answer_later`. Does not block."""
+        server_flush(self.s)
 
     @property
     def backlogged(self):

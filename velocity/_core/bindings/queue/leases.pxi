@@ -19,7 +19,8 @@ cdef extern from "serve/renewal.h" nogil:
         vel_engine *e
         vel_collection *c
         const char *name
-        int fd, timeout_ms
+        client_socket socket
+        int timeout_ms
         uint32_t request
         const uint8_t *head
         size_t head_size
@@ -55,10 +56,10 @@ cdef class Renewer:
         if self.generation == fork_generation:
             renewer_close(&self.r)
 
-    def run(self, CollectionBase collection=None, int fd=-1, bytes head not None=b"",
+    def run(self, CollectionBase collection=None, tuple socket=None, bytes head not None=b"",
             double timeout=0):
-        """Renew leases without the GIL: in a collection, or over the socket `fd` with payloads that
-        begin with `head`, waiting `timeout` seconds for each reply.
+        """Renew leases without the GIL: in a collection, or over a native socket with payloads
+        that begin with `head`, waiting `timeout` seconds for each reply.
 
         Return None once the renewer is stopped. Otherwise return the id, token and length of a
         lease that the caller must renew, followed by `finish`. The socket is then unusable.
@@ -68,7 +69,9 @@ cdef class Renewer:
         memset(&target, 0, sizeof(target))
         if collection is not None:
             target.e, target.c, target.name = collection.e, collection.c, collection._name
-        target.fd, target.head, target.head_size = fd, head, len(head)
+        target.socket.fd, target.head, target.head_size = -1, head, len(head)
+        if socket is not None:
+            unpack_socket(socket, &target.socket)
         target.timeout_ms = <int>(1000 * timeout)
         target.request = 1 << 31  # far from the ids that the connection has used
         with nogil:

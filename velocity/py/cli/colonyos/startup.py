@@ -29,9 +29,9 @@ from velocity.py.colonyos.server.settings import ServerSettings
 from velocity.py.colonyos.server.thread import in_thread
 from velocity.py.colonyos.storage.collections import LAYOUTS, SITE_LEVELS
 from velocity.py.config.settings import Config
-from velocity.py.console.certificate import Certificate
 from velocity.py.formats.errors import InputError
 from velocity.py.records.enums import StorageMode
+from velocity.py.tls.certificates import HTTPSCertificate
 from velocity.py.wire.addresses import Address, host_and_port
 
 
@@ -40,7 +40,7 @@ def run_server(options: argparse.Namespace) -> int:
     settings = replace(read_settings(options, tls=files is not None), version=__version__)
     _check_tls(options, settings)
     config = _config(options)
-    certificate = None if files is None else Certificate(*files, "ColonyOS API")
+    certificate = None if files is None else HTTPSCertificate(*files, "ColonyOS API")
     tls = None if certificate is None else certificate.context
     with (
         Listener(settings.host, settings.port, tls) as listener,
@@ -68,7 +68,7 @@ def run_server(options: argparse.Namespace) -> int:
             url = f"http{'s' if tls else ''}://{host_and_port((settings.host, port))}"
             key_file = str(key) if is_key_new else None
             service.report_ready(url, url=url, port=port, server_id=server_id, key_file=key_file)
-            return service.run_until_shutdown(None if certificate is None else certificate.reload)
+            return service.run_until_shutdown()
 
 
 def _check_tls(options: argparse.Namespace, settings: ServerSettings) -> None:

@@ -7,11 +7,10 @@ import logging
 import os
 import resource
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import (
     AbstractContextManager,
     ExitStack,
-    closing,
     contextmanager,
     nullcontext,
     suppress,
@@ -28,7 +27,6 @@ from velocity.py.cli.common.values import print_result
 from velocity.py.cli.serving.options import server_tls
 from velocity.py.cli.serving.signals import Signals, handling_signals
 from velocity.py.config.settings import Config
-from velocity.py.config.tls import reload_certificates
 from velocity.py.formats.errors import InputError
 from velocity.py.server.serve import checked_addresses, serve
 from velocity.py.server.sockets import Listener
@@ -86,22 +84,20 @@ class Service:
         """Whether the node has stopped for good."""
         return self.node is not None and bool(self.node.fatal or self.node.left)
 
-    def run_until_shutdown(self, reload: Callable[[], object] | None = None) -> int:
+    def run_until_shutdown(self) -> int:
         """Check the database's health periodically, until a signal or until the node has ended.
 
         Returns the exit code. The removal of a node is a success, so that a supervisor does not
-        restart it. SIGHUP reloads the certificates, and calls `reload` for a further one.
+        restart it. SIGHUP reloads the certificates.
         """
         page, signals = self.page, self.signals
         checked_at = time.monotonic()
         while not signals.wait_for_shutdown(SIGNAL_POLL) and not self.has_ended:
             if signals.reload:
+                from velocity.py.tls.certificates import reload_certificates  # imports ssl
+
                 signals.reload = False
                 reload_certificates()
-                if page and page.certificate:
-                    page.certificate.reload()
-                if reload:
-                    reload()
             if time.monotonic() >= checked_at + HEALTH_CHECK_INTERVAL:
                 self.db.health()  # logs new warnings
                 checked_at = time.monotonic()
@@ -211,8 +207,7 @@ def node_serving_directory(options: argparse.Namespace, db: VelocityDB) -> Itera
         if cluster.tls is not None or not address_of(cluster.address).is_local:
             with _optional(options):
                 listener = Listener(socket_of(str(db.config.data_dir)))
-                stack.enter_context(closing(backend.serve_clients(listener)))
-                stack.callback(listener.remove_file)
+                stack.enter_context(backend.serve_clients(listener))
         yield
 
 

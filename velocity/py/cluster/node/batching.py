@@ -6,11 +6,11 @@ barriers.
 
 from __future__ import annotations
 
-import threading
 from collections.abc import Callable
 from functools import partial
 from typing import Any
 
+from velocity._core.engine import Request
 from velocity._core.errors import VelocityError
 from velocity._core.waiting import PendingRequest, steady_clock
 from velocity.py.api.methods import METHODS
@@ -20,23 +20,16 @@ from velocity.py.cluster.node.readers import ServedRead
 from velocity.py.cluster.node.replies import encode_reply
 from velocity.py.cluster.state.replica import Failure, Reply, is_merge
 from velocity.py.embedded.collection import EmbeddedCollection, direct
+from velocity.py.rpc.deadline import bounded
 from velocity.py.rpc.requests import WRITES
 from velocity.py.rpc.session import handle_of
-from velocity.py.server.connection import ClientConnection
-from velocity.py.wire.values import decoded, encoded
+from velocity.py.wire.values import decoded
 
 _SHAPE = list, list, dict  # of the arguments, the collection and the keyword arguments
-_GET = encoded({"method": "get"})[1:]  # a call is its number of fields, followed by its method
-
-
-class _Burst(threading.local):
-    """The requests that a connection's thread has received together."""
-
-    checked = False  # the client was still connected after they had arrived
 
 
 class RequestBatcher:
-    """Serves requests without blocking a thread for each (see server/threads.py).
+    """Serves requests without blocking a thread for each (see NodeHooks).
 
     Args:
         is_replicated: Whether a collection's writes go through the Raft log.
@@ -56,11 +49,8 @@ class RequestBatcher:
         self._node, self._timeout, self._is_replicated = node, timeout, is_replicated
         # The replica's handles of replicated collections.
         self._handles: dict[str, EmbeddedCollection] = {}
-        self._burst = _Burst()
 
-    def begin(self, payload: bytes, connection: ClientConnection, request: int) -> bool:
-        if not payload.startswith(_GET, 1):
-            self._check_connected(connection)
+    def begin(self, payload: bytes, request: Request) -> bool:
         if len(payload) > CALL_MAX or is_merge(payload):
             return False
         try:
@@ -71,32 +61,23 @@ class RequestBatcher:
             if "timeout" in call.get("kwargs", ()):  # the log must not carry it
                 return False
             if method == "get" and len(args) == 1 and "kwargs" not in call:
-                return self._begin_read(name, number, args[0], connection, request)
+                return self._begin_read(name, number, args[0], request)
             if method not in WRITES or self._find(name, number) is None:
                 return False
             if not self._is_ready(method, args, call.get("kwargs", {})):
                 return False
             if not METHODS[method].removes:
                 admit(self._node, len(payload))
-            if self._needs_extra_acks(name) or not connection.defer_reply():
+            if self._needs_extra_acks(name):
                 return False
         except (VelocityError, ValueError, TypeError, LookupError):
             return False  # the ordinary path raises the proper error
-        write = PendingRequest(payload, connection, request, self._deadline(connection))
+        write = PendingRequest(payload, request.server, request, self._deadline())
         self._node.submit(self._node.writes, write)
         return True
 
-    def _check_connected(self, connection: ClientConnection) -> None:
-        if not self._burst.checked:
-            connection.check_connected()
-            self._burst.checked = True
-
-    def _deadline(self, connection: ClientConnection) -> float:
-        return steady_clock() + min(self._timeout, connection.timeout)
-
-    def flush(self) -> None:
-        self._burst.checked = False
-        self._node.drive_if_pending()
+    def _deadline(self) -> float:
+        return steady_clock() + bounded(self._timeout)
 
     def _find(self, name: str, number: int) -> EmbeddedCollection | None:
         """Return the replica's handle, or None if the collection is not written through the log.
@@ -115,20 +96,16 @@ class RequestBatcher:
             self._handles[name] = collection = direct(handle_of(replica.db, name, number))
         return collection
 
-    def _begin_read(
-        self, name: str, number: int, id: Any, connection: ClientConnection, request: int
-    ) -> bool:
+    def _begin_read(self, name: str, number: int, id: Any, request: Request) -> bool:
         can_read_locally = self._node.can_read_locally()
         collection = self._find(name, number)
         if collection is None:
             return False
         if can_read_locally:
-            connection.buffer_reply(request, *encode_reply(collection.get(id)))
+            request.answer_later(*encode_reply(collection.get(id)))
             return True
         document = self._node.replica.quorum_read_key(name, id)
-        if not connection.multiplexed or not connection.defer_reply():
-            return False
-        call = ServedRead(document, connection, request, self._deadline(connection))
+        call = ServedRead(document, request.server, request, self._deadline())
         call.read = partial(self._read, name, number, id)
         self._node.submit(self._node.reads, call)
         return True

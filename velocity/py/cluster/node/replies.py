@@ -5,10 +5,10 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable, Iterable
 
+from velocity._core.engine import SocketServer
 from velocity._core.waiting import PendingRequest, WakeQueue, answer_calls, wake_tasks
 from velocity.py.cluster.state.replica import Failure, Reply
 from velocity.py.rpc.dispatch import reply_of
-from velocity.py.server.connection import ClientConnection
 
 
 class Replies:
@@ -20,15 +20,15 @@ class Replies:
         self._lock = threading.Lock()  # guards PendingRequest.answered
 
     def deliver(self, calls: Iterable[PendingRequest], replies: Iterable[Reply]) -> None:
-        """Deliver replies, grouped by connection or event loop."""
+        """Deliver replies, grouped by server or event loop."""
         with self._lock:
             places = answer_calls(calls, replies)
         for place, answered in places.items():
             if place is None:
                 self.line.wake([call.request for call in answered])
-            elif isinstance(place, ClientConnection):
+            elif isinstance(place, SocketServer):
                 for call in answered:
-                    place.queue_reply(call.request, *encode_reply(call.reply))
+                    call.request.answer_later(*encode_reply(call.reply))
                 place.flush()
             else:
                 wake_tasks(place, [call.request for call in answered])

@@ -11,11 +11,11 @@ import threading
 import time
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any
+from typing import Any, cast
 
 from velocity.py.client.connection import connected_to
-from velocity.py.cluster.raft.messages import Message
-from velocity.py.cluster.raft.versions import CODECS, supported_versions
+from velocity.py.cluster.raft.messages import Kind, Message
+from velocity.py.cluster.raft.versions import CODECS
 from velocity.py.config.tls import TLSConfig, endpoint_of
 from velocity.py.tls.errors import without_internals
 from velocity.py.wire.addresses import address_of
@@ -30,8 +30,6 @@ KEEPALIVE_INTERVAL = 0.5  # seconds; a keepalive also carries the wall clock
 IO_TIMEOUT = 5.0  # seconds that a peer may stall in the middle of a message
 TCP_TIMEOUT_MS = 3000  # unacknowledged data closes the connection after this long
 _DISCARDED = "discarded"  # the key that marks a queued message as not to be sent
-
-Receive = Callable[[Message, Message], None]  # takes the connection's handshake and a message
 
 
 class PeerRejectedError(FrameError):
@@ -55,9 +53,9 @@ class Transport:
         self,
         name: str,
         tls: TLSConfig | None,
-        hello: Callable[[str], Message],
-        negotiate: Callable[[str, Message], int],
-        on_refused: Callable[[Message], None],
+        hello: Callable[[str], dict[str, Any]],
+        negotiate: Callable[[str, dict[str, Any]], int],
+        on_refused: Callable[[dict[str, Any]], None],
     ) -> None:
         self._name, self._hello = name, hello
         self._negotiate, self._on_refused = negotiate, on_refused
@@ -129,7 +127,7 @@ class Transport:
         if self._tls is not None:
             connected = self._tls.wrap_socket(connected, server_hostname=connection.address.host)
         channel = Channel(connected)
-        _check_certificate(channel, connection.peer)
+        check_certificate(channel.peer_names(), connection.peer)
         hello = {**self._hello(connection.peer), "from": self._name, "to": connection.peer}
         channel.send(0, PEER, encoded(hello))
         answer = decoded(channel.receive().payload)
@@ -174,7 +172,8 @@ class _PeerConnection:
     def discard_queued(self, kind: str) -> None:
         for message in self._queue.copy():
             if message["type"] == kind:
-                message[_DISCARDED] = True  # only the sending thread removes messages
+                # Only the sending thread removes messages.
+                cast("dict[str, Any]", message)[_DISCARDED] = True
 
     def stop(self) -> None:
         self._stopped = True
@@ -202,7 +201,7 @@ class _PeerConnection:
             self._wakeup.wait(KEEPALIVE_INTERVAL if self.error is None else RECONNECT_DELAY)
             self._wakeup.clear()
             if self.error or time.monotonic() - last_keepalive >= KEEPALIVE_INTERVAL:
-                self._queue.append({"type": "alive", "time": time.time_ns()})
+                self._queue.append({"type": Kind.KEEPALIVE, "time": time.time_ns()})
                 last_keepalive = time.monotonic()
             with self._send_lock:
                 self._send_all()
@@ -243,39 +242,9 @@ class _PeerConnection:
         self._channel, self._unsent = None, b""
 
 
-def serve_peer(
-    channel: Channel, hello: bytes, accept: Callable[[Message], int], receive: Receive
-) -> None:
-    """Receive a peer's messages until it disconnects.
-
-    `hello` is its handshake. `accept` returns the protocol version or raises PeerRejectedError.
-    Raises FrameError if the peer is rejected or violates the protocol.
-    """
-    info: dict[str, Any] = decoded(hello)
-    peer = str(info.get("from"))
-    try:
-        _check_certificate(channel, peer)
-        version = accept(info)
-    except PeerRejectedError as rejection:
-        channel.send(0, PEER, encoded({"refused": str(rejection), **rejection.details}))
-        raise FrameError(f"node {peer!r}: {rejection}") from None
-    channel.send(0, PEER, encoded({"refused": "", "speaks": supported_versions()}))
-    while True:
-        _, kind, payload = channel.receive()
-        if kind != PEER:
-            raise FrameError(
-                f"protocol error: node {peer!r} must send PEER frames, got kind {kind}"
-            )
-        try:
-            receive(info, CODECS[version].unpack(payload))
-        except ValueError as error:
-            raise FrameError(f"invalid message from node {peer!r}: {error}") from None
-
-
-def _check_certificate(channel: Channel, peer: str) -> None:
-    """Raise PeerRejectedError if the peer's certificate is for another name."""
-    names = channel.peer_names()
-    if channel.encrypted and peer not in names:
+def check_certificate(names: list[str] | None, peer: str) -> None:
+    """Raise PeerRejectedError if the peer has a certificate, and it is for other names."""
+    if names is not None and peer not in names:
         raise PeerRejectedError(
             f"the common name in the certificate of node {peer!r} must be its node id, got "
             f"{', '.join(map(repr, names)) or 'no name'}. A certificate without a common name must "

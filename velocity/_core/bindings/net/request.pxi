@@ -1,0 +1,154 @@
+# The jobs that a server passes to Python (serve/job.h). Included by engine.pyx, after server.pxi.
+
+ON_ENDED, ON_WARNING = EVENT_ENDED, EVENT_WARNING
+ON_ACCEPTED, ON_BURST = EVENT_ACCEPTED, EVENT_BURST
+
+
+@cython.final
+@cython.no_gc
+cdef class Roles:
+    """A vel_roles, from the role on each collection, or on all for None."""
+
+    cdef vel_roles roles
+    cdef list named  # owns the strings
+
+    def __cinit__(self, dict roles not None):
+        self.roles.everywhere = <vel_role><int>min(roles.get(None, 0), <int>ROLE_WRITE)
+        self.named = sorted([(name.encode("utf-8", "surrogatepass"), role)
+                             for name, role in roles.items() if name and "\0" not in name])
+        self.roles.collections = <collection_role *>PyMem_Calloc(
+            len(self.named), sizeof(collection_role))
+        if self.roles.collections == NULL:
+            raise MemoryError
+        for name, role in self.named:
+            self.roles.collections[self.roles.count] = collection_role(
+                <bytes>name, <vel_role><int>min(role, <int>ROLE_WRITE))
+            self.roles.count += 1
+
+    def __dealloc__(self):
+        PyMem_Free(self.roles.collections)
+
+
+cdef Request request_of(SocketServer server, vel_job *job):
+    cdef Request request = Request.__new__(Request)
+    request.server, request.job = server, job
+    request.kind = job.kind
+    request.seconds = job.slow_ns / 1e9
+    request.connection = <uint64_t>job.slot << 32 | job.generation
+    return request
+
+
+@cython.final
+@cython.no_gc
+cdef class Request:
+    """A request or an event for Python to handle. engine.pyi documents the methods."""
+
+    cdef vel_job *job
+    cdef readonly SocketServer server
+    cdef readonly int kind
+    cdef readonly uint64_t connection
+    cdef readonly double seconds
+    cdef bint _begun
+
+    def __dealloc__(self):
+        self.finish()
+
+    cdef vel_job *_job(self) except NULL:
+        if self.job == NULL:
+            raise ValueError("the request has already been answered")
+        return self.job
+
+    @property
+    def payload(self):
+        cdef vel_buffer *payload = &self._job().payload
+        return PyBytes_FromStringAndSize(<const char *>payload.data, payload.size)
+
+    @property
+    def connected(self):
+        return server_is_connected(self.server.s, self.connection >> 32, <uint32_t>self.connection)
+
+    def begin(self):
+        self._begun = True
+        server_work_on(self.server.s, self._job())
+
+    def suspend(self):
+        mark_leave()
+
+    def park(self):
+        cdef vel_job *job = self._job()
+        self.job = NULL
+        server_park(self.server.s, job)
+
+    def answer(self, int kind, bytes payload not None):
+        cdef vel_job *job = self._job()
+        cdef const char *data = payload
+        cdef size_t size = len(payload)
+        self.job = NULL
+        with nogil:
+            server_reply(self.server.s, job, kind, data, size)
+
+    def answer_later(self, int kind, bytes payload not None):
+        cdef vel_job *job = self._job()
+        self.job = NULL
+        server_reply_later(self.server.s, job, kind, <const char *>payload, len(payload))
+
+    cpdef finish(self):
+        cdef vel_job *job = self.job
+        self.job = NULL
+        if job == NULL:
+            return
+        if self.seconds:
+            server_done(self.server.s, job)
+        elif self._begun:
+            server_abandon(self.server.s, job)
+        else:
+            server_reply(self.server.s, job, 0, NULL, 0)
+
+    def take_members(self):
+        cdef vel_job *burst = self._job()
+        cdef list members = []
+        while burst.members != NULL:
+            member = request_of(self.server, burst.members)
+            member._begun = True  # its client must get a reply
+            burst.members = burst.members.next
+            members.append(member)
+        return members
+
+    # --- handshakes ---
+
+    cdef vel_arrival *_arrival(self) except NULL:
+        if self._job().arrival == NULL:
+            raise ValueError("the request is not part of a handshake")
+        return self.job.arrival
+
+    @property
+    def origin(self):
+        return text_of(self._arrival().origin)
+
+    @property
+    def names(self):
+        return certificate_names(&self.job.arrival.names) if self._arrival().secured else None
+
+    def secure(self, TLSContext context not None):
+        cdef vel_arrival *arrival = self._arrival()
+        tls_free(arrival.tls)
+        arrival.tls = tls_accept(context.context)
+        if arrival.tls == NULL:
+            raise MemoryError
+
+    def take_sockets(self):
+        cdef vel_arrival *arrival = self._arrival()
+        taken = [fd for fd in (arrival.socket, arrival.relay) if fd >= 0]
+        arrival.socket = arrival.relay = -1
+        return taken
+
+    def take_filter(self):
+        cdef vel_arrival *arrival = self._arrival()
+        taken = None if arrival.tls == NULL else filter_of(arrival.tls)
+        arrival.tls = NULL
+        return taken
+
+    def restrict(self, dict roles not None):
+        cdef vel_job *job = self._job()
+        cdef Roles kept = self.server._roles.setdefault(frozenset(roles.items()), Roles(roles))
+        job.roles = &kept.roles

@@ -1,0 +1,92 @@
+"""The connections on which a node receives the messages of its peers.
+
+The server accepts them. Each then has a thread that reads it and drives Raft, because passing the
+messages through the server's queue would add a thread switch to every step of a write.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import socket
+import threading
+from collections.abc import Callable, Sequence
+
+from velocity._core.errors import VelocityError
+from velocity.py.cluster.node.node import Node
+from velocity.py.cluster.node.transport import PeerRejectedError, check_certificate
+from velocity.py.cluster.raft.versions import CODECS, supported_versions
+from velocity.py.config.access import Grant, may_be_node
+from velocity.py.runtime.threads import BackgroundThread, join_all
+from velocity.py.tls.errors import without_internals
+from velocity.py.wire.frames import PEER, Channel, FrameError
+from velocity.py.wire.values import decoded, encoded
+
+CLOSE_TIMEOUT = 5.0  # seconds that closing waits for the threads
+
+
+class IncomingLinks:
+    """Thread-safe."""
+
+    def __init__(self, node: Node, grants: Sequence[Grant] | None) -> None:
+        self._node, self._grants = node, grants
+        self._lock = threading.Lock()  # guards the next two
+        self._threads: dict[Channel, BackgroundThread] = {}
+        self._closed = False
+
+    def add(
+        self, link: Channel, hello: bytes, names: list[str] | None, warn: Callable[[str], None]
+    ) -> None:
+        """Receive a peer's messages until it disconnects. See NodeHooks.link."""
+
+        def run() -> None:
+            try:
+                self._receive(link, hello, names)
+            except (EOFError, ConnectionError):
+                pass  # the peer has disconnected
+            except (OSError, ValueError, VelocityError) as error:
+                warn(without_internals(str(error)))
+            finally:
+                with self._lock:
+                    del self._threads[link]
+                link.close()
+
+        with self._lock:
+            if not self._closed:
+                self._threads[link] = BackgroundThread("velocity-link", run)
+
+    def close(self) -> None:
+        with self._lock:
+            self._closed, threads = True, list(self._threads.values())
+            for link in self._threads:
+                with contextlib.suppress(OSError):
+                    link.socket.shutdown(socket.SHUT_RDWR)
+        join_all(threads, CLOSE_TIMEOUT)
+
+    def _receive(self, link: Channel, hello: bytes, names: list[str] | None) -> None:
+        info = decoded(hello)
+        peer = str(info.get("from"))
+        try:
+            self._authorize(names or [])
+            check_certificate(names, peer)
+            codec = CODECS[self._node.accept_peer(info)]
+        except PeerRejectedError as rejection:
+            link.send(0, PEER, encoded({"refused": str(rejection), **rejection.details}))
+            raise FrameError(f"node {peer!r}: {rejection}") from None
+        link.send(0, PEER, encoded({"refused": "", "speaks": supported_versions()}))
+        while not self._closed:
+            _, kind, payload = link.receive()
+            if kind != PEER:
+                raise FrameError(
+                    f"protocol error: node {peer!r} must send PEER frames, got kind {kind}"
+                )
+            try:
+                self._node.receive(info, codec.unpack(payload))
+            except ValueError as error:
+                raise FrameError(f"invalid message from node {peer!r}: {error}") from None
+
+    def _authorize(self, names: list[str]) -> None:
+        if self._grants is not None and not may_be_node(self._grants, names):
+            raise PeerRejectedError(
+                "permission denied: a node's certificate requires the role 'admin' on the entire "
+                f"database, which is not granted to {', '.join(names) or 'this certificate':.80}"
+            )

@@ -1,0 +1,179 @@
+"""The connections of a server: their TLS, their handshake, and the state of each client."""
+
+from __future__ import annotations
+
+import resource
+import socket
+import sys
+import weakref
+from collections.abc import Callable
+from functools import partial
+from typing import TYPE_CHECKING, Any, NamedTuple, cast
+
+from velocity._core.engine import Engine, Request, TLSContext
+from velocity._core.errors import PermissionDeniedError, VelocityError
+from velocity.py.api.database import VelocityDB
+from velocity.py.config.tls import TLSConfig, endpoint_of
+from velocity.py.rpc.dispatch import Execute, execute, reply_of
+from velocity.py.rpc.session import Session
+from velocity.py.runtime.threads import BackgroundThread
+from velocity.py.server.guard import Guard
+from velocity.py.server.permissions import UNRESTRICTED, authenticate
+from velocity.py.server.rejections import RejectionLog
+from velocity.py.server.welcome import core_welcome, welcome
+from velocity.py.wire.frames import WELCOME, Channel
+from velocity.py.wire.handshake import check_hello
+
+if TYPE_CHECKING:
+    from velocity.py.tls.relay import Relay
+
+CLIENTS_MAX = 10_000  # connections
+RESERVED_MAX = 512  # descriptors that clients cannot use; a quarter of all if that is less
+RELAY_DESCRIPTORS = 3  # of each connection
+
+
+class NodeHooks(NamedTuple):
+    """The part of a cluster node in serving.
+
+    Attributes:
+        execute: Runs a client's call.
+        cluster_id: Returns the id of its cluster, or 0.
+        batch: Accepts a CALL and answers it later, or returns False. It must not block.
+        flush: Submits the accepted calls: no further one is ready.
+        link: Takes over the connection of another node, with its handshake, its certificate's
+            names, and a function that logs why it failed. It must not block. None rejects nodes.
+    """
+
+    execute: Execute
+    cluster_id: Callable[[], int]
+    batch: Callable[[bytes, Request], bool]
+    flush: Callable[[], None]
+    link: Callable[[Channel, bytes, list[str] | None, Callable[[str], None]], None] | None
+
+
+class Client(NamedTuple):
+    """The state of an admitted connection. `timeout` is how long the client waits for a reply."""
+
+    session: Session
+    guard: Guard
+    timeout: float | None = None
+
+
+def descriptor_shares() -> tuple[int, int]:
+    """Return the descriptors for clients and for handshakes. The rest is for files and nodes."""
+    limit = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
+    limit = sys.maxsize if limit == resource.RLIM_INFINITY else limit
+    clients = min(RELAY_DESCRIPTORS * CLIENTS_MAX, limit - min(limit // 4, RESERVED_MAX))
+    return clients, (limit - clients) // 4
+
+
+class Clients:
+    """One thread passes it the events of the `control` queue. Any may call `of` and `all`.
+
+    `engine` is the one on which the core executes requests, or None if it forwards them.
+    """
+
+    def __init__(
+        self,
+        db: VelocityDB,
+        engine: Engine | None,
+        tls: TLSConfig | None,
+        node: NodeHooks | None,
+        shared: bool,
+    ) -> None:
+        self._db, self._engine, self._node, self._shared = db, engine, node, shared
+        self._tls = None if tls is None else endpoint_of(tls, server=True)
+        self.relayed = self._tls is not None and not self._tls.in_core
+        self.descriptors = RELAY_DESCRIPTORS if self.relayed else 1  # of each connection
+        self.rejections = RejectionLog()
+        self._admitted: dict[int, Client] = {}  # by connection
+        self._relays: weakref.WeakValueDictionary[int, Relay] = weakref.WeakValueDictionary()
+
+    def all(self) -> list[Client]:
+        return list(self._admitted.values())
+
+    def relay_threads(self) -> list[BackgroundThread]:
+        return [relay.thread for each in self._relays.valuerefs() if (relay := each())]
+
+    def of(self, request: Request) -> Client | None:
+        """Return None if the client has disconnected, and so has reported the request as failed."""
+        client = self._admitted.get(request.connection)
+        if client is None and self._shared:  # the core has admitted it
+            created = Client(Session(self._engine), Guard(self._db, UNRESTRICTED))
+            client = self._admitted.setdefault(request.connection, created)
+            if not request.connected:  # `end` may have missed it
+                self.end(request)
+        return client if request.connected else None
+
+    def end(self, request: Request) -> Session | None:
+        """Stop the calls of a closed connection, and return its session."""
+        if relay := self._relays.get(request.connection):
+            relay.abort_handshake()
+        if (client := self._admitted.pop(request.connection, None)) is None:
+            return None
+        client.guard.queries.stop()
+        client.session.closed = True
+        return client.session
+
+    def secure(self, request: Request, stall_timeout: float) -> None:
+        """Begin TLS on a new connection, with the current certificates."""
+        from velocity.py.tls.relay import Relay  # imports ssl
+
+        assert self._tls is not None
+        if self.relayed:
+            filter, warn = self._tls.new_filter(), self._warning(request)
+            relay = Relay(request.take_sockets(), filter, stall_timeout, warn)
+            self._relays[request.connection] = relay  # its thread keeps it alive
+        else:
+            request.secure(cast(TLSContext, self._tls.context()))
+
+    def admit(self, request: Request) -> None:
+        """Answer a HELLO."""
+        try:
+            options, names = check_hello(request.payload), self._names(request)
+            permissions = authenticate(self._db.config, options.get("token"), names or ())
+            self._check_capacity(names is not None)
+            guard = Guard(self._db, permissions, self._node.execute if self._node else execute)
+            description = self._welcome()
+        except (VelocityError, ConnectionError) as error:
+            self._warning(request)(str(error))
+            request.answer(*reply_of(error, failed=True))
+            return
+        request.restrict(permissions.roles)
+        client = Client(Session(self._engine), guard, options.get("timeout"))
+        self._admitted[request.connection] = client
+        request.answer(WELCOME, description)
+
+    def hand_over(self, request: Request, stall_timeout: float) -> None:
+        """Pass a connection that began with PEER to the node."""
+        if self._node is None or self._node.link is None:
+            raise PermissionDeniedError("this address does not serve cluster nodes")
+        names = self._names(request)
+        self._relays.pop(request.connection, None)  # it outlasts the server
+        connected: Any = socket.socket(fileno=request.take_sockets()[0])
+        connected.settimeout(stall_timeout)
+        if filter := request.take_filter():
+            from velocity.py.tls.socket import TLSSocket  # imports ssl
+
+            connected = TLSSocket(connected, filter)
+        self._node.link(Channel(connected), request.payload, names, self._warning(request))
+
+    def _names(self, request: Request) -> list[str] | None:
+        relay = self._relays.get(request.connection)
+        return request.names if relay is None else relay.filter.peer_names()
+
+    def _warning(self, request: Request) -> Callable[[str], None]:
+        return partial(self.rejections.warn, f"{request.origin}: connection closed")
+
+    def _check_capacity(self, secured: bool) -> None:
+        """Raise ConnectionError, after which clients of every release try their next address."""
+        limit = CLIENTS_MAX
+        if secured or self._node:
+            limit = min(limit, descriptor_shares()[0] // self.descriptors)
+        if len(self._admitted) >= limit:
+            raise ConnectionError(f"the server has reached its limit of {limit:,} connections")
+
+    def _welcome(self) -> bytes:
+        if self._node is None:
+            return core_welcome(self._db) if self._engine else welcome(self._db)
+        return welcome(self._db, gathers=True, gathers_reads=True, cluster=self._node.cluster_id())

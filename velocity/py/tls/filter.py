@@ -1,0 +1,87 @@
+"""TLS as a byte filter: the core's, or one on the `ssl` module if the core cannot load OpenSSL."""
+
+from __future__ import annotations
+
+import os
+import ssl
+import sys
+from typing import Any
+
+from velocity._core.engine import TLSFilter, load_openssl
+from velocity._core.errors import ConfigError
+from velocity.py.runtime.threads import native_lock
+
+RECORD_SIZE = 16 << 10  # maximum plaintext bytes in a TLS record
+SYSTEM_LIBRARIES = ("libssl.so.3", "libssl.so.1.1") if sys.platform == "linux" else ()
+
+
+def core_has_tls() -> bool:
+    """Load the copy of OpenSSL that `ssl` uses, or else the system's. Return whether one loaded."""
+    if (chosen := os.environ.get("VELOCITY_OPENSSL")) == "none":
+        return False
+    own = getattr(sys.modules["_ssl"], "__file__", None)  # None: it is part of the program
+    paths = [chosen] if chosen else [own, *SYSTEM_LIBRARIES]
+    loaded = any(load_openssl(None if each is None else os.fsencode(each)) for each in paths)
+    if chosen and not loaded:
+        raise ConfigError(
+            f"VELOCITY_OPENSSL must be 'none' or the libssl of OpenSSL 1.1.1 or 3, got {chosen!r}"
+        )
+    return loaded
+
+
+class PythonFilter:
+    """The TLS state of a connection. It does no I/O and keeps no plaintext. Thread-safe.
+
+    `host` is the server's name, or None on the server's side.
+    """
+
+    def __init__(self, context: ssl.SSLContext, host: str | None) -> None:
+        self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
+        self._tls = context.wrap_bio(self._incoming, self._outgoing, host is None, host or None)
+        self._lock = native_lock()
+        self._end: ssl.SSLError | None = None
+        self.established = False  # the handshake is complete
+
+    def is_open(self) -> bool:
+        """Return False after the peer's close_notify. Raises the error that `decrypt` has met."""
+        if self._end is None or isinstance(self._end, ssl.SSLZeroReturnError):
+            return self._end is None
+        raise self._end
+
+    def decrypt(self, records: bytes) -> bytes:
+        """Advance the handshake, and return the contents of the complete and valid records."""
+        parts = []
+        with self._lock:
+            self._incoming.write(records)
+            try:
+                if not self.established:
+                    self._tls.do_handshake()
+                    self.established = True
+                while self._incoming.pending:
+                    if not (part := self._tls.read(RECORD_SIZE)):
+                        raise ssl.SSLZeroReturnError
+                    parts.append(part)
+            except ssl.SSLWantReadError:
+                pass
+            except ssl.SSLError as error:
+                self._end = error
+        return b"".join(parts)
+
+    def encrypt(self, plain: bytes) -> bytes:
+        """Return the bytes to send: handshake messages and alerts, then the data."""
+        with self._lock:
+            if plain:
+                self._tls.write(plain)
+            return self._outgoing.read()
+
+    def peer_names(self) -> list[str]:
+        """Return the common names of the peer's certificate, or else its DNS alternative names."""
+        with self._lock:
+            certificate: dict[str, Any] = self._tls.getpeercert() or {}
+        subject = [pair for part in certificate.get("subject", ()) for pair in part]
+        return [value for key, value in subject if key == "commonName"] or [
+            value for key, value in certificate.get("subjectAltName", ()) if key == "DNS"
+        ]
+
+
+Filter = TLSFilter | PythonFilter
