@@ -180,7 +180,7 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
 
     def drop_index(self, name: str) -> None:
         """Drop an index. See `Collection.drop_index`."""
-        return self._call("drop_index", _same, name)
+        return cast(None, self._call("drop_index", _same, name))
 
     # --- several documents by id ---
 
@@ -329,7 +329,7 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
     @forwarder
     def clear(self, *, timeout: Timeout = None) -> None:
         """Delete all documents, valid or not. See `Collection.clear`."""
-        return self._call("clear", _same, timeout=timeout)
+        return cast(None, self._call("clear", _same, timeout=timeout))
 
     # --- queries ---
 
