@@ -25,8 +25,7 @@ from support.processes.programs import Program
 from support.queues import BRIEF, HOUR, counted, outlives_lease
 from support.serving import Raw, send_wait
 from support.waiting import DEADLINE, accept, eventually, join, read_some, receive
-from velocity.py.api.queue.calls import call_fields
-from velocity.py.api.queue.store import NOTHING, READY
+from velocity.py.api.queue.store import NOTHING, READY, call_fields
 from velocity.py.wire.frames import CALL, Channel
 from velocity.py.wire.values import decoded, encoded
 

@@ -18,7 +18,7 @@ from support.waiting import DEADLINE, receive
 from velocity._core.engine import AGAIN, MAILBOX_PAYLOAD_MAX, WAITING, FastPathCall, RemoteNames
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
-from velocity.py.api.queue.calls import call_fields
+from velocity.py.api.queue.store import call_fields
 from velocity.py.client.pool import Connection
 from velocity.py.client.server_info import ServerInfo
 from velocity.py.server.serving import Server

@@ -348,10 +348,10 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
     use the database in an `async with` block.
     """
 
-    __slots__ = ("_loops",)
+    __slots__ = ("_entries", "_loops")
 
     def __init__(self, db: VelocityDB, runner: Runner) -> None:
-        self._loops = LoopPools()
+        self._entries, self._loops = db._entries.by_name, LoopPools()
         super().__init__(db, _database_runner(db, runner, self._loops))
         db._backend.prepare_for_tasks()
 
@@ -413,12 +413,16 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
         return self._handle(self._sync.collection(name))
 
     def _handle(self, collection: Collection) -> AsyncCollection:
-        wrappers = self._sync._entries.of(collection).wrappers
-        known: AsyncCollection | None = wrappers.get(self._loops)
-        if known is None or known._sync is not collection:
-            runner = _collection_runner(collection, self._runner, self._loops)
-            known = wrappers[self._loops] = AsyncCollection(collection, runner)
-        return known
+        try:
+            known: AsyncCollection = self._entries[collection.name].wrappers[self._loops]
+            if known._sync is collection:
+                return known
+        except KeyError:
+            pass
+        runner = _collection_runner(collection, self._runner, self._loops)
+        made = AsyncCollection(collection, runner)
+        self._sync._entries.of(collection).wrappers[self._loops] = made
+        return made
 
     def _known(self, name: Any) -> AsyncCollection | None:
         """Return the collection that last had this name, without a lookup."""

@@ -1,4 +1,4 @@
-"""Runs aggregation pipelines over a collection.
+"""Runs aggregation pipelines and `distinct` over a collection.
 
 All stages are compiled before anything is read, so one invalid stage rejects the pipeline.
 Documents then stream through them. A leading $match, $sort and $limit are planned like `find`;
@@ -13,18 +13,21 @@ from typing import TYPE_CHECKING, Any, TypeVar, cast
 from weakref import WeakSet
 
 from velocity._core.errors import NotFoundError, QueryError
+from velocity._core.filter import Filter
 from velocity._core.foreign import plain
-from velocity._core.limits import held
+from velocity._core.limits import Meter, checked, held
 from velocity.py.api.dry_run import validate_documents
 from velocity.py.language.aggregate.equality_join import INDEX_LOOKUP_COST
 from velocity.py.language.aggregate.group import Group, SortByCount
 from velocity.py.language.aggregate.registry import Context, Stage, compile_stages, run_stages
 from velocity.py.language.aggregate.stages import Count, Limit, Match, Skip, SortStage, TopSort
+from velocity.py.language.arguments import check_path
 from velocity.py.language.expressions.compiler import Compiler
 from velocity.py.language.expressions.sort import Order
-from velocity.py.language.expressions.values import Fields
-from velocity.py.language.id_field import ID
+from velocity.py.language.expressions.values import MISSING, Fields, leaves
+from velocity.py.language.id_field import ID, names_id
 from velocity.py.values.equality import copied
+from velocity.py.values.ordering import order_key
 
 if TYPE_CHECKING:
     from velocity._core.document import Document
@@ -224,3 +227,44 @@ def _pop_sort_and_slice(stages: list[Stage]) -> tuple[Order, int, int | None]:
 
 def _pop(stages: list[Stage], kind: type[S]) -> S | None:
     return cast(S, stages.pop(0)) if stages and isinstance(stages[0], kind) else None
+
+
+# --- distinct ---
+
+
+def distinct(collection: Collection, field: Any, filter: Mapping[str, Any] | None) -> list[Any]:
+    if not isinstance(field, str):
+        raise TypeError(f"field must be a string, got {type(field).__name__}")
+    check_path("field", field)
+    Filter({field: None})  # raises QueryError if the path is too long for the core
+    filter = collection._plain_filter(filter)
+    found: dict[bytes, Any] = {}
+    meter = Meter()
+    for value in checked(_values(collection, field, filter)):
+        for item in value if isinstance(value, list) else (value,):
+            if (key := order_key(item)) not in found:
+                found[key] = item
+                meter.add((key, item))
+    return [copied(found[key]) for key in sorted(found)]
+
+
+def _values(collection: Collection, field: str, filter: Mapping[str, Any]) -> Iterable[Any]:
+    """Return the values at a path, possibly with duplicates."""
+    if field.partition(".")[0] != ID and not names_id(filter):
+        if (groups := collection._distinct(field, filter)) is not None:
+            values = [group[ID] for group in groups]
+            if None not in values:
+                return values
+            is_null = {"$and": [filter, {field: {"$type": "null"}}]}
+            nulls = [None] if collection.count(is_null) else []
+            return [value for value in values if value is not None] + nulls
+    return _leaves(collection, field, filter)
+
+
+def _leaves(collection: Collection, field: str, filter: Mapping[str, Any]) -> Iterator[Any]:
+    parts = field.split(".")
+    with closing(collection._stream("distinct", filter, names={parts[0]})) as documents:
+        for document in checked(documents):
+            for leaf in leaves({**document.fields, ID: document.id}, parts):
+                if leaf is not MISSING:
+                    yield leaf

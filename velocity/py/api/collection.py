@@ -796,7 +796,7 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
             QueryError: The path or the filter is invalid.
             TypeError: `field` is not a string.
         """
-        from velocity.py.api.distinct import distinct
+        from velocity.py.api.aggregation import distinct
 
         self._check_level(consistency, False)
         return self._repeatable(lambda: distinct(self, field, filter))

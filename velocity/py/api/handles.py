@@ -159,17 +159,17 @@ class CollectionEntries:
     """The entry of each collection name. Thread-safe."""
 
     def __init__(self) -> None:
-        self._entries: dict[str, CollectionEntry] = {}
+        self.by_name: dict[str, CollectionEntry] = {}
         # The entries' handles that need no new lookup. The core reads this dict.
         self.handles: dict[str, Collection] = {}
         self.lock = native_lock()  # never held across a call
 
     def get(self, name: object) -> CollectionEntry | None:
-        return self._entries.get(name) if isinstance(name, str) else None
+        return self.by_name.get(name) if isinstance(name, str) else None
 
     def of(self, handle: Collection) -> CollectionEntry:
         """Return a handle's entry, or a temporary one if its collection is gone."""
-        entry = self._entries.get(handle.name)
+        entry = self.by_name.get(handle.name)
         return entry if entry is not None and entry.is_for(handle) else CollectionEntry(handle)
 
     def refresh(self, name: str, look_up: Callable[[], Collection]) -> Collection:
@@ -182,14 +182,14 @@ class CollectionEntries:
                 self.discard(name, before)
                 raise
             with self.lock:
-                entry = self._entries.get(name)
+                entry = self.by_name.get(name)
                 if entry is not None and entry.is_for(handle):
                     if name not in self.handles or entry.handle._backend is not handle._backend:
                         self.handles[name] = entry.handle = handle
                     return entry.handle
                 if entry is not before:  # another thread changed it, and either may be older
                     continue
-                self._entries[name], self.handles[name] = CollectionEntry(handle), handle
+                self.by_name[name], self.handles[name] = CollectionEntry(handle), handle
             self.discard(name, before)
             return handle
 
@@ -203,14 +203,15 @@ class CollectionEntries:
         """Close the entry of a collection that has lost this name. A newer entry stays."""
         if entry is not None:
             with self.lock:
-                if self._entries.get(name) is entry:
-                    del self._entries[name]
+                if self.by_name.get(name) is entry:
+                    del self.by_name[name]
                     self.handles.pop(name, None)
             entry.close(partial(collection_dropped_error, name))
 
     def close(self) -> None:
         with self.lock:
-            entries, self._entries = self._entries, {}
+            entries = list(self.by_name.values())
+            self.by_name.clear()
             self.handles.clear()
-        for entry in entries.values():
+        for entry in entries:
             entry.close(database_closed)

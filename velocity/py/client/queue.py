@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from velocity._core.engine import Renewer
 from velocity._core.errors import DatabaseClosedError
-from velocity.py.api.queue.calls import NO_KEYWORDS, VERBS, EncodedJobStore, call_fields
+from velocity.py.api.queue.store import NO_KEYWORDS, VERBS, EncodedJobStore, call_fields
 from velocity.py.client.connection import SILENCE
 from velocity.py.client.fast_path import result_of
 from velocity.py.client.pool import silence_for

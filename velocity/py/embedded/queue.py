@@ -16,8 +16,7 @@ from velocity._core.engine import (
 )
 from velocity._core.limits import check, on_cancel
 from velocity.py.api.queue.arguments import SECOND
-from velocity.py.api.queue.calls import NO_KEYWORDS, VERBS, EncodedJobStore, call_fields
-from velocity.py.api.queue.store import JobStore
+from velocity.py.api.queue.store import NO_KEYWORDS, VERBS, EncodedJobStore, JobStore, call_fields
 from velocity.py.runtime.threads import BackgroundThread, wait_cooperatively
 from velocity.py.wire.frames import MESSAGE_MAX
 from velocity.py.wire.values import decoded

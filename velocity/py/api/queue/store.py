@@ -10,6 +10,7 @@ from __future__ import annotations
 import math
 import sys
 import time
+from abc import abstractmethod
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
@@ -25,6 +26,7 @@ from velocity._core.errors import (
 )
 from velocity._core.foreign import plain
 from velocity._core.limits import check, on_cancel
+from velocity.py.api.methods import METHODS
 from velocity.py.api.queue.arguments import SECOND
 from velocity.py.wire.values import encoded
 
@@ -42,6 +44,8 @@ JOB_SIZE_MAX = 15 << 20  # bytes: its document must have space for a claim and a
 CLAIM_BYTES = 16 << 20  # a claim ends once its jobs exceed this size
 PROMOTIONS = 256  # due jobs in one batch
 POLL = 0.05  # seconds between two checks on a backend without change streams
+VERBS = {method.queue_verb: method for method in METHODS.values() if method.queue_verb}
+NO_KEYWORDS: dict[str, Any] = {}
 
 
 class JobStore:
@@ -273,3 +277,28 @@ def when_due(job: Document) -> dict[str, Any]:
 def _claimed(job: Document) -> Claimed:
     fields = job.get("topic"), job.get("body"), job.get("priority"), job["attempts"]
     return [job.id, *fields, job["claimed"] + job["claims"]]
+
+
+def call_fields(verb: str, jobs: Collection) -> dict[str, Any]:
+    """Return the fields of a CALL that precede its arguments."""
+    return {"method": VERBS[verb].wire, "collection": [jobs.name, jobs._number]}
+
+
+class EncodedJobStore(JobStore):
+    """Sends its writes as encoded calls, which the core or a server executes."""
+
+    @abstractmethod
+    def _call(self, verb: str, args: tuple[Any, ...]) -> Any:
+        """Return the result of the JobStore method of this name."""
+
+    def put(self, *args: Any) -> Any:
+        return self._call("put", args)
+
+    def claim(self, *args: Any) -> Any:
+        return self._call("claim", args)
+
+    def change(self, *args: Any) -> Any:
+        return self._call("change", args)
+
+    def renew(self, *args: Any) -> Any:
+        return self._call("renew", args)
