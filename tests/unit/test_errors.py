@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import copy
+import dataclasses
 import errno
 import pickle
 import re
@@ -62,6 +63,38 @@ def test_a_storage_error_keeps_its_errno():
     error = velocity.StorageError(errno.ENOSPC, "full").amend(remedy="Free space")
     for made in (error, *(make(error) for make in COPIES)):
         assert (made.errno, made.strerror) == (errno.ENOSPC, "full. Free space")
+
+
+def test_a_position_is_added_to_the_whole_message_of_a_program_s_error():
+    @dataclasses.dataclass
+    class FieldError(velocity.SchemaError):
+        field: str
+
+    def reject(_):
+        raise error
+
+    reworded = velocity.SchemaError("negative")
+    reworded.args = ("price: negative",)
+    with velocity.open(default=reject) as db:
+        items = db.create_collection("items")
+        for error in (FieldError("price"), velocity.SchemaError("price", 5), reworded):
+            message = str(error)
+            with pytest.raises(velocity.SchemaError) as caught:
+                items.put_many({"a": {"price": object()}})
+            assert (str(caught.value), caught.value.problem) == (f"item 0: {message}", message)
+
+
+def test_a_subclass_keeps_its_own_problem():
+    class ComputedError(velocity.VelocityError):
+        problem = property(lambda self: "own")
+
+    class AssignedError(velocity.VelocityError):
+        def __init__(self, message):
+            self.problem = "own"
+            super().__init__(message)
+
+    for error in (ComputedError("text"), AssignedError("text")):
+        assert (str(error), error.problem) == ("text", "own")
 
 
 def test_an_unknown_attribute_is_rejected():

@@ -3,12 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any, TypeVar
+from typing import Any, TypeVar, cast
 
 E = TypeVar("E", bound="VelocityError")
 
 NOTHING_CHANGED = "Nothing was changed"
 _PARTS = ("code", "effect", "remedy", "suggestions", "position", "position_noun")
+
+
+class _Message:
+    """The default of `problem`. A subclass may bypass `__init__`, or use that name itself."""
+
+    def __get__(self, error: Exception | None, owner: type | None = None) -> str:
+        if isinstance(error, OSError) and error.strerror:
+            return str(error.strerror)
+        return "" if error is None else Exception.__str__(error)
 
 
 class VelocityError(Exception):
@@ -23,7 +32,7 @@ class VelocityError(Exception):
     """
 
     code: str = "error"
-    problem: str = ""
+    problem: str = cast(str, _Message())
     effect: str | None = None  # a sentence that states whether the call has changed anything
     remedy: str | None = None
     suggestions: tuple[str, ...] = ()
@@ -32,13 +41,12 @@ class VelocityError(Exception):
 
     def __init__(self, *args: Any, **attributes: Any) -> None:
         super().__init__(*args)
-        if self.args:
-            self.problem = str(self.args[-1])  # an OSError has its errno first
         if attributes:
             self.amend(**attributes)
 
     def amend(self: E, **attributes: Any) -> E:
         """Set attributes, compose the message from them, and return the error."""
+        vars(self)["problem"] = self.problem  # before the message changes
         for name, value in attributes.items():
             if not hasattr(self, name):
                 raise TypeError(f"{type(self).__name__} has no attribute {name!r}")
@@ -48,9 +56,9 @@ class VelocityError(Exception):
             text = f"{self.position_noun} {self.position}: {text}"
         text += advice_text(self.suggestions, self.remedy)
         # Pickle, copy and the clients of earlier releases rebuild the message from `args`.
-        self.args = (*self.args[:-1], text)
+        self.args = (text,)
         if isinstance(error := self, OSError) and error.strerror:
-            error.strerror = text
+            error.args, error.strerror = (error.errno, text), text
         return self
 
     @classmethod
