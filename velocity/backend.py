@@ -1,5 +1,7 @@
 """The interfaces for writing a storage backend. See docs/guides/storage-backends.md."""
 
+import sys as _sys
+
 from velocity._core.engine import make_documents
 from velocity.py.api.backend import Admin, Backend, Capabilities, DocumentScan, Op, unsupported
 from velocity.py.api.handles import CollectionHandle
@@ -9,6 +11,9 @@ from velocity.py.records.index_info import IndexDefinition
 from velocity.py.storage.backend import StorageAdmin, StorageBackend
 from velocity.py.storage.handle import StorageCollection
 from velocity.py.storage.primitives import CatalogEntry, Change, Record
+
+# A backend may have stored pickled records, which name their module in release 0.2.0.
+_sys.modules["velocity.py.backends.storage.primitives"] = _sys.modules[Record.__module__]
 
 __all__ = [
     "METHODS",

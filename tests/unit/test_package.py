@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import pickle
 import subprocess
 import sys
 from pathlib import Path
@@ -20,9 +21,19 @@ ROOT = Path(velocity.__file__).parent
 def test_every_error_is_exported_and_in_the_docs():
     classes = [kind for kind in vars(errors).values() if isinstance(kind, type)]
     text = (Path(__file__).parents[2] / "docs/reference/errors.md").read_text(encoding="utf-8")
-    for kind in classes:
+    for kind in (each for each in classes if issubclass(each, Exception)):
         assert getattr(velocity, kind.__name__) is kind
         assert f"`{kind.__name__}`" in text
+
+
+@pytest.mark.parametrize("name", ["CatalogEntry", "Change", "Record"])
+def test_a_storage_backend_can_load_its_pickles_of_an_earlier_release(name):
+    kind = getattr(velocity.backend, name)
+    assert pickle.loads(f"cvelocity.py.backends.storage.primitives\n{name}\n.".encode()) is kind
+
+
+def test_a_field_type_has_the_same_pickled_name_in_every_release():
+    assert b"cvelocity.py.schema.definition\nFieldType\n" in pickle.dumps(velocity.FieldType.INT, 0)
 
 
 def test_unknown_attribute_raises():

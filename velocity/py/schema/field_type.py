@@ -21,6 +21,8 @@ class FieldType(str, Enum):
         OBJECT: A `dict` with values of any type.
     """
 
+    __module__ = "velocity.py.schema.definition"  # stored in pickles and in the ids of `memoize`
+
     STRING = "string"
     INT = "int"
     FLOAT = "float"
