@@ -8,6 +8,7 @@ import pytest
 
 import velocity
 from support.event_loop.obstacles import paused
+from support.processes.owner import Owner
 from support.processes.serve import ServeProcess
 from support.waiting import DEADLINE
 
@@ -31,3 +32,24 @@ def test_a_write_is_discarded_if_its_client_has_hung_up(tmp_path, transport):
         items.put("a", {"bytes": b"newer"})
         server.restart(signal.SIGTERM)  # which completes the calls that have begun
         assert (items["a"].version, items["a"]["bytes"]) == (2, b"newer")
+
+
+@pytest.mark.slow
+def test_a_read_in_the_mailbox_of_a_paused_server_continues_on_another(tmp_path, monkeypatch):
+    monkeypatch.setattr("velocity.py.client.pool.ATTEMPT_MIN", 3)  # for the healthy server
+    with Owner(tmp_path / "data", share=True) as owner, velocity.open() as other:
+        owner.do('db.create_collection("c").put("a", {"n": 1})')
+        other.create_collection("c").put("a", {"n": 2})
+        addresses = f"unix:{tmp_path}/data/velocity.sock", f"unix:{tmp_path}/other"
+        with (
+            velocity.connect(*addresses, timeout=DEADLINE) as db,
+            velocity.serve(other, addresses[1]),
+        ):
+            c = db["c"]
+            assert c["a"]["n"] == 1
+            db._backend.pool.timeout = 0.1
+            owner.pause()
+            try:
+                assert c["a"]["n"] == 2
+            finally:
+                owner.stop(signal.SIGKILL)

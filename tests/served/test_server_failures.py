@@ -451,8 +451,8 @@ def test_a_probe_fails_once_the_server_is_gone(db, tmp_path):
     server = serve(db, tmp_path / "s")
     with velocity.connect(f"unix:{tmp_path}/s", timeout=DEADLINE) as remote:
         connection = remote._backend.pool._idle[-1]
-        connection.check_responsive()
+        connection.check_alive()
         remote._backend.pool.timeout = 0
         server.close()
         with pytest.raises(RequestFailed):
-            connection.check_responsive()
+            connection.check_alive()

@@ -1011,7 +1011,7 @@ class FastPathClient:
 
     backend: Any
     server_names: tuple[bytes, RemoteNames] | None  # of the server instance last used
-    def ask(self, verb: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any: ...
+    def request(self, method: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any: ...
 
 class FastPathHandler:
     """Handles fast-path requests for an open database, raising the errors of its own methods."""

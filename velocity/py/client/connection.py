@@ -99,7 +99,7 @@ class Connection(Channel):
             except TimeoutError as error:
                 self._check_silence(error)
             try:
-                self.check_responsive()
+                self.check_alive()
             except RequestFailed:
                 if not self.has_ended():  # otherwise the reply may have arrived during the probe
                     raise
@@ -120,19 +120,12 @@ class Connection(Channel):
         if not self._patient or error.errno is not None:
             raise error
 
-    def check_responsive(self) -> None:
+    def check_alive(self) -> None:
         """Called when a reply is late. Raises RequestFailed if the server fails a probe."""
         try:
             self.probe()
         except VelocityError as error:  # also if the handle was closed, or a failover has failed
             raise RequestFailed(self, Failure.UNRESPONSIVE, reason(error)) from None
-
-    def check_alive(self) -> None:
-        """The same for FastPathClient.ask, whose exceptions reach the program."""
-        try:
-            self.check_responsive()
-        except RequestFailed as failed:
-            raise failed.error() from None
 
     def find_mailbox(self) -> Mailbox | None:
         """Return the shared-memory mailbox, if the server is local and offers one.
@@ -199,7 +192,7 @@ class Connection(Channel):
     def _request_by_mailbox(self, mailbox: Mailbox, payload: bytes) -> Message:
         """Send a CALL through the mailbox, and return its reply as `_receive_reply` does."""
         request = self.state.next_request()
-        result = mailbox.exchange(request, CALL, payload, self.check_responsive)
+        result = mailbox.exchange(request, CALL, payload, self.check_alive)
         if result is ENDED:
             raise self.not_executed()
         if result is not WAITING:

@@ -45,7 +45,7 @@ class FastPathCalls(FastPathClient):
     """The DocumentCalls of one collection on a server."""
 
     backend: RemoteBackend
-    request = FastPathClient.ask
+    failure_type = RequestFailed
 
     def __init__(self, backend: RemoteBackend, collection: Collection) -> None:
         self.backend, self._collection = backend, collection
@@ -82,6 +82,13 @@ class FastPathCalls(FastPathClient):
                 elif connection.open:
                     pool.keep(connection)
         return self._call_by_name(method, args, kwargs)
+
+    def resend(
+        self, method: str, args: tuple[Any, ...], kwargs: dict[str, Any], failed: RequestFailed
+    ) -> Any:
+        """Continue a call that has failed in `request`, or raise its error."""
+        recovery = Recovery(self.backend.pool, method in READS)
+        return self.call(method, args, kwargs, recovery.recover(failed))
 
     def current_number(self) -> int:
         """Return the number of the collection that currently has this name, over the same route as
@@ -133,16 +140,11 @@ class FastPathCalls(FastPathClient):
             return backend.message(METHODS[method], collection, args, kwargs)
 
     def finish(self, connection: Connection, call: FastPathCall) -> Any:
-        """Return the result of a call whose reply comes over the socket, or ENDED to resend it."""
-        try:
-            result = _receive(connection, call, True)
-            while result is AGAIN:
-                result = _send(connection, call)
-            return result
-        except RequestFailed as failed:
-            connection.reply_pending = True  # so that it is not reused
-            Recovery(self.backend.pool, call.kind == READ).recover(failed)
-            return ENDED
+        """Return the result of a call whose reply, if any, comes over the socket."""
+        result = _receive(connection, call, True)
+        while result is AGAIN:
+            result = _send(connection, call)
+        return result
 
     def _request_on(
         self, connection: Connection, method: str, args: tuple[Any, ...], kwargs: dict[str, Any]
@@ -199,7 +201,7 @@ def _send(connection: Connection, call: FastPathCall) -> Any:
             reraise_interrupt(error)
             raise connection.not_executed() from None
         if mailbox is not None and len(call.payload) <= MAILBOX_PAYLOAD_MAX:
-            result = mailbox.ask(connection.state.next_request(), call, connection.check_responsive)
+            result = mailbox.ask(connection.state.next_request(), call, connection.check_alive)
         else:
             result = exchange(connection, call)
         if result is ENDED:
@@ -217,6 +219,4 @@ def _receive(connection: Connection, call: FastPathCall, sent: bool) -> Any:
     connection.reply_pending = False
     if connection.mailbox is not None:
         connection.mailbox.reply_pending = False
-    if reply.kind == ERROR:
-        raise error_of(decoded(reply.payload))
-    return call.answer(reply.payload)
+    return result_of(reply) if reply.kind == ERROR else call.answer(reply.payload)

@@ -126,7 +126,7 @@ class LoopConnection(Pipeline):
         """Runs in its own thread."""
         cause = None
         try:
-            self.connection.check_responsive()
+            self.connection.check_alive()
         except RequestFailed as failed:
             cause = failed.cause
         finally:

@@ -97,40 +97,44 @@ def exchange(connection not None, FastPathCall call not None):
 cdef class FastPathClient:
     """Makes a collection's calls that the server handles on its fast path.
 
-    A subclass provides `call`, the general path for any connection, and `finish`, which reads a
-    pending reply from the connection. It also sets `server_names` to the instance id of the server
-    last used and its RemoteNames.
+    A subclass provides `call`, the general path for any connection, `finish`, which reads a pending
+    reply from the connection, and `resend`, which handles an exception of its `failure_type`. It
+    also sets `server_names` to the instance id of the server last used and its RemoteNames.
     """
 
     cdef public object backend
     cdef public tuple server_names
 
-    def ask(self, str verb not None, tuple args not None, dict kwargs not None):
-        """Call the collection method named `verb` and return its result."""
+    def request(self, str method not None, tuple args not None, dict kwargs not None):
+        """Call the collection method of this name and return its result."""
         cdef tuple server_names = self.server_names
-        cdef object result = AGAIN
+        cdef object result = AGAIN, failed = None
         cdef Mailbox box
         handle_fork()
         pool = self.backend.pool
         # An iterator can be consumed only once, and `call` may need it again.
         if server_names is None or not args or type(args[0]) not in (str, list) or pool.closed:
-            return self.call(verb, args, kwargs)
+            return self.call(method, args, kwargs)
         try:
             connection = pool._idle.pop()
         except IndexError:
-            return self.call(verb, args, kwargs)
+            return self.call(method, args, kwargs)
         box = connection.mailbox
         try:
             if connection.fast_path_ready and connection.instance == server_names[0]:
-                begin = getattr(server_names[1], verb)
+                begin = getattr(server_names[1], method)
                 result = self._send(connection, box, begin(*args, **kwargs))
+        except self.failure_type as error:
+            result, failed = ENDED, error
         finally:
             if (result is ENDED or connection.reply_pending
                     or (box is not None and box.reply_pending)):
                 connection.close()
             else:
                 pool.keep(connection)
-        return self.call(verb, args, kwargs) if result is AGAIN or result is ENDED else result
+        if failed is not None:
+            return self.resend(method, args, kwargs, failed)
+        return self.call(method, args, kwargs) if result is AGAIN or result is ENDED else result
 
     cdef object _send(self, object connection, Mailbox box, FastPathCall call):
         """Return the call's result, or AGAIN or ENDED if it had no effect."""
