@@ -25,11 +25,10 @@ from velocity._core.interrupts import reraise_interrupt
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import METHODS
 from velocity.py.client.connection import BROKEN, Connection, RequestFailed
-from velocity.py.client.limits import with_lists
 from velocity.py.client.recovery import Recovery
 from velocity.py.client.retry import Failure
 from velocity.py.client.server_info import ServerInfo
-from velocity.py.rpc.requests import BY_ONE_ID, EDIT, READS, WRITES, method_arguments
+from velocity.py.rpc.requests import BY_ONE_ID, EDIT, READS, WRITES, method_arguments, with_lists
 from velocity.py.wire.errors import error_of
 from velocity.py.wire.features import EDITS, RENAMES
 from velocity.py.wire.frames import CALL, ERROR, FRAGMENT_SIZE, READ, Message

@@ -16,7 +16,7 @@ from velocity._core.engine import detect_fork
 from velocity._core.errors import DatabaseClosedError, UnavailableError, database_closed
 from velocity._core.interrupts import reraise_interrupt
 from velocity._core.limits import check as check_limits
-from velocity._core.limits import is_limited
+from velocity._core.limits import is_cancelled, is_limited, on_cancel
 from velocity.py.client.attempts import Attempt, Failures, attempt_all
 from velocity.py.client.connection import (
     BROKEN,
@@ -27,7 +27,6 @@ from velocity.py.client.connection import (
     connected_to,
 )
 from velocity.py.client.identity import ClusterCheck, ForeignServerError
-from velocity.py.client.limits import request_cancellable
 from velocity.py.client.recovery import Recovery
 from velocity.py.client.retry import Failure
 from velocity.py.client.server_info import server_info_of
@@ -142,7 +141,7 @@ class Pool:
         called with the features of each connection that is tried. `recovery` continues a call.
         """
         start = None if dedicated else time.monotonic()  # a watch outlives any timeout
-        send = request_cancellable if is_limited() else Connection.request
+        send = _request_cancellable if is_limited() else Connection.request
         while True:
             check_limits()
             end = None if recovery is None else recovery.resend_end
@@ -326,6 +325,16 @@ class Pool:
         except UnavailableError:
             self.leave(address.text)
             raise
+
+
+def _request_cancellable(connection: Connection, kind: int, payload: bytes) -> Message:
+    """Like Connection.request. Cancelling the call disconnects, which stops it on the server."""
+    with on_cancel(connection.shut_down):
+        reply = connection.request(kind, payload)
+    if is_cancelled():  # `shut_down` may still run, so no other call may get the connection
+        connection.close()
+        check_limits()
+    return reply
 
 
 def silence_for(timeout: float) -> float:

@@ -5,10 +5,10 @@ from __future__ import annotations
 import os
 import time
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import IO, TYPE_CHECKING, Any
 
 from velocity._core.document import Document
 from velocity._core.engine import raise_unmet
@@ -28,10 +28,8 @@ from velocity.py.api.collection import Collection
 from velocity.py.api.methods import METHODS, Method, operation_of
 from velocity.py.api.registry import ConnectOptions
 from velocity.py.api.watch import Watch
-from velocity.py.backup.create import BackupReport
-from velocity.py.client.backup import backup
+from velocity.py.backup.create import BackupReport, Summary, make_backup
 from velocity.py.client.fast_path import FastPathCalls, result_of
-from velocity.py.client.limits import with_lists, with_timeout
 from velocity.py.client.multiplexer import Multiplexer
 from velocity.py.client.pool import DedicatedConnection, Pool
 from velocity.py.client.watch import RemoteWatch
@@ -40,6 +38,7 @@ from velocity.py.config.settings import NAME_LEASE, Config
 from velocity.py.records.change_event import ChangeEvent
 from velocity.py.records.results import Health, Stats, known_fields
 from velocity.py.rpc.backend import RpcBackend, RpcCollection
+from velocity.py.rpc.requests import with_lists
 from velocity.py.wire.addresses import Address, address_of
 from velocity.py.wire.arguments import shielded_call
 from velocity.py.wire.features import LIMITS, UNMET, Features
@@ -100,7 +99,9 @@ class RemoteBackend(RpcBackend):
         payload: bytes | Callable[[Features], bytes]
         if has_deadline := method.bounded and remaining() is not None:  # encoded for each attempt
             args, kwargs = with_lists(args, kwargs)
-            payload = with_timeout(partial(self.message, method, collection, args), kwargs)
+            payload = partial(
+                _with_timeout, partial(self.message, method, collection, args), kwargs
+            )
         elif method.name == "commit":
             payload = partial(self._commit_message, args)
         else:
@@ -177,6 +178,17 @@ class RemoteBackend(RpcBackend):
         return RemoteWatch(self, collection, filter, since)
 
 
+def _with_timeout(
+    encode: Callable[[Mapping[str, Any]], bytes], kwargs: Mapping[str, Any], features: Features
+) -> bytes:
+    """Encode one attempt of a call, with the time that is left."""
+    if LIMITS not in features:
+        raise ConfigError(
+            "the server does not support the timeout argument. Upgrade the server, or omit it"
+        )
+    return encode({**kwargs, "timeout": remaining()})
+
+
 class RemoteConversation:
     """Takes a connection from the pool, and returns it unless the server has something open."""
 
@@ -226,7 +238,7 @@ class RemoteCollection(RpcCollection):
 
 
 class RemoteAdmin(Admin):
-    """Runs each call on the server."""
+    """Runs each call on the server. The client writes the file of a backup."""
 
     def __init__(self, backend: RemoteBackend) -> None:
         self._backend = backend
@@ -260,7 +272,20 @@ class RemoteAdmin(Admin):
         since: str | os.PathLike[str] | None,
         progress: Callable[[int], object] | None,
     ) -> BackupReport:
-        return backup(self._backend, file, since, progress)
+        def write(out: IO[bytes], path: str, before: Summary | None) -> Summary | None:
+            with closing(DedicatedConnection()) as connection:
+                send = self._backend.send
+                send(METHODS["backup"], None, (before,), {}, connection)
+                while True:
+                    data, count, summary = send(METHODS["read_backup"], None, (), {}, connection)
+                    if not data:
+                        return summary  # type: ignore[no-any-return]
+                    while data:  # a nearly full disk may cause a short write
+                        data = data[out.write(data) :]
+                    if progress is not None:
+                        progress(count)
+
+        return make_backup(file, since, write)
 
     def owner(self) -> int | None:
         pid: int | None = self._backend.call("owner")

@@ -20,7 +20,6 @@ from velocity.py.api.collection import Collection, Level
 from velocity.py.api.methods import METHODS, Access, Method
 from velocity.py.api.queue.store import ORDER, JobStore
 from velocity.py.api.watch import Watch
-from velocity.py.client.limits import with_lists
 from velocity.py.cluster.node.admission import admit, headroom
 from velocity.py.cluster.node.node import Node
 from velocity.py.cluster.state.replica import Failure
@@ -32,7 +31,7 @@ from velocity.py.records.change_event import ChangeEvent
 from velocity.py.records.staleness import Stale, stale
 from velocity.py.rpc.backend import RpcBackend, RpcCollection
 from velocity.py.rpc.dispatch import WireCall, execute
-from velocity.py.rpc.requests import WRITES, method_arguments
+from velocity.py.rpc.requests import WRITES, method_arguments, with_lists
 from velocity.py.rpc.session import Session, handle_of
 
 if TYPE_CHECKING:

@@ -5,11 +5,11 @@ The converters have the names and parameters of their methods, which a TypeError
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.engine import QueryResult
-from velocity._core.limits import remaining
+from velocity._core.limits import checked, remaining
 from velocity.py.api.collection import REQUIRED, Collection
 from velocity.py.api.methods import METHODS, Access, Method, method_names
 from velocity.py.language.arguments import has_operators
@@ -51,6 +51,15 @@ def request_for(
         if not method.bounded or remaining() is None:  # the fast path carries no timeout
             fast = name, args, kwargs and _without_unset(kwargs)
     return method, args, kwargs, fast, decode
+
+
+def with_lists(args: Sequence[Any], kwargs: Mapping[str, Any]) -> Arguments:
+    """Read the iterators among the arguments into lists, within the limits of the call."""
+
+    def listed(argument: Any) -> Any:
+        return list(checked(argument)) if isinstance(argument, Iterator) else argument
+
+    return tuple(map(listed, args)), {name: listed(each) for name, each in kwargs.items()}
 
 
 def _without_unset(kwargs: dict[str, Any]) -> dict[str, Any]:

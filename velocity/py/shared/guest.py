@@ -24,6 +24,7 @@ from velocity.py.client.connection import BROKEN, SILENCE, Connection
 from velocity.py.client.pool import Pool
 from velocity.py.client.remote import RemoteBackend
 from velocity.py.config.settings import Config
+from velocity.py.runtime.threads import no_op
 from velocity.py.shared.outcomes import MarkFile, current_marks
 from velocity.py.shared.owner import Service, own, socket_of
 from velocity.py.wire.addresses import Address
@@ -51,7 +52,7 @@ class SharedPool(Pool):
         super().__init__([socket_of(self.directory)], config.timeout)
         self._config = replace(config, create=False)  # a failover never starts an empty database
         self._service: Service | None = None  # started by this pool in a failover
-        self._leave: Callable[[], object] = int
+        self._leave: Callable[[], object] = no_op
 
     def close(self) -> None:
         super().close()
