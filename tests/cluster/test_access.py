@@ -15,7 +15,7 @@ from support.waiting import DEADLINE
 from velocity import BatchOperation, ClusterConfig, Grant, PermissionDeniedError
 from velocity.py.server import clients
 from velocity.py.wire.addresses import address_of
-from velocity.py.wire.frames import PEER, Channel
+from velocity.py.wire.frames import PEER, FramedSocket
 from velocity.py.wire.values import decoded, encoded
 
 ACCESS = [*GRANTS, Grant("admin", ["n*"]), Grant("read-write", ["app"])]
@@ -103,7 +103,7 @@ def test_a_client_certificate_cannot_act_as_a_node(cluster):
     address = address_of(cluster.addresses["n1"])
     with socket.create_connection((address.host, address.port), DEADLINE) as plain:
         secured = cluster.tls["app"].for_client().wrap_socket(plain, server_hostname=address.host)
-        channel = Channel(secured)
+        channel = FramedSocket(secured)
         hello = cluster.n1._backend.node.peers.hello()
         channel.send(0, PEER, encoded({**hello, "from": "app", "to": "n1"}))
         assert "not granted to app" in decoded(channel.receive().payload)["refused"]

@@ -20,7 +20,7 @@ from support.pauses import paused_raft
 from support.waiting import DEADLINE, accept, eventually
 from velocity._core.waiting import PendingRequest, Wait
 from velocity.py.cluster.node.transport import Transport
-from velocity.py.wire.frames import PEER, Channel
+from velocity.py.wire.frames import PEER, FramedSocket
 from velocity.py.wire.values import decoded, encoded
 
 
@@ -120,7 +120,7 @@ def test_transport_discards_proposals_that_wait_for_a_connection():
     transport = Transport("n1", None, lambda peer: {}, lambda peer, answer: 2, print)
     with closing(transport), socket.create_server(("127.0.0.1", 0)) as listener:
         transport.set_peers({"n2": [f"127.0.0.1:{listener.getsockname()[1]}"]})
-        with closing(Channel(accept(listener))) as channel:
+        with closing(FramedSocket(accept(listener))) as channel:
             channel.receive()
             transport.send("n2", {"type": "propose", "data": b"failed"})
             transport.discard_queued("propose")

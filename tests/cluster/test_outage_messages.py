@@ -12,7 +12,7 @@ from support.waiting import DEADLINE
 from velocity import ClusterConfig, Config, VelocityDB
 from velocity.py.client.connection import connected_to
 from velocity.py.wire.addresses import address_of
-from velocity.py.wire.frames import CALL, ERROR, Channel
+from velocity.py.wire.frames import CALL, ERROR, FramedSocket
 
 
 def test_a_request_without_a_leader_reports_that_it_had_no_effect(tmp_path):
@@ -51,7 +51,7 @@ def test_a_misspelt_output_collection_gets_a_suggestion(tmp_path):
 def test_a_rejected_connection_is_logged_with_its_address(tmp_path, caplog):
     with Cluster(tmp_path, 1) as cluster:
         address = address_of(cluster.addresses["n1"])
-        with closing(Channel(connected_to(address, DEADLINE))) as channel:
+        with closing(FramedSocket(connected_to(address, DEADLINE))) as channel:
             port = channel.socket.getsockname()[1]
             channel.send(1, CALL, b"")
             assert channel.receive().kind == ERROR

@@ -20,7 +20,7 @@ from velocity._core.engine import (
 from velocity.py.cluster.raft.entries import CallBatch
 from velocity.py.cluster.raft.members import Members
 from velocity.py.cluster.state.replica import Replica
-from velocity.py.wire.frames import CALL, Channel, FrameError
+from velocity.py.wire.frames import CALL, FramedSocket, FrameError
 from velocity.py.wire.values import decode_value, decoded, encoded
 
 
@@ -30,7 +30,7 @@ def frames(data):
     with sender, receiver:
         sender.sendall(data[1:])
         sender.shutdown(socket.SHUT_WR)
-        channel = Channel(receiver)
+        channel = FramedSocket(receiver)
         try:
             while True:
                 channel.receive()

@@ -26,7 +26,7 @@ from support.queues import BRIEF, HOUR, counted, outlives_lease
 from support.serving import Raw, send_wait
 from support.waiting import DEADLINE, accept, eventually, join, read_some, receive
 from velocity.py.api.queue.store import NOTHING, READY, call_fields
-from velocity.py.wire.frames import CALL, Channel
+from velocity.py.wire.frames import CALL, FramedSocket
 from velocity.py.wire.values import decoded, encoded
 
 LIBC = ctypes.PyDLL(None)  # its calls keep the GIL
@@ -240,14 +240,14 @@ class LossyProxy:
     def _relay(self, client):
         with client, socket.socket(socket.AF_UNIX) as server:
             server.connect(self.target)
-            replies = Channel(server)
+            replies = FramedSocket(server)
             while request := receive(client):
                 server.sendall(request)
                 reply = replies.receive()
                 if self.method and self.method in request:
                     self.method = None
                     return
-                Channel(client.dup()).send(*reply)
+                FramedSocket(client.dup()).send(*reply)
 
 
 def test_a_claim_or_completion_whose_reply_is_lost_is_resent(owner, address):

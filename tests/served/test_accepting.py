@@ -80,7 +80,7 @@ def test_a_handshake_that_trickles_is_closed_at_the_deadline(tls, tls_mode, monk
 
 def test_idle_sockets_cannot_lock_out_a_client(tls, tls_mode, monkeypatch):
     monkeypatch.setattr(serving, "HANDSHAKE_TIMEOUT", 3600)
-    monkeypatch.setattr(serving, "descriptor_shares", lambda: (100, 3))
+    monkeypatch.setattr(serving, "connection_limits", lambda relayed: (100, 3))
     with Served(tls, stall_timeout=3600) as served:
         idle = [served.open_socket() for _ in range(3)]
         assert served.connect().list_collections() == []
@@ -108,7 +108,7 @@ def test_the_client_limit_leaves_descriptors_for_files_and_nodes():
     def in_child():
         hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
         resource.setrlimit(resource.RLIMIT_NOFILE, (1024, hard))
-        assert clients.descriptor_shares() == (768, 64)
+        assert clients.connection_limits(relayed=False) == (768, 64)
 
     assert run_in_fork(in_child) == ""
 

@@ -28,13 +28,13 @@ INCREMENT = [{"$set": {"n": {"$add": ["$n", 1]}}}]  # a pipeline, which Python e
 DIE = """
 import os, signal
 from velocity.py.server import guard
-execute = guard.answer
+execute = guard.handle_call
 def answer(db, payload, *rest):
     reply = execute(db, payload, *rest) if {after} or b"$add" not in payload else None
     if b"$add" in payload:
         os.kill(os.getpid(), signal.SIGKILL)
     return reply
-guard.answer = answer
+guard.handle_call = answer
 """
 
 

@@ -33,13 +33,13 @@ DIE_IN_THE_COMMIT = 'from support.pauses import die_at; db.flush(); die_at("comm
 @pytest.fixture
 def calls(monkeypatch):
     """The payloads of the calls that the server has executed in Python."""
-    payloads, answer = [], guard.answer
+    payloads, answer = [], guard.handle_call
 
     def recorded(db, payload, *rest):
         payloads.append(bytes(payload))
         return answer(db, payload, *rest)
 
-    monkeypatch.setattr(guard, "answer", recorded)
+    monkeypatch.setattr(guard, "handle_call", recorded)
     return payloads
 
 

@@ -45,7 +45,7 @@ with velocity.open("data", share=True) as db:
         exercise(remote, remote)
 
 tls = velocity.TLSConfig(*(f"{sys.argv[1]}/{name}" for name in ("ca.pem", "node.pem", "node.key")))
-for secure in (None, tls):
+for secure, os.environ["VELOCITY_OPENSSL"] in ((None, ""), (tls, ""), (tls, "none")):
     with velocity.open() as db, velocity.serve(db, "127.0.0.1:0", tls=secure) as server:
         with velocity.connect(*server.addresses, tls=secure) as remote:
             exercise(remote, remote)

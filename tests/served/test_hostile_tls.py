@@ -15,6 +15,7 @@ import pytest
 import velocity
 from support.certificates import HOST, Authority
 from support.serving import Raw
+from support.threads import running
 from support.waiting import DEADLINE, eventually, receive
 from velocity import Grant, PermissionDeniedError
 from velocity._core.engine import RemoteNames
@@ -22,8 +23,8 @@ from velocity.py.server.serving import Server
 from velocity.py.tls.filter import PythonFilter
 from velocity.py.tls.socket import TLSSocket
 from velocity.py.wire.addresses import address_of
-from velocity.py.wire.frames import HELLO, MAILBOX, PEER, Channel, framed
-from velocity.py.wire.handshake import hello
+from velocity.py.wire.frames import HELLO, MAILBOX, PEER, FramedSocket, framed
+from velocity.py.wire.handshake import hello, is_stop_notice
 
 pytestmark = [pytest.mark.usefixtures("tls_mode"), pytest.mark.unsampled]
 
@@ -36,7 +37,7 @@ class Secured(Raw):
     def __init__(self, address, context):
         super().__init__(address)
         self.filter = PythonFilter(context, HOST)
-        self.plain, self.channel = self.channel, Channel(TLSSocket(self.socket, self.filter))
+        self.plain, self.channel = self.channel, FramedSocket(TLSSocket(self.socket, self.filter))
 
     def greet(self):
         self.channel.socket.handshake()
@@ -169,6 +170,17 @@ def test_a_stopping_server_sends_nothing_before_the_handshake(authority):
         assert client.read_all() == b""
 
 
+def test_a_client_that_keeps_pipelining_gets_its_replies_and_the_stop_notice(authority):
+    with Site(authority) as site:
+        client, call = site.greeted(), site.calls.get("large")
+        client.socket.sendall(b"".join(client.records_of(call) for _ in range(30)))
+        client.channel.receive()
+        with running(site.server.close), client:
+            while not is_stop_notice(reply := client.channel.receive()):
+                assert LARGE in reply.payload
+                client.socket.sendall(client.records_of(call))
+
+
 def test_mutated_handshakes_release_their_descriptors(site):
     gc.collect()
     rng, before = random.Random(3), len(os.listdir("/dev/fd"))
@@ -194,6 +206,10 @@ def test_weaker_handshakes_are_rejected(site, fault):
         site.context.load_verify_locations(site.tls.ca)
     with pytest.raises(ssl.SSLError, match="certificate required|protocol version"):
         site.greeted()
+
+
+def test_no_session_can_be_resumed(site):
+    assert not site.greeted().filter._tls.session.has_ticket
 
 
 def test_close_notify_ends_the_connection_without_a_warning(site, caplog):

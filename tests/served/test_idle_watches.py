@@ -10,7 +10,6 @@ import velocity
 from support.serving import Raw
 from support.waiting import DEADLINE, eventually
 from velocity.py.client.fast_path import result_of
-from velocity.py.rpc import watch_request
 from velocity.py.server import serving
 from velocity.py.wire.frames import CALL
 from velocity.py.wire.values import encoded
@@ -41,7 +40,7 @@ class Watcher(Raw):
 def database(request, tmp_path, monkeypatch):
     """A served database with one thread for calls, whose watches wait beyond the test's end."""
     monkeypatch.setattr(serving, "THREADS_MAX", 2)
-    monkeypatch.setattr(watch_request, "WAIT_MAX", DEADLINE * 2)
+    monkeypatch.setattr("velocity.py.rpc.watches.WAIT_MAX", DEADLINE * 2)
     path = None if request.param == "memory-only" else tmp_path / "data"
     with (
         velocity.open(path, sync_writes=request.param == "synced") as db,

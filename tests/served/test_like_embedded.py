@@ -172,8 +172,8 @@ from velocity.py.server import guard
 gc.disable()
 db["c"].put("b", {})
 del db
-execute = guard.answer
-guard.answer = lambda *call: (gc.collect(), execute(*call))[1]
+execute = guard.handle_call
+guard.handle_call = lambda *call: (gc.collect(), execute(*call))[1]
 """)
         with velocity.open(tmp_path / "data", share=True, timeout=DEADLINE) as db:
             eventually(lambda: db.owner == os.getpid())

@@ -21,7 +21,7 @@ from support.threads import running
 from support.waiting import eventually, join, waitpid
 from velocity._core.engine import WAITING
 from velocity.py.client.pool import Connection
-from velocity.py.wire.frames import APPLY, CALL, ERROR, MAILBOX, READ, RESULT, Channel
+from velocity.py.wire.frames import APPLY, CALL, ERROR, MAILBOX, READ, RESULT, FramedSocket
 
 
 @pytest.fixture
@@ -211,7 +211,7 @@ def test_interrupted_mailbox_setup_leaves_the_client_usable(db, server, monkeypa
     """As when a signal arrives while a new connection requests its mailbox."""
 
     def put_back(connection, come):
-        Channel.put_back(connection, come)
+        FramedSocket.put_back(connection, come)
         raise KeyboardInterrupt
 
     db["users"].put("large", {"data": bytes(1 << 20)})

@@ -14,8 +14,8 @@ from support.waiting import DEADLINE
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("transport", ["tcp", "tls"])
-def test_a_write_is_discarded_if_its_client_has_hung_up(tmp_path, transport):
+@pytest.mark.parametrize(("transport", "size"), [("tcp", 70_000), ("tls", 70_000), ("tls", 1)])
+def test_a_write_is_discarded_if_its_client_has_hung_up(tmp_path, transport, size):
     def send_and_time_out():
         connection.send(9, call.kind, call.payload)
         connection.close()
@@ -26,7 +26,7 @@ def test_a_write_is_discarded_if_its_client_has_hung_up(tmp_path, transport):
     ):
         items = db.create_collection("items")
         items.put("a", {"bytes": b"first"})
-        call = items._documents.server_names[1].put("a", {"bytes": bytes(70_000)})
+        call = items._documents.server_names[1].put("a", {"bytes": bytes(size)})
         connection = db._backend.pool.take()
         paused(server.process.pid)(send_and_time_out)
         items.put("a", {"bytes": b"newer"})

@@ -22,7 +22,7 @@ from velocity import (
     UniqueError,
     aio,
 )
-from velocity.py.server import serving as server_module
+from velocity.py.server import welcome as server_module
 
 pytestmark = pytest.mark.unsampled
 

@@ -29,7 +29,7 @@ from velocity.py.wire.values import encoded
 DIE = """
 import os, signal
 from velocity.py.server import guard
-execute = guard.answer
+execute = guard.handle_call
 def answer(db, payload, *rest):
     if {word!r} in payload and not {after}:
         os.kill(os.getpid(), signal.SIGKILL)
@@ -37,7 +37,7 @@ def answer(db, payload, *rest):
     if {word!r} in payload:
         os.kill(os.getpid(), signal.SIGKILL)
     return reply
-guard.answer = answer
+guard.handle_call = answer
 """
 INCREMENT = [{"$set": {"n": {"$add": ["$n", 1]}}}]  # a pipeline, which Python executes
 MERGE = {"$merge": {"into": "c", "whenMatched": INCREMENT}}

@@ -33,13 +33,13 @@ from velocity._core.engine import FastPathHandler
 from velocity.py.client import pool
 from velocity.py.client.connection import RequestFailed
 from velocity.py.embedded.collection import EmbeddedCollection
-from velocity.py.rpc.dispatch import answer, answer_documents
+from velocity.py.rpc.dispatch import handle_call, handle_documents
 from velocity.py.rpc.session import Session
 from velocity.py.server import serving
 from velocity.py.server.sockets import Listener
 from velocity.py.server.welcome import welcome
 from velocity.py.wire.addresses import address_of
-from velocity.py.wire.frames import APPLY, CALL, ERROR, HELLO, MORE, RESULT, WELCOME, Channel
+from velocity.py.wire.frames import APPLY, CALL, ERROR, HELLO, MORE, RESULT, WELCOME, FramedSocket
 from velocity.py.wire.handshake import STOP_NOTICE, check_hello, hello
 from velocity.py.wire.values import encoded
 
@@ -178,7 +178,7 @@ def test_client_fails_over_to_the_next_address(db, tmp_path):
 def test_server_that_stops_during_the_handshake_is_skipped(db, tmp_path):
     def refuse(listener):
         with accept(listener) as connected:
-            channel = Channel(connected)
+            channel = FramedSocket(connected)
             channel.receive()
             channel.send(0, ERROR, STOP_NOTICE)
 
@@ -209,7 +209,7 @@ class Unreliable:
             except OSError:
                 return
             with (
-                contextlib.closing(Channel(connection)) as channel,
+                contextlib.closing(FramedSocket(connection)) as channel,
                 contextlib.suppress(EOFError, OSError),
             ):
                 request, _, payload = channel.receive()
@@ -218,9 +218,9 @@ class Unreliable:
                 while True:
                     request, kind, payload = channel.receive()
                     if kind == APPLY:
-                        reply = answer_documents(answers, kind, payload)
+                        reply = handle_documents(answers, kind, payload)
                     else:
-                        reply = answer(self.db, payload, Session())
+                        reply = handle_call(self.db, payload, Session())
                     if kind == APPLY or b"count" in payload:
                         self.calls += 1
                         if self.calls % 2:
@@ -423,7 +423,7 @@ def test_invalid_call_gets_an_error_and_keeps_the_connection(what, db, tmp_path)
     connection = socket.socket(socket.AF_UNIX)
     connection.settimeout(DEADLINE)
     connection.connect(str(tmp_path / "s"))
-    with contextlib.closing(Channel(connection)) as channel:
+    with contextlib.closing(FramedSocket(connection)) as channel:
         channel.send(0, HELLO, hello(bytes(16)))
         assert channel.receive().kind == WELCOME
         channel.send(1, CALL, CALLS[what])

@@ -12,7 +12,7 @@ import pytest
 from support.certificates import HOST, Authority
 from support.waiting import DEADLINE
 from velocity.py.config.tls import endpoint_of
-from velocity.py.wire.frames import CALL, Channel, framed
+from velocity.py.wire.frames import CALL, FramedSocket, framed
 
 
 @pytest.fixture
@@ -32,8 +32,8 @@ def connect(tmp_path, threads, tls_mode):
         far.settimeout(DEADLINE)
         server = threads.submit(endpoint_of(tls, server=True).wrap_socket, far)
         client = tls.for_client() if standard_client else endpoint_of(tls, server=False)
-        channels.append(Channel(client.wrap_socket(near, server_hostname=HOST)))
-        channels.append(Channel(server.result(DEADLINE)))
+        channels.append(FramedSocket(client.wrap_socket(near, server_hostname=HOST)))
+        channels.append(FramedSocket(server.result(DEADLINE)))
         return channels[-2:]
 
     yield connect
@@ -111,4 +111,4 @@ def test_a_corrupt_record_is_an_error_after_the_data_before_it(connect):
 def test_peer_names_come_from_the_certificate(connect):
     assert [each.peer_names() for each in connect()] == [["n1"], ["n1"]]
     with socket.socket() as plain:
-        assert Channel(plain).peer_names() is None
+        assert FramedSocket(plain).peer_names() is None

@@ -40,14 +40,14 @@ DIE_IN_THE_COMMIT = 'from support.pauses import die_at; db.flush(); die_at("comm
 @pytest.fixture
 def in_python(monkeypatch):
     """The database of each commit that a server has executed in Python."""
-    databases, answer = [], guard.answer
+    databases, answer = [], guard.handle_call
 
     def recorded(db, payload, *rest):
         if b"_apply" in bytes(payload):
             databases.append(db)
         return answer(db, payload, *rest)
 
-    monkeypatch.setattr(guard, "answer", recorded)
+    monkeypatch.setattr(guard, "handle_call", recorded)
     return databases
 
 

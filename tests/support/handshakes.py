@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from support.waiting import accept
 from velocity import PermissionDeniedError
 from velocity.py.wire.errors import error_data
-from velocity.py.wire.frames import ERROR, Channel
+from velocity.py.wire.frames import ERROR, FramedSocket
 from velocity.py.wire.handshake import check_hello
 from velocity.py.wire.values import encoded
 
@@ -19,7 +19,7 @@ def rejecting_server():
     """Yield the address of a server that rejects one client, and a future of its options."""
 
     def reject():
-        with contextlib.closing(Channel(accept(listener))) as channel:
+        with contextlib.closing(FramedSocket(accept(listener))) as channel:
             options = check_hello(channel.receive().payload)
             channel.send(0, ERROR, encoded(error_data(PermissionDeniedError("unknown token"))))
             return options

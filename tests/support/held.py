@@ -16,7 +16,7 @@ from typing import Any
 from support.backends import OWNERS
 from support.waiting import DEADLINE, join, wait_until_set
 from velocity._core import engine
-from velocity.py.rpc.dispatch import answer
+from velocity.py.rpc.dispatch import handle_call
 
 
 class Held:
@@ -51,7 +51,8 @@ class Held:
         if point != "read" or not path.endswith(".seg") or self._begun.is_set():
             return
         serves = any(
-            frame.f_code is answer.__code__ for frame, _ in traceback.walk_stack(sys._getframe())
+            frame.f_code is handle_call.__code__
+            for frame, _ in traceback.walk_stack(sys._getframe())
         )
         called = self._anywhere or serves or threading.get_ident() == self._thread.ident
         if called and self._when():

@@ -24,7 +24,7 @@ from velocity.py.client.server_info import ServerInfo
 from velocity.py.server.serving import Server
 from velocity.py.wire.addresses import address_of, reachable
 from velocity.py.wire.errors import error_of
-from velocity.py.wire.frames import CALL, ERROR, HELLO, WELCOME, Channel
+from velocity.py.wire.frames import CALL, ERROR, HELLO, WELCOME, FramedSocket
 from velocity.py.wire.handshake import hello
 from velocity.py.wire.values import decoded, encoded
 
@@ -44,7 +44,7 @@ class Raw:
         else:
             with reachable(where.path) as path:
                 self.socket.connect(path)
-        self.channel = Channel(self.socket)
+        self.channel = FramedSocket(self.socket)
 
     def __enter__(self) -> Raw:
         return self

@@ -1069,6 +1069,8 @@ class Request:
     seconds: float  # the duration of a slow query
     origin: str  # in a handshake: describes the client
     names: list[str] | None  # in a handshake: those of its certificate, or None without TLS
+    def has_hung_up(self) -> bool:
+        """Poll its socket. After a pause of the process, `connected` can be out of date."""
     def begin(self) -> None:
         """Mark the request as being executed by this thread."""
     def suspend(self) -> None:
@@ -1083,8 +1085,8 @@ class Request:
 
         A slow query gets its reply, a begun request an unknown outcome, and any other none.
         """
-    def take_members(self) -> list[Request]:
-        """Return the requests of a burst, which count as begun."""
+    def next_member(self) -> Request | None:
+        """Begin the next request of a burst. After 1 MiB of replies, the rest comes again later."""
     def secure(self, context: TLSContext) -> None:
         """For ON_ACCEPTED: give the connection a TLS filter."""
     def take_sockets(self) -> list[int]:

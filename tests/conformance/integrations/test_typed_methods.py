@@ -60,8 +60,9 @@ def test_write_that_raises_was_not_applied(jobs):
         lambda: jobs.find_one_and_update({}, {"n": "one"}),
         lambda: jobs.find_one_and_delete({}, fields=["state"]),
     ):
-        with pytest.raises(SchemaError, match="Nothing was changed"):
+        with pytest.raises(SchemaError, match="Nothing was changed") as caught:
             take()
+        assert "`untyped`" in caught.value.remedy
     swapped = jobs.compare_and_swap("a", {"n": 1}, {"n": "one"})
     assert swapped.version == 3
     with pytest.raises(SchemaError):

@@ -17,12 +17,30 @@ bool burst_add(vel_server *s, vel_connection *c, vel_job *job) {
 }
 
 void burst_submit(vel_server *s, vel_connection *c) {
-    if (!c->burst.next || c->burst.running) return;
-    job_queue_put(&s->calls, c->burst.next);
-    c->burst = (burst_state){.running = true};
+    burst_state *b = &c->burst;
+    vel_job *burst = b->paused ? b->paused : b->next;
+    if (!burst || b->running || output_backlog(&c->out) >= OUT_MAX) return;
+    if (b->paused) b->paused = NULL;
+    else *b = (burst_state){0};
+    b->running = true;
+    burst->kind = EVENT_BURST;
+    burst->resumes = false;
+    job_queue_put(&s->calls, burst);
 }
 
-void burst_discard(vel_server *s, vel_connection *c) {
-    s->held -= c->burst.bytes;
-    if (c->burst.next) job_free(c->burst.next);
+void burst_return(vel_server *s, vel_connection *c, vel_job *burst) {
+    c->burst.running = false;
+    if (burst->resumes) {
+        c->burst.paused = burst;
+        return;
+    }
+    if (burst->members) c->stage = STAGE_GONE;  /* the client has hung up, or Python has failed */
+    c->open--;
+    burst_free(s, burst);
+}
+
+void burst_free(vel_server *s, vel_job *burst) {
+    if (!burst) return;
+    for (const vel_job *left = burst->members; left; left = left->next) s->held -= left->held;
+    job_free(burst);
 }

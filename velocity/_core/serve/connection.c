@@ -7,10 +7,10 @@
 #include <unistd.h>
 
 #define OPEN_JOBS_MAX 1024u                 /* queued requests per connection */
-#define OUT_MAX ((size_t)1 << 20)           /* unsent bytes at which its requests are paused */
 #define HELD_MAX ((size_t)2 << 30)          /* bytes of requests, over all connections */
 #define BURST_MAX ((size_t)1 << 20)         /* bytes of a burst at which its requests are paused */
 #define SHUT_NS (2 * SECOND)                /* time for the client to read a final error */
+#define QUIET_NS (SECOND / 2)               /* the same for a stop notice, from its last input */
 
 static vel_job_queue *writes_of(vel_server *s, const vel_connection *c) {
     return &s->writes[slot_of(s, c) % WRITE_POOLS].queue;
@@ -35,7 +35,8 @@ void connection_end(vel_server *s, vel_connection *c) {
         job->generation = generation;
         job_queue_put(&s->control, job);
     }
-    burst_discard(s, c);
+    burst_free(s, c->burst.paused);
+    burst_free(s, c->burst.next);
     s->handshakes -= !c->admitted;
     s->held -= c->held;
     s->timer_count -= c->timer_armed;
@@ -242,6 +243,7 @@ static size_t process_messages(vel_server *s, vel_connection *c, const uint8_t *
     while (accepts_requests(c)) {
         vel_status status = frame_next(&c->reader, &at, end, &m, &why);
         if (status == VEL_END) break;
+        c->pipelined |= c->open || at < end || output_is_pending(&c->out);
         if (status == VEL_OK) dispatch_message(s, c, &m);
         else if (why) refuse(s, c, REFUSE_WRONG, 0, why);
         else refuse(s, c, REFUSE_FULL, 0, "out of memory for the request");
@@ -307,10 +309,10 @@ static bool receive(vel_server *s, vel_connection *c) {
     while (size < 0 && errno == EINTR);
     if (size < 0) return errno == EAGAIN || errno == EWOULDBLOCK;
     if (!size) return false;
+    if (c->notified) note_progress(c);
     if (c->stage >= STAGE_ENDING) return true;  /* discard: unread input would cut off the reply */
-    /* A client that has hung up has reported its write as failed. Newer ones may have overtaken it
-     * if it takes several turns to arrive, or if they have gone to another node. */
-    if ((c->held || s->options.forwards) && c->admitted && socket_has_hung_up(c->fd)) return false;
+    /* A long request takes several turns, so newer ones may have overtaken a failed write. */
+    if (c->held && c->admitted && socket_has_hung_up(c->fd)) return false;
     note_progress(c);
     return c->tls ? consume_records(s, c, (size_t)size) : consume(s, c, s->buffer, (size_t)size);
 }
@@ -328,6 +330,9 @@ static void update_interest(vel_server *s, vel_connection *c) {
     s->timer_count -= c->timer_armed;
     c->timer_armed = timer_armed;
     uint32_t interest = (reads ? POLLER_READ : 0) | (has_output ? POLLER_WRITE : 0);
+    /* The requests of a client that has hung up must not begin. Only one without TLS may close its
+     * side and then read its replies. */
+    if (c->admitted && (!reads || c->secured)) interest |= POLLER_ENDED;
     if (interest == c->watched) return;
     if (poller_watch(s->poller, c->fd, key_of(s, c), interest, true)) c->watched = interest;
     else connection_end(s, c);
@@ -361,8 +366,8 @@ void connection_begin(vel_server *s, vel_connection *c) {
 }
 
 void connection_serve(vel_server *s, vel_connection *c, uint32_t what) {
-    if ((what & POLLER_READ) && !receive(s, c)) connection_end(s, c);
-    else if (what == POLLER_ENDED) connection_end(s, c);
+    bool ended = what & POLLER_ENDED && (c->watched & POLLER_ENDED || !(what & POLLER_READ));
+    if (ended || (what & POLLER_READ && !receive(s, c))) connection_end(s, c);
     else connection_advance(s, c);
 }
 
@@ -374,7 +379,6 @@ void connection_reply(vel_server *s, vel_connection *c, vel_job *job) {
     if (job == c->parked) c->parked = NULL;
     if (!job->mail) c->open--;
     if (job->deferred) deferred_remove(&c->deferred);
-    if (job->is_burst) c->burst.running = false;
     if (job->fault) {
         refuse(s, c, REFUSE_WRONG, job->request, job->fault);
     } else if (job->kind) {
@@ -392,10 +396,13 @@ void connection_stop(vel_server *s, vel_connection *c) {
     bool busy = c->open || c->in.size || (c->mail && !mail_has_ended(c->mail));
     if (!c->notified && (c->multiplexed || !busy)) {
         c->notified = true;
-        put_refusal(s, c, REFUSE_STOPPING, 0);
+        if (c->stage != STAGE_SHUT) put_refusal(s, c, REFUSE_STOPPING, 0);
+        if (c->stage == STAGE_OPEN && !c->multiplexed) c->stage = STAGE_ENDING;
         connection_advance(s, c);
     }
-    if (c->notified && !c->multiplexed && !output_is_pending(&c->out)) connection_end(s, c);
+    if (!c->notified || c->multiplexed || output_is_pending(&c->out)) return;
+    /* Input after the close resets the connection, which can discard the replies and the notice. */
+    if (!c->pipelined || clock_monotonic_ns() - c->since >= QUIET_NS) connection_end(s, c);
 }
 
 void connection_check_time(vel_server *s, vel_connection *c, int64_t now) {

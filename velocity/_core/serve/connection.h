@@ -35,6 +35,7 @@ typedef struct {
     vel_job *next, **tail;  /* the burst that is being collected, or NULL; the end of its members */
     size_t bytes;           /* of their payloads */
     bool running;           /* Python has the previous one */
+    vel_job *paused;        /* or has returned it, to be resumed; NULL: no */
 } burst_state;
 
 typedef struct {
@@ -45,7 +46,8 @@ typedef struct {
     uint8_t stage;
     bool secured;          /* by `tls`, or by a relay */
     bool admitted;         /* it has been sent a WELCOME */
-    bool multiplexed;      /* the client has announced that */
+    bool pipelined;        /* the client has had several requests in flight */
+    bool multiplexed;      /* it has announced that to a node */
     bool notified;         /* the stop notice is in `out` */
     bool timer_armed;      /* the stall timer is running, from `since` */
     uint32_t watched;      /* POLLER_* */
@@ -175,10 +177,12 @@ void handshake_continue(vel_server *s, vel_connection *c, vel_job *job);
 /* burst.c. */
 /* Add a request to the next burst. Returns false if out of memory. */
 bool burst_add(vel_server *s, vel_connection *c, vel_job *job);
-/* Pass that burst to Python, unless the previous one is running. */
+/* Pass the oldest burst to Python, unless one is running or the client must read replies first. */
 void burst_submit(vel_server *s, vel_connection *c);
-/* Free it, when the connection ends. */
-void burst_discard(vel_server *s, vel_connection *c);
+/* Take back a burst from Python. */
+void burst_return(vel_server *s, vel_connection *c, vel_job *burst);
+/* Free a burst with its remaining members. Accepts NULL. */
+void burst_free(vel_server *s, vel_job *burst);
 
 /* The request mark of a slot, or NULL. */
 VEL_INLINE vel_mark *mark_of(const vel_server *s, uint32_t slot) {

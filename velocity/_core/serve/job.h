@@ -27,6 +27,7 @@ typedef struct vel_job {
     const vel_roles *roles;  /* of the connection; FRAME_WELCOME sets them */
     vel_arrival *arrival;  /* NULL unless it is part of a handshake */
     bool is_burst;
+    bool resumes;          /* its remaining members wait until the client has read its replies */
     struct vel_job *members;  /* owned: the requests of a burst that Python has not taken */
     const char *fault;     /* if set, why the connection must be closed instead; static */
     struct vel_mail *mail; /* the mailbox that delivered it, or NULL */

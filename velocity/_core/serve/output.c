@@ -11,10 +11,14 @@
 #define MSG_NOSIGNAL 0  /* such systems use SO_NOSIGPIPE (accept.c) */
 #endif
 
+/* A busy connection may never drain its buffer, so drop what is done once it exceeds the rest. */
 static void advance(vel_buffer *b, size_t *done, size_t size) {
-    if ((*done += size) < b->size) return;
-    *done = b->size = 0;
-    if (b->capacity > IDLE_BUFFER_MAX) buffer_free(b);
+    size_t rest = b->size - (*done += size);
+    if (rest > *done) return;
+    if (rest) memcpy(b->data, b->data + *done, rest);
+    b->size = rest;
+    *done = 0;
+    if (!rest && b->capacity > IDLE_BUFFER_MAX) buffer_free(b);
 }
 
 static int64_t send_buffer(int fd, vel_buffer *b, size_t *done) {

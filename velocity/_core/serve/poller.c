@@ -61,6 +61,7 @@ static struct epoll_event watched(uint32_t key, uint32_t what) {
     struct epoll_event event = {.data.u32 = key};
     if (what & POLLER_READ) event.events |= EPOLLIN;
     if (what & POLLER_WRITE) event.events |= EPOLLOUT;
+    if (what & POLLER_ENDED) event.events |= EPOLLRDHUP;
     return event;
 }
 
@@ -116,7 +117,7 @@ int poller_wait(vel_poller *p, int64_t ns, poller_event out[POLLER_EVENTS]) {
         out[i] = (poller_event){events[i].data.u32, 0};
         if (what & EPOLLIN) out[i].what |= POLLER_READ;
         if (what & EPOLLOUT) out[i].what |= POLLER_WRITE;
-        if (what & (EPOLLHUP | EPOLLERR)) out[i].what |= POLLER_ENDED;
+        if (what & (EPOLLHUP | EPOLLRDHUP | EPOLLERR)) out[i].what |= POLLER_ENDED;
         if (out[i].key == POLLER_WOKEN) drain_wake(p);
     }
     return count < 0 ? 0 : count;
@@ -165,6 +166,7 @@ bool poller_watch(vel_poller *p, int fd, uint32_t key, uint32_t what, bool added
         while (p->count < key + 2) p->fds[p->count++].fd = -1;
     }
     short events = (short)((what & POLLER_READ ? POLLIN : 0) | (what & POLLER_WRITE ? POLLOUT : 0));
+    if (what & POLLER_ENDED) events |= POLLRDHUP;
     p->fds[key + 1] = (struct pollfd){.fd = fd, .events = events};
     return true;
 }
@@ -184,7 +186,7 @@ int poller_wait(vel_poller *p, int64_t ns, poller_event out[POLLER_EVENTS]) {
         out[count] = (poller_event){i ? i - 1 : POLLER_WOKEN, 0};
         if (what & POLLIN) out[count].what |= POLLER_READ;
         if (what & POLLOUT) out[count].what |= POLLER_WRITE;
-        if (what & (POLLHUP | POLLERR)) out[count].what |= POLLER_ENDED;
+        if (what & (POLLHUP | POLLRDHUP | POLLERR)) out[count].what |= POLLER_ENDED;
         if (!i) drain_wake(p);
         count++;
     }

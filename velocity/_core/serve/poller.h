@@ -25,9 +25,9 @@ void poller_close(vel_poller *p);
 /* Get the poller's own descriptors, at most 3, so that a forked child can close them. Returns their
  * number. */
 int poller_descriptors(const vel_poller *p, int out[3]);
-/* Watch a socket, or change its events. what 0: watch only for a hangup, if the system reports it.
- * Keys are small numbers. `added`: it is already watched. On failure returns false and sets
- * errno. */
+/* Watch a socket, or change its events. A reset is always reported, and with POLLER_ENDED in
+ * `what` so is a close behind unread input. Keys are small numbers. `added`: it is already watched.
+ * On failure returns false and sets errno. */
 bool poller_watch(vel_poller *p, int fd, uint32_t key, uint32_t what, bool added);
 /* Call it before the socket is closed. */
 void poller_remove(vel_poller *p, int fd, uint32_t key);

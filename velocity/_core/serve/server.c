@@ -29,16 +29,16 @@ static void take_done(vel_server *s) {
         next = job->next;
         s->held -= job->held;
         job->held = 0;  /* a job that is parked comes here again */
-        for (const vel_job *left = job->members; left; left = left->next) s->held -= left->held;
         if (job->mail) mail_replied(job->mail);
         if (!server_is_connected(s, job->slot, job->generation)) {
-            job_free(job);
+            if (job->is_burst) burst_free(s, job);
+            else job_free(job);
             continue;
         }
         vel_connection *c = &s->slots[job->slot];
         bool more = next && next->slot == job->slot && next->generation == job->generation;
-        if (job->members) c->stage = STAGE_GONE;  /* Python has failed to take them */
-        connection_reply(s, c, job);
+        if (job->is_burst) burst_return(s, c, job);
+        else connection_reply(s, c, job);
         if (!more) connection_advance(s, c);
     }
 }
@@ -163,6 +163,12 @@ bool server_has_stopped(vel_server *s) { return atomic_get_acquire(&s->stopped);
 
 bool server_is_connected(const vel_server *s, uint32_t slot, uint32_t generation) {
     return slot != NO_SLOT && atomic_get_seq(&s->slots[slot].generation) == generation;
+}
+
+/* If the descriptor is reused concurrently, the connection has ended anyway. */
+bool server_has_hung_up(const vel_server *s, const vel_job *job) {
+    int fd = job->slot == NO_SLOT ? -1 : atomic_get_acquire(&s->slots[job->slot].fd);
+    return fd < 0 || socket_has_hung_up(fd) || !server_is_connected(s, job->slot, job->generation);
 }
 
 void server_work_on(vel_server *s, const vel_job *job) { mark_enter(mark_of(s, job->slot)); }

@@ -36,6 +36,7 @@
 #define SERVER_SOCKETS_MAX 16u
 #define CONNECTIONS_MAX 10000u
 #define HANDSHAKES_MAX 1024u
+#define OUT_MAX ((size_t)1 << 20)  /* unsent bytes at which a connection's requests are paused */
 
 /* Payloads of FRAME_ERROR for the errors that the server itself reports. */
 typedef enum { REFUSE_STOPPING, REFUSE_WRONG, REFUSE_FULL, REFUSALS } server_refusal;
@@ -64,6 +65,8 @@ vel_status server_open(vel_handler *handler, vel_statements *statements,
                        const server_options *options, vel_server **out, vel_error *error);
 /* Whether the connection of a job is still open. It is false before EVENT_ENDED is queued. */
 bool server_is_connected(const vel_server *s, uint32_t slot, uint32_t generation);
+/* Whether its client has closed it, which the server thread may not have noticed yet. */
+bool server_has_hung_up(const vel_server *s, const vel_job *job);
 /* Attribute this thread's writes to the request, until server_reply. */
 void server_work_on(vel_server *s, const vel_job *job);
 

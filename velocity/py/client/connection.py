@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 import socket
+import struct
 from collections.abc import Callable
 from contextlib import suppress
 
@@ -33,7 +34,7 @@ from velocity.py.wire.frames import (
     MAILBOX,
     MULTIPLEX,
     RESULT,
-    Channel,
+    FramedSocket,
     FrameError,
     Message,
     framed,
@@ -66,7 +67,7 @@ class RequestFailed(Exception):
         return unavailable(problem, "unknown")
 
 
-class Connection(Channel):
+class Connection(FramedSocket):
     """A connection to a server. `probe` raises UnavailableError if the server is unresponsive."""
 
     def __init__(self, connected: socket.socket, text: str, probe: Callable[[], object]) -> None:
@@ -125,6 +126,9 @@ class Connection(Channel):
         try:
             self.probe()
         except VelocityError as error:  # also if the handle was closed, or a failover has failed
+            # A server that resumes must see the close at once, not behind the unsent requests.
+            with suppress(OSError):
+                self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
             raise RequestFailed(self, Failure.UNRESPONSIVE, reason(error)) from None
 
     def find_mailbox(self) -> Mailbox | None:

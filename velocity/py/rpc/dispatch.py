@@ -67,7 +67,7 @@ def execute(db: VelocityDB, call: WireCall, session: Session) -> Any:
     return method.invoke(handle, *args, **kwargs)
 
 
-def answer(
+def handle_call(
     db: VelocityDB, payload: bytes, session: Session, execute: Execute = execute
 ) -> tuple[int, bytes]:
     """Execute a CALL frame, on any thread. Return the reply's kind and payload; never raise."""
@@ -86,9 +86,9 @@ def reply_of(result: Any, failed: bool = False) -> tuple[int, bytes]:
     return RESULT, encoded({"value": result})
 
 
-def answer_documents(answers: FastPathHandler, kind: int, payload: bytes) -> tuple[int, bytes]:
+def handle_documents(handler: FastPathHandler, kind: int, payload: bytes) -> tuple[int, bytes]:
     """Execute a READ or an APPLY frame, with the errors that the database raises."""
     try:
-        return kind, answers.answer(kind, payload)
+        return kind, handler.answer(kind, payload)
     except Exception as error:
         return ERROR, encoded(error_data(error))

@@ -26,8 +26,7 @@ from velocity.py.embedded.collection import EmbeddedCollection, direct
 from velocity.py.language.arguments import id_range
 from velocity.py.rpc.backups import INTERRUPTED, BackupStream
 from velocity.py.rpc.cursors import ServedCursor, lost_cursor
-from velocity.py.rpc.watch_request import Changes, ServedWatch, WatchIsIdle, WatchRequest
-from velocity.py.rpc.watch_retention import retain_changes
+from velocity.py.rpc.watches import Changes, ServedWatch, WatchIsIdle, WatchRequest, retain_changes
 
 PAGE_BYTES = 4 << 20  # a page ends after this many bytes of documents
 RELEASED_CLUSTER_SETTINGS = "node_id", "listen", "peers", "metadata", "tls", "insecure"

@@ -21,7 +21,7 @@ from velocity.py.server.guard import Guard
 from velocity.py.server.permissions import UNRESTRICTED, authenticate
 from velocity.py.server.rejections import RejectionLog
 from velocity.py.server.welcome import core_welcome, welcome
-from velocity.py.wire.frames import WELCOME, Channel
+from velocity.py.wire.frames import WELCOME, FramedSocket
 from velocity.py.wire.handshake import check_hello
 
 if TYPE_CHECKING:
@@ -48,7 +48,7 @@ class NodeHooks(NamedTuple):
     cluster_id: Callable[[], int]
     batch: Callable[[bytes, Request], bool]
     flush: Callable[[], None]
-    link: Callable[[Channel, bytes, list[str] | None, Callable[[str], None]], None] | None
+    link: Callable[[FramedSocket, bytes, list[str] | None, Callable[[str], None]], None] | None
 
 
 class Client(NamedTuple):
@@ -59,12 +59,13 @@ class Client(NamedTuple):
     timeout: float | None = None
 
 
-def descriptor_shares() -> tuple[int, int]:
-    """Return the descriptors for clients and for handshakes. The rest is for files and nodes."""
+def connection_limits(relayed: bool) -> tuple[int, int]:
+    """Return limits on clients and handshakes, which leave descriptors to files and nodes."""
     limit = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
     limit = sys.maxsize if limit == resource.RLIM_INFINITY else limit
-    clients = min(RELAY_DESCRIPTORS * CLIENTS_MAX, limit - min(limit // 4, RESERVED_MAX))
-    return clients, (limit - clients) // 4
+    each = RELAY_DESCRIPTORS if relayed else 1
+    clients = min(CLIENTS_MAX, (limit - min(limit // 4, RESERVED_MAX)) // each)
+    return clients, (limit // each - clients) // 4
 
 
 class Clients:
@@ -84,7 +85,6 @@ class Clients:
         self._db, self._engine, self._node, self._shared = db, engine, node, shared
         self._tls = None if tls is None else endpoint_of(tls, server=True)
         self.relayed = self._tls is not None and not self._tls.in_core
-        self.descriptors = RELAY_DESCRIPTORS if self.relayed else 1  # of each connection
         self.rejections = RejectionLog()
         self._admitted: dict[int, Client] = {}  # by connection
         self._relays: weakref.WeakValueDictionary[int, Relay] = weakref.WeakValueDictionary()
@@ -103,12 +103,13 @@ class Clients:
             client = self._admitted.setdefault(request.connection, created)
             if not request.connected:  # `end` may have missed it
                 self.end(request)
-        return client if request.connected else None
+        relay = self._relays.get(request.connection) if self.relayed else None
+        return None if request.has_hung_up() or (relay and relay.has_hung_up()) else client
 
     def end(self, request: Request) -> Session | None:
         """Stop the calls of a closed connection, and return its session."""
         if relay := self._relays.get(request.connection):
-            relay.abort_handshake()
+            relay.release()
         if (client := self._admitted.pop(request.connection, None)) is None:
             return None
         client.guard.queries.stop()
@@ -149,14 +150,15 @@ class Clients:
         if self._node is None or self._node.link is None:
             raise PermissionDeniedError("this address does not serve cluster nodes")
         names = self._names(request)
-        self._relays.pop(request.connection, None)  # it outlasts the server
+        if relay := self._relays.pop(request.connection, None):  # it outlasts the server
+            relay.release()
         connected: Any = socket.socket(fileno=request.take_sockets()[0])
         connected.settimeout(stall_timeout)
         if filter := request.take_filter():
             from velocity.py.tls.socket import TLSSocket  # imports ssl
 
             connected = TLSSocket(connected, filter)
-        self._node.link(Channel(connected), request.payload, names, self._warning(request))
+        self._node.link(FramedSocket(connected), request.payload, names, self._warning(request))
 
     def _names(self, request: Request) -> list[str] | None:
         relay = self._relays.get(request.connection)
@@ -167,9 +169,7 @@ class Clients:
 
     def _check_capacity(self, secured: bool) -> None:
         """Raise ConnectionError, after which clients of every release try their next address."""
-        limit = CLIENTS_MAX
-        if secured or self._node:
-            limit = min(limit, descriptor_shares()[0] // self.descriptors)
+        limit = connection_limits(self.relayed)[0] if secured or self._node else CLIENTS_MAX
         if len(self._admitted) >= limit:
             raise ConnectionError(f"the server has reached its limit of {limit:,} connections")
 

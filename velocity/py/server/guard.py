@@ -15,9 +15,9 @@ from velocity.py.records.results import Health, level_of
 from velocity.py.rpc.dispatch import (
     Execute,
     WireCall,
-    answer,
-    answer_documents,
     execute,
+    handle_call,
+    handle_documents,
     parse,
     reply_of,
 )
@@ -42,7 +42,7 @@ class Guard:
         self._handles: dict[int, Collection] = {}  # by their numbers, which are not reused
 
     def allows(self, payload: bytes) -> bool:
-        """Return whether a CALL frame is allowed. If not, `answer` returns the reason."""
+        """Return whether a CALL frame is allowed. If not, `handle_call` returns the reason."""
         if self._is_admin:
             return True
         try:
@@ -51,20 +51,20 @@ class Guard:
             return False
         return True
 
-    def answer(self, payload: bytes, session: Session) -> tuple[int, bytes]:
+    def handle_call(self, payload: bytes, session: Session) -> tuple[int, bytes]:
         """Execute a CALL frame. Return the reply's kind and payload; never raise."""
-        return answer(self._db, payload, session, self._execute_limited)
+        return handle_call(self._db, payload, session, self._execute_limited)
 
-    def answer_documents(
+    def handle_documents(
         self, handler: FastPathHandler, kind: int, payload: bytes
     ) -> tuple[int, bytes]:
-        """Like `answer`, for a READ or an APPLY frame."""
+        """Like `handle_call`, for a READ or an APPLY frame."""
         if not self._permissions.allows(Role.READ_ONLY if kind == READ else Role.READ_WRITE):
             try:
                 self._authorize_documents(kind, int.from_bytes(payload[:4], "little"))
             except Exception as error:
                 return reply_of(error, failed=True)
-        return answer_documents(handler, kind, payload)
+        return handle_documents(handler, kind, payload)
 
     def _authorize(self, call: WireCall) -> None:
         for role, collection in requirements(call, self._default):

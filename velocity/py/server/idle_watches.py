@@ -17,7 +17,7 @@ from velocity._core.errors import VelocityError
 from velocity._core.waiting import Wait
 from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.rpc.dispatch import reply_of
-from velocity.py.rpc.watch_request import WatchRequest
+from velocity.py.rpc.watches import WatchRequest
 from velocity.py.runtime.threads import BackgroundThread, native_lock
 
 TICK = 0.025  # seconds until the thread notices the deadline of a new request

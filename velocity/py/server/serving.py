@@ -30,10 +30,10 @@ from velocity.py.embedded.backend import embedded_backend
 from velocity.py.rpc.deadline import serve_client
 from velocity.py.rpc.dispatch import reply_of
 from velocity.py.rpc.session import QueueIsIdle, Session
-from velocity.py.rpc.watch_request import WatchIsIdle
+from velocity.py.rpc.watches import WatchIsIdle
 from velocity.py.runtime.shutdown import stop_at_exit
 from velocity.py.runtime.threads import BackgroundThread, join_all, native_lock
-from velocity.py.server.clients import Client, Clients, NodeHooks, descriptor_shares
+from velocity.py.server.clients import Client, Clients, NodeHooks, connection_limits
 from velocity.py.server.idle_watches import IdleWatches
 from velocity.py.server.limits import RunningQueries
 from velocity.py.server.prepared_queries import PreparedQueries
@@ -108,7 +108,7 @@ class Server:
                 _refusals(),
                 stall_timeout=stall_timeout,
                 handshake_timeout=HANDSHAKE_TIMEOUT,
-                handshakes_max=descriptor_shares()[1] // self._clients.descriptors,
+                handshakes_max=connection_limits(self._clients.relayed)[1],
                 relays=self._clients.relayed,
                 forwards=forwards,
                 marks=marks,
@@ -180,19 +180,21 @@ class Server:
         join_all(threads + self._idle_watches.close() + self._clients.relay_threads(), GRACE)
         self._queries.statements.clear()
 
-    def _start(self, work: Callable[..., None], *args: object) -> None:
+    def _start(self, work: Callable[[], None], limited: bool = False) -> None:
         registered = Wait()
 
         def run() -> None:
             try:
                 self._core.register_thread()
                 registered.end()
-                work(*args)
+                work()
             finally:
                 with self._lock:
                     del self._threads[registered]
 
         with self._lock:
+            if limited and len(self._threads) >= THREADS_MAX:
+                return
             self._threads[registered] = BackgroundThread("velocity-serve", run)
         registered.wait(REGISTRATION)
 
@@ -243,9 +245,9 @@ class Server:
     def _handle_calls(self) -> None:
         while (request := self._next_call()) is not None:
             is_burst = request.kind == ON_BURST
-            if self._core.backlogged and (is_burst or len(self._threads) < THREADS_MAX):
+            if self._core.backlogged:
                 with contextlib.suppress(RuntimeError):  # at a thread limit, or during exit
-                    self._start(self._handle_calls)
+                    self._start(self._handle_calls, limited=not is_burst)
             if request.kind == RESULT:
                 self._queries.log_slow(request.payload, request.seconds)
                 request.finish()
@@ -275,7 +277,7 @@ class Server:
         """Begin a connection's requests in order. Those that a node batches finish later."""
         serve_client(client.timeout)
         node, allows = self._node, client.guard.allows
-        for position, request in enumerate(burst.take_members()):
+        for position, request in enumerate(iter(burst.next_member, None)):
             kind, payload = request.kind, request.payload
             if self._closed or not request.connected:
                 request.answer_later(ERROR, STOP_NOTICE)
@@ -293,7 +295,7 @@ class Server:
 
     def _execute(self, client: Client, kind: int, payload: bytes) -> tuple[int, bytes]:
         if kind == CALL:
-            return client.guard.answer(payload, client.session)
+            return client.guard.handle_call(payload, client.session)
         if self._node is None:
-            return client.guard.answer_documents(self._handler, kind, payload)
+            return client.guard.handle_documents(self._handler, kind, payload)
         return reply_of(QueryError("a cluster node accepts only CALL frames"), failed=True)

@@ -25,6 +25,8 @@ class TLSEndpoint(Certificates[TLSContext | ssl.SSLContext]):
     def _load(self, *paths: str) -> TLSContext | ssl.SSLContext:
         context = load_context(paths, self._server, self._check_hostname)  # explains any mistake
         if not self.in_core:
+            if self._server:
+                context.num_tickets = 0  # a resumed session would skip the certificate's validation
             return context
         ca, cert, key = map(os.fsencode, paths)
         try:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import _socket
 import contextlib
 import socket
 import ssl
@@ -9,6 +10,7 @@ import time
 from collections.abc import Callable, Sequence
 from typing import Any
 
+from velocity._core.waiting import Wait
 from velocity.py.runtime.forks import reset_on_fork
 from velocity.py.runtime.threads import BackgroundThread, native_lock
 from velocity.py.tls.errors import without_internals
@@ -27,19 +29,26 @@ class Relay:
     def __init__(
         self, sockets: Sequence[int], filter: Filter, timeout: float, warn: Callable[[str], None]
     ) -> None:
-        native: Any = socket.SocketType  # under gevent, `socket.socket` is bound to one thread
+        native: Any = _socket.socket  # under gevent, `socket.socket` is bound to one thread
         self._network, self._server = (native(fileno=each) for each in sockets)
         self._network.settimeout(timeout)
         self._server.settimeout(None)
         self.filter, self._client, self._warn = filter, TLSSocket(self._network, filter), warn
         self._lock = native_lock()  # keeps the descriptors from being reused during a shutdown
+        self._released, self._timeout = Wait(), timeout
         reset_on_fork(self, Relay._close)
         self.thread = BackgroundThread("velocity-relay", self._run)
 
-    def abort_handshake(self) -> None:
-        """Call it when the server has closed its side, which only a handshake would not notice."""
+    def release(self) -> None:
+        """Call it when the server has closed the connection, or has handed it over."""
+        self._released.end()
         if not self.filter.established:
             self._shut_down()
+
+    def has_hung_up(self) -> bool:
+        """Whether the client has closed its socket, which the server cannot poll itself."""
+        with self._lock:
+            return self._network.fileno() < 0 or self._client.readiness.has_hung_up()
 
     def _run(self) -> None:
         replies = None
@@ -64,8 +73,7 @@ class Relay:
                 data = self._client.recv(CHUNK_SIZE)
             except TimeoutError:
                 continue  # it is idle. After a keepalive failure, the next call returns the end
-            # The server discards the requests of a client that has hung up, but cannot see that.
-            if not data or self._client.readiness.has_hung_up():
+            if not data or self.has_hung_up():
                 return
             with contextlib.suppress(ConnectionError):  # its last replies are still to be copied
                 self._server.sendall(data)
@@ -74,6 +82,8 @@ class Relay:
         with contextlib.suppress(OSError):
             while data := self._server.recv(CHUNK_SIZE):
                 self._client.sendall(data)
+            self._network.shutdown(socket.SHUT_WR)
+            self._released.wait(self._timeout)  # the server decides how long the client may read
         self._shut_down()
 
     def _linger(self) -> None:

@@ -26,9 +26,9 @@ _RETIRED = {"mailbox_queries": MAILBOX_CALLS}
 OFFERED: tuple[str, ...] = (EDITS, LIMITS, RENAMES)
 
 
-def features_of(about: Mapping[str, Any]) -> Features:
+def features_of(server_info: Mapping[str, Any]) -> Features:
     """Return the features in a WELCOME. The earliest releases list none."""
-    listed = about.get("features")
+    listed = server_info.get("features")
     if type(listed) is not list:
         return frozenset()
     return frozenset(_RETIRED.get(each, each) for each in listed if type(each) is str)

@@ -64,7 +64,7 @@ def _fragments(request: int, kind: int, payload: bytes) -> Iterator[bytes | memo
         yield fragment
 
 
-class Channel:
+class FramedSocket:
     """Messages over a connected socket. One thread at a time may send, and one may receive."""
 
     def __init__(self, connected: socket.socket) -> None:

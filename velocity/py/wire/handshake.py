@@ -79,12 +79,14 @@ def read_welcome(kind: int, payload: bytes) -> dict[str, Any]:
             f"{PROTOCOL}. Upgrade whichever has the older release"
         )
     try:
-        about = decoded(payload if refused else payload[WELCOME_HEAD.size :])
+        server_info = decoded(payload if refused else payload[WELCOME_HEAD.size :])
     except ValueError:
         raise invalid from None
-    if not about.keys() >= ({"type"} if refused else {"instance", "calls_only", "storage_mode"}):
+    if not server_info.keys() >= (
+        {"type"} if refused else {"instance", "calls_only", "storage_mode"}
+    ):
         raise invalid
     if refused:
-        error = error_of(about)
+        error = error_of(server_info)
         raise shutting_down() if getattr(error, "code", None) == "shutting_down" else error
-    return about
+    return server_info

@@ -49,6 +49,8 @@ cdef class Request:
     cdef readonly uint64_t connection
     cdef readonly double seconds
     cdef bint _begun
+    cdef Request _burst  # that it is a member of
+    cdef size_t _replied  # in a burst: the bytes of its members' replies
 
     def __dealloc__(self):
         self.finish()
@@ -66,6 +68,9 @@ cdef class Request:
     @property
     def connected(self):
         return server_is_connected(self.server.s, self.connection >> 32, <uint32_t>self.connection)
+
+    def has_hung_up(self):
+        return server_has_hung_up(self.server.s, self._job())
 
     def begin(self):
         self._begun = True
@@ -90,6 +95,8 @@ cdef class Request:
     def answer_later(self, int kind, bytes payload not None):
         cdef vel_job *job = self._job()
         self.job = NULL
+        if self._burst is not None:
+            self._burst._replied += len(payload)
         server_reply_later(self.server.s, job, kind, <const char *>payload, len(payload))
 
     cpdef finish(self):
@@ -104,15 +111,15 @@ cdef class Request:
         else:
             server_reply(self.server.s, job, 0, NULL, 0)
 
-    def take_members(self):
+    def next_member(self):
         cdef vel_job *burst = self._job()
-        cdef list members = []
-        while burst.members != NULL:
-            member = request_of(self.server, burst.members)
-            member._begun = True  # its client must get a reply
-            burst.members = burst.members.next
-            members.append(member)
-        return members
+        burst.resumes = burst.members != NULL and self._replied >= <size_t>OUT_MAX
+        if burst.members == NULL or burst.resumes:
+            return None
+        cdef Request member = request_of(self.server, burst.members)
+        member._burst, member._begun = self, True  # its client must get a reply
+        burst.members = burst.members.next
+        return member
 
     # --- handshakes ---
 

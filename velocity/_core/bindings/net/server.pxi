@@ -36,6 +36,7 @@ cdef extern from "serve/job.h" nogil:
     ctypedef struct vel_job:
         vel_job *next
         vel_job *members
+        c_bool resumes
         vel_arrival *arrival
         const vel_roles *roles
         uint32_t slot, generation
@@ -49,7 +50,7 @@ cdef extern from "serve/server.h" nogil:
     ctypedef enum server_queue:
         SERVER_CALLS, SERVER_CONTROL
     enum:
-        REFUSALS, SERVER_SOCKETS_MAX, CONNECTIONS_MAX, HANDSHAKES_MAX
+        REFUSALS, SERVER_SOCKETS_MAX, CONNECTIONS_MAX, HANDSHAKES_MAX, OUT_MAX
         EVENT_ENDED, EVENT_WARNING, EVENT_ACCEPTED, EVENT_BURST
     ctypedef struct vel_mark:
         uint64_t seq
@@ -69,6 +70,7 @@ cdef extern from "serve/server.h" nogil:
     vel_status server_open(vel_handler *handler, vel_statements *statements,
                            const server_options *options, vel_server **out, vel_error *error)
     bint server_is_connected(const vel_server *s, uint32_t slot, uint32_t generation)
+    bint server_has_hung_up(const vel_server *s, const vel_job *job)
     void mark_leave()
     void server_work_on(vel_server *s, const vel_job *job)
     vel_job *server_take(vel_server *s, server_queue queue, int64_t ns)

@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, Any, TypeVar, cast, overload
 
 from velocity._core.document import Document
 from velocity._core.engine import check_write
-from velocity._core.errors import NotFoundError, SchemaError
+from velocity._core.errors import NOTHING_CHANGED, NotFoundError, SchemaError
 from velocity._core.foreign import TimeToLive
 from velocity._core.limits import within
 from velocity._core.usage import forwarder
@@ -608,7 +608,7 @@ def _validated(convert: Callable[[Document], T], document: Document) -> T:
     try:
         return convert(document)
     except SchemaError as error:
-        error.args = (f"{error}\nNothing was changed. Fix or delete it through `untyped`",)
+        error.amend(effect=NOTHING_CHANGED, remedy="Fix or delete it through `untyped`")
         raise
 
 

@@ -18,7 +18,7 @@ from velocity.py.cluster.raft.versions import CODECS, supported_versions
 from velocity.py.config.access import Grant, may_be_node
 from velocity.py.runtime.threads import BackgroundThread, join_all
 from velocity.py.tls.errors import without_internals
-from velocity.py.wire.frames import PEER, Channel, FrameError
+from velocity.py.wire.frames import PEER, FramedSocket, FrameError
 from velocity.py.wire.values import decoded, encoded
 
 CLOSE_TIMEOUT = 5.0  # seconds that closing waits for the threads
@@ -30,11 +30,11 @@ class IncomingLinks:
     def __init__(self, node: Node, grants: Sequence[Grant] | None) -> None:
         self._node, self._grants = node, grants
         self._lock = threading.Lock()  # guards the next two
-        self._threads: dict[Channel, BackgroundThread] = {}
+        self._threads: dict[FramedSocket, BackgroundThread] = {}
         self._closed = False
 
     def add(
-        self, link: Channel, hello: bytes, names: list[str] | None, warn: Callable[[str], None]
+        self, link: FramedSocket, hello: bytes, names: list[str] | None, warn: Callable[[str], None]
     ) -> None:
         """Receive a peer's messages until it disconnects. See NodeHooks.link."""
 
@@ -62,7 +62,7 @@ class IncomingLinks:
                     link.socket.shutdown(socket.SHUT_RDWR)
         join_all(threads, CLOSE_TIMEOUT)
 
-    def _receive(self, link: Channel, hello: bytes, names: list[str] | None) -> None:
+    def _receive(self, link: FramedSocket, hello: bytes, names: list[str] | None) -> None:
         info = decoded(hello)
         peer = str(info.get("from"))
         try:

@@ -489,7 +489,7 @@ class Node(Driver):
             if (now := steady_clock()) >= last_check + TIMEOUT_CHECK_INTERVAL:
                 last_check = now
                 for queue in (self.writes, self.reads):
-                    queue.line.wake_next()  # in case a thread died before waking the next one
+                    queue.waiters.wake_next()  # in case a thread died before waking the next one
                     queue.fail([c for c in queue.calls() if c.deadline < now and not c.answered])
             if now >= last_update + CLOCK_INTERVAL:
                 last_update = now
@@ -644,7 +644,7 @@ class Node(Driver):
 def _wait_for(call: PendingRequest, queue: ProposalQueue | ReadQueue, timeout: float) -> Reply:
     """Wait for the reply to a thread's call, and return or raise it."""
     try:
-        queue.line.wait(call.request, bounded(timeout))
+        queue.waiters.wait(call.request, bounded(timeout))
     finally:
         if not call.answered:  # after the timeout, or an exception from a signal handler
             queue.fail([call])

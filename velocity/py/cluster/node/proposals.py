@@ -64,7 +64,7 @@ class ProposalQueue:
         self._in_flight: dict[int, _Proposal] = {}
         self._session, self._number = secrets.randbits(63), 0
         self._replies = Replies(self.wake_if_due)
-        self.line = self._replies.line
+        self.waiters = self._replies.waiters
         self._pause: tuple[str, float] | None = None  # its holder, and when it ends
         self._exempt: bytes | None = None  # the call that may be proposed during the pause
 
@@ -82,7 +82,7 @@ class ProposalQueue:
         return (
             count > 0
             and in_flight < IN_FLIGHT_MAX
-            and not self.line.should_delay(count, in_flight > 0)
+            and not self.waiters.should_delay(count, in_flight > 0)
         )
 
     @property

@@ -39,7 +39,7 @@ class ReadQueue:
         self._shared: set[int] = set()  # the barriers that depend on the leader
         self._ready: deque[list[ServedRead]] = deque()
         self._replies = Replies(no_op)
-        self.line = self._replies.line
+        self.waiters = self._replies.waiters
 
     @property
     def busy(self) -> bool:

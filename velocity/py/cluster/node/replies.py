@@ -16,7 +16,7 @@ class Replies:
 
     def __init__(self, on_all_awake: Callable[[], object]) -> None:
         """`on_all_awake` is called when all threads that received a reply are running."""
-        self.line = WakeQueue(on_all_awake)
+        self.waiters = WakeQueue(on_all_awake)
         self._lock = threading.Lock()  # guards PendingRequest.answered
 
     def deliver(self, calls: Iterable[PendingRequest], replies: Iterable[Reply]) -> None:
@@ -25,7 +25,7 @@ class Replies:
             places = answer_calls(calls, replies)
         for place, answered in places.items():
             if place is None:
-                self.line.wake([call.request for call in answered])
+                self.waiters.wake([call.request for call in answered])
             elif isinstance(place, SocketServer):
                 for call in answered:
                     call.request.answer_later(*encode_reply(call.reply))

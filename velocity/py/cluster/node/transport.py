@@ -19,7 +19,7 @@ from velocity.py.cluster.raft.versions import CODECS
 from velocity.py.config.tls import TLSConfig, endpoint_of
 from velocity.py.tls.errors import without_internals
 from velocity.py.wire.addresses import address_of
-from velocity.py.wire.frames import FRAGMENT_SIZE, PEER, Channel, FrameError, framed
+from velocity.py.wire.frames import FRAGMENT_SIZE, PEER, FramedSocket, FrameError, framed
 from velocity.py.wire.values import decoded, encoded
 
 logger = logging.getLogger("velocity")
@@ -116,7 +116,7 @@ class Transport:
         for connection in connections:
             connection.thread.join()
 
-    def connect(self, connection: _PeerConnection) -> tuple[Channel, int]:
+    def connect(self, connection: _PeerConnection) -> tuple[FramedSocket, int]:
         """Connect and shake hands.
 
         Returns the channel and its protocol version. Raises OSError or FrameError.
@@ -126,7 +126,7 @@ class Transport:
             connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, TCP_TIMEOUT_MS)
         if self._tls is not None:
             connected = self._tls.wrap_socket(connected, server_hostname=connection.address.host)
-        channel = Channel(connected)
+        channel = FramedSocket(connected)
         check_certificate(channel.peer_names(), connection.peer)
         hello = {**self._hello(connection.peer), "from": self._name, "to": connection.peer}
         channel.send(0, PEER, encoded(hello))
@@ -148,7 +148,7 @@ class _PeerConnection:
         self.error: str | None = "no response yet"
         self._queue: deque[Message] = deque(maxlen=QUEUED_MAX)
         self._send_lock = threading.Lock()  # guards the following attributes
-        self._channel: Channel | None = None
+        self._channel: FramedSocket | None = None
         self._version = 0  # protocol version of the channel
         self._unsent = b""  # the remainder of a partially sent message
         self._wakeup = threading.Event()

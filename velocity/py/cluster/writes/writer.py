@@ -32,7 +32,7 @@ from velocity.py.rpc.session import Session
 from velocity.py.wire.frames import MESSAGE_MAX
 from velocity.py.wire.values import call_encoder, decoded
 
-TURNS = 64  # locks that the collections share, by their numbers
+LOCKS = 64  # locks that the collections share, by their numbers
 
 
 class Writer:
@@ -41,7 +41,7 @@ class Writer:
     def __init__(self, node: Node, config: Config) -> None:
         self.proposer = Proposer(node, config)
         self.claims = Claims(self.proposer)
-        self._turns = [threading.Lock() for _ in range(TURNS)]
+        self._locks = [threading.Lock() for _ in range(LOCKS)]
 
     def write(
         self,
@@ -131,8 +131,8 @@ class Writer:
         args: Sequence[Any],
         kwargs: Mapping[str, Any],
     ) -> Any:
-        turn = self._turns[0 if collection is None else collection._number % TURNS]
-        attempts = Attempts(self.proposer, method.name, turn)
+        lock = self._locks[0 if collection is None else collection._number % LOCKS]
+        attempts = Attempts(self.proposer, method.name, lock)
         with closing(EffectsBackend(self.proposer, self.claims, attempts)) as backend:
             if collection is None:
                 call = WireCall(method, None, [*args], {**kwargs})

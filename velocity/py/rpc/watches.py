@@ -1,15 +1,23 @@
-"""WatchRequest: a client's request for the next changes of its watch."""
+"""A client's watch, and its requests for the next changes."""
 
 from __future__ import annotations
 
 import time
 from typing import Any
 
+from velocity._core.engine import ChangeReader, CollectionBase
+from velocity._core.errors import VelocityError
+from velocity._core.waiting import Wait
 from velocity.py.api.watch import Watch
 from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.records.change_event import ChangeEvent
+from velocity.py.runtime.threads import BackgroundThread, native_lock
 
 WAIT_MAX = 1.0  # maximum seconds until a request is answered
+RETENTION = 10.0  # seconds
+
+_retained: dict[Any, Wait] = {}  # by engine; ends the retention early
+_lock = native_lock()  # guards _retained
 
 Position = tuple[int, int | None]  # sequence number, and position in the batch or None
 Changes = tuple[list[ChangeEvent], int, Position]  # events, sequence number read, new position
@@ -73,3 +81,31 @@ class WatchIsIdle(BaseException):
 
     def __init__(self, request: WatchRequest) -> None:
         self.request = request
+
+
+def retain_changes(collection: CollectionBase) -> None:
+    """Let a client that has disconnected resume within RETENTION seconds.
+
+    A memory-only database keeps its changes only while it is being watched.
+    """
+    engine: Any = collection._engine.root
+    if engine.data_dir is not None:
+        return  # its log retains them
+    try:
+        reader = ChangeReader(collection)
+    except VelocityError:  # for example, the database is closed
+        return
+    replaced = Wait()
+    with _lock:
+        before, _retained[engine] = _retained.get(engine), replaced
+    BackgroundThread("velocity-retain_changes", _retain, engine, reader, replaced)
+    if before is not None:
+        before.end()
+
+
+def _retain(engine: Any, reader: ChangeReader, replaced: Wait) -> None:
+    replaced.wait(RETENTION)
+    with _lock:
+        if _retained.get(engine) is replaced:
+            del _retained[engine]
+    reader.stop()
