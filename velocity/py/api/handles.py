@@ -140,7 +140,7 @@ class CollectionEntry:
 
     def __init__(self, handle: Collection) -> None:
         self.handle = handle
-        self.queue: QueueState | None = None
+        self.queues: list[QueueState] = []  # new handles share the first
         self.wrappers: dict[object, Any] = {}  # the AsyncCollection of each asyncio database
 
     def is_for(self, handle: Collection) -> bool:
@@ -151,8 +151,8 @@ class CollectionEntry:
         )
 
     def close(self, error: Callable[[], Exception]) -> None:
-        if self.queue is not None:
-            self.queue.close(error)
+        for queue in self.queues:
+            queue.close(error)
 
 
 class CollectionEntries:

@@ -68,16 +68,15 @@ def _state(db: VelocityDB, name: str, level: Consistency | None, create: bool) -
     if level not in (None, jobs.consistency):
         db.create_collection(name, consistency=level, if_not_exists=True)  # raises
     entry = db._entries.of(jobs)
-    if (state := entry.queue) is None:
+    if not entry.queues:
         _reject_eventual(name, jobs.consistency)
         if _missing_indexes(jobs):
             if not create:
                 raise _not_found(name)
             _create_indexes(db, jobs)
-        made = QueueState(db, jobs)
-        with db._entries.lock:
-            state = entry.queue = entry.queue or made
-    if create:  # already now, because a handshake needs the owner's GIL
+        entry.queues.append(QueueState(db, jobs))
+    state = entry.queues[0]
+    if create:  # already now, because a handshake needs the server's GIL
         state.prepare_renewals()
     return state
 

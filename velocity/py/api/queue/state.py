@@ -17,6 +17,7 @@ from velocity._core.errors import (
     PermissionDeniedError,
     QueryTimeoutError,
     UnavailableError,
+    database_closed,
 )
 from velocity._core.limits import Limits
 from velocity.py.api.queue.arguments import SECOND
@@ -100,7 +101,7 @@ class Renewal:
 class QueueState:
     """Thread-safe. It refers to its database weakly, and its threads end when it is freed."""
 
-    def __init__(self, db: object, jobs: Collection) -> None:
+    def __init__(self, db: Any, jobs: Collection) -> None:
         self.db, self.jobs = weakref.ref(db), jobs
         self._lock = native_lock()
         self._closed: Callable[[], Exception] | None = None  # makes the error of later calls
@@ -124,6 +125,7 @@ class QueueState:
     def store(self) -> JobStore:
         detect_fork()
         if (store := self._store) is None:
+            self._reopen()
             with self._lock:
                 self._check_open()
                 self._store = store = self._store or self.jobs._job_store()
@@ -148,6 +150,13 @@ class QueueState:
                 self._stop_renewal.atexit = False
                 self._renewer = renewal.renewer
             return self._renewer
+
+    def _reopen(self) -> None:
+        """A handle can become valid again, if its collection gets its name back."""
+        if self._closed not in (None, database_closed) and (db := self.db()) is not None:
+            if not self.jobs._stale:
+                db._entries.of(db._handle(self.jobs.name)).queues.append(self)
+                self._closed, self._is_prepared = None, False
 
     def _check_open(self) -> None:
         if self._closed is not None:
