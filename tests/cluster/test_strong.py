@@ -15,7 +15,7 @@ from support.waiting import DEADLINE, eventually, join, wait_until_closed
 from velocity import ClusterConfig
 from velocity.py.cluster.node import node
 from velocity.py.cluster.replicated import ReplicatedCollection
-from velocity.py.server import threads
+from velocity.py.server import serving
 
 
 @pytest.fixture
@@ -229,9 +229,10 @@ def test_write_reported_as_not_applied_is_never_applied(tmp_path):
         assert jobs.get("a", consistency="local") is None
 
 
+@pytest.mark.slow
 def test_waiting_calls_do_not_block_node_shutdown(tmp_path, monkeypatch):
     """A client writes without a majority, and would wait for an hour."""
-    monkeypatch.setattr(threads, "GRACE", 0.1)
+    monkeypatch.setattr(serving, "GRACE", 0.1)
     with Cluster(tmp_path, 2, timeout=3600) as cluster:
         one = cluster.nodes["n1"]
         one.create_collection("jobs", consistency="strong")

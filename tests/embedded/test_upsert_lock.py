@@ -5,6 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 import velocity
+from support.waiting import DEADLINE
 from velocity.py.runtime.locks import shared_lock
 
 
@@ -12,7 +13,7 @@ def upsert_in_thread(collection, timeout):
     with ThreadPoolExecutor(1) as pool:
         arguments = {"k": 1}, {"$inc": {"n": 1}}
         call = pool.submit(collection.update_where, *arguments, upsert=True, timeout=timeout)
-        return call.result()
+        return call.result(DEADLINE)
 
 
 def test_upsert_does_not_wait_for_other_collections():

@@ -54,7 +54,7 @@ def test_a_queue_ends_with_its_collection(handles, end):
         waiting = threads.submit(pytest.raises, velocity.NotFoundError, queue.claim, wait=DEADLINE)
         eventually(lambda: queue._state._waits)
         ENDS[end](db, other)
-        waiting.result()
+        waiting.result(DEADLINE)
     del waiting
     for call in (queue.claim, job.done):
         with pytest.raises(velocity.NotFoundError):

@@ -11,8 +11,10 @@ from support.certificates import HOST, Authority
 from support.cluster.clusters import free_ports
 from support.processes.owner import Owner
 from support.serving import Caller
-from support.waiting import DEADLINE, eventually, wait_until_set
+from support.waiting import DEADLINE, eventually, receive, wait_until_set
+from velocity.py.client.connection import RequestFailed
 from velocity.py.rpc.session import HANDLERS
+from velocity.py.server import clients
 from velocity.py.wire.frames import CALL, RESULT, framed
 from velocity.py.wire.values import encoded
 
@@ -27,9 +29,11 @@ def blocked(tmp_path, monkeypatch, tls_mode):
         velocity.connect(address, tls=tls, timeout=DEADLINE) as client,
     ):
         db.create_collection("items", consistency="strong")
-        monkeypatch.setitem(HANDLERS, "owner", lambda *_: wait_until_set(release))
+        begun = threading.Event()
+        monkeypatch.setitem(HANDLERS, "owner", lambda *_: begun.set() or wait_until_set(release))
         connection = client._backend.pool.take()
         connection.send(3, CALL, encoded({"method": "owner"}))
+        wait_until_set(begun)
         yield db, connection, release
         release.set()
 
@@ -56,6 +60,22 @@ def test_a_node_discards_the_waiting_writes_of_a_client_that_has_hung_up(blocked
     connection.close()
     eventually(lambda: db._backend.server.clients == 0)
     release.set()
+    assert db["items"].put("a", {}) == 1
+
+
+def test_a_close_after_a_failed_probe_overtakes_the_unsent_requests(blocked, monkeypatch, tls_mode):
+    db, connection, release = blocked
+    send_puts(db, connection, 1200)
+    assert connection.write_now(framed(3, CALL, bytes(100_000)) * 300)
+    monkeypatch.setattr(clients, "CLIENTS_MAX", 0)  # which fails the probe
+    connection.probe.func.__self__.timeout = 0
+    with pytest.raises(RequestFailed):
+        connection.check_alive()
+    connection.close()
+    if tls_mode == "core":  # a blocked relay is polled only when a request is about to begin
+        eventually(lambda: db._backend.server.clients == 0)
+    release.set()
+    eventually(lambda: db._backend.server.clients == 0)
     assert db["items"].put("a", {}) == 1
 
 
@@ -91,5 +111,5 @@ before = size()
                 for _ in range(10):
                     reader.socket.sendall(requests)
                     for _ in range(100 * 100_000 // 200):  # slower than the server
-                        assert reader.socket.recv(200)
+                        assert receive(reader.socket, 200)
                     owner.do("assert size() - before < 20e6, size() - before")

@@ -62,18 +62,23 @@ def test_client_errors_match_embedded_errors(served):
 
 @pytest.mark.parametrize(
     "kind",
-    [each for each in vars(errors).values() if type(each) is type],
+    [each for each in vars(errors).values() if type(each) is type and issubclass(each, Exception)],
     ids=lambda kind: kind.__name__,
 )
 def test_each_error_type_round_trips(kind):
     error = kind("what is wrong")
     there = error_of(decoded(encoded(error_data(error))))
-    assert (type(there), str(there), there.args, vars(there)) == (
+    assert (type(there), str(there), there.args, attributes_of(there)) == (
         kind,
         str(error),
         error.args,
-        vars(error),
+        attributes_of(error),
     )
+
+
+def attributes_of(error):
+    names = {*vars(error), *velocity.VelocityError.__annotations__}
+    return {name: getattr(error, name, None) for name in names}
 
 
 def test_watch_is_closed_with_its_client(served):

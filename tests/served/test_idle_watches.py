@@ -102,7 +102,7 @@ def test_an_idle_watch_follows_the_writes_to_other_collections(database):
         other.request()
         eventually(lambda: waiting(server) == 2)
         db["b"].put("x", {})
-        watches = [session.watch for session, _ in server._sessions.values()]
+        watches = [each.session.watch for each in server._clients.all()]
         eventually(lambda: all(each._reader.sequence == db.stats().sequence for each in watches))
 
 

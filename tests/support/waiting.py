@@ -103,11 +103,11 @@ def accept(listener: socket.socket) -> socket.socket:
     return connection
 
 
-def receive(connection: socket.socket) -> bytes:
+def receive(connection: socket.socket, size: int = 65536) -> bytes:
     """The next bytes from a socket, or b"" once the peer has closed it."""
     connection.settimeout(DEADLINE)
     try:
-        return connection.recv(65536)
+        return connection.recv(size)
     except TimeoutError:  # an OSError, which callers take for a closed connection
         raise AssertionError(f"the peer neither sent nor closed for {DEADLINE} s") from None
 

@@ -45,7 +45,11 @@ class VelocityError(Exception):
             self.amend(**attributes)
 
     def amend(self: E, **attributes: Any) -> E:
-        """Set attributes, compose the message from them, and return the error."""
+        """Set attributes, compose the message from them, and return the error.
+
+        Args:
+            **attributes: The new values, by name.
+        """
         vars(self)["problem"] = self.problem  # before the message changes
         for name, value in attributes.items():
             if not hasattr(self, name):
@@ -63,7 +67,12 @@ class VelocityError(Exception):
 
     @classmethod
     def from_error(cls: type[E], error: Exception | str, prefix: str = "") -> E:
-        """Return an error of this class with the attributes of another, and `prefix` before it."""
+        """Return an error of this class with the attributes of another.
+
+        Args:
+            error: The other error, or a message.
+            prefix: Text to put before its problem.
+        """
         if not isinstance(error, VelocityError):
             return cls(f"{prefix}{error}")
         parts = {name: getattr(error, name) for name in _PARTS}

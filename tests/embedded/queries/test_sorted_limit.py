@@ -104,7 +104,7 @@ def test_the_walk_is_tried_again_after_it_was_abandoned(shop, orders):
     orders.find_one(gone, "-at")
     orders.put("back", {**gone, "at": COUNT})
     try:
-        counts = [examined(shop, orders.find_one, gone, "-at")[0] for _ in range(50)]
+        counts = [examined(shop, orders.find_one, gone, "-at")[0] for _ in range(70)]
     finally:
         orders.delete("back")
     assert counts[-1] == 1

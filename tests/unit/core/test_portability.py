@@ -36,7 +36,8 @@ def test_no_extension_needs_static_thread_local_storage():
 
 
 SMALL_STACKS = """
-import ctypes, logging, socket, sys, threading, velocity
+import ctypes, errno, logging, os, sys, threading, velocity
+from velocity._core.engine import fault_set
 
 libc, attributes = ctypes.CDLL(None), ctypes.create_string_buffer(128)
 assert libc.pthread_attr_init(attributes) == 0
@@ -53,10 +54,11 @@ class Handler(logging.Handler):
         handled.set()
 
 logging.getLogger("velocity").addHandler(Handler())
-with velocity.open() as db, velocity.serve(db, "unix:socket"), socket.socket(socket.AF_UNIX) as client:
-    client.connect("socket")
-    client.sendall(bytes([255]) * 100)  # the core logs this from a thread of its own
-    handled.wait()
+jobs = velocity.open("data").create_collection("jobs")
+fault_set("commit", 0, errno.EIO)
+jobs.put("a", {})  # the flusher fails to sync it, and the core logs that from a thread of its own
+handled.wait()
+os._exit(0)
 """
 
 
