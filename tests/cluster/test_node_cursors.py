@@ -32,7 +32,7 @@ def test_cursors_at_each_level_and_after_a_failover(tmp_path):
                         assert [each["n"] for each in cursor] == list(range(COUNT))
         with velocity.connect(*addresses, timeout=DEADLINE) as client:
             cursor = client["strong"].cursor(batch_size=3)
-            serving = cursor._batches._conversation._line._connection.text
+            serving = cursor._batches._conversation._dedicated._connection.text
             cluster.stop("n1" if serving == addresses[0] else "n2")
             with pytest.raises(UnavailableError, match="the cursor was lost"):
                 list(cursor)

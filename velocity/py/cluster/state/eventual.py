@@ -18,7 +18,12 @@ from typing import Any
 
 from velocity._core.document import Document
 from velocity._core.engine import records_of, set_schema
-from velocity._core.errors import ConsistencyError, NotFoundError, SchemaError
+from velocity._core.errors import (
+    ConsistencyError,
+    NotFoundError,
+    SchemaError,
+    collection_dropped_error,
+)
 from velocity._core.suggestions import similar
 from velocity.py.api.backend import Op
 from velocity.py.api.collection import Collection
@@ -223,7 +228,9 @@ class EventualDatabase(VelocityDB):
 
     def clock_records(self, name: str) -> EmbeddedCollection:
         """The companion collection with a collection's clock records."""
-        return self.backend.clock_records[name]
+        if (records := self.backend.clock_records.get(name)) is None:
+            raise collection_dropped_error(name)  # concurrently with the sender
+        return records
 
     @property
     def numbers(self) -> dict[str, int]:
