@@ -238,8 +238,9 @@ def test_sighup_reloads_the_certificates(tmp_path):
         assert "data is stored" in process.stderr.readline()
         old.key.write_text("invalid")
         process.send_signal(signal.SIGHUP)
-        assert "cannot reload the TLS certificates" in process.stderr.readline()
-        assert "web UI: the previous certificate stays in use" in process.stderr.readline()
+        logged = process.stderr.readline() + process.stderr.readline()
+        assert "cannot reload the TLS certificates" in logged
+        assert "web UI: the previous certificate stays in use" in logged
         shutil.copytree(tmp_path / "new", tmp_path / "old", dirs_exist_ok=True)
         process.send_signal(signal.SIGHUP)
         with velocity.connect(address, tls=new, timeout=DEADLINE) as client:
