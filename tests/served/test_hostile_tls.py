@@ -209,7 +209,12 @@ def test_weaker_handshakes_are_rejected(site, fault):
 
 
 def test_no_session_can_be_resumed(site):
-    assert not site.greeted().filter._tls.session.has_ticket
+    """No ticket precedes the first reply. Reading `session` instead would leak it in CPython."""
+    client = site.open()
+    client.channel.socket.handshake()
+    client.send(0, HELLO, hello(bytes(16)))
+    records = receive(client.socket)
+    assert client.filter.decrypt(records[: 5 + int.from_bytes(records[3:5], "big")])
 
 
 def test_close_notify_ends_the_connection_without_a_warning(site, caplog):
