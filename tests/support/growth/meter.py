@@ -11,7 +11,6 @@ import sysconfig
 import threading
 from collections.abc import Callable
 from pathlib import Path
-from types import FrameType
 
 from support.growth.counts import TOLERANCE, Counts
 from support.waiting import DEADLINE
@@ -20,7 +19,7 @@ from velocity._core import engine
 # Without the GIL, Python's objects cannot be allocated with malloc.
 SEES_PYTHON_MEMORY = not sysconfig.get_config_var("Py_GIL_DISABLED")
 # The threads that execute calls. The others run on timers, so their Python calls depend on time.
-WORKERS = "MainThread", "velocity-serve", "velocity-connection", "velocity-apply"
+WORKERS = "MainThread", "velocity-serve", "velocity-apply"
 
 
 def build(directory: Path) -> dict[str, str]:
@@ -39,15 +38,12 @@ class Meter:
         self._library = ctypes.PyDLL(os.environ["LD_PRELOAD"])
         engine.work_count_start()
         threading.setprofile(self._profile_thread)
-        self._profile_thread(sys._getframe())
+        self._profile_thread()
 
-    def _profile_thread(self, frame: FrameType, *event: object) -> None:
+    def _profile_thread(self, *event: object) -> None:
         """Replace this profiler with that of meter.c, or remove it."""
-        name, code = threading.current_thread().name, frame.f_code
-        if name == "velocity-connection" and code.co_name not in ("_admit_client", "_admit_peer"):
-            return  # the handshake has yet to show whether it receives calls or heartbeats
         sys.setprofile(None)
-        if name in WORKERS and code.co_name != "_admit_peer":
+        if threading.current_thread().name in WORKERS:
             ctypes.pythonapi.PyEval_SetProfile(self._library.meter_profile, None)
 
     def measure(self, call: Callable[[], object], port: int, examined: Callable[[], int]) -> Counts:

@@ -245,11 +245,6 @@ class Connection(FramedSocket):
             raise self.not_executed()
         return reply
 
-    def shut_down(self) -> None:
-        """Disconnect, which wakes whoever waits for the socket. Any thread may call this."""
-        with suppress(OSError):
-            self.socket.shutdown(socket.SHUT_RDWR)
-
     def close(self) -> None:
         self.open, self.mailbox = False, None
         super().close()

@@ -50,12 +50,17 @@ def parse(message: dict[str, Any]) -> WireCall:
             code="unsupported_method",
             remedy="Upgrade the server if it is older than the client",
         )
-    if isinstance(collection, (list, tuple)) and len(collection) == 2:
-        collection = collection[0], collection[1]
-    elif collection is not None:
-        raise QueryError("malformed request: a collection must be a list of its name and number")
+    if collection is not None:
+        collection = parse_collection(collection)
     timeout = kwargs.pop("timeout", None) if method.bounded else None
     return WireCall(method, collection, args, kwargs, timeout)
+
+
+def parse_collection(sent: Any) -> tuple[str, int]:
+    """Return the name and the number of a collection. Raises QueryError unless it is a pair."""
+    if not isinstance(sent, (list, tuple)) or len(sent) != 2:
+        raise QueryError("malformed request: a collection must be a list of its name and number")
+    return sent[0], sent[1]
 
 
 def execute(db: VelocityDB, call: WireCall, session: Session) -> Any:

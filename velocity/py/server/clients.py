@@ -118,10 +118,10 @@ class Clients:
 
     def secure(self, request: Request, stall_timeout: float) -> None:
         """Begin TLS on a new connection, with the current certificates."""
-        from velocity.py.tls.relay import Relay  # imports ssl
-
         assert self._tls is not None
         if self.relayed:
+            from velocity.py.tls.relay import Relay  # imports ssl
+
             filter, warn = self._tls.new_filter(), self._warning(request)
             relay = Relay(request.take_sockets(), filter, stall_timeout, warn)
             self._relays[request.connection] = relay  # its thread keeps it alive

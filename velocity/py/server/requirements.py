@@ -20,7 +20,7 @@ from velocity.py.language.expressions.compiler import Compiler
 from velocity.py.records.operation import BatchOperation
 from velocity.py.records.query import Query
 from velocity.py.records.results import Compare
-from velocity.py.rpc.dispatch import WireCall
+from velocity.py.rpc.dispatch import WireCall, parse_collection
 
 Requirement = tuple[Role, str | None]  # a role on a collection, or None for the entire database
 
@@ -54,9 +54,7 @@ def _name(name: Any) -> str:
 
 
 def _name_in(handle: Any) -> str:
-    if not isinstance(handle, (list, tuple)) or len(handle) != 2:
-        raise QueryError("malformed request: a collection must be a list of its name and number")
-    return _name(handle[0])
+    return _name(parse_collection(handle)[0])
 
 
 def _first_argument(call: WireCall, keyword: str) -> Any:

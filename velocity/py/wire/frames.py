@@ -10,6 +10,7 @@ import os
 import socket
 import struct
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from typing import Any, NamedTuple, cast
 
 from velocity._core.errors import UnavailableError
@@ -196,6 +197,11 @@ class FramedSocket:
         if not more:
             raise EOFError("connection closed by the peer")
         return more
+
+    def shut_down(self) -> None:
+        """Disconnect, which wakes whoever waits for the socket. Any thread may call this."""
+        with suppress(OSError):
+            self.socket.shutdown(socket.SHUT_RDWR)
 
     def close(self) -> None:
         self.socket.close()

@@ -6,8 +6,6 @@ messages through the server's queue would add a thread switch to every step of a
 
 from __future__ import annotations
 
-import contextlib
-import socket
 import threading
 from collections.abc import Callable, Sequence
 
@@ -58,8 +56,7 @@ class IncomingLinks:
         with self._lock:
             self._closed, threads = True, list(self._threads.values())
             for link in self._threads:
-                with contextlib.suppress(OSError):
-                    link.socket.shutdown(socket.SHUT_RDWR)
+                link.shut_down()
         join_all(threads, CLOSE_TIMEOUT)
 
     def _receive(self, link: FramedSocket, hello: bytes, names: list[str] | None) -> None:
