@@ -26,7 +26,7 @@ static void rewind_to_clock(vel_engine *e) {
     s->started = false;
 }
 
-static bool clock_stands_still(int64_t now) {
+static bool clock_is_stopped(int64_t now) {
     for (int i = 0; i < TICK_READINGS; i++)
         if (clock_wall_ns() != now) return false;
     return true;
@@ -42,7 +42,7 @@ static uint64_t random_below(uint64_t limit) {
 static void start(vel_stamps *s) {
     int64_t now = clock_wall_ns();
     if (!s->last) s->phase = (uint8_t)random_below(STAMP_STEP);
-    if (now <= s->last || clock_stands_still(now))
+    if (now <= s->last || clock_is_stopped(now))
         s->last = (now > s->last ? now : s->last) + (int64_t)random_below(GAP_MAX);
 }
 

@@ -39,7 +39,6 @@ static expiry_entry entry_from(const vel_collection *c, position p) {
 void expiries_record(vel_engine *e, const vel_collection *c, uint64_t hash, uint64_t header,
                      int64_t expiry, bool inserted) {
     engine_requires_lock(e);
-    engine_requires_lock(e);
     if (!c->records_keydir) return;
     uint8_t *key = write_buffer_begin(&e->keyspaces.write_buffer, e->keyspaces.expiries,
                                       EXPIRIES_KEY_SIZE, inserted);

@@ -158,10 +158,8 @@ static vel_status walk_in_turn(walker *w, const vel_snapshot *s, uint64_t from, 
     if (!p) return walk_table(w, from, to);
     vel_status status = VEL_OK;
     for (uint64_t end; !status && from < to; from = end) {
-        uint64_t partition = from >> p->shift;
-        bool nonresident = partition_bit_is_set(p, partition);
-        while (++partition << p->shift < to && partition_bit_is_set(p, partition) == nonresident) {}
-        end = partition << p->shift < to ? partition << p->shift : to;
+        bool nonresident = partition_bit_is_set(p, from >> p->shift);
+        end = partitions_alike_end(p, from, to, nonresident);
         status = nonresident ? walk_snapshot(w, s, from, end) : walk_table(w, from, end);
     }
     return status;

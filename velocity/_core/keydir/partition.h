@@ -34,6 +34,13 @@ typedef struct vel_partitions {
 VEL_INLINE bool partition_bit_is_set(const vel_partitions *p, uint64_t partition) {
     return atomic_get_acquire(&p->nonresident[partition / 64]) >> partition % 64 & 1;
 }
+/* The end of the partitions from `tag` on whose bits all equal `nonresident`. At most `end`. */
+VEL_INLINE uint64_t partitions_alike_end(const vel_partitions *p, uint64_t tag, uint64_t end,
+                                         bool nonresident) {
+    for (uint64_t partition = tag >> p->shift; ++partition << p->shift < end;)
+        if (partition_bit_is_set(p, partition) != nonresident) return partition << p->shift;
+    return end;
+}
 /* Whether the partition of a hash is not resident. Requires: pinned, or commit_lock. */
 VEL_INLINE bool partition_is_nonresident(const vel_collection *c, uint64_t hash) {
     const vel_partitions *p = atomic_get_acquire(&c->partitions);

@@ -41,8 +41,7 @@ static bool id_range_of(const query_range *keys, id_range *out) {
 
 static vel_status add_id(vel_query *q, const uint8_t *id, uint32_t size, uint64_t *hash) {
     *hash = engine_hash(q->e, id, size);
-    vel_status status = buffer_append(&q->slice.keys, &size, sizeof size);
-    return status ? status : buffer_append(&q->slice.keys, id, size);
+    return key_list_add(&q->slice.keys, id, size);
 }
 
 static vel_status scan_point(vel_query *q, const query_range *point, uint64_t *hash,

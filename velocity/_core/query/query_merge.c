@@ -110,12 +110,6 @@ static bool head_emit(const merge_head *h, index_cursor *c, uint64_t *hash) {
     return true;
 }
 
-static vel_status add_key(const merge_head *h, vel_buffer *keys) {
-    uint32_t size = h->at.size - INDEX_HASH_SIZE;
-    vel_status status = buffer_append(keys, &size, sizeof size);
-    return status ? status : buffer_append(keys, h->at.key, size);
-}
-
 vel_status query_merge_scan(query_merge *m, index_cursor *c, uint64_t *hashes, size_t capacity,
                             size_t *count, vel_buffer *keys) {
     vel_index *ix = c->index;
@@ -134,7 +128,8 @@ vel_status query_merge_scan(query_merge *m, index_cursor *c, uint64_t *hashes, s
     /* Duplicates count as read too, which bounds how long the latch is held. */
     for (size_t read = 0; loaded && m->left && n < capacity && (read < INDEX_SLICE || !n); read++) {
         if (head_emit(m->heap[0], c, &hashes[n])) {
-            if (keys) status = add_key(m->heap[0], keys);
+            const btree_cursor *at = &m->heap[0]->at;
+            if (keys) status = key_list_add(keys, at->key, at->size - INDEX_HASH_SIZE);
             if (status || ++n == capacity) break;
         }
         if (!head_next(m->heap[0], c->reverse)) {

@@ -41,25 +41,15 @@ static vel_status list_runs(keydir_cursor *m, uint64_t from, uint64_t to, vel_bu
     return status;
 }
 
-/* The end of the partitions from `tag` on that are all resident, or all not. At most `end`. */
-static uint64_t alike_end(const vel_partitions *p, uint64_t tag, uint64_t end) {
-    if (!p) return end;
-    uint64_t partition = tag >> p->shift;
-    bool nonresident = partition_bit_is_set(p, partition);
-    while (++partition << p->shift < end)
-        if (partition_bit_is_set(p, partition) != nonresident) return partition << p->shift;
-    return end;
-}
-
 static vel_status list_range(vel_engine *e, const vel_collection *c, uint64_t from, uint64_t end,
                              vel_buffer *listed, vel_error *error) {
     keydir_cursor m = {.e = e, .c = c, .error = error};
     vel_status status = VEL_OK;
     listed->size = 0;
     for (uint64_t to; !status && from < end; from = to) {
-        to = alike_end(c->partitions, from, end);
-        status = partition_is_nonresident(c, table_hash(from)) ? list_runs(&m, from, to, listed)
-                                                               : list_table(e, c, from, to, listed);
+        bool nonresident = partition_is_nonresident(c, table_hash(from));
+        to = c->partitions ? partitions_alike_end(c->partitions, from, end, nonresident) : end;
+        status = nonresident ? list_runs(&m, from, to, listed) : list_table(e, c, from, to, listed);
     }
     return keyspaces_repair(e, status, error);
 }

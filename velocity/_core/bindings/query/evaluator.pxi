@@ -100,11 +100,6 @@ def take_batch(documents, Py_ssize_t most):
     return batch
 
 
-cdef bint is_match(Filter filter, Document document) except -1:
-    filter_resolve(&filter.f)
-    return filter_decide(&filter.f, document._record + document._body_at, document._body_size)
-
-
 @cython.final
 cdef class Evaluator:
     """One run of a program on documents of a collection. Not thread-safe."""
@@ -296,7 +291,8 @@ cdef class Evaluator:
             at += vel_align8(record_size(header))
             id = PyUnicode_DecodeUTF8(<const char *>record_id(header), record_id_size(header), NULL)
             document = self.collection._read(id, None)
-            if document is not None and (filter is None or is_match(filter, document)):
+            if document is not None and (filter is None
+                                         or record_matches(document._record, filter)):
                 batch.append(document)
                 size += document._body_size
             if len(batch) == PIPELINE_BATCH or size > <size_t>BATCH_BYTES_MAX or at == headers.size:
