@@ -15,7 +15,7 @@ from velocity._core.core cimport (
     ID_SIZE_MAX, record_id, record_id_size, record_size, vel_align8, vel_buffer, vel_names,
 )
 
-DEF METADATA_COUNT = 4  # elements of Document._metadata
+DEF METADATA_COUNT = 5  # elements of Document._metadata
 
 
 cdef extern from "python/pyobject.h":
@@ -72,8 +72,9 @@ cdef class Document:
     cdef vel_names *_names
     cdef const uint8_t *_record  # in _metadata or the owner's memory; NULL if constructed
     cdef uint32_t _body_at, _body_size  # without a record, _body_at is the staleness in ms
-    # In a constructed document: created, modified, expires (ns) and version, each 0 if unset. A
-    # document that owns its record stores the record here instead; otherwise this is not allocated.
+    # In a constructed document: created, modified, expires (ns), version, and the timestamp of the
+    # revision if that is not `modified`; each 0 if unset. A document that owns its record stores
+    # the record here instead; otherwise this is not allocated.
     cdef int64_t _metadata[METADATA_COUNT]
 
 

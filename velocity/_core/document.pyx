@@ -101,6 +101,10 @@ cdef int64_t time_ns_of(Document d, int which) noexcept:
     return r.created if which == 0 else r.modified if which == 1 else r.expiry
 
 
+cdef int64_t revision_stamp_of(Document d) noexcept:
+    return d._metadata[4] if d._record == NULL and d._metadata[4] else time_ns_of(d, 1)
+
+
 cdef object time_of(Document d, int which):
     cdef int64_t ns = time_ns_of(d, which)
     return time_decode_ns(ns) if ns else None
@@ -202,7 +206,16 @@ cdef class Document:
         expires. Compare it only for equality. It is `None` if the document was not read from a
         database, or if its transaction has not committed yet.
         """
-        return revision_of(time_ns_of(self, 1), self.version)
+        return revision_of(revision_stamp_of(self), self.version)
+
+    @property
+    def _revision_stamp(self):
+        return revision_stamp_of(self)
+
+    def _as_revision(self, stamp):
+        """Set the timestamp of a constructed document's revision, and return the document."""
+        self._metadata[4] = 0 if stamp == self._metadata[1] else stamp
+        return self
 
     def _as_version(self, version):
         """Set the version that a constructed document will have, and return the document."""
@@ -333,8 +346,10 @@ cdef class Document:
         return document_bytes(self)
 
     def __reduce__(self):
-        read, own = self.to_dict(), document_fields(self)
-        return _copied, (self.id, own, self.version, self._times, None if read == own else read)
+        read, own, times = self.to_dict(), document_fields(self), self._times
+        if self._record == NULL and self._metadata[4]:
+            times.append(self._metadata[4])  # earlier releases read three, and no more arguments
+        return _copied, (self.id, own, self.version, times, None if read == own else read)
 
     def __repr__(self):
         return f"Document({self.id!r}, {self.to_dict()!r}, version={self.version})"
@@ -346,13 +361,15 @@ cdef class Document:
 def _copied(id, fields, version, times, read=None, double staleness=0):
     """Rebuild a pickled or copied document as a constructed one with its version and times.
 
-    `read` holds the fields as read, for the mapping interface, if `fields` was modified.
+    A fourth time is that of `_as_revision`. `read` holds the fields as read, for the mapping
+    interface, if `fields` was modified.
     """
     cdef Document d = Document(id, fields)
     cdef int which
     for which in range(3):
         d._metadata[which] = times[which]
     d._metadata[3] = version
+    d._metadata[4] = times[3] if len(times) > 3 else 0
     d._body_at = <uint32_t>min(ceil(1000 * max(staleness, 0.0)), <double>UINT32_MAX)
     if read is not None:
         Py_INCREF(read)

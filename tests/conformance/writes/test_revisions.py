@@ -20,6 +20,7 @@ from velocity import (
     QueryError,
     SchemaError,
 )
+from velocity.py.api import filtered_writes
 from velocity.py.api.filtered_writes import as_written
 
 pytestmark = pytest.mark.needs("atomic")
@@ -252,7 +253,34 @@ def test_revisions_differ_while_the_clock_stands_still(db, monkeypatch):
 @pytest.mark.needs("internals")
 def test_a_write_does_not_return_the_document_that_has_replaced_its_own(db, leases):
     written = as_written(("insert", db._handle("leases"), "a", NEW, None, None), 1)
-    assert (written, written.version, written.revision) == (NEW, 1, None)
+    assert (written, written.version, written.modified) == (NEW, 1, None)
+    assert pickle.loads(pickle.dumps(written)).revision == written.revision
+    assert not any(way(db, written.revision) for way in WAYS.values())
+
+
+RIVALS = {
+    "update": lambda leases, id, versions: leases.update(id, {"owner": "rival"}),
+    "equal document": lambda leases, id, versions: (
+        leases.delete(id),
+        [leases.put(id, {"owner": "second"}) for _ in range(versions)],
+    ),
+}
+
+
+@pytest.mark.parametrize("rival", RIVALS.values(), ids=RIVALS)
+@pytest.mark.parametrize(("id", "version"), [("a", 2), ("new", 1)])
+def test_a_claim_that_was_overtaken_cannot_be_saved(db, leases, id, version, rival, monkeypatch):
+    rivals = [rival]
+
+    def overtake():
+        if rivals:
+            rivals.pop()(leases, id, version)
+
+    monkeypatch.setattr(filtered_writes, "as_written", lambda *a: overtake() or as_written(*a))
+    lease = typed(db).find_one_and_update({"_id": id}, {"$set": {"owner": "second"}}, upsert=True)
+    overtake()  # if the backend has not read the document again
+    assert lease.owner == "second" and lease.revision not in ("", leases[id].revision)
+    assert not typed(db).compare_and_swap(id, {}, lease)
 
 
 def test_coroutines_accept_a_revision(store):

@@ -49,7 +49,7 @@ class InlineCollection(EmbeddedCollection):
 
     __slots__ = ()
 
-    _query = _insert_unless_found = _decline
+    _query = _insert_unless_found = _insert_and_return = _decline
     _successor = _decline  # in a forked child
     _apply_operators = _decline  # the core has declined the update, and Python's work has no bound
 

@@ -1356,6 +1356,7 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
     _upsert = upsert_by_id
     _claim: Callable[..., Document | None] = filtered_writes.claim
     _insert_unless_found = filtered_writes.insert_unless_found
+    _insert_and_return = filtered_writes.insert_and_return
     _take: Callable[..., Document | None] = filtered_writes.take
     _update_where = filtered_writes.update_where
     _write_matches = filtered_writes.write_matches

@@ -7,9 +7,10 @@ path for the updates that the core declines (value/edit.h), and for other backen
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import nullcontext, suppress
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from velocity._core.arguments import as_object
 from velocity._core.document import Document
@@ -20,6 +21,7 @@ from velocity._core.errors import (
     NotFoundError,
     SchemaError,
     UniqueError,
+    document_exists,
 )
 from velocity._core.foreign import TimeToLive, plain
 from velocity._core.limits import checked
@@ -27,8 +29,9 @@ from velocity.py.api.attempts import Attempts
 from velocity.py.api.backend import IF_PRESENT, Op, OpKind
 from velocity.py.api.outcomes import finishing
 from velocity.py.language.arguments import checked_count, checked_update
+from velocity.py.language.id_field import ID
 from velocity.py.language.updates import Change, read_update
-from velocity.py.language.upsert import new_document
+from velocity.py.language.upsert import equalities, new_document
 from velocity.py.values.equality import values_equal
 
 if TYPE_CHECKING:
@@ -39,6 +42,8 @@ STRICT_MAX = 10  # attempts at an upsert that allows no other write between sear
 APPLICATION_LEASE = 5.0  # seconds for which a lock counts while `before_write` may run
 # After these, edits are repeated on the general path, which determines the error to report.
 EDIT_FAILURES = EditDeclinedError, SchemaError, UniqueError
+
+T = TypeVar("T")
 
 Filter = Mapping[str, Any]
 Write = tuple[OpKind, Any]  # the kind of an operation, and its fields
@@ -177,8 +182,11 @@ def claim(
     array_filters: Sequence[Mapping[str, Any]] | None = None,
     before_write: BeforeWrite | None = None,
     create: NewDocument = new_document,
+    returns_stored: bool = False,
 ) -> Any:
-    """Collection.find_one_and_update."""
+    """Collection.find_one_and_update. With `returns_stored`, `before_write` only checks the new
+    document, and the result is that document with its revision."""
+    returns_stored = return_new and (returns_stored or before_write is None)
     filter = collection._plain_filter(filter)
     update = CompiledUpdate(collection, changes, filter, array_filters)
     inserts, lease = 0, APPLICATION_LEASE if before_write else None
@@ -191,18 +199,25 @@ def claim(
                 new = create(filter, change)
                 result = before_write(new._as_version(1)) if before_write and return_new else None
                 insert: Op = "insert", collection, new.id, new.fields, ttl, None
-                if _inserts(collection, filter, insert, inserts < STRICT_MAX):
-                    return as_written(insert, 1) if return_new and not before_write else result
+                arguments = filter, insert, inserts < STRICT_MAX
+                if not returns_stored:
+                    if _inserts(collection._insert_unless_found, *arguments):
+                        return result
+                elif (written := _inserts(collection._insert_and_return, *arguments)) is not None:
+                    return written
                 inserts += 1
             elif before_write:
                 kind, changed = update.write_of(old)
                 fields = {**old.to_dict(), **changed} if kind == "update" else changed
                 new = Document(old.id, fields)._as_version(old.version + 1)
                 result = before_write(new if return_new else old)
-                rewrite: Op = "rewrite", collection, old.id, fields, ttl, old._stamp
-                with suppress(ConflictError):
-                    collection._backend.apply([rewrite])
-                    return result
+                if not returns_stored:
+                    rewrite: Op = "rewrite", collection, old.id, fields, ttl, old._stamp
+                    with suppress(ConflictError):
+                        collection._backend.apply([rewrite])
+                        return result
+                elif (written := collection._rewrite(old, fields, ttl)) is not None:
+                    return written
             elif (written := update.apply(old, ttl)) is not None:
                 return written if return_new else old
 
@@ -251,7 +266,7 @@ def update_or_insert(
                 return count
             new = create(filter, update.change())
             insert: Op = "insert", collection, new.id, new.fields, None, None
-            if _inserts(collection, filter, insert, False):
+            if _inserts(collection._insert_unless_found, filter, insert, False):
                 return 1
 
 
@@ -274,22 +289,38 @@ def delete_if_unchanged(collection: Collection, document: Document) -> bool:
     return True
 
 
-def as_written(op: Op, version: int) -> Document:
-    """The document that a write has stored, even if it has been changed or deleted since."""
-    _, collection, id, fields, *_ = op
+def as_written(op: Op, version: int, stamp: int = 0) -> Document:
+    """The document that a write has stored, even if it has been changed or deleted since.
+
+    `stamp` is the write's commit timestamp. If that is not known, and the document has changed, the
+    result has a revision that never matches.
+    """
+    _, collection, id, fields, _, expected = op
     assert id is not None and fields is not None
     # If the collection was dropped or renamed since, the result lacks the schema's defaults.
     with finishing("The document was written"), suppress(NotFoundError):
         document = collection.get(id)
-        if document is not None and document.version != version:
+        if document is not None and not _may_be_written(document, version, stamp, expected):
             document = None
-        # A document that was deleted and created again can have the same version.
-        if document is not None and values_equal(document.to_dict(), fields):
+        if document is not None and (stamp or values_equal(document.to_dict(), fields)):
             return document
         fields = collection._backend.validate(op)
         if document is not None and values_equal(document.to_dict(), fields):
             return document
-    return Document(id, as_object("fields", fields))._as_version(version)
+    written = Document(id, as_object("fields", fields))._as_version(version)
+    if stamp:
+        return written._as_revision(stamp)
+    from velocity.py.api.superseded import superseded
+
+    return superseded(written, os.urandom(16))
+
+
+def _may_be_written(document: Document, version: int, stamp: int, replaced: int | None) -> bool:
+    """A document that was deleted and created again can have the same version, but it was created
+    after the timestamp of the state that the write has `replaced`."""
+    if document.version != version or stamp not in (0, document._stamp):
+        return False
+    return not replaced or document._times[0] <= replaced
 
 
 def write_matches(collection: Collection, write: FilteredWrite) -> int:
@@ -302,16 +333,36 @@ def write_matches(collection: Collection, write: FilteredWrite) -> int:
                 return count
 
 
-def _inserts(collection: Collection, filter: Filter, insert: Op, strict: bool) -> bool:
-    """Insert the document of an upsert. Return False to search again."""
+def _inserts(
+    write: Callable[[Filter, Op, bool], T], filter: Filter, insert: Op, strict: bool
+) -> T | None:
+    """Insert the document of an upsert with `write`. Return None to search again."""
     try:
-        return collection._insert_unless_found(filter, insert, strict)
+        return write(filter, insert, strict)
     except ConflictError:
-        return False
+        return None
     except (DuplicateKeyError, UniqueError):
-        if collection.find_one(filter) is None:
+        if insert[1].find_one(filter) is None:
             raise
-        return False  # a match was inserted in the meantime
+        return None  # a match was inserted in the meantime
+
+
+def insert_and_return(
+    collection: Collection, filter: Filter, insert: Op, strict: bool
+) -> Document | None:
+    """Like `insert_unless_found`, but return the new document, or None.
+
+    If the filter has the id, another caller can insert an equal document as soon as this one is
+    gone. Only the timestamp distinguishes them, and a swap reports it.
+    """
+    if ID not in equalities(filter):
+        is_inserted = collection._insert_unless_found(filter, insert, strict)
+        return as_written(insert, 1) if is_inserted else None
+    _, _, id, fields, ttl, _ = insert
+    assert id is not None
+    if not (swapped := collection.compare_and_swap(id, value=fields, ttl=ttl)):
+        raise document_exists(collection.name, id)
+    return as_written(insert, 1, swapped._stamp)
 
 
 def insert_unless_found(collection: Collection, filter: Filter, insert: Op, strict: bool) -> bool:

@@ -98,4 +98,5 @@ def swap_result(success: bool, document: Document | None) -> CASResult:
     """Return the result of a swap, given the document after it."""
     if document is None:
         return cas_result_of(success, 0, None)
-    return cas_result_of(success, document.version, copied(document.to_dict()), document._stamp)
+    fields = copied(document.to_dict())
+    return cas_result_of(success, document.version, fields, document._revision_stamp)

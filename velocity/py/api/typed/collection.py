@@ -33,13 +33,7 @@ from velocity.py.api.collection import (
     ScannedValues,
 )
 from velocity.py.api.cursor import BATCH_SIZE, Cursor
-from velocity.py.api.filtered_writes import (
-    CompiledUpdate,
-    as_written,
-    claim,
-    take,
-    update_or_insert,
-)
+from velocity.py.api.filtered_writes import CompiledUpdate, claim, take, update_or_insert
 from velocity.py.api.handles import ProxyCollection
 from velocity.py.api.indexes import IndexFields
 from velocity.py.api.interface import SearchFields
@@ -486,23 +480,13 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         arguments = matching, changes, order, upsert, return_new, ttl, filters
         convert, create = self._returned(fields), partial(self._new_document, filter)
 
+        # The new document is converted before the write, but has no revision until then.
+        again = bool(return_new and self._binding.revision)
+
         def run(of: Collection) -> T | None:
-            claimed: T | None = claim(of, *arguments, before_write=convert, create=create)
-            return claimed
+            found = claim(of, *arguments, before_write=convert, create=create, returns_stored=again)
+            return convert(found) if again and found is not None else cast("T | None", found)
 
-        def run_with_revision(of: Collection) -> T | None:
-            """The new document is converted before the write, but has no revision until then."""
-
-            def checked(new: Document) -> Document:
-                convert(new)
-                return new
-
-            if (new := claim(of, *arguments, before_write=checked, create=create)) is None:
-                return None
-            return convert(as_written(("rewrite", of, new.id, new.fields, None, None), new.version))
-
-        if return_new and self._binding.revision:
-            return self._atomic("find_one_and_update", run_with_revision, consistency, timeout)
         return self._atomic("find_one_and_update", run, consistency, timeout)
 
     @forwarder
