@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import time
 from contextlib import suppress
 from dataclasses import dataclass
 
@@ -184,6 +185,17 @@ def test_the_expiry_of_a_result_is_a_conflict_before_its_removal(db, jobs, read)
     READS[read](tx)
     with engines_ahead(3601), pytest.raises(ConflictError):
         tx.commit()
+
+
+@pytest.mark.needs("storage_primitives")
+@pytest.mark.parametrize("read", ["first", "scan", "count", "page", "last page"])
+@pytest.mark.parametrize("expires", [True, False], ids=["match", "other"])
+def test_the_same_on_a_storage_backend(db, jobs, read, expires, monkeypatch):
+    jobs.put("j0" if expires else "x", {"n": 0, "open": expires}, ttl=3600)
+    later = time.time_ns() + 3601 * 10**9
+    assert expires != commits(
+        db, READS[read], lambda: monkeypatch.setattr(time, "time_ns", lambda: later)
+    )
 
 
 @in_this_process

@@ -1393,6 +1393,8 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
         self._check_level(consistency, False)
         return LocalBatches(self, query, size)
 
+    _observes_expiry = True  # whether the condition of `_observed` fails if a match has expired
+
     def _observed(self) -> tuple[Collection, Any]:
         """Return a handle for searches, and the `expected` of a condition "unchanged" that fails if
         their results are outdated. Call it before the searches."""

@@ -57,6 +57,8 @@ class Searches:
 
     Attributes:
         handle: The handle on which to run the searches.
+        must_repeat: Whether a result depends on documents whose expiry neither `condition` nor
+            `expiry_check` would detect: those that were only counted or skipped.
     """
 
     def __init__(self, collection: Collection) -> None:
@@ -64,10 +66,12 @@ class Searches:
         self._queries: list[list[Any]] = []
         self._scans: list[ScannedRange] = []
         self._expiry = _FirstExpiry()
+        self.must_repeat = False
 
     def add_count(self, filter: Mapping[str, Any], total: int) -> None:
         """Record the number of stored matches."""
         self._queries.append(["count", 0, filter, total])
+        self.must_repeat |= total > 0 and not self.handle._observes_expiry
 
     def add_find(
         self,
@@ -86,6 +90,7 @@ class Searches:
         window = [page.order, page.start, page.limit]
         self._queries.append(["find", written, filter, *window, entries, first_keys, has_more])
         self._expiry.add(result)
+        self.must_repeat |= bool(page.start or has_more) and not self.handle._observes_expiry
 
     def add_scan(
         self, bounds: tuple[bytes, bytes | None], reverse: bool, written: int

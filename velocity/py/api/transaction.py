@@ -168,11 +168,13 @@ class Transaction:
         if not searched:
             return self._apply(ops)
         conditions = [each.condition(kind) for each in searched.values()]
-        try:
-            return self._apply(conditions + ops)[len(searched) :]
-        except ConflictError:
-            if (handle := conditions[0][1])._validates_searches:
-                raise
+        handle = conditions[0][1]
+        if not any(each.must_repeat for each in searched.values()):
+            try:
+                return self._apply(conditions + ops)[len(searched) :]
+            except ConflictError:
+                if handle._validates_searches:
+                    raise
         conditions = [
             each.described(kind, self._written.get(name, ())) for name, each in searched.items()
         ]

@@ -36,6 +36,8 @@ T = TypeVar("T")
 class MongoCollection(QueryingCollection):
     """The handle of a collection in MongoDB."""
 
+    _observes_expiry = True  # the commit repeats the searches
+
     @property
     def _stale(self) -> bool:
         self._backend.check_open()

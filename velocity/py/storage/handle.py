@@ -34,6 +34,7 @@ class StorageCollection(CollectionHandle):
     """
 
     _backend: StorageBackend
+    _observes_expiry = False  # purging leaves the change count as it is
 
     def __init__(self, backend: StorageBackend, entry: CatalogEntry) -> None:
         super().__init__(backend, entry.name, entry.number, entry.level)
