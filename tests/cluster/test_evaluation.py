@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
+from contextlib import ExitStack, closing
 
 import pytest
 
@@ -292,3 +292,24 @@ def test_write_beyond_max_memory_is_refused_and_deletes_still_work(tmp_path, thr
         assert jobs.delete("j0") and jobs.find_one_and_delete({}) and jobs.delete_where({})
         jobs.put("again", large)
         assert ("jobs", "again") in cluster.agree()
+
+
+@pytest.mark.parametrize("between", [0, 600], ids=["small batch", "read in parts"])
+def test_a_batch_that_recreates_a_document_repeats_no_revision(cluster, handles, between):
+    first, *_ = handles
+    with ExitStack() as stack:
+        streams = [stack.enter_context(each.watch({"mine": True})) for each in handles]
+        with cluster.nodes["n1"].transaction() as tx:
+            for n in range(3):
+                tx.delete(first.name, "a")
+                tx.put(first.name, "a", {"n": n, "mine": True})
+                tx.update(first.name, "a", {"updated": True})
+                for other in range(0 if n else between):
+                    tx.put(first.name, str(other), {})
+        seen = [[each.next(DEADLINE).document for _ in range(8)] for each in streams]
+    states = [[each for each in documents if each is not None] for documents in seen]
+    *replaced, last = revisions = [each.revision for each in states[0]]
+    assert all([each.revision for each in documents] == revisions for documents in states)
+    assert len(set(revisions)) == 6 and last == first["a"].revision
+    assert {each.modified for each in states[0]} == {first["a"].modified}
+    assert not any(first.compare_and_swap("a", {}, {}, expected_revision=each) for each in replaced)

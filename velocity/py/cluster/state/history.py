@@ -5,6 +5,10 @@ of a change is therefore that of its call: the index of the log entry, and the c
 Every batch stores the marker (replica.py), from which the call of each change follows. A change's
 position counts the earlier changes of its call in its collection.
 
+The writes of a call share their timestamp, so a document that it deletes and inserts again would
+repeat its revisions. The states before such a delete are visible only here. Their events get
+revisions that are derived from their positions, and that match no stored document.
+
 In this module a *frame* is the engine's sequence number of a batch.
 """
 
@@ -12,14 +16,16 @@ from __future__ import annotations
 
 import sys
 import threading
-from collections.abc import Callable, Iterator, Mapping
-from operator import length_hint
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from itertools import groupby, takewhile
+from operator import itemgetter, length_hint
 from typing import Any, NamedTuple
 
 from velocity._core.document import Document
 from velocity._core.engine import ChangeReader, Engine
 from velocity._core.errors import HistoryLostError, QueryError
 from velocity.py.api.database import VelocityDB
+from velocity.py.api.superseded import superseded
 from velocity.py.api.watch import MakeEvent
 from velocity.py.cluster.raft.members import APPLIED
 from velocity.py.embedded.collection import EmbeddedCollection, direct
@@ -40,6 +46,8 @@ WATCH_AGAIN = "Read the collection again, then start a new change stream"
 
 Position = tuple[int, int]  # a sequence number, and a position in its call
 Marker = Mapping[str, Any]
+Change = tuple[Any, ...]  # kind, id, document, version, frame and timestamp
+Deletes = dict[tuple[str, int], int]  # the position of the last delete, by id and timestamp
 
 
 def per_node_base(engine: Engine) -> int:
@@ -144,6 +152,15 @@ class History:
         return found, last_begun(marker)
 
 
+def _deletes_in(changes: Iterable[Change]) -> Deletes:
+    """A frame with several calls has one change of each, so their positions are irrelevant."""
+    return {
+        (id, stamp): position
+        for position, (_, id, document, _, _, stamp) in enumerate(changes)
+        if document is None
+    }
+
+
 class _Feed:
     """The changes of a collection in one open replica, and the markers of their batches."""
 
@@ -160,7 +177,8 @@ class _Feed:
             history.seek(tip, sequence)  # reports the floor as a sequence number, not as a frame
             raise
         self._markers: dict[int, Marker] = {}  # by frame
-        self.pending: list[tuple[Any, ...]] = []  # changes that are read but not yet numbered
+        self._deletes: dict[int, Deletes] = {}  # by frame
+        self.pending: list[Change] = []  # changes that are read but not yet numbered
         self.last: Position = 0, 0  # of the change before those
 
     def fill(self) -> None:
@@ -168,6 +186,12 @@ class _Feed:
         if not self.pending and self._changes.read():
             self.pending.extend(self._changes)
         frames, read = {change[4] for change in self.pending}, self._changes.sequence
+        self._deletes = {
+            frame: self._deletes[frame]
+            if frame in self._deletes
+            else _deletes_in(changes if frame <= read else self._read_ahead(frame))
+            for frame, changes in groupby(self.pending, itemgetter(4))
+        }
         needed = max(frames | {read})
         while max(self._markers, default=0) < needed and self._marker_reader.read():
             self._markers.update(self._marker_reader)
@@ -176,6 +200,16 @@ class _Feed:
                 for frame, marker in self._markers.items()
                 if frame >= read or frame in frames
             }
+
+    def _read_ahead(self, frame: int) -> Iterator[Change]:
+        """Yield all changes of a frame that is too large to be pending at once."""
+        reader = ChangeReader(self._collection, frame - 1, stamped=True)
+        while reader.sequence < frame and reader.read():
+            yield from takewhile(lambda change: change[4] == frame, reader)
+
+    def is_deleted_later(self, id: str, frame: int, stamp: int, position: Position) -> bool:
+        """Whether the call of a pending change deletes its document after it."""
+        return self._deletes[frame].get((id, stamp), 0) > position[1]
 
     def sequence_of(self, frame: int, stamp: int) -> int:
         """Return a change's sequence number. The replica's clock advances by 1 ns per call."""
@@ -262,6 +296,8 @@ class ReplicaReader:
             position = sequence, last[1] + 1 if sequence == last[0] else 0
             try:
                 if position > self._done and feed.selects(document):
+                    if document is not None and feed.is_deleted_later(id, frame, stamp, position):
+                        document = superseded(document, repr(position).encode())
                     event = self._make(kind, id, document, version, *position)
                     events += [] if event is None else [event]
             except QueryError:
