@@ -107,8 +107,10 @@ bool query_has_visited(const vel_query *q, uint64_t hash) {
 
 static size_t slice_size(const vel_query *q) {
     uint64_t size = query_remaining(q), examined = q->keys_examined - q->passed;
-    /* The first slice is not enlarged, since its entries may all match. */
-    bool more = (q->filter || q->other || q->within || q->ties.end) && examined;
+    /* The first slice is not enlarged, since its entries may all match. Without conditions, only
+     * those of expired or deleted documents do not. */
+    bool more = (q->filter || q->other || q->within || q->ties.end) ? examined != 0
+                                                                    : q->keys_examined > q->found;
     if (more && size < QUERY_SLICE / 8) size *= 4;
     if (more && size < examined / 8) size = examined / 8;
     /* Each slice of a merge seeks in every range; amortize that cost. */
