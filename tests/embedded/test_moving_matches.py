@@ -1,12 +1,18 @@
 """Documents whose index entries move during a query, which may then repeat or miss them."""
 
+from dataclasses import dataclass
+
 import pytest
 
 import velocity
+from support.waiting import DEADLINE
 from velocity import BatchOperation, ConflictError, QueryResult
+from velocity.py.client.remote import RemoteCollection
 from velocity.py.embedded import filtered_writes
 from velocity.py.embedded.backend import EmbeddedBackend
 from velocity.py.embedded.collection import EmbeddedCollection
+from velocity.py.server import welcome
+from velocity.py.wire.features import FIRST_MATCH
 
 ALL = {"n": {"$gte": 0}}
 
@@ -73,6 +79,34 @@ def test_a_claim_finds_the_matches_that_move_behind_its_search(db, claim, writes
     c.update_where({"n": {"$gte": 2}}, {"done": 1})
     c.rival = lambda: [c.update(id, {"n": n}) for n, id in [(0, "c"), (1, "d")] * writes]
     assert claim(c, {**ALL, "done": 1}).id == "d"
+
+
+@dataclass
+class Item:
+    n: int
+    done: int
+
+
+@pytest.mark.parametrize("claim", CLAIMS.values(), ids=CLAIMS)
+def test_so_does_a_typed_claim_of_a_client(db, claim, monkeypatch):
+    c = db["c"]
+    c.update("d", {"done": 1})
+    c.rival = lambda: c.update("d", {"n": 0})
+    monkeypatch.setattr(RemoteCollection, "find_one", lambda *_: None)  # it has missed the match
+    with velocity.serve(db, "127.0.0.1:0") as server:
+        with velocity.connect(*server.addresses, timeout=DEADLINE) as client:
+            items = client.collection("c", Item)
+            assert claim(items, {**ALL, "done": 1}).n == 0
+            assert claim(items, {**ALL, "done": 1}) is None
+
+
+def test_a_typed_claim_works_with_an_earlier_server(db, monkeypatch):
+    monkeypatch.setattr(welcome, "OFFERED", tuple({*welcome.OFFERED} - {FIRST_MATCH}))
+    with velocity.serve(db, "127.0.0.1:0") as server:
+        with velocity.connect(*server.addresses, timeout=DEADLINE) as client:
+            items = client.collection("c", Item)
+            assert items.find_one_and_delete({"n": 3}) == Item(3, 0)
+            assert items.find_one_and_delete({"n": 3}) is None
 
 
 def test_the_count_is_not_zero_while_some_document_always_matches(db, monkeypatch):

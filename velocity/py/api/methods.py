@@ -191,6 +191,7 @@ _TABLE = (
     _collection("scan_page", _READ, wire="_page", internal=True),
     _collection("find", _READ, metric="find", **_QUERY),
     _collection("find_one", _READ, metric="find", **_QUERY),
+    _collection("first_match", _READ, wire="_first_match", internal=True, bounded=True),
     _collection("count", _READ, metric="count", **_QUERY),
     _collection("distinct", _READ, **_QUERY),
     # See only_reads.

@@ -44,7 +44,15 @@ from velocity.py.rpc.backend import RpcBackend, RpcCollection, named_ops
 from velocity.py.rpc.requests import with_lists
 from velocity.py.wire.addresses import Address, address_of
 from velocity.py.wire.arguments import shielded_call
-from velocity.py.wire.features import BATCHES, LIMITS, REVALIDATION, REVISIONS, UNMET, Features
+from velocity.py.wire.features import (
+    BATCHES,
+    FIRST_MATCH,
+    LIMITS,
+    REVALIDATION,
+    REVISIONS,
+    UNMET,
+    Features,
+)
 from velocity.py.wire.frames import CALL, MESSAGE_MAX
 from velocity.py.wire.values import encoded
 
@@ -115,6 +123,8 @@ class RemoteBackend(RpcBackend):
             payload = partial(_with_feature, REVISIONS, revisions_unsupported, payload)
         elif method.name == "revalidate":
             payload = partial(_with_feature, REVALIDATION, _NoRevalidationError, payload)
+        elif method.name == "first_match":
+            payload = partial(_with_feature, FIRST_MATCH, _NoFirstMatchError, payload)
         elif method.writes_documents and "batch_size" in kwargs:
             payload = partial(_with_feature, BATCHES, _NoBatchesError, payload)
         operation = operation_of(method, args)
@@ -208,6 +218,10 @@ class _NoBatchesError(Exception):
     """The server has an earlier release, so the client must send each batch."""
 
 
+class _NoFirstMatchError(Exception):
+    """The server has an earlier release, so the result of `find_one` is final."""
+
+
 def _with_feature(
     feature: str,
     error: Callable[[], Exception],
@@ -254,6 +268,12 @@ class RemoteCollection(RpcCollection):
         except _NoBatchesError:
             return super()._in_batches(name, args, kwargs)
         return count
+
+    def _first_match(self, filter: Any, sort: Any) -> Document | None:
+        try:
+            return super()._first_match(filter, sort)
+        except _NoFirstMatchError:
+            return None
 
     def _revalidate(self, ops: Sequence[Op]) -> list[int]:
         try:

@@ -154,16 +154,18 @@ def first_match(
     collection: EmbeddedCollection, filter: Filter | None, sort: Any
 ) -> Document | None:
     """Collection._first_match. The result is None only if no document has matched throughout."""
-    changes = Changes(collection)
-    if (found := collection.find_one(filter, sort)) is not None:
-        return found
-    try:
-        if not (ids := changes.take()):
-            return None
-    except ChangesLostError:
-        with collection._attempts("the search") as attempts:
-            attempts.escalate()
-            return collection.find_one(filter, sort)
+    with collection._attempts("the search") as attempts:
+        while attempts.begin():
+            changes = Changes(collection)
+            if (found := collection.find_one(filter, sort)) is not None or attempts.locked:
+                return found
+            try:
+                ids = changes.take()
+                break
+            except ChangesLostError:
+                attempts.escalate()
+    if not ids:
+        return None
     from velocity.py.api.overlay import Page
 
     missed = matching(collection, collection._plain_filter(filter), ids)

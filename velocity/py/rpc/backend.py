@@ -6,7 +6,7 @@ from __future__ import annotations
 import threading
 from abc import abstractmethod
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Any, Protocol
+from typing import Any, Protocol, cast
 
 from velocity._core.document import Document
 from velocity._core.engine import (
@@ -230,6 +230,15 @@ class RpcBackend(Backend):
         return count
 
 
+def first_match(collection: Collection, filter: Any, sort: Any) -> Document | None:
+    """Collection._first_match on an RpcBackend. `find_one` is faster, but can miss a match that
+    moves within an index, which only the process that has the data can detect."""
+    found = collection.find_one(filter, sort)
+    if found is None:
+        found = cast(RpcBackend, collection._backend).call("first_match", collection, filter, sort)
+    return found
+
+
 class DocumentCalls(Protocol):
     """The fast path of a collection's reads and writes by id (requests.py)."""
 
@@ -245,6 +254,7 @@ class RpcCollection(CollectionHandle):
     _backend: RpcBackend
     _documents: DocumentCalls
     _level: int | None = None  # constant, and read on first use
+    _first_match = first_match
 
     @property
     def level(self) -> int:

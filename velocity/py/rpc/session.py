@@ -136,6 +136,10 @@ def _load(collection: Collection, session: Session, documents: Any) -> None:
     collection._backend.load(collection, list(documents))
 
 
+def _first_match(collection: Collection, session: Session, filter: Any, sort: Any) -> Any:
+    return collection._first_match(filter, sort)
+
+
 def _scan_bounds(collection: Collection, session: Session, *ends: str | None) -> Any:
     """Return the bounds of a scan. Only clients of earlier releases send this call."""
     return id_range(*ends)
@@ -254,6 +258,7 @@ HANDLERS: dict[str, Callable[..., Any]] = {
     "config": _config,
     "create_collection": _create_collection,
     "expire": _expire,
+    "first_match": _first_match,
     "load": _load,
     "open_cursor": _open_cursor,
     "read_backup": _read_backup,

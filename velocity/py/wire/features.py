@@ -14,6 +14,7 @@ Features = frozenset[str]
 
 BATCHES = "batches"  # the argument `batch_size` of `update_where` and `delete_where`
 EDITS = "edits"  # an APPLY may contain edit programs
+FIRST_MATCH = "first_match"  # the call `_first_match`
 LIMITS = "limits"  # the argument `timeout`, and the settings for the limits of queries
 MAILBOX_CALLS = "mailbox_calls"  # a mailbox accepts the CALL of a query
 RENAMES = "renames"  # a READ or an APPLY may have the tag of the collection's name
@@ -26,7 +27,7 @@ UNMET = "unmet"  # a commit may request an unmet condition as its result
 _RETIRED = {"mailbox_queries": MAILBOX_CALLS}
 
 # The features that every server of this release offers.
-OFFERED: tuple[str, ...] = (BATCHES, EDITS, LIMITS, RENAMES, REVALIDATION, REVISIONS)
+OFFERED: tuple[str, ...] = (BATCHES, EDITS, FIRST_MATCH, LIMITS, RENAMES, REVALIDATION, REVISIONS)
 
 
 def features_of(server_info: Mapping[str, Any]) -> Features:

@@ -60,6 +60,7 @@ def revalidate(d: Dataset) -> list[int]:
 CASES = {
     "scan_bounds": Case(lambda d: send(d, "scan_bounds", d.users, "u", None, None)),
     "scan_page": Case(lambda d: send(d, "scan_page", d.users, b"u", None, False, 10, False)[0]),
+    "first_match": Case(lambda d: send(d, "first_match", d.users, ten(d), "n"), indexed=True),
     "open_cursor": Case(open_cursor, bounds=ONE_SLICE),
     "read_cursor": Case(lambda d: d.prepared("read_cursor", d.users, number=1), before=open_cursor),
     "queue_put": Atomic(

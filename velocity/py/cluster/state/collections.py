@@ -9,6 +9,7 @@ from typing import Any
 
 from velocity._core.document import Document
 from velocity._core.errors import ConsistencyError
+from velocity.py.api.attempts import Attempts
 from velocity.py.api.collection import Collection
 from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.embedded.planner.plan import Plan
@@ -36,6 +37,9 @@ class ReplicaCollection(EmbeddedCollection):
     # These use `_query`, and so write the same documents in the same order on every node.
     _write_matches = Collection._write_matches
     _insert_unless_found = Collection._insert_unless_found
+
+    def _attempts(self, call: str) -> Attempts:
+        return Attempts(call)  # a write lock would stop the thread that applies the log
 
     def _check_output(self, name: str) -> None:
         raise replicated_output()

@@ -64,8 +64,12 @@ class Claims:
             matches = self._matches(collection, filter, sort)
             if not matches:  # only this result must be current, because it is not in the log
                 proposer.node.before_read(proposer.timeout)
-                if not (matches := self._matches(collection, filter, sort)):
+                first = proposer.node.replica.reading(
+                    lambda db: handle_of(db, *named(collection))._first_match(filter, sort)
+                )
+                if first is None:
                     return None
+                matches = self._matches(collection, filter, sort) or [first]
             candidates = self._reserve(collection._number, matches)
             try:
                 message = self._encode(

@@ -33,7 +33,7 @@ from velocity.py.embedded.collection import direct
 from velocity.py.embedded.filtered_writes import find_unless_none
 from velocity.py.language.arguments import sort_of
 from velocity.py.language.id_field import ID
-from velocity.py.rpc.backend import RpcBackend
+from velocity.py.rpc.backend import RpcBackend, first_match
 from velocity.py.rpc.dispatch import WireCall, execute
 from velocity.py.rpc.session import Session, handle_of
 
@@ -201,6 +201,7 @@ class EffectsCollection(CollectionHandle):
     _intercepts = False
     _stale = False
     _validates_searches = True
+    _first_match = first_match
 
     def _as_written(self, op: Op, version: int) -> Document:
         written = self._backend.written
