@@ -36,14 +36,21 @@ def children_cpu_ns() -> int:
 
 
 def import_times(rounds: int, parent: Path | None) -> Rounds:
-    """Return the CPU time that each program adds to the startup of the interpreter."""
+    """Return the CPU time that each program adds to the startup of the interpreter.
+
+    The .pth files are not processed, because that of an editable install imports `re`, `enum` and
+    other standard modules, which an installed wheel does not.
+    """
     run = partial(subprocess.run, cwd=ROOT, check=True)
     with temporary_directory(parent) as folder:
         with velocity.open(folder, storage_mode="persistent") as database:
             users = database.create_collection("users")
             users.put_many(pairs(range(COUNT)))
             users.create_index("email")
-        commands = {name: [sys.executable, "-c", code, folder] for name, code in PROGRAMS.items()}
+        commands = {
+            name: [sys.executable, "-S", "-c", f"import site; {code}", folder]
+            for name, code in PROGRAMS.items()
+        }
         runs = {name: partial(run, command) for name, command in commands.items()}
         times = interleaved(runs, rounds, clock=children_cpu_ns)
     return {
