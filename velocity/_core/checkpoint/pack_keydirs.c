@@ -66,7 +66,7 @@ static bool pack(vel_engine *e, vel_run *const *runs, uint32_t count) {
 void pack_keydirs(vel_engine *e) {
     vel_keyspaces *s = &e->keyspaces;
     vel_run *runs[RUNS_MAX];
-    if (!engine_evicts_tables(e) || !engine_uses_memtables(e)) return;
+    if (!engine_evicts_tables(e)) return;
     uint32_t count = runs_hold(&s->runs[RUN_GROUP_KEYDIRS], runs);
     uint64_t bytes = memory_of(runs, count, true), made = memory_of(runs, count, false);
     uint64_t lookups = atomic_get_relaxed(&s->lookups) - s->lookups_judged;
