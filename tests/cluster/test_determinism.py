@@ -97,6 +97,23 @@ def test_replicas_apply_a_call_alike(tmp_path, name, index):
     assert changed == expected if expected else 0 < len(changed) < len(IDS)
 
 
+FAILS_ON_J07 = {"$divide": [1, {"$subtract": ["$n", 7]}]}
+HALF = {"$sampleRate": 0.5}
+WITH_ID = {  # a filter, a sort, and the document that release 0.2.0 claims
+    "stops at a match": ({"$expr": {"$and": ["$_id", FAILS_ON_J07]}}, None, "j00"),
+    "descends": ({"$expr": {"$and": ["$_id", FAILS_ON_J07]}}, "-_id", "j59"),
+    "draws before it sorts": ({"_id": {"$in": IDS[:9]}, **HALF}, "-n", "j06"),
+    "draws before it tests the id": ({"_id": {"$nin": IDS[:7]}, **HALF}, None, "j09"),
+}
+
+
+@pytest.mark.parametrize("name", WITH_ID)
+def test_an_expression_beside_the_id_is_evaluated_as_in_earlier_releases(tmp_path, name):
+    filter, sort, expected = WITH_ID[name]
+    logged = call("find_one_and_update", filter, RUN, sort)
+    assert applied(tmp_path, None, logged, False)[0] == expected
+
+
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
     with Cluster(tmp_path_factory.mktemp("nodes"), 2, timeout=60) as cluster:

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+import sys
+from collections.abc import Iterable, Iterator, Mapping
 from itertools import islice
 from operator import attrgetter
 from typing import Any
@@ -16,6 +17,7 @@ from velocity.py.embedded.planner.plan import Plan
 from velocity.py.language.arguments import Sort
 from velocity.py.language.conditions import has_document_operator
 from velocity.py.language.id_field import ID, names_id
+from velocity.py.storage.id_lookup import plan_by_id
 from velocity.py.values.clock import is_applying
 
 
@@ -66,17 +68,40 @@ class ReplicaCollection(EmbeddedCollection):
         if has_document_operator(filter):
             # An expression can fail or draw random numbers: all nodes must evaluate it for the
             # same documents in the same order.
+            if names_id(filter):
+                ids = self._matching_ids(filter, order, None if limit is None else skip + limit)
+                return self._query({ID: {"$in": ids}}, sort, order, skip, limit)
             rest = {
                 name: it for name, it in filter.items() if not has_document_operator({name: it})
             }
             found, keys, examined, plan = self._query(rest, sort, order, 0, None)
-            kept: Iterator[Document] = (each for each in found if self._matches(each, compiled))
-            if limit is not None and names_id(rest) and (not order or order[0][0] == ID):
-                kept = islice(kept, min(skip + limit, len(found)))  # as in earlier releases
-            return list(kept)[skip:][:limit], keys, examined, plan
+            found = [each for each in found if self._matches(each, compiled)]
+            return found[skip:][:limit], keys, examined, plan
         if not order and limit is None:  # faster than a sorted query
             found, keys, examined, plan = super()._query(filter, None, (), 0, None)
             return sorted(found, key=attrgetter("id"))[skip:], keys, examined, plan
         if all(path != ID for path, _ in order):
             order = (*order, (ID, 1))
         return super()._query(filter, order, order, skip, limit)
+
+    def _matching_ids(
+        self, filter: Mapping[str, Any], order: Sort, wanted: int | None
+    ) -> list[str]:
+        """Evaluate a filter that refers to the id. Release 0.2.0 defines the order: by id, and
+        the conditions that do not refer to it first."""
+        on_id = {name: it for name, it in filter.items() if names_id({name: it})}
+        rest = {name: it for name, it in filter.items() if name not in on_id}
+        plan, reverse = plan_by_id(filter), order[:1] == ((ID, -1),)
+        found: Iterable[Document]
+        if rest and not plan.limited:
+            found, rest, wanted = self._query(rest, None, (), 0, None)[0], {}, None
+        elif plan.ids is None:
+            found = self._backend.scan(self, plan.low, plan.high, reverse)
+        else:
+            by_id: Sort = ((ID, -1 if reverse else 1),)
+            found = self._query({ID: {"$in": plan.ids}}, by_id, by_id, 0, None)[0]
+        tests = [self._query_filter(part) for part in (rest, on_id) if part]
+        ids = (each.id for each in found if all(self._matches(each, test) for test in tests))
+        if wanted is None or (order and order[0][0] != ID):
+            return list(ids)
+        return list(islice(ids, min(wanted, sys.maxsize)))
