@@ -53,6 +53,14 @@ def test_limit_counts_all_batches(items, limit):
     assert max(numbers(items)) < 2000
 
 
+@pytest.mark.slow
+def test_the_ids_of_a_batch_may_exceed_the_size_of_a_filter(db):
+    items = db.create_collection("items")
+    for first in range(6):
+        items.put_many((f"{first}{n:01000}", {}) for n in range(3000))
+    assert items.delete_where({}, batch_size=20_000) == 18_000
+
+
 def test_positional_operators_and_upsert(items):
     assert items.update_where({"tags": 3}, {"$set": {"tags.$": -1}}, batch_size=1) == 2
     assert [items[id]["tags"] for id in ("i02", "i03")] == [[2, -1], [-1, 4]]

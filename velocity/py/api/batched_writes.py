@@ -24,6 +24,9 @@ if TYPE_CHECKING:
 
 Filter = Mapping[str, Any]
 FIRST_SEARCH_MAX = 65536  # up to this limit, the search first stops after as many candidates
+IDS_BYTES_MAX = 4 << 20  # of a batch, so that its filter fits in an entry of the Raft log
+ID_OVERHEAD = 8  # bytes of an encoded id in addition to its characters
+MEASURED_AT_ONCE = 256  # ids
 
 
 def update_where(
@@ -84,7 +87,7 @@ def _write_all(
         with closing(_candidates(collection, filter, limit)) as ids:
             while count != limit:
                 most = min(size, sys.maxsize if limit is None else limit - count)
-                if not (batch := list(islice(ids, most))):
+                if not (batch := _next_batch(ids, most)):
                     break
                 check()
                 count += write(_restricted(filter, batch))
@@ -110,6 +113,17 @@ def _candidates(
     with closing(IdSpool()) as spool:
         collection._repeatable(lambda: spool.add(collection._candidate_ids(filter)))
         yield from (id for id in spool.distinct() if id not in first) if first else spool.distinct()
+
+
+def _next_batch(ids: Iterator[str], most: int) -> list[str]:
+    batch: list[str] = []
+    size = 0
+    while size < IDS_BYTES_MAX:
+        if not (some := list(islice(ids, min(most - len(batch), MEASURED_AT_ONCE)))):
+            break
+        batch += some
+        size += len("".join(some).encode()) + ID_OVERHEAD * len(some)
+    return batch
 
 
 def _restricted(filter: Filter, ids: list[str]) -> Filter:
