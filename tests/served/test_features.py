@@ -9,7 +9,7 @@ from velocity.py.client.fast_path import result_of
 from velocity.py.server import welcome
 from velocity.py.wire.features import OFFERED, REVISIONS, features_of
 from velocity.py.wire.frames import CALL
-from velocity.py.wire.values import encoded
+from velocity.py.wire.values import decoded_result, encoded
 
 pytestmark = pytest.mark.unsampled
 
@@ -33,6 +33,15 @@ def test_an_expected_revision_is_not_sent_to_a_server_without_the_feature(monkey
                 with pytest.raises(velocity.ConfigError, match="not support expected_revision"):
                     call()
             assert leases.compare_and_swap("a", {}, {}, expected_revision=None).version == 2
+
+
+def test_a_result_of_an_earlier_release_has_a_revision_that_matches_nothing():
+    with velocity.open() as db:
+        leases = db.create_collection("leases")
+        sent = leases.compare_and_swap("a", value={"owner": "ada"})
+        received = decoded_result(encoded({"value": sent}))
+        assert received == sent
+        assert not leases.compare_and_swap("a", {}, {}, expected_revision=received.revision)
 
 
 def test_arguments_without_a_revision_have_the_bytes_of_earlier_releases():

@@ -7,6 +7,7 @@ are ever constructed, whatever the input.
 
 from __future__ import annotations
 
+import os
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import fields, is_dataclass
@@ -102,12 +103,22 @@ def encoded_result(result: Any) -> bytes:
 
 
 def decoded_result(payload: bytes) -> Any:
-    """Invert `encoded_result`. Raises ValueError if the input is malformed."""
+    """Invert `encoded_result`. Raises ValueError if the input is malformed.
+
+    An earlier release sends no timestamp. The result then gets a revision that matches no document,
+    because `expected_revision=None` would be no condition at all.
+    """
     reply = decoded(payload)
     result = reply["value"]
-    if type(result) is CASResult and "stamp" in reply:
-        return cas_result_of(result.success, result.version, result.current_value, reply["stamp"])
-    return result
+    if type(result) is not CASResult:
+        return result
+    stamp = reply["stamp"] if "stamp" in reply else _unused_stamp()
+    return cas_result_of(result.success, result.version, result.current_value, stamp)
+
+
+def _unused_stamp() -> int:
+    """Return a random commit timestamp in the first days of 1970."""
+    return 1 + int.from_bytes(os.urandom(6), "little")
 
 
 def encoded(
