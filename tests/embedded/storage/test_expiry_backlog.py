@@ -11,7 +11,7 @@ import velocity
 from support.clocks import engines_ahead
 from support.waiting import DEADLINE, eventually
 from velocity import UniqueError
-from velocity._core.engine import with_commit_lock
+from velocity._core.engine import file_watch, with_commit_lock
 
 BACKLOG = 20_000
 HOUR = 3600
@@ -71,6 +71,29 @@ def test_counts_in_the_collection_stay_exact(store):
     with engines_ahead(2 * HOUR):
         assert cache.count({"n": {"$lt": 1000}}) == 10
         assert len(cache) == cache.count({}) == len(list(cache)) == BACKLOG // 100
+
+
+FIRST_LIVE = {
+    "by id": lambda cache: cache.find({}, "_id", 1).documents,
+    "by index": lambda cache: cache.find({}, "n", 1).documents,
+}
+
+
+@pytest.mark.parametrize("first_live", FIRST_LIVE.values(), ids=FIRST_LIVE)
+def test_a_query_reads_cold_expired_documents_in_batches(persistent, first_live):
+    cache = persistent.open().create_collection("cache")
+    cache.create_index("n")
+    cache.put_many(((f"{n:04}", {"n": n, "text": "x" * 500}) for n in range(4000)), ttl=HOUR)
+    cache.put("last", {"n": 4000})
+    persistent.close()
+    reads = []
+    with persistent.open(read_only=True) as db, engines_ahead(2 * HOUR):  # it removes nothing
+        file_watch(lambda point, path, to, done, _: done and point == "read" and reads.append(path))
+        try:
+            assert [each.id for each in first_live(db["cache"])] == ["last"]
+        finally:
+            file_watch(None)
+    assert len(reads) < 1000
 
 
 @pytest.mark.slow

@@ -4,6 +4,7 @@
 #include "index/index.h"
 #include "keydir/partition.h"
 #include "keydir/read.h"
+#include "keydir/read_batch.h"
 
 #define PREFETCH_GROUP 16  /* documents in flight, as in keydir/read.c */
 #define PREFETCH_BYTES 512u  /* per document; the hardware prefetcher loads the rest */
@@ -194,6 +195,29 @@ static vel_status read_anywhere(hash_reader *r, bool locked) {
     return status;
 }
 
+/* Read the requests [*at, end), of which the first is cold, and advance *at. Large records are read
+ * only until the arena has `bytes`. Requires: not pinned, and without commit_lock. */
+static vel_status read_cold_group(hash_reader *r, index_read *reads, size_t *at, size_t end,
+                                  size_t bytes) {
+    vel_key keys[PREFETCH_GROUP], *single[PREFETCH_GROUP];
+    size_t count = end - *at, singles = count;
+    for (size_t i = 0; i < count; i++) {
+        keys[i] = (vel_key){.hash = reads[*at + i].hash};
+        single[i] = &keys[i];
+    }
+    vel_status status = read_batch(r->e, r->c, single, &singles, true, r->arena, r->error);
+    for (size_t i = 0, next = 0; !status && i < count; i++, ++*at) {
+        index_read *read = r->read = &reads[*at];
+        read->count = keys[i].at != 0;
+        read->at = keys[i].at - read->count;
+        if (next == singles || single[next] != &keys[i]) continue;
+        if (i && r->arena->size >= bytes) break;
+        next++;
+        status = read_anywhere(r, false);
+    }
+    return status;
+}
+
 vel_status engine_read_hashes_within(vel_engine *e, vel_collection *c, index_read *reads,
                                      size_t *count, size_t bytes, call_mode mode, bool locked,
                                      vel_buffer *arena, vel_error *error) {
@@ -210,7 +234,13 @@ vel_status engine_read_hashes_within(vel_engine *e, vel_collection *c, index_rea
         while (!status && i < end && arena->size < bytes) status = read_resident(&r, &reads[i++]);
         if (attached) epoch_unpin(slot);
         else epoch_pin_give(slot);
-        if (status == VEL_BUSY && mode == MODE_BLOCKING) status = read_anywhere(&r, locked);
+        if (status != VEL_BUSY || mode != MODE_BLOCKING) continue;
+        if (locked || i == end) {
+            status = read_anywhere(&r, locked);
+        } else {
+            i--;
+            status = read_cold_group(&r, reads, &i, end, bytes);
+        }
     }
     if (e->options.bounded && e->directory) {
         counter_add(&e->cache_hits, r.hits);

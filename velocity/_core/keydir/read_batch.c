@@ -51,13 +51,17 @@ static void find_headers(batch *b) {
     for (size_t i = 0; i < count; i++) b->headers[positions[i]] = found[i];
 }
 
+static bool is_record_of(const vel_engine *e, const vel_key *key, const uint8_t *record) {
+    return key->id ? record_has_id(record, key->id, key->id_size)
+                   : engine_hash(e, record_id(record), record_id_size(record)) == key->hash;
+}
+
 /* A logged_visit. The record may be that of another id with the same tag. */
 static vel_status copy_if_match(void *context, const uint8_t *record, uint64_t header) {
     (void)header;
     batch *b = context;
     vel_key *key = b->keys[b->next++->value];
-    if (!record_has_id(record, key->id, key->id_size) ||
-        engine_is_expired(b->e, record_expiry(record)))
+    if (!is_record_of(b->e, key, record) || engine_is_expired(b->e, record_expiry(record)))
         return VEL_OK;
     key->at = b->arena->size + 1;
     return record_append(b->arena, record);
