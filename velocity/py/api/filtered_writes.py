@@ -7,7 +7,6 @@ path for the updates that the core declines (value/edit.h), and for other backen
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import nullcontext, suppress
 from typing import TYPE_CHECKING, Any, TypeVar
@@ -32,6 +31,7 @@ from velocity.py.language.arguments import checked_count, checked_update
 from velocity.py.language.id_field import ID
 from velocity.py.language.updates import Change, read_update
 from velocity.py.language.upsert import equalities, new_document
+from velocity.py.values.clock import unused_stamp
 from velocity.py.values.equality import values_equal
 
 if TYPE_CHECKING:
@@ -293,7 +293,7 @@ def as_written(op: Op, version: int, stamp: int = 0) -> Document:
     """The document that a write has stored, even if it has been changed or deleted since.
 
     `stamp` is the write's commit timestamp. If that is not known, and the document has changed, the
-    result has a revision that never matches.
+    result has a revision that never matches: without one, a later swap would lose its condition.
     """
     _, collection, id, fields, _, expected = op
     assert id is not None and fields is not None
@@ -308,11 +308,7 @@ def as_written(op: Op, version: int, stamp: int = 0) -> Document:
         if document is not None and values_equal(document.to_dict(), fields):
             return document
     written = Document(id, as_object("fields", fields))._as_version(version)
-    if stamp:
-        return written._as_revision(stamp)
-    from velocity.py.api.superseded import superseded
-
-    return superseded(written, os.urandom(16))
+    return written._as_revision(stamp or unused_stamp())
 
 
 def _may_be_written(document: Document, version: int, stamp: int, replaced: int | None) -> bool:

@@ -57,6 +57,14 @@ def commit_time(now: int) -> int:
     return now + int.from_bytes(os.urandom(8), "little") % GAP_MAX
 
 
+def unused_stamp(seed: bytes | None = None) -> int:
+    """Return a commit timestamp before 1973, which no write has. It is random without a seed."""
+    from hashlib import blake2b
+
+    digest = os.urandom(7) if seed is None else blake2b(seed, digest_size=7).digest()
+    return 1 + int.from_bytes(digest, "little")
+
+
 def is_applying() -> bool:
     """Whether this thread is applying a call from the Raft log."""
     return _fixed.ns != 0

@@ -7,7 +7,6 @@ are ever constructed, whatever the input.
 
 from __future__ import annotations
 
-import os
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import fields, is_dataclass
@@ -44,6 +43,7 @@ from velocity.py.records.search_hit import SearchHit
 from velocity.py.records.staleness import Stale, stale
 from velocity.py.schema.definition import Schema
 from velocity.py.schema.field_type import FieldType
+from velocity.py.values.clock import unused_stamp
 from velocity.py.values.equality import copied
 from velocity.py.wire.arguments import Verbatim, shielded_call
 from velocity.py.wire.frames import MESSAGE_MAX
@@ -112,13 +112,8 @@ def decoded_result(payload: bytes) -> Any:
     result = reply["value"]
     if type(result) is not CASResult:
         return result
-    stamp = reply["stamp"] if "stamp" in reply else _unused_stamp()
+    stamp = reply["stamp"] if "stamp" in reply else unused_stamp()
     return cas_result_of(result.success, result.version, result.current_value, stamp)
-
-
-def _unused_stamp() -> int:
-    """Return a random commit timestamp in the first days of 1970."""
-    return 1 + int.from_bytes(os.urandom(6), "little")
 
 
 def encoded(

@@ -21,17 +21,17 @@ from itertools import groupby, takewhile
 from operator import itemgetter, length_hint
 from typing import Any, NamedTuple
 
-from velocity._core.document import Document
+from velocity._core.document import Document, _copied
 from velocity._core.engine import ChangeReader, Engine
 from velocity._core.errors import HistoryLostError, QueryError
 from velocity.py.api.database import VelocityDB
-from velocity.py.api.superseded import superseded
 from velocity.py.api.watch import MakeEvent
 from velocity.py.cluster.raft.members import APPLIED
 from velocity.py.embedded.collection import EmbeddedCollection, direct
 from velocity.py.records.change_event import ChangeEvent
 from velocity.py.rpc.session import handle_of
 from velocity.py.runtime.threads import no_op
+from velocity.py.values.clock import unused_stamp
 
 # The ranges of sequence numbers. Those of an engine, which 0.1.0 issued, are below both. All stay
 # below 2**53, so that they are exact in JSON.
@@ -159,6 +159,11 @@ def _deletes_in(changes: Iterable[Change]) -> Deletes:
         for position, (_, id, document, _, _, stamp) in enumerate(changes)
         if document is None
     }
+
+
+def _superseded(document: Document, position: Position) -> Document:
+    copy = _copied(document.id, document.to_dict(), document.version, document._times)
+    return copy._as_revision(unused_stamp(repr(position).encode()))
 
 
 class _Feed:
@@ -297,7 +302,7 @@ class ReplicaReader:
             try:
                 if position > self._done and feed.selects(document):
                     if document is not None and feed.is_deleted_later(id, frame, stamp, position):
-                        document = superseded(document, repr(position).encode())
+                        document = _superseded(document, position)
                     event = self._make(kind, id, document, version, *position)
                     events += [] if event is None else [event]
             except QueryError:
