@@ -81,13 +81,17 @@ void radix_sort(radix_item *items, radix_item *spare, size_t count) {
 
 /* --- strings --------------------------------------------------------------------------------- */
 
-/* The eight bytes at offset `depth` as a big-endian integer, zero-padded past the end. */
+/* The eight bytes at offset `depth` as a big-endian integer, zero-padded past the end. It reads
+ * nothing after the string, where another thread may be appending (heap/write_buffer.h). */
 VEL_INLINE uint64_t string_head(const uint8_t *string, size_t depth) {
     size_t size = load_u32(string);
     if (depth >= size) return 0;
-    uint64_t head = __builtin_bswap64(load_u64(string + 4 + depth));
     size_t left = size - depth;
-    return left >= 8 ? head : head & ~(UINT64_MAX >> 8 * left);
+    if (left >= 8) return __builtin_bswap64(load_u64(string + 4 + depth));
+    const uint8_t *end = string + 4 + size;
+    uint64_t last = size >= 4 ? __builtin_bswap64(load_u64(end - 8))
+                              : __builtin_bswap32(load_u32(end - 4));
+    return last << 8 * (8 - left);
 }
 
 void radix_sort_strings(const uint8_t *strings, radix_item *items, radix_item *spare, size_t count,

@@ -13,8 +13,6 @@ typedef struct { uint64_t key, value; } radix_item;
  * number of key bytes needed to distinguish the keys. */
 void radix_sort(radix_item *items, radix_item *spare, size_t count);
 
-#define STRING_SLACK 8u  /* bytes that may be read past the last string */
-
 /* The string at an offset. If `strings` is NULL, offsets are absolute addresses. */
 VEL_INLINE const uint8_t *radix_string(const uint8_t *strings, uint64_t offset) {
     return (const uint8_t *)((uintptr_t)strings + offset);

@@ -7,7 +7,7 @@ vel_status bulk_load_add(bulk_load *g, vel_index *ix, const index_keys *keys, ui
         const index_key_span *span = &index_keys_spans(keys)[i];
         uint32_t size = span->size + INDEX_HASH_SIZE;
         radix_item item = {0, g->strings.size};
-        if (buffer_reserve(&g->strings, sizeof size + size + STRING_SLACK) ||
+        if (buffer_reserve(&g->strings, sizeof size + size) ||
             buffer_reserve(&g->items, sizeof item))
             return VEL_E_NOMEM;
         uint8_t *to = g->strings.data + g->strings.size;

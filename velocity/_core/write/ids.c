@@ -120,7 +120,7 @@ typedef struct {
 static vel_status collect_id(void *context, const uint8_t *record, uint64_t header) {
     builder *b = context;
     uint32_t size = record_id_size(record);
-    vel_status status = buffer_reserve(&b->strings, 12 + (size_t)size + STRING_SLACK);
+    vel_status status = buffer_reserve(&b->strings, 12 + (size_t)size);
     if (!status) status = buffer_reserve(&b->items, sizeof(radix_item));
     if (status) return status;
     uint8_t *to = b->strings.data + b->strings.size;
