@@ -1,7 +1,9 @@
 """The lock to which optimistic calls escalate, and the ids that changed since a point."""
 
 import _thread
+import itertools
 import random
+import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
@@ -9,6 +11,7 @@ from contextlib import contextmanager
 import pytest
 
 import velocity
+from support.interrupts import interrupt_after, interrupting_signal
 from support.threads import run_threads
 from support.waiting import DEADLINE, eventually, wait_until_set
 from velocity._core.engine import WouldBlock, changed_since, track_changes, without_commit_wait
@@ -89,6 +92,34 @@ def test_interrupt_ends_the_wait(db):
         db["a"].put("x", {})
     with lock(db, "a"):  # the writer has left the queue
         assert db["a"]["x"]["n"] == 0
+
+
+@pytest.mark.parametrize("call", [lambda q: q.put(2), lambda q: q.claim()], ids=["put", "claim"])
+def test_interrupt_ends_the_wait_of_a_queue(db, call):
+    queue = db.queue("q")
+    queue.put(1)
+    with held_elsewhere(db, [queue._state.jobs.name]), pytest.raises(KeyboardInterrupt):
+        threading.Timer(0.02, _thread.interrupt_main).start()
+        call(queue)
+    assert queue.claim().body == 1 and queue.claim() is None
+
+
+def test_interrupt_at_any_step_releases_the_lock(db):
+    def escalate(attempts):
+        with attempts:
+            attempts.escalate()
+
+    with interrupting_signal() as number, ThreadPoolExecutor(1) as pool:
+        for steps in itertools.count():
+            try:
+                attempts = db["a"]._attempts("the call")
+                interrupt_after(steps, number)
+                escalate(attempts)
+                sys.setprofile(None)
+                break
+            except KeyboardInterrupt:  # its traceback keeps the frames alive
+                pool.submit(without_commit_wait, db["a"].put, "x", {}).result(DEADLINE)
+    assert steps > 5
 
 
 def test_close_ends_the_wait(db):

@@ -97,6 +97,42 @@ def test_waiting_writes_keep_their_order_and_delay_no_long_read(db, server):
     assert {(each["n"], each.version) for each in counters.scan()} == {(209, 201)}
 
 
+@pytest.mark.parametrize("sync_writes", [False, True])
+def test_writes_that_wait_for_a_write_lock_delay_no_other_collection(tmp_path, sync_writes):
+    with ExitStack() as stack:
+        db = stack.enter_context(velocity.open(tmp_path / "other", sync_writes=sync_writes))
+        server = stack.enter_context(velocity.serve(db, "127.0.0.1:0"))
+        locked, free = db.create_collection("locked"), db.create_collection("free")
+        waiting, others = (
+            [stack.enter_context(Caller(*server.addresses, each)) for _ in range(8)]
+            for each in (locked, free)
+        )
+
+        def send(numbers):
+            for key, caller in enumerate(waiting):
+                for n in numbers:
+                    call = caller.names.put(str(key), {"n": n})
+                    caller.send(n, call.kind, call.payload)
+
+        for key, caller in enumerate(waiting):
+            caller.put(str(key), {"n": 0})
+        for _ in range(2):
+            with db._backend.lock_collections([locked]):
+                changes, sent = locked.change_count, requests(server) + 80
+                send(range(10, 20))
+                eventually(lambda sent=sent: requests(server) == sent)
+                for caller in others:  # too long for the server thread
+                    caller.put("large", {"bytes": bytes(300_000)})
+                assert locked.change_count == changes
+            send(range(20, 30))
+            for caller in waiting:
+                assert sorted(caller.channel.receive().request for _ in range(20)) == [
+                    *range(10, 30)
+                ]
+            assert {each["n"] for each in locked.scan()} == {29}
+        assert {each.version for each in locked.scan()} == {41}
+
+
 def test_a_pipelined_read_waits_only_for_a_write_of_its_document(db, server):
     with Caller(*server.addresses, db["users"]) as caller:
         caller.get("u1")

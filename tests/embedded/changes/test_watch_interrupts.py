@@ -2,45 +2,19 @@
 
 from __future__ import annotations
 
-import _thread
-import gc
-import signal
 import sys
 
 import pytest
 
+from support.interrupts import interrupt_after, interrupting_signal
 from support.watching import drain
 from velocity._core.engine import ChangeReader
 
 
 @pytest.fixture
 def interrupts():
-    """A signal whose handler raises KeyboardInterrupt."""
-    before = signal.signal(signal.SIGUSR1, signal.default_int_handler)
-    gc.disable()  # an exception in a garbage collector callback would be swallowed
-    yield signal.SIGUSR1
-    gc.enable()
-    gc.collect()  # collect this test's garbage before the next test
-    signal.signal(signal.SIGUSR1, before)
-
-
-def interrupt_after(steps, number):
-    """Deliver a signal after `steps` steps. Each call and each return is one step.
-
-    The interpreter checks for signals at calls and loops. It must find this one in the code under
-    test, not in the profile function. So a single `for` iteration both removes the profile function
-    and raises the signal.
-    """
-    before = iter(range(steps))
-    arrival = zip(map(sys.setprofile, [None]), map(_thread.interrupt_main, [number]))
-
-    def step(frame, event, argument):
-        for _ in before:
-            return
-        for _ in arrival:
-            return
-
-    sys.setprofile(step)
+    with interrupting_signal() as number:
+        yield number
 
 
 def listen(watch, received):

@@ -50,6 +50,8 @@ typedef struct vel_collection {
     uint64_t metadata_changes;  /* atomic: count since open; a change invalidates cached plans */
     uint64_t checked_changes;  /* atomic: change_count when columns were last considered */
     uint64_t change_count;    /* incremented by each applied operation */
+    uint64_t replacements;    /* atomic: see collection_replacements */
+    uint64_t replacers;       /* atomic: calls whose batch replaces all documents */
     uint64_t tracked_until;   /* atomic: position in the ring of changed ids (changed_ids.h) */
     struct vel_rules *rules;  /* schema state; NULL: no schema */
     struct index_list *indexes;  /* NULL: none */
@@ -114,6 +116,22 @@ VEL_INLINE void collection_note_automatic(vel_collection *c) {
 VEL_INLINE bool collection_written(const vel_collection *c, uint64_t since) {
     uint64_t written = c->automatic_end == c->change_count ? c->automatic_begin : c->change_count;
     return since < written || since > c->change_count;
+}
+/* A seqlock around the batches that begin with this collection while it has `replacers`. A query
+ * reads it first, and discards its result if collection_replaced_since. It is odd only while the
+ * writer holds commit_lock. */
+VEL_INLINE uint64_t collection_replacements(const vel_collection *c) {
+    return atomic_get_acquire(&c->replacements);
+}
+VEL_INLINE bool collection_replaced_since(const vel_collection *c, uint64_t seen) {
+    __atomic_thread_fence(__ATOMIC_ACQUIRE);  /* order the reads before the validation */
+    return vel_unlikely(seen % 2 || atomic_get_relaxed(&c->replacements) != seen);
+}
+VEL_INLINE void collection_bump_replacements(vel_collection *c) {
+    __atomic_fetch_add(&c->replacements, 1, __ATOMIC_SEQ_CST);
+}
+VEL_INLINE void collection_add_replacers(vel_collection *c, int64_t count) {
+    atomic_add_relaxed(&c->replacers, (uint64_t)count);
 }
 VEL_INLINE uint64_t collection_ids_added(const vel_collection *c) {
     return atomic_get_acquire(&c->ids_added);

@@ -6,6 +6,12 @@
 
 #define WAIT_NS ((int64_t)10000000)  /* between two checks for limits, signals and a close */
 
+static __thread bool declines_waits;
+
+void write_locks_decline_waits(bool declines) { declines_waits = declines; }
+
+bool write_locks_may_wait(void) { return !declines_waits; }
+
 void write_locks_open(vel_write_locks *all) {
     pthread_mutex_init(&all->mutex, NULL);
     cond_init(&all->released);

@@ -46,6 +46,11 @@ VEL_INLINE bool write_locks_any(const vel_write_locks *all) {
 /* Whether this thread must wait before it applies a batch. Requires: commit_lock. */
 bool write_locks_block(vel_write_locks *all, const vel_write *writes, size_t count);
 
+/* While this is set, the thread's batches return VEL_BUSY instead of waiting for a write lock, but
+ * still wait for everything else. The caller repeats them where a long wait does no harm. */
+void write_locks_decline_waits(bool declines);
+bool write_locks_may_wait(void);
+
 /* Add a collection to a request that is not queued yet. Returns VEL_OK or VEL_E_NOMEM. */
 vel_status write_lock_add(vel_write_lock *l, vel_collection *c);
 /* Queue an exclusive request. */

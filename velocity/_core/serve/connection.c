@@ -19,8 +19,6 @@ static vel_job_queue *writes_of(vel_server *s, const vel_connection *c) {
 /* --- closing ---------------------------------------------------------------------------------- */
 
 void connection_end(vel_server *s, vel_connection *c) {
-    /* The client has reported its waiting writes as failed, and may send newer ones. */
-    if (c->open) job_queue_withdraw(writes_of(s, c), slot_of(s, c));
     parked_end(s, c);
     poller_remove(s->poller, c->fd, key_of(s, c));
     fork_lock();

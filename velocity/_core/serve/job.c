@@ -90,12 +90,6 @@ vel_job *job_queue_take(vel_job_queue *l, int64_t ns, bool all) {
     return job;
 }
 
-void job_queue_withdraw(vel_job_queue *l, uint32_t slot) {
-    leaf_lock(&l->lock);
-    for (vel_job *job = l->first; job; job = job->next) job->withdrawn |= job->slot == slot;
-    pthread_mutex_unlock(&l->lock);
-}
-
 bool job_queue_is_backlogged(vel_job_queue *l) {
     leaf_lock(&l->lock);
     bool backlogged = l->count >= l->waiting;

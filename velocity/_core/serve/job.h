@@ -32,7 +32,6 @@ typedef struct vel_job {
     const char *fault;     /* if set, why the connection must be closed instead; static */
     struct vel_mail *mail; /* the mailbox that delivered it, or NULL */
     bool deferred;         /* it is counted in the connection's `deferred` */
-    bool withdrawn;        /* its connection closed before it began */
     bool synced;           /* the reply is ready and waits for a sync */
     uint64_t seq;          /* the sequence number that must be durable */
     query_timing timing;   /* of a call that the core has executed */
@@ -69,8 +68,6 @@ void job_queue_put(vel_job_queue *l, vel_job *job);
 /* Take the oldest job, or all jobs as a list. Waits at most ns, or indefinitely if ns is negative.
  * Returns NULL on timeout, or if the queue is empty and has ended. */
 vel_job *job_queue_take(vel_job_queue *l, int64_t ns, bool all);
-/* Mark the queued jobs of a connection as withdrawn. */
-void job_queue_withdraw(vel_job_queue *l, uint32_t slot);
 /* Whether a new job would find no idle thread. */
 bool job_queue_is_backlogged(vel_job_queue *l);
 /* End a queue: no thread blocks on it any more. Its remaining jobs can still be taken. */

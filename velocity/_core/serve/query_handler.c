@@ -253,12 +253,15 @@ static vel_status execute(execution *x, const vel_statement *statement, vel_buff
     error_begin(&x->error);
     bound_plan_open(&x->bound);
     query_clear(&x->query);
+    uint64_t replacements = collection_replacements(c);
     vel_status status = bind_plan(x, statement);
     if (!status) status = check_bounds(x, 0, 0);
     if (!status)
         status = query_call_writes(call)     ? claim(x, out, result)
                  : call->verb == QUERY_COUNT ? count(x, out)
                                              : find(x, statement->projection, out);
+    if (!status && !query_call_writes(call) && collection_replaced_since(c, replacements))
+        status = VEL_MISMATCH;
     query_close(&x->query);
     bound_plan_close(&x->bound);
     filter_close(&x->filter);

@@ -37,34 +37,119 @@ static void complete(vel_server *s, vel_job *job) {
     else job_queue_put(&s->calls, job);
 }
 
-/* A failed request goes to the `calls` queue, where Python repeats it and raises the error. */
-static void handle_job(vel_server *s, vel_job *job) {
+/* Returns false, with nothing done, if the job needs a write lock and the thread declines to wait.
+ * A failed request goes to the `calls` queue, where Python repeats it and raises the error. */
+static bool handle_job(vel_server *s, vel_job *job) {
     vel_engine *e = s->handler->engine;
     handler_result result = {0};
     vel_error error;
+    /* A client that has gone has reported its waiting writes as failed, and may send newer ones. */
+    if (!server_is_connected(s, job->slot, job->generation)) {
+        server_done(s, job);
+        return true;
+    }
     error_begin(&error);
+    job->reply.size = 0;
     vel_status status = engine_enter(e);
     if (!status) {
         status = job_execute(s, job, &result, &error);
         if (!status && result.seq && e->options.sync_writes) {
             job->seq = result.seq;
             job_queue_put(&s->synced.queue, job);
-            return;
+            return true;
         }
         engine_leave(e);
         if (status == VEL_E_UNIQUE) index_conflict_free(error.conflict);
     }
     if (!status || result.applied) complete(s, job);
+    else if (status == VEL_BUSY && !write_locks_may_wait()) return false;
     else job_queue_put(&s->calls, job);
+    return true;
 }
 
-static void *slow_main(void *context) {
+static void *read_main(void *context) {
     worker_pool *pool = context;
-    vel_job *job;
-    while ((job = job_queue_take(&pool->queue, -1, false))) {
-        if (job->withdrawn) server_done(pool->server, job);
-        else handle_job(pool->server, job);
+    for (vel_job *job; (job = job_queue_take(&pool->queue, -1, false));)
+        handle_job(pool->server, job);
+    return NULL;
+}
+
+/* A thread for one connection whose write waits for a write lock. The connection's later jobs
+ * follow that write, so they keep their order. The thread exits when none is left. */
+typedef struct lock_waiter {
+    struct lock_waiter *next;
+    vel_server *server;
+    uint32_t slot;
+    uint32_t pending;  /* atomic: unfinished jobs; it never rises from 0 */
+    vel_job_queue queue;
+    pthread_t thread;
+} lock_waiter;
+
+static void *waiter_main(void *context) {
+    lock_waiter *w = context;
+    do handle_job(w->server, job_queue_take(&w->queue, -1, false));
+    while (__atomic_sub_fetch(&w->pending, 1, __ATOMIC_ACQ_REL));
+    return NULL;
+}
+
+static void waiter_free(lock_waiter *w) {
+    job_queue_close(&w->queue);
+    free(w);
+}
+
+/* Add a waiter for a job to a list. Returns false if there is no memory or thread for it. */
+static bool waiter_start(vel_server *s, lock_waiter **list, vel_job *job) {
+    lock_waiter *w = malloc(sizeof *w);
+    if (!w) return false;
+    *w = (lock_waiter){.next = *list, .server = s, .slot = job->slot, .pending = 1};
+    job_queue_open(&w->queue);
+    if (thread_start(&w->thread, waiter_main, w)) {
+        waiter_free(w);
+        return false;
     }
+    job_queue_put(&w->queue, job);
+    *list = w;
+    return true;
+}
+
+/* Pass a job to a waiter. Returns false if that has finished. */
+static bool waiter_add(lock_waiter *w, vel_job *job) {
+    uint32_t pending = atomic_get_acquire(&w->pending);
+    while (pending && !__atomic_compare_exchange_n(&w->pending, &pending, pending + 1, false,
+                                                   __ATOMIC_ACQ_REL, __ATOMIC_ACQUIRE)) {}
+    if (pending) job_queue_put(&w->queue, job);
+    return pending != 0;
+}
+
+/* Remove the waiters that have finished from a list, or wait for all and remove them. */
+static void waiters_join(lock_waiter **list, bool all) {
+    for (lock_waiter *w; (w = *list);) {
+        if (!all && atomic_get_acquire(&w->pending)) {
+            list = &w->next;
+        } else {
+            *list = w->next;
+            pthread_join(w->thread, NULL);
+            waiter_free(w);
+        }
+    }
+}
+
+/* The thread serves many connections, so it does not wait for the write lock of one collection. */
+static void *write_main(void *context) {
+    worker_pool *pool = context;
+    vel_server *s = pool->server;
+    lock_waiter *waiters = NULL;
+    for (vel_job *job; (job = job_queue_take(&pool->queue, -1, false));) {
+        waiters_join(&waiters, false);
+        lock_waiter *w = waiters;
+        while (w && w->slot != job->slot) w = w->next;
+        if (w && waiter_add(w, job)) continue;
+        write_locks_decline_waits(true);
+        bool handled = handle_job(s, job);
+        write_locks_decline_waits(false);
+        if (!handled && !waiter_start(s, &waiters, job)) handle_job(s, job);
+    }
+    waiters_join(&waiters, true);
     return NULL;
 }
 
@@ -115,9 +200,9 @@ vel_status workers_start(vel_server *s) {
     bool syncs = s->handler->engine->options.sync_writes;
     bool started = (!syncs || pool_start(s, &s->synced, sync_main, 1)) &&
                    pool_start(s, &s->waits, parked_main, 1) &&
-                   pool_start(s, &s->reads, slow_main, POOL_THREADS_MAX);
+                   pool_start(s, &s->reads, read_main, POOL_THREADS_MAX);
     for (uint32_t i = 0; i < WRITE_POOLS && started; i++)
-        started = pool_start(s, &s->writes[i], slow_main, 1);
+        started = pool_start(s, &s->writes[i], write_main, 1);
     return started ? VEL_OK : VEL_E_NOMEM;
 }
 

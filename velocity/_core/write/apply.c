@@ -467,11 +467,15 @@ VEL_INLINE vel_status apply_chosen(vel_engine *e, vel_write *writes, size_t coun
             break;
         }
         /* Inlined twice: most batches have one operation, and that version has no loops. */
-        if (!status && count == 1)
+        if (!status && count == 1) {
             status = apply_locked(e, writes, plans, 1, now, flags, retry.headroom, outcome, error);
-        else if (!status)
+        } else if (!status) {
+            bool replaces = count && atomic_get_relaxed(&writes->collection->replacers);
+            if (replaces) collection_bump_replacements(writes->collection);
             status =
                 apply_locked(e, writes, plans, count, now, flags, retry.headroom, outcome, error);
+            if (replaces) collection_bump_replacements(writes->collection);
+        }
         if (vel_unlikely(status)) retry.rebuilt = e->keyspaces.rebuilt_at != rebuilt_at;
         commit_end(e, outcome, next_expiry);
         if (vel_likely(!status) || (status = prepare_retry(e, status, flags, &retry, error))) break;
@@ -489,7 +493,7 @@ vel_status apply_batch(vel_engine *e, vel_write *w, size_t count, vel_choose cho
 static vel_status apply_in_turn(vel_engine *e, vel_write *writes, size_t count, vel_choose choose,
                                 void *context, int64_t now, int flags, vel_outcome *outcome,
                                 vel_error *error) {
-    if (flags & (APPLY_NONBLOCK | APPLY_NO_QUEUE)) return VEL_BUSY;
+    if (flags & (APPLY_NONBLOCK | APPLY_NO_QUEUE) || !write_locks_may_wait()) return VEL_BUSY;
     vel_write_lock turn = {0};
     vel_status status = write_lock_request_shared(e, &turn, writes, count);
     if (!status) status = VEL_BUSY;

@@ -45,7 +45,7 @@ typedef struct {
 } vel_outcome;
 
 /* Apply a batch atomically; later operations see earlier ones. now: ns since 1970. Returns VEL_OK;
- * VEL_MISMATCH; VEL_BUSY (only with APPLY_NONBLOCK or APPLY_NO_QUEUE: nothing was done);
+ * VEL_MISMATCH; VEL_BUSY (APPLY_NONBLOCK, APPLY_NO_QUEUE or write_locks_decline_waits: no effect);
  * VEL_E_* (nothing was changed). Does not wait for a sync: see engine_wait_synced. */
 vel_status engine_apply(vel_engine *e, vel_write *writes, size_t count, int64_t now, int flags,
                         vel_outcome *outcome, vel_error *error) VEL_ONE_COPY;

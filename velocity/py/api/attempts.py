@@ -2,7 +2,8 @@
 
 The first attempts are optimistic. The later ones hold the write lock of the collections, so they
 succeed unless the backend has no such lock, or its lock does not exclude every writer. For those
-cases they back off, and their number is limited.
+cases they back off, and their number is limited. Without collections, it bounds any other loop that
+repeats after a concurrent change.
 """
 
 from __future__ import annotations
@@ -10,9 +11,9 @@ from __future__ import annotations
 import os
 import time
 from collections.abc import Callable, Sequence
-from contextlib import AbstractContextManager
-from typing import TYPE_CHECKING, Any, Literal
+from typing import TYPE_CHECKING, Literal
 
+from velocity._core.engine import LockHolder
 from velocity._core.errors import ConflictError
 from velocity._core.limits import check
 
@@ -30,7 +31,7 @@ def backoff(waits: int) -> float:
     return limit * os.urandom(1)[0] / 255  # differs between forked workers, whatever the seed
 
 
-class Attempts:
+class Attempts(LockHolder):
     """The attempts of one call.
 
         with Attempts("pop", [collection]) as attempts:
@@ -45,12 +46,13 @@ class Attempts:
             Without any, the `with` block is unnecessary.
         most: The maximum number of attempts.
         lease: The seconds after which other writers may ignore the lock. None means no limit.
+        cause: The events that make an attempt fail, for the error.
 
     Attributes:
         locked: Whether the current attempt holds the lock.
     """
 
-    __slots__ = ("_call", "_collections", "_count", "_lease", "_lock", "_most", "locked")
+    __slots__ = ("_call", "_cause", "_collections", "_count", "_lease", "_most")
 
     def __init__(
         self,
@@ -58,17 +60,10 @@ class Attempts:
         collections: Sequence[Collection] | Callable[[], Sequence[Collection]] = (),
         most: int = ATTEMPTS_MAX,
         lease: float | None = None,
+        cause: str = "concurrent writes",
     ) -> None:
         self._call, self._collections, self._most = call, collections, most
-        self._lease, self._count, self.locked = lease, 0, False
-        self._lock: AbstractContextManager[object] | None = None
-
-    def __enter__(self) -> Attempts:
-        return self
-
-    def __exit__(self, *error: Any) -> None:
-        if self._lock is not None:
-            self._lock.__exit__(*error)
+        self._lease, self._cause, self._count = lease, cause, 0
 
     def begin(self) -> Literal[True]:
         """Prepare the next attempt. Raises ConflictError after the last."""
@@ -78,7 +73,7 @@ class Attempts:
         check()
         if failed == self._most:
             raise ConflictError(
-                f"{self._call} failed: all {failed} attempts conflicted with concurrent writes. "
+                f"{self._call} failed: all {failed} attempts conflicted with {self._cause}. "
                 "Nothing was changed",
                 remedy="Retry the call",
             )
@@ -97,5 +92,4 @@ class Attempts:
             return
         lock = collections[0]._backend.lock_collections(collections, self._lease)
         if lock is not None:
-            lock.__enter__()
-            self._lock, self.locked = lock, True
+            self._hold(lock)

@@ -689,7 +689,8 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
         """Iterate over documents in id order, which is the order of the ids' UTF-8 bytes.
 
         A scan is not a snapshot. It sees concurrent writes to ids that it has not reached yet, and
-        yields each id at most once.
+        yields each id at most once. After far more documents than the collection had, it skips
+        later inserts, so that it ends.
 
         Args:
             prefix: Include only ids that start with this string.
@@ -824,7 +825,8 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
             TypeError: `field` is not a string.
         """
         self._check_level(consistency, False)
-        return self._repeatable(partial(distinct.distinct, self, field, filter))
+        read = partial(distinct.distinct, self, field, filter)
+        return self._between_replacements(self._repeatable, read)
 
     @intercepted
     def aggregate(

@@ -130,6 +130,11 @@ class QueryExecutor(Handle):
         call `read` again, so it must write nothing before they have ended."""
         return read()
 
+    def _between_replacements(self, read: Callable[..., T], /, *args: Any) -> T:
+        """Return read(*args), which must write nothing. A backend that can detect that it has
+        overlapped a `_replace_all` calls it again."""
+        return read(*args)
+
     def _projector(
         self, fields: Any, filter: Mapping[str, Any]
     ) -> Callable[[Document], Document] | None:
@@ -167,6 +172,10 @@ class QueryExecutor(Handle):
 
     def _check_output(self, name: str) -> None:
         """Raise if $out and $merge may not write to that collection."""
+
+    def _replace_all(self, ops: Iterable[Op]) -> None:
+        """Apply the batch of an $out, whose first operation is on this collection."""
+        self._backend.apply(ops)
 
     def _push_down(self, input: PipelineInput, stages: list[Stage]) -> PushedDown | None:
         """Run the first stages of a pipeline, or return None to leave all of them to Python."""

@@ -11,6 +11,7 @@ cdef extern from "db/engine.h" nogil:
     """
     ctypedef struct vel_write_lock:
         size_t count
+    void write_locks_decline_waits(bint declines)
     vel_status write_lock_add(vel_write_lock *l, vel_collection *c)
     void write_lock_request(vel_engine *e, vel_write_lock *l, int64_t lease)
     vel_status write_lock_request_shared(vel_engine *e, vel_write_lock *l, const vel_write *writes,
@@ -151,6 +152,29 @@ cdef class WriteLock:
 
     def __exit__(self, kind, error, trace):
         write_lock_release(self.engine.e, &self.request)
+
+
+cdef class LockHolder:
+    """Unlike Python code, it runs no signal handler between taking a lock and storing it, or before
+    releasing it."""
+
+    cdef object held
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, kind, error, trace):
+        lock, self.held = self.held, None
+        if lock is not None:
+            lock.__exit__(kind, error, trace)
+
+    def _hold(self, lock):
+        lock.__enter__()
+        self.held = lock
+
+    @property
+    def locked(self):
+        return self.held is not None
 
 
 cdef inline bint is_unchanged(CollectionBase c, uint64_t point) noexcept:

@@ -67,6 +67,34 @@ cdef class QueryBase(QueryExecutor):
         """Whether documents are deleted when the cache is full."""
         return bool(engine_is_cache(self.e))
 
+    def _replace_all(self, ops):
+        collection_add_replacers(self.c, 1)
+        try:
+            self._backend.apply(ops)
+        finally:
+            collection_add_replacers(self.c, -1)
+
+    def _between_replacements(self, read, /, *args):
+        cdef uint64_t seen = self._await_replacement()
+        result = read(*args)
+        if not collection_replaced_since(self.c, seen):
+            return result
+        with self._attempts("the query") as attempts:
+            while attempts.begin():
+                result = None  # it may be large
+                seen = self._await_replacement()
+                result = read(*args)
+                if not collection_replaced_since(self.c, seen):
+                    return result
+
+    @cython.final
+    cdef uint64_t _await_replacement(self) except? 1:
+        """Return collection_replacements at a time when none is being applied."""
+        cdef uint64_t count, seen = collection_replacements(self.c)
+        if seen % 2:
+            self._read_between_batches(&count, &seen)
+        return seen
+
     def _index_version(self):
         """Return a counter that changes whenever an index is created or dropped."""
         return collection_metadata_changes(self.c)
@@ -151,9 +179,11 @@ cdef class QueryBase(QueryExecutor):
     cdef list _find_cached_list(self, object filter, object sort, uint64_t limit, uint64_t skip,
                                 bint short=False):
         """Return the query's documents after `skip`, or None if it has no cached plan or, with
-        `short`, would read more than a few.
+        `short`, would read more than a few. Like the other cached paths, it leaves a query that
+        overlaps a `_replace_all` to the general path.
         """
         cdef bound_query a
+        cdef uint64_t seen = collection_replacements(self.c)
         if skip >= <uint64_t>COUNT_MAX or not limit or <uint64_t>COUNT_MAX <= limit < UINT64_MAX:
             return None
         bound_query_open(&a)
@@ -162,7 +192,8 @@ cdef class QueryBase(QueryExecutor):
             if cached is None or (short and not cached.plan.source_count):
                 return None
             a.q.byte_limit = SHORT_BYTES if short else 0
-            return self._run_bound(cached, <dict>filter, skip, limit, &a)
+            documents = self._run_bound(cached, <dict>filter, skip, limit, &a)
+            return None if collection_replaced_since(self.c, seen) else documents
         except (IndexGone, SchemaError):
             return None  # the general path reports the error
         finally:
@@ -237,10 +268,15 @@ cdef class QueryBase(QueryExecutor):
             self._check_level(consistency, False)
         if not filter:
             return len(self)
+        cdef uint64_t seen = collection_replacements(self.c)
         total = self._count_cached(filter)
-        if total is not None:
+        if total is not None and not collection_replaced_since(self.c, seen):
             return total
-        return monitored_query(self, "count", self._count, self._plain_filter(filter))
+        return monitored_query(self, "count", self._count_between_replacements,
+                               self._plain_filter(filter))
+
+    def _count_between_replacements(self, filter):
+        return self._between_replacements(self._count, filter)
 
     def _count_cached(self, filter, bint monitored=False):
         """Count the matches with a cached plan. Return None if there is none, or if calls are
@@ -318,11 +354,14 @@ cdef class QueryBase(QueryExecutor):
         cdef bound_query a
         if sort is None and (id := only_id(filter)) is not None:
             return self._read(id, None)
+        cdef uint64_t seen = collection_replacements(self.c)
         bound_query_open(&a)
         try:
             cached = self._cached_plan(filter, sort, 1, &a.shape, &a.bound)
             if cached is not None:
-                return self._first_bound(cached, <dict>filter, &a)
+                document = self._first_bound(cached, <dict>filter, &a)
+                if not collection_replaced_since(self.c, seen):
+                    return document
         except (IndexGone, SchemaError):
             pass  # the general path reports the error
         finally:

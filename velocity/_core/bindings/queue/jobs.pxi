@@ -81,7 +81,9 @@ def queue_call(CollectionBase c not None, bytes payload not None):
         with nogil:
             if status == VEL_BUSY:
                 q.mode = MODE_BLOCKING
+                write_locks_decline_waits(True)  # Python waits, so that signal handlers can run
                 status = queue_execute(&q, &request, &out, &applied)
+                write_locks_decline_waits(False)
             if not status:
                 status = engine_wait_synced(c.e, q.seq, &error)
             engine_leave(c.e)

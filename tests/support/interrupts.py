@@ -1,0 +1,42 @@
+"""Delivers a KeyboardInterrupt at an exact step of a call."""
+
+from __future__ import annotations
+
+import _thread
+import gc
+import signal
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+
+@contextmanager
+def interrupting_signal() -> Iterator[int]:
+    """Provide a signal whose handler raises KeyboardInterrupt."""
+    before = signal.signal(signal.SIGUSR1, signal.default_int_handler)
+    gc.disable()  # an exception in a garbage collector callback would be swallowed
+    try:
+        yield signal.SIGUSR1
+    finally:
+        gc.enable()
+        gc.collect()  # collect this test's garbage before the next test
+        signal.signal(signal.SIGUSR1, before)
+
+
+def interrupt_after(steps: int, number: int) -> None:
+    """Deliver a signal after `steps` steps. Each call and each return is one step.
+
+    The interpreter checks for signals at calls and loops. It must find this one in the code under
+    test, not in the profile function. So a single `for` iteration both removes the profile function
+    and raises the signal.
+    """
+    before = iter(range(steps))
+    arrival = zip(map(sys.setprofile, [None]), map(_thread.interrupt_main, [number]))
+
+    def step(frame, event, argument):
+        for _ in before:
+            return
+        for _ in arrival:
+            return
+
+    sys.setprofile(step)
