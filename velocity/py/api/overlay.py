@@ -69,8 +69,10 @@ class OverlayScan(Iterator[Document]):
                     return self._returned(self._pop_buffered(), False)
                 self._scanned.completed()
                 break
-            if document.id not in self._own:
-                return self._returned(document, True)
+            if not self._own or document.id not in self._own:
+                self._left -= 1  # `_returned`, without a call for each document
+                self._scanned.reached(document, True)
+                return document
         raise StopIteration
 
     def next_nowait(self) -> Document | None:

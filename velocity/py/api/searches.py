@@ -7,8 +7,8 @@ docs/internals/wire-protocol.md lists their fields.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from datetime import datetime
 from hashlib import blake2b
+from operator import attrgetter
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.document import Document
@@ -20,6 +20,8 @@ if TYPE_CHECKING:
 
 DIGESTED_AT_ONCE = 32  # documents
 
+_state, _expires = attrgetter("id", "_stamp"), attrgetter("expires")
+
 
 class Digest:
     """Identifies a sequence of document states, in constant memory."""
@@ -28,7 +30,7 @@ class Digest:
         self._hash = blake2b(digest_size=16)
 
     def add(self, documents: Iterable[Document]) -> None:
-        states = [f"{each._stamp} {len(each.id)} {each.id}" for each in documents]
+        states = [f"{stamp} {len(id)} {id}" for id, stamp in map(_state, documents)]
         self._hash.update(id_bytes("".join(states)))
 
     @property
@@ -40,12 +42,11 @@ class _FirstExpiry:
     """The document that expires first, among those that were added."""
 
     document: Document | None = None
-    _time: datetime | None = None
 
     def add(self, documents: Iterable[Document]) -> None:
-        for each in documents:
-            if (time := each.expires) is not None and (self._time is None or time < self._time):
-                self.document, self._time = each, time
+        for each in filter(_expires, documents):
+            if self.document is None or _expires(each) < _expires(self.document):
+                self.document = each
 
 
 class Searches:
@@ -78,15 +79,18 @@ class Searches:
         filter: Mapping[str, Any],
         page: Page,
         written: int,
-        own: Iterable[Document] = (),
+        own: Sequence[Document] = (),
         result: Sequence[Document] = (),
         has_more: bool | None = None,
     ) -> None:
         """Record a result. `own` are the written documents that match, on the page or not.
         `has_more` is None if the caller does not get it."""
-        keys = {each.id: page.key(each) for each in own}
-        entries = [keys[each.id] if each.id in keys else [each.id, each._stamp] for each in result]
-        first_keys = sorted(keys.values())[: None if page.end is None else page.end + 1]
+        entries: list[Any] = list(map(_state, result))
+        first_keys: list[bytes] = []
+        if own:
+            keys = {each.id: page.key(each) for each in own}
+            entries = [keys.get(entry[0], entry) for entry in entries]
+            first_keys = sorted(keys.values())[: None if page.end is None else page.end + 1]
         window = [page.order, page.start, page.limit]
         self._queries.append(["find", written, filter, *window, entries, first_keys, has_more])
         self._expiry.add(result)
@@ -127,10 +131,10 @@ class ScannedRange:
         self._reverse, self._written = bool(reverse), written
         self._digest, self._is_complete = Digest(), False
         self._pending: list[Document] = []
-        self._last: str | None = None
+        self._last: Document | None = None
 
     def reached(self, document: Document, is_stored: bool) -> None:
-        self._last = document.id
+        self._last = document
         if is_stored:
             self._pending.append(document)
             if len(self._pending) == DIGESTED_AT_ONCE:
@@ -151,6 +155,6 @@ class ScannedRange:
         if not self._is_complete:
             if self._last is None:
                 return None
-            last = id_bytes(self._last)
+            last = id_bytes(self._last.id)
             low, high = (last, high) if self._reverse else (low, last + b"\0")
         return ["scan", self._written, low, high, self._reverse, self._digest.value]

@@ -27,6 +27,7 @@ from velocity._core.engine import (
     before_commit_wait,
     close_block,
     open_block,
+    unshared,
 )
 from velocity._core.errors import (
     ConflictError,
@@ -50,16 +51,19 @@ from velocity.py.language.id_field import ID
 from velocity.py.language.projections import part_of, projection_of
 from velocity.py.language.updates import Change, read_update
 from velocity.py.language.upsert import new_document
+from velocity.py.runtime.deferred import Deferred
 from velocity.py.values.equality import copied
 from velocity.py.values.ids import new_id
 
 if TYPE_CHECKING:
+    from velocity.py.api import overlay
     from velocity.py.api.database import VelocityDB
-    from velocity.py.api.overlay import Page
     from velocity.py.api.queue.job import Job
     from velocity.py.api.queue.queue import Queue
     from velocity.py.api.searches import Searches
     from velocity.py.records.results import CASRequest
+else:
+    overlay = Deferred(globals(), "velocity.py.api.overlay")
 
 T = TypeVar("T")
 
@@ -429,15 +433,13 @@ class Transaction:
             reverse: Iterate in descending order.
             limit: The maximum number of documents to return. None means no limit.
         """
-        from velocity.py.api.overlay import OverlayScan
-
         searches = self._observed(collection)
         count_max = checked_count("limit", limit)
         own = dict(self._written.get(collection, {}))
         bounds = id_range(prefix, start, end)
         ranges = partial(searches.handle._backend.scan, searches.handle)
         scanned = searches.add_scan(bounds, reverse, len(own))
-        return OverlayScan(
+        return overlay.OverlayScan(
             ranges, bounds, reverse, count_max, own, _for_caller, self._check_active, scanned
         )
 
@@ -483,25 +485,27 @@ class Transaction:
         is_page: bool = False,
     ) -> QueryResult:
         """Implement `find`. The result's `has_more` and `total` are valid only for a page."""
-        from velocity.py.api.overlay import Page, matches
-
         searches = self._observed(collection)
         handle = self._db._traced(searches.handle)
-        filter = copied(handle._plain_filter(filter))
+        filter = unshared(copied, handle._plain_filter(filter))
         own: list[Document] = []
         if written := self._written.get(collection):
             compiled = Filter(filter)
-            project, page = projection_of(handle._plain(fields), filter), Page(sort, limit, offset)
+            project = projection_of(handle._plain(fields), filter)
+            page = overlay.Page(sort, limit, offset)
             replaced = sum(self._read.get((collection, id), True) is not None for id in written)
             found = page.stored(partial(handle.find, filter), written, replaced)[0]
             own = [
-                each for each in written.values() if each is not None and matches(each, compiled)
+                each
+                for each in written.values()
+                if each is not None and overlay.matches(each, compiled)
             ]
             documents = [part_of(_for_caller(each), project) for each in page.select(found + own)]
             has_more = page.has_more(len(found) + len(own))
         else:
             result = handle.find(filter, sort, limit, offset, fields)
-            documents, has_more, page = result.documents, result.has_more, Page(sort, limit, offset)
+            documents, has_more = result.documents, result.has_more
+            page = overlay.Page(sort, limit, offset)
         self._record_find(collection, filter, page, own, documents, has_more if is_page else None)
         if not is_page or (not has_more and (documents or not page.start)):
             return QueryResult(documents, has_more, page.start + len(documents))
@@ -513,7 +517,7 @@ class Transaction:
         self,
         collection: str,
         filter: Mapping[str, Any],
-        page: Page,
+        page: overlay.Page,
         own: list[Document],
         result: list[Document],
         has_more: bool | None,
@@ -559,15 +563,13 @@ class Transaction:
         if timeout is not None:
             return within(timeout, self.count, collection, filter)
         filter = self._observed(collection).handle._plain_filter(filter)
-        return self._counter(collection, copied(filter), at_once=False)()
+        return self._counter(collection, unshared(copied, filter), at_once=False)()
 
     def _counter(
         self, collection: str, filter: Mapping[str, Any], at_once: bool
     ) -> Callable[[], int]:
         """Return a function for the number of matches, with the transaction's writes so far. The
         commit depends on that number only if the function is called."""
-        from velocity.py.api.overlay import matches
-
         searches, own = self._searched[collection], 0
         count = partial(self._db._traced(searches.handle).count, filter)
         counted = count() if at_once else None
@@ -575,7 +577,7 @@ class Transaction:
             compiled = Filter(filter)
             for id, document in written.items():
                 before = self._first_read(collection, id)
-                own += matches(document, compiled) - matches(before, compiled)
+                own += overlay.matches(document, compiled) - overlay.matches(before, compiled)
 
         def total() -> int:
             stored = count() if counted is None else counted
@@ -639,11 +641,11 @@ class Transaction:
 
     def _observed(self, collection: str) -> Searches:
         """Return the record of a collection's searches. Call it before each."""
-        from velocity.py.api.searches import Searches
-
         self._check_active()
         handle = self._handle(collection)
         if collection not in self._searched:
+            from velocity.py.api.searches import Searches
+
             self._searched[collection] = Searches(handle)
         return self._searched[collection]
 

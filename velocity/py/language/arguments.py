@@ -43,8 +43,8 @@ def checked_update(update: Any, default: Default | None) -> Mapping[str, Any]:
 
 def checked_count(name: str, count: Any) -> int | None:
     """Validate a limit or an offset, and clamp it to sys.maxsize."""
-    if count is None:
-        return None
+    if count is None or (type(count) is int and 0 <= count <= sys.maxsize):
+        return count
     count = plain(count)
     if isinstance(count, bool) or not isinstance(count, int):
         raise QueryError(
