@@ -111,12 +111,13 @@ static vel_status add_conflict(search *w, const uint8_t *key, uint32_t size, uin
 /* Read the cursor's next entries, faulting them in if necessary. */
 static vel_status scan(search *w, index_cursor *cursor, uint64_t *hashes, size_t *count,
                        vel_buffer *keys) {
-    vel_status status;
-    while ((status = index_scan(cursor, hashes, INDEX_SLICE, count, keys)) == VEL_BUSY) {
+    vel_status status = index_scan(cursor, hashes, INDEX_SLICE, count, keys);
+    while (status == VEL_BUSY) {
         if (atomic_get_relaxed(&w->e->closing)) return VEL_E_CLOSED;
         begin_step(w);
         evict_if_needed(w->e);
         if ((status = index_fault_in_next(w->e, cursor, w->error)) < 0) break;
+        status = index_scan(cursor, hashes, INDEX_SLICE, count, keys);  /* before an eviction */
         advance_step(w, 1);
     }
     advance_step(w, *count);

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #define SAME_FAILURES 3                     /* in a row: corruption, not a race with the owner */
+#define OPEN_ATTEMPTS 100
 #define RETRY_DELAY 2000                    /* us */
 #define CACHE_DEFAULT ((uint64_t)100 << 20) /* bytes: used to size the cache's own tables */
 #define CACHE_UNLIMITED ((uint64_t)1 << 60)
@@ -47,7 +48,7 @@ static bool probe_end(owner_probe *p) {
  * incomplete. So retry after a failure, until the same failure repeats. Returns as engine_open. */
 static vel_status open_retrying(const vel_options *options, vel_engine **out, vel_error *error) {
     vel_error last = {0};
-    for (int same = 0;;) {
+    for (int same = 0, attempts = 1;; attempts++) {
         owner_probe probe;
         probe_begin(&probe, options->data_dir);
         vel_status status = engine_open(options, out, error);
@@ -57,7 +58,7 @@ static vel_status open_retrying(const vel_options *options, vel_engine **out, ve
         bool repeats = last.offset == error->offset && !strcmp(last.what, error->what) &&
                        !strcmp(last.path, error->path);
         same = repeats ? same + 1 : 1;
-        if (same == SAME_FAILURES) return status;
+        if (same == SAME_FAILURES || attempts == OPEN_ATTEMPTS) return status;
         last = *error;
         usleep(RETRY_DELAY);
     }

@@ -57,17 +57,18 @@ static vel_status scan_unlocked(vel_engine *e, index_cursor *c, uint64_t *hashes
 
 vel_status index_scan_cold(vel_engine *e, index_cursor *c, bool locked, uint64_t *hashes,
                            size_t capacity, size_t *count, vel_buffer *keys, vel_error *error) {
-    vel_status status;
-    while ((status = index_scan(c, hashes, capacity, count, keys)) == VEL_BUSY) {
+    vel_status status = index_scan(c, hashes, capacity, count, keys);
+    while (status == VEL_BUSY) {  /* repeats only after a rebuild (keyspaces_repair) */
         if (!locked && !snapshot_try_lock(e)) {
             status = scan_unlocked(e, c, hashes, capacity, count, keys);
             if (status != VEL_BUSY) return status == VEL_E_CORRUPT ? runs_corrupt(error) : status;
             pthread_mutex_lock(&e->commit_lock);
         }
         if (!locked) evict_if_needed(e);
-        status = index_fault_in_next(e, c, error);
-        if (!locked) pthread_mutex_unlock(&e->commit_lock);
-        if (status && (locked || status != VEL_BUSY)) break;
+        vel_status loaded = index_fault_in_next(e, c, error);
+        status = loaded ? loaded : index_scan(c, hashes, capacity, count, keys);
+        if (!locked) pthread_mutex_unlock(&e->commit_lock);  /* the range may be evicted again */
+        else if (loaded) break;
     }
     return status;
 }

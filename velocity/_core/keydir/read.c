@@ -62,14 +62,17 @@ void engine_prefetch_record(const vel_engine *e, const vel_collection *c, uint64
     prefetch(e, c, hash, prefetch_block);
 }
 
-/* Find the block of an id among the records in memory. Returns VEL_BUSY if the disk must be read.
- * Requires: pinned. */
+#define PROBES_MAX 8
+
+/* Find the block of an id among the records in memory. Returns VEL_BUSY if the disk must be read,
+ * or if partitions were loaded or evicted during every probe. Requires: pinned. */
 VEL_INLINE vel_status find_resident(const vel_engine *e, const vel_collection *c, uint64_t hash,
                                     const uint8_t *id, size_t id_size, vel_ref *out) {
     table_probe probe;
     uint32_t position;
     vel_ref ref;
-    for (uint64_t seen_seq = 0;;) {
+    uint64_t seen_seq = 0;
+    for (int probes = 0; probes < PROBES_MAX; probes++) {
         table_probe_begin(&c->table, hash, &probe);
         while ((ref = table_probe_next(&probe, &position))) {
             const uint8_t *block = slab_at(&e->slab, ref);
@@ -87,6 +90,7 @@ VEL_INLINE vel_status find_resident(const vel_engine *e, const vel_collection *c
         if (now == seen_seq) return VEL_NOT_FOUND;
         seen_seq = now;  /* it may have been faulted in or evicted concurrently */
     }
+    return VEL_BUSY;
 }
 
 vel_status engine_readable(const vel_engine *e, const vel_collection *c) {

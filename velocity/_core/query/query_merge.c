@@ -241,17 +241,18 @@ static vel_status scan_unlocked(query_merge *m, vel_engine *e, index_cursor *c, 
 vel_status query_merge_scan_cold(query_merge *m, vel_engine *e, index_cursor *c, bool locked,
                                  uint64_t *hashes, size_t capacity, size_t *count, vel_buffer *keys,
                                  vel_error *error) {
-    vel_status status;
-    while ((status = query_merge_scan(m, c, hashes, capacity, count, keys)) == VEL_BUSY) {
+    vel_status status = query_merge_scan(m, c, hashes, capacity, count, keys);
+    while (status == VEL_BUSY) {  /* repeats only after a rebuild (keyspaces_repair) */
         if (!locked && !snapshot_try_lock(e)) {
             status = scan_unlocked(m, e, c, hashes, capacity, count, keys);
             if (status != VEL_BUSY) return status;
             pthread_mutex_lock(&e->commit_lock);
         }
         if (!locked) evict_if_needed(e);
-        status = fault_in(m, e, c, error);
-        if (!locked) pthread_mutex_unlock(&e->commit_lock);
-        if (status && (locked || status != VEL_BUSY)) break;
+        vel_status loaded = fault_in(m, e, c, error);
+        status = loaded ? loaded : query_merge_scan(m, c, hashes, capacity, count, keys);
+        if (!locked) pthread_mutex_unlock(&e->commit_lock);  /* the ranges may be evicted again */
+        else if (loaded) break;
     }
     return status;
 }

@@ -13,7 +13,7 @@ from velocity._core.errors import (
     collection_dropped_error,
     database_closed,
 )
-from velocity.py.api.attempts import ATTEMPTS_MAX
+from velocity.py.api.attempts import Attempts
 from velocity.py.api.backend import Backend
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import METHODS, Call, Method, Target, intercepted
@@ -179,7 +179,8 @@ class CollectionEntries:
 
     def refresh(self, name: str, look_up: Callable[[], Collection]) -> Collection:
         """Look up a name. Keep its entry if that is for the same collection, else close it."""
-        for _ in range(ATTEMPTS_MAX):
+        attempts = Attempts("the lookup", cause="concurrent drops or renames of the collection")
+        while attempts.begin():
             before = self.get(name)
             try:
                 handle = look_up()
@@ -196,8 +197,7 @@ class CollectionEntries:
                     continue
                 self.by_name[name], self.handles[name] = CollectionEntry(handle), handle
             self.discard(name, before)
-            break
-        return handle
+            return handle
 
     def invalidate(self, name: object) -> None:
         """Make the next use of a name look it up."""

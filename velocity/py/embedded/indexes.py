@@ -27,6 +27,7 @@ from velocity._core.engine import (
 from velocity._core.errors import MemoryLimitError, NotFoundError, SchemaError
 from velocity._core.limits import unlimited
 from velocity._core.suggestions import similar
+from velocity.py.api.attempts import Attempts
 from velocity.py.embedded.metadata import Metadata, change_metadata, pack, read_metadata, unpack
 from velocity.py.runtime.threads import native_lock
 from velocity.py.runtime.uninterrupted import stoppable, uninterrupted
@@ -151,8 +152,8 @@ def ready_indexes(collection: CollectionBase, build: bool = False) -> list[tuple
 
     With `build`, a read-only process first builds those that it lacks.
     """
-    failed = None
-    while True:
+    failed, attempts = None, Attempts("building the indexes", cause="changes of their definitions")
+    while attempts.begin():
         definitions = _definitions(read_metadata(collection))
         found = [(_find(collection, stored), stored["where"]) for stored in definitions]
         ready = [(index, where) for index, where in found if index is not None]

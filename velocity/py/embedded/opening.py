@@ -35,6 +35,7 @@ from velocity._core.errors import (
     StorageError,
 )
 from velocity._core.interrupts import reraise_interrupt
+from velocity.py.api.attempts import Attempts
 from velocity.py.config.settings import MEGABYTE, Config
 from velocity.py.config.values import shown, warn_of_unit
 from velocity.py.embedded.evolve import make_ready
@@ -118,7 +119,8 @@ def open_handle(config: Config) -> Engine:
     detect_fork()
     if config.data_dir is None:
         return Handle(of=_open_engine(config, _Directory()))
-    while True:
+    attempts = Attempts("open", cause="replacements of the data directory")
+    while attempts.begin():
         entry = _directory_of(config)
         with entry.lock:
             if config.read_only:

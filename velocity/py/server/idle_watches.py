@@ -15,6 +15,7 @@ import time
 from velocity._core.engine import Request
 from velocity._core.errors import VelocityError
 from velocity._core.waiting import Wait
+from velocity.py.api.attempts import ATTEMPTS_MAX
 from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.rpc.dispatch import reply_of
 from velocity.py.rpc.watches import WatchRequest
@@ -65,11 +66,11 @@ class IdleWatches:
 
     def add(self, watch: WatchRequest, request: Request) -> None:
         """Answer a request once its watch has changes, or at its deadline."""
-        try:
-            while not (self._enqueue(watch, request) or _answer(watch, request)):
-                pass
-        except RuntimeError:  # at a thread limit, or during exit
-            _answer(watch, request, wait=True)
+        with contextlib.suppress(RuntimeError):  # at a thread limit, or during exit
+            for _ in range(ATTEMPTS_MAX):
+                if self._enqueue(watch, request) or _answer(watch, request):
+                    return
+        _answer(watch, request, wait=True)
 
     def _enqueue(self, watch: WatchRequest, request: Request) -> bool:
         """Return False if the watch must be polled first: the thread has seen later changes."""

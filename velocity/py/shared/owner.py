@@ -13,6 +13,7 @@ from typing import Any
 
 from velocity._core.engine import after_fork, detect_fork, recovered_sequence
 from velocity._core.waiting import Wait
+from velocity.py.api.attempts import Attempts
 from velocity.py.api.database import VelocityDB
 from velocity.py.config.settings import Config
 from velocity.py.embedded.backend import EmbeddedBackend, engine_of
@@ -87,7 +88,8 @@ def own(config: Config) -> Service:
     service once. Raises DatabaseLockedError if another process owns the directory.
     """
     detect_fork()
-    while True:
+    attempts = Attempts("open", cause="other threads that closed the shared directory")
+    while attempts.begin():
         db = VelocityDB(backend=EmbeddedBackend(config))
         engine = engine_of(db).root
         with _lock:

@@ -35,6 +35,7 @@ from velocity._core.errors import (
 )
 from velocity._core.foreign import Default, plain
 from velocity._core.waiting import steady_clock
+from velocity.py.api.attempts import Attempts
 from velocity.py.api.backend import Backend
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import MERGE, METHODS, Access, method_names
@@ -348,7 +349,8 @@ class Replica:
 
         Raises UnavailableError if that takes longer than the timeout.
         """
-        while True:
+        attempts = None  # most calls need none
+        while attempts is None or attempts.begin():
             swaps = self._swaps
             try:
                 return function(self.db)
@@ -360,6 +362,7 @@ class Replica:
                 self._swapping.release()
                 if swaps == self._swaps:
                     raise
+            attempts = attempts or Attempts("the read", cause="installations of snapshots")
 
     @property
     def max_memory(self) -> int | None:

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import Any, Protocol
 
 from velocity._core.document import Document
+from velocity.py.api.attempts import Attempts
 from velocity.py.api.collection import Collection
 from velocity.py.colonyos.storage.store import now
 
@@ -42,7 +43,8 @@ class QueryClaim:
             **dict.fromkeys(self._timed, now()),
         }
         wanted = {**self._filter, **(self._only or {})}
-        while True:
+        attempts = Attempts("the assignment")
+        while attempts.begin():
             if self._only is not None:
                 first = self._collection.find_one(self._filter, self._sort)
                 if first is None:

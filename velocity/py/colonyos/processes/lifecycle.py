@@ -12,6 +12,7 @@ from typing import Any
 
 from velocity._core.document import Document
 from velocity._core.errors import NotFoundError
+from velocity.py.api.attempts import Attempts
 from velocity.py.colonyos.processes import transitions
 from velocity.py.colonyos.processes.documents import list_text, texts
 from velocity.py.colonyos.processes.holders import check_holder, check_outside_graphs
@@ -273,7 +274,8 @@ def apply_transition(data: Data, process_id: str, changes: Changes) -> Changed |
     Returns None if the process does not exist.
     """
     processes = data.processes
-    while True:
+    attempts = Attempts("the change of a process")
+    while attempts.begin():
         document = document_by_id(processes, process_id)
         if document is None:
             return None

@@ -18,6 +18,7 @@ from typing import Any
 from velocity._core.engine import follow_catch_up
 from velocity._core.errors import UnavailableError
 from velocity._core.interrupts import reraise_interrupt
+from velocity.py.api.attempts import Attempts
 from velocity.py.embedded.search.files import SEGMENT_LIST, checked_state, directories_of, path_of
 
 MEMORY = "/dev/shm"
@@ -62,7 +63,8 @@ def private_directory(user: object) -> Path:
     for parent in (MEMORY, tempfile.gettempdir()):
         try:
             remove_abandoned(parent)
-            while True:
+            attempts = Attempts("search", cause="removals of its temporary directory")
+            while attempts.begin():
                 path = tempfile.mkdtemp(prefix=PREFIX, dir=parent)
                 lock = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
                 fcntl.flock(lock, fcntl.LOCK_EX)

@@ -17,6 +17,7 @@ from typing import Any
 from velocity._core.document import Document
 from velocity._core.engine import make_documents
 from velocity._core.filter import Filter
+from velocity.py.api.attempts import Attempts
 from velocity.py.language.arguments import Sort
 from velocity.py.mongodb.definitions.definition import Definition, allowed_values
 from velocity.py.mongodb.layout import Stored, decode_record, encode_path
@@ -61,7 +62,8 @@ def take(writes: SingleWrites, filter: Mapping[str, Any], order: Sort) -> Docume
     """Delete the first match and return it, or return None if there is no match."""
     if writes.rules.definition.unique_indexes:
         raise Unsuitable
-    while found := queries.find(writes.source, filter, order, 0, 1):
+    attempts = Attempts("find_one_and_delete")
+    while attempts.begin() and (found := queries.find(writes.source, filter, order, 0, 1)):
         if writes.delete(found[0].id, found[0].stamp):
             return make_documents(found)[0]
     return None
@@ -104,8 +106,8 @@ def _claim_candidate(
 ) -> Modified | None:
     """A candidate that no longer matches is skipped. One that has changed but still matches may
     have any place in the order, so the search is repeated."""
-    limit = 1
-    while found := queries.find(writes.source, filter, order, 0, limit):
+    limit, attempts = 1, Attempts("find_one_and_update")
+    while attempts.begin() and (found := queries.find(writes.source, filter, order, 0, limit)):
         for record in found:
             edit = edits.operators(writes.rules, record.id, update, ttl)  # with the current time
             if order:
