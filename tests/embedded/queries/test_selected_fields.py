@@ -41,8 +41,15 @@ def projection(rng):
         for _ in range(rng.randrange(1, 4))
     ]
     flag = rng.choice([0, 1, True, False, 7])
+    number = rng.choice([-(2**70), -9, -2, -1, 0, 1, 2, 9, 2**32, 2**70])
+    sliced = {paths[0]: {"$slice": rng.choice([number, [number, rng.choice([0, 1, 2, 2**70])]])}}
+    if paths[0].startswith("_id"):  # Python slices those
+        sliced = {"a": {"$slice": 1}}
     return rng.choice(
         [
+            sliced,
+            {**dict.fromkeys(paths[1:], flag), **sliced},
+            {**sliced, "_id": rng.randrange(2)},
             paths,
             tuple(paths[1:]),
             set(paths),
@@ -71,7 +78,7 @@ def test_projections_agree_with_python(seed, in_core):
         c = db.create_collection("c")
         c.put_many(((f"d{n}", {**fields(rng, 3), "n": n % 2}) for n in range(16)), ttl=3600)
         c.create_index("n")
-        for _ in range(120):
+        for _ in range(180):
             spec = projection(rng)
             filter = rng.choice([{"n": 1}, {"_id": "d3"}, {"_id": {"$gt": "d3"}}, None])
             try:
@@ -94,6 +101,8 @@ def test_counts_of_several_bytes(in_core):
         c.put("a", {**wide, "items": [{"x": n, "y": n} for n in range(20_000)]})
         expected = {**wide, "items": [{"x": n} for n in range(20_000)]}
         assert c.find_one(fields=["-items.y"]) == expected
+        sliced = c.find_one(fields={"items": {"$slice": [-19_000, 200]}, "f0": 1})
+        assert sliced == {"f0": 0, "items": [{"x": n, "y": n} for n in range(1000, 1200)]}
 
 
 def test_a_cached_projection_finds_names_that_were_added_later(in_core):
@@ -114,7 +123,7 @@ def test_other_projections_use_the_cached_plan(monkeypatch):
         monkeypatch.setattr(EmbeddedCollection, "_query", None)
         many = ["n", *(f"f{n}" for n in range(SELECTED_MAX))]
         assert c.find({"n": 1}, fields=many).documents == [{"n": 1}]
-        assert c.find({"n": 1}, fields={"items": {"$slice": 1}})[0]["items"] == [1]
+        assert c.find({"n": 1}, fields={"items": {"$slice": 1.0}})[0]["items"] == [1]
         assert c.find({"n": 1}, fields=[]).documents == [{}]
         assert c.find({"n": 1}, fields={}).documents == [c["a"]]
         with pytest.raises(QueryError, match="fields must be a list"):

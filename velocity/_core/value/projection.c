@@ -60,12 +60,13 @@ static vel_status add_container(const copy *c, const projection_node *node, cons
 static vel_status add_part(const copy *c, const projection_node *node, const uint8_t *start,
                            const uint8_t *value, const uint8_t *end, int depth, uint32_t *count) {
     bool excludes = c->p->kind == PROJECTION_EXCLUDE;
-    if (node->count && is_container(*value)) {
+    bool is_list = *value == TAG_LIST8 || *value == TAG_LIST32;
+    if (node->sliced ? is_list : node->count && is_container(*value)) {
         ++*count;
         vel_status status = add_bytes(c->out, start, value);
         return status ? status : add_container(c, node, value, depth + 1);
     }
-    if (excludes != (node->count > 0)) return VEL_OK;
+    if (!node->sliced && excludes != (node->count > 0)) return VEL_OK;
     ++*count;
     return add_bytes(c->out, start, end);
 }
@@ -131,6 +132,21 @@ static vel_status add_items(const copy *c, const projection_node *node, const ui
     return status ? status : count_end(c->out, at, count);
 }
 
+static vel_status add_slice(const copy *c, const projection_node *node, const uint8_t *item,
+                            size_t size) {
+    const uint8_t *end = item + size, *first;
+    uint32_t left, count = 0;
+    size_t at;
+    if (!(item = varint_read(item, end, &left))) return VEL_E_CORRUPT;
+    for (int64_t skip = node->skip < 0 ? left + node->skip : node->skip; skip > 0 && left;
+         skip--, left--)
+        if (!(item = value_skip(item, end))) return VEL_E_CORRUPT;
+    for (first = item; count < left && count < node->most; count++)
+        if (!(item = value_skip(item, end))) return VEL_E_CORRUPT;
+    if (count_begin(c->out, &at) || add_bytes(c->out, first, item)) return VEL_E_NOMEM;
+    return count_end(c->out, at, count);
+}
+
 /* Requires: value_skip has accepted the value. */
 static vel_status add_container(const copy *c, const projection_node *node, const uint8_t *value,
                                 int depth) {
@@ -139,7 +155,9 @@ static vel_status add_container(const copy *c, const projection_node *node, cons
     size_t at = c->out->size;
     if (depth > VALUE_DEPTH_MAX) return VEL_E_CORRUPT;
     if (!container_begin(c->out)) return VEL_E_NOMEM;
-    vel_status status = (list ? add_items : add_fields)(c, node, inside.data, inside.size, depth);
+    vel_status status =
+        node->sliced ? add_slice(c, node, inside.data, inside.size)
+                     : (list ? add_items : add_fields)(c, node, inside.data, inside.size, depth);
     if (status) return status;
     return container_end(list, at, c->out) ? VEL_OK : VEL_E_CORRUPT;
 }

@@ -2,8 +2,9 @@
  *
  * A projection is a tree of field names. A name without children stands for its entire value. The
  * children of any other name apply to an object there, or to each object of a list, at any depth.
- * An inclusion omits the scalars that it meets in their place, and an exclusion keeps them. These
- * are the results of py/language/projections.py.
+ * An inclusion omits the scalars that it meets in their place, and an exclusion keeps them. Both
+ * keep the value of a *sliced* name, and only a part of it if that is a list. These are the results
+ * of py/language/projections.py.
  *
  * Threads: a projection is immutable except for its name numbers, which are set atomically, so any
  * number of threads may apply it.
@@ -25,6 +26,9 @@ typedef struct {
     uint32_t size;          /* bytes of name */
     uint32_t number;        /* name number; 0: unresolved, or inline. Atomic */
     uint32_t first, count;  /* its children, which are consecutive nodes */
+    bool sliced;            /* it has no children */
+    int64_t skip;           /* items before the slice; if negative, those from there to the end */
+    uint32_t most;          /* items of the slice */
 } projection_node;
 
 typedef struct {

@@ -13,13 +13,16 @@ from velocity.py.language.id_field import ID
 Project = Callable[[Document], dict[str, Any]]
 
 SELECTED_MAX = 256  # paths; the core compares each with each field
+_ITEMS_MAX = (1 << 32) - 1  # of an encoded list
 
 
 class Selection(NamedTuple):
-    """A projection that only includes or excludes paths (value/projection.h)."""
+    """A projection that only includes, excludes or slices paths (value/projection.h)."""
 
     kind: str  # "listed", "include" or "exclude"
-    tree: dict[str, Any]  # for each field name, the tree below it, which is empty for a whole value
+    # For each field name: the tree below it, which is empty for a whole value, or the (skip, count)
+    # of a slice.
+    tree: dict[str, Any]
 
 
 def projection_of(fields: Any, filter: Mapping[str, Any]) -> Project | None:
@@ -56,7 +59,7 @@ def projection_of(fields: Any, filter: Mapping[str, Any]) -> Project | None:
 
 
 def selection_of(fields: Any) -> Selection | None:
-    """Return the core's form of a collection of paths, or of a non-empty dict of paths and flags.
+    """Return the core's form of a collection of paths, or of a non-empty dict of flags and slices.
 
     Return None if only `projection_of` can compile it, or report that it is invalid.
     """
@@ -68,16 +71,37 @@ def selection_of(fields: Any) -> Selection | None:
             check_path("fields", path)
     except QueryError:
         return None
+    slices: dict[str, Any] = {}
     if isinstance(fields, Mapping):
-        flags = fields
+        slices = {path: each["$slice"] for path, each in fields.items() if type(each) is dict}
+        flags = {path: each for path, each in fields.items() if path not in slices}
     elif any(path.startswith("-") for path in fields):
         flags = {path[1:]: False for path in fields}
     else:
         return Selection("listed", _tree_of([path.split(".") for path in fields]))
     # The id is not among the fields, and hides a stored field of its name.
-    includes = any([flag for path, flag in flags.items() if path != ID] or flags.values())
+    deciding = [flag for path, flag in flags.items() if path != ID]
+    includes = any(deciding if deciding or slices else flags.values())
     tree = _tree_of([path.split(".") for path in flags if path.partition(".")[0] != ID])
+    if slices and not _add_slices(tree, slices):
+        return None
     return Selection("include", tree) if includes else Selection("exclude", {**tree, ID: {}})
+
+
+def _add_slices(tree: dict[str, Any], slices: dict[str, Any]) -> bool:
+    """Add the slices of a valid projection. Return False if one of them is in the id."""
+    from velocity.py.language.aggregate.list_projections import slice_bounds  # deferred import
+
+    for path, cut in slices.items():
+        *parents, last = parts = path.split(".")
+        if parts[0] == ID:
+            return False
+        node = tree
+        for name in parents:
+            node = node.setdefault(name, {})
+        skip, count = slice_bounds(cut)
+        node[last] = max(-_ITEMS_MAX, min(skip, _ITEMS_MAX)), min(count, _ITEMS_MAX)
+    return True
 
 
 def part_of(document: Document, project: Project | None) -> Document:

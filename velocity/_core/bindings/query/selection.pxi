@@ -1,12 +1,14 @@
-# Projections that only include or exclude paths, which the core applies to encoded documents.
-# Included by engine.pyx.
+# Projections that only include, exclude or slice paths, which the core applies to encoded
+# documents. Included by engine.pyx.
 
 cdef extern from "value/projection.h" nogil:
     ctypedef enum projection_kind:
         PROJECTION_LISTED, PROJECTION_INCLUDE, PROJECTION_EXCLUDE
     ctypedef struct projection_node:
         const uint8_t *name
-        uint32_t size, first, count
+        uint32_t size, first, count, most
+        bint sliced
+        int64_t skip
     ctypedef struct vel_projection:
         projection_kind kind
         projection_node *nodes
@@ -33,8 +35,9 @@ cdef class _Selection:
         cdef bytes name
         self.names = [b""]
         while i < <size_t>len(trees):  # breadth first, so that siblings are consecutive
-            self.names += [(<str>each).encode() for each in trees[i]]
-            trees += trees[i].values()
+            if type(trees[i]) is dict:
+                self.names += [(<str>each).encode() for each in trees[i]]
+                trees += trees[i].values()
             i += 1
         self.p.kind, self.p.names = PROJECTION_KINDS[kind], names
         self.p.nodes = <projection_node *>PyMem_Calloc(len(trees), sizeof(projection_node))
@@ -43,6 +46,10 @@ cdef class _Selection:
         for i in range(<size_t>len(trees)):
             name = self.names[i]
             self.p.nodes[i].name, self.p.nodes[i].size = name, <uint32_t>len(name)
+            if type(trees[i]) is tuple:
+                self.p.nodes[i].sliced = True
+                self.p.nodes[i].skip, self.p.nodes[i].most = trees[i]
+                continue
             self.p.nodes[i].first, self.p.nodes[i].count = <uint32_t>first, <uint32_t>len(trees[i])
             first += self.p.nodes[i].count
         return 0
@@ -73,15 +80,33 @@ cdef class _Selection:
         return 0
 
 
+cdef tuple slice_key(object spec):
+    """Return the one or two integers of a $slice, or None for anything else."""
+    if type(spec) is not dict or len(<dict>spec) != 1:
+        return None
+    cut = (<dict>spec).get("$slice")
+    if type(cut) is int:
+        return cut,
+    if type(cut) in (list, tuple) and len(cut) == 2 and type(cut[0]) is type(cut[1]) is int:
+        return tuple(cut)
+    return None
+
+
 cdef tuple selection_key(object fields):
-    """Return a key that only equivalent `fields` share, or None unless they are paths or flags."""
+    """Return a key that only equivalent `fields` share, or None unless they are paths, flags or
+    slices.
+    """
     cdef tuple key
+    cdef list pairs
     if type(fields) is dict:
-        key = tuple((<dict>fields).items())
-        for path, flag in key:
-            if type(path) is not str or (type(flag) is not int and type(flag) is not bool):
+        pairs = []
+        for path, spec in (<dict>fields).items():
+            if type(spec) is not int and type(spec) is not bool:
+                spec = slice_key(spec)
+            if type(path) is not str or spec is None:
                 return None
-        return key or None
+            pairs.append((path, spec))
+        return tuple(pairs) or None
     if type(fields) not in (list, tuple, set, frozenset):
         return None
     key = tuple(fields)

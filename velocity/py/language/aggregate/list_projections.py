@@ -46,13 +46,17 @@ def changed_list(context: Context, spec: Any) -> Callable[[Any], Any] | None:
     return first
 
 
-def _compile_slice(context: Context, argument: Any) -> Callable[[Any], Any]:
+def slice_bounds(argument: Any) -> tuple[int, int]:
+    """Return the skip and the count of a $slice. A negative skip counts from the end."""
     if isinstance(argument, (list, tuple)):
-        skip, count = map(int, argument)
-        if count < 1:
-            context.fail(f"count must be at least 1, got {count}")
-    else:
-        skip, count = min(int(argument), 0), abs(int(argument))
+        return int(argument[0]), int(argument[1])
+    return min(int(argument), 0), abs(int(argument))
+
+
+def _compile_slice(context: Context, argument: Any) -> Callable[[Any], Any]:
+    skip, count = slice_bounds(argument)
+    if count < 1 and isinstance(argument, (list, tuple)):
+        context.fail(f"count must be at least 1, got {count}")
 
     def cut(items: Any) -> Any:
         if items is None or (context.within == FIND and not isinstance(items, list)):
