@@ -98,8 +98,10 @@ static void input_condition(builder *b, input *in, uint32_t parent, bool by_valu
     uint8_t first = input_byte(in);
     filter_op op = (filter_op)(first % OP_COUNT);
     if (by_value && op == FILTER_ORDER) op = FILTER_EXISTS;  /* it applies to a body */
+    if (op == FILTER_ELEMENT_VALUE && first & 0x40) op = FILTER_VALUE;
     bool joins = op == FILTER_AND || op == FILTER_OR;
-    bool inside = op == FILTER_ELEMENT || op == FILTER_ELEMENT_VALUE || op == FILTER_FIELDS;
+    bool of_value = op == FILTER_ELEMENT_VALUE || op == FILTER_VALUE;
+    bool inside = of_value || op == FILTER_ELEMENT || op == FILTER_FIELDS;
     if (!by_value && !joins) {
         size_t size = input_path(in, text);
         CHECK(filter_add_path(b->f, (const uint8_t *)text, size, &path) == VEL_OK);
@@ -109,7 +111,7 @@ static void input_condition(builder *b, input *in, uint32_t parent, bool by_valu
     b->f->nodes[node].path = path;
     input_argument(b, in, node);
     if ((!joins && !inside) || depth == DEPTH_MAX) return;
-    by_value = joins ? by_value : op == FILTER_ELEMENT_VALUE;
+    by_value = joins ? by_value : of_value;
     for (uint32_t count = input_byte(in) % 4; count && in->at < in->end; count--)
         input_condition(b, in, node, by_value, depth + 1);
 }

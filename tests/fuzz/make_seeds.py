@@ -91,6 +91,8 @@ def seed_edits():
         "sets": {"$addToSet": {"n3": {"$each": [1.0, {"n4": 2}]}}, "$setOnInsert": {"n0": 1}},
         "pull": {"$pull": {"n3.2": 1}, "$pullAll": {"n6": [1]}, "$pop": {"n7": 1}},
         "pop": {"$pop": {"n3": -1}},
+        "bit": {"$bit": {"n0.n1": {"and": -2, "or": 2**40}, "n3.0": {"xor": 5}, "n6": {"or": 1}}},
+        "rename": {"$rename": {"n0.n2": "n7.new", "n5": "n0.n1", "n6": "n1"}},
         "declined": {"$inc": {"n5.n0": 1}},
     }
     head = b"\x08" + len(body).to_bytes(2, "little") + body
@@ -196,8 +198,8 @@ def seed_readers():
 def seed_programs():
     """Add a program for each kind of step, with two documents whose names are n0, n1, ..."""
     from velocity._core.codec import Codec
-    from velocity.py.language.native.expressions import condition_code
-    from velocity.py.language.native.program import Op, Program
+    from velocity.py.language.expr_conditions import Condition
+    from velocity.py.language.native.program import Op, Program, encoded_value
 
     codec, now = Codec(), DOCUMENTS[4]["there"]
     first = {"n0": "a", "n1": 2**62, "n2": now, "n3": [{"n0": 1}, {"n0": [2.5]}, 7]}
@@ -211,7 +213,7 @@ def seed_programs():
         "logic": {"$cond": [{"$gt": ["$n0", "$n3"]}, {"$size": "$n0"}, {"$ifNull": ["$n2", 1]}]},
     }
     for name, spec in expressions.items():
-        corpus_file.add("program", name, head + condition_code(spec, now))
+        corpus_file.add("program", name, head + Condition(spec).code())
     program = Program()
     joined = program.add(Op.LOOKUP, program.add(Op.LOAD, data=b"n0"))
     item, position = program.add(Op.UNWIND, joined, first=1), program.add(Op.POSITION)
@@ -219,6 +221,17 @@ def seed_programs():
     code = program.code([program.add(Op.ID), position, program.add(Op.FIELD, item, data=b"n3.n0")])
     corpus_file.add("program", "stages", head + code)
     corpus_file.add("program", "truncated", head + code[:-1])
+    for mode in range(3):  # each select_mode
+        program, tree = Program(), encoded_value({"n0": {"n1": True}, "n2": True})
+        selected = program.add(Op.SELECT, program.add(Op.LOAD, data=b"n3"), first=mode, data=tree)
+        corpus_file.add("program", f"select-{mode}", head + program.code([selected]))
+    program = Program()
+    old, values = program.add(Op.LOAD, data=b"n3"), [b"n1", b"absent"]
+    outputs = [
+        program.add(Op.PUT, old, program.add(Op.LOAD, data=value), data=path)
+        for path, value in zip([b"n0.new", b"n0"], values)
+    ]
+    corpus_file.add("program", "put", head + program.code(outputs))
 
 
 def seed_backup(db, name, directory):

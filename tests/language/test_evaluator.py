@@ -18,7 +18,7 @@ from velocity._core.engine import Evaluator
 from velocity._core.limits import Limits
 from velocity.py.api import aggregation
 from velocity.py.embedded import pipelines
-from velocity.py.language import document_operators
+from velocity.py.language import expr_conditions
 from velocity.py.language.native.program import ACCUMULATORS, Op, Program
 from velocity.py.values.ordering import order_key
 
@@ -32,7 +32,7 @@ def python_only():
         patch.object(pipelines, "compile_group", return_value=None),
         patch.object(pipelines, "compile_reshaping", return_value=None),
         patch.object(pipelines, "count_in_batches", return_value=None),
-        patch.object(document_operators._Expression, "code", return_value=None),
+        patch.object(expr_conditions.Condition, "code", return_value=None),
     ):
         yield
 
@@ -152,11 +152,11 @@ def test_filters_with_expressions_are_the_same_as_in_python(db, noise):
     def ids(filter):
         return sorted(document.id for document in collection.find(filter))
 
-    call, native = document_operators._Expression.__call__, 0
+    call, native = expr_conditions.Condition.__call__, 0
     for _ in range(150):
         filter = {"$expr": make.choice([make.condition, make.expression])()}
         with patch.object(
-            document_operators._Expression, "__call__", autospec=True, side_effect=call
+            expr_conditions.Condition, "__call__", autospec=True, side_effect=call
         ) as python:
             found = outcome(ids, filter), outcome(collection.count, filter)
         native += not python.called

@@ -86,6 +86,22 @@ def test_id_and_root_in_expr_and_json_schema(things):
     assert things.count({"$jsonSchema": {"required": ["_id", "a"]}}) == len(things) - 1
 
 
+@pytest.mark.parametrize("others", [0, 66_000], ids=["numbered", "inline"])
+def test_the_id_hides_a_stored_field_of_its_name(others):
+    with velocity.open() as db:
+        some = db.create_collection("some")
+        some.put("names", {f"f{n}": n for n in range(others)})
+        some.put("a7", {"n": 1, "_id": {"b": 1}})
+        some.put("b", {"_id": "b7", "n": 1})
+        for filter, ids in [
+            ({"_id": {"$regex": "7$"}}, ["a7"]),
+            ({"_id.b": 1}, []),
+            ({"$expr": {"$in": ["$_id", ["a7", "b7"]]}, "n": 1}, ["a7"]),
+            ({"$jsonSchema": {"properties": {"_id": {"pattern": "7$"}}}}, ["a7"]),
+        ]:
+            assert [each.id for each in some.find(filter)] == ids, filter
+
+
 def test_sample_rate_matches_a_fraction():
     random.seed(5)
     with velocity.open() as db:

@@ -12,6 +12,7 @@ import velocity
 from support.random_pipelines import STRINGS, RandomPipelines
 from support.threads import run_threads
 from velocity import QueryError, VelocityError
+from velocity._core.filter import Filter
 from velocity.py.api import aggregation
 from velocity.py.language.native.program import ACCUMULATORS
 from velocity.py.values.clock import fixed_time
@@ -252,3 +253,56 @@ def test_a_repeated_distinct_makes_few_python_calls(jobs):
         jobs.distinct("state", {"user": user})
     calls = python_calls(lambda: jobs.distinct("state", {"user": "u3"}))
     assert len(calls) <= 30, calls
+
+
+def matching(collection, expression):
+    try:
+        return sorted(each.id for each in collection.find({"$expr": expression}))
+    except QueryError as error:
+        return str(error)
+
+
+@pytest.mark.parametrize("seed", [1, pytest.param(2, marks=pytest.mark.slow)], indirect=True)
+def test_other_values_give_the_matches_of_a_new_expression(db, seed):
+    """Only Python evaluates $let, and a subclass of dict has no shape."""
+    make, collection = RandomPipelines(seed, 0.03), db.create_collection("c")
+    collection.put_many((f"d{n}", make.document()) for n in range(8))
+    for _ in range(60 if seed == 1 else 600):
+        expression = {"$cond": [make.condition(), {"$lt": [{"$add": ["$n", 1]}, 4]}, 0]}
+        for _ in range(3):
+            in_python = type("Spec", (dict,), {})({"$let": {"vars": {}, "in": expression}})
+            found, expected = matching(collection, expression), matching(collection, in_python)
+            if isinstance(expected, str):
+                assert isinstance(found, str), expression
+            else:
+                assert found == expected, expression
+            expression = varied(expression, make)
+
+
+def test_an_expression_keeps_its_values_for_a_declined_document():
+    """The core declines the sum of a string, and Python compiles the expression only then."""
+    for limit in (1, 2):
+        spec = {"$or": [{"$lt": [{"$add": ["$n", 0]}, limit]}, "$yes"]}
+        filter = Filter({"$expr": {"$cond": [spec, 1, 0]}})
+        spec["$or"][0]["$lt"] = [0, 1]
+        assert filter.matches({"n": 1}) is (limit == 2)
+        with pytest.raises(QueryError, match=r"\$add"):
+            filter.matches({"n": "x"})
+
+
+def test_each_expression_has_its_own_time(jobs):
+    start = datetime(2030, 1, 1, tzinfo=timezone.utc)
+    for days in (-1, 1, -1):
+        with fixed_time(int((start + timedelta(days)).timestamp()) * 10**9):
+            found = matching(jobs, {"$cond": [{"$gt": ["$$NOW", start]}, 1, 0]})
+        assert bool(found) is (days > 0)
+
+
+def test_an_expression_with_new_values_makes_few_python_calls(jobs):
+    def run(n):
+        return jobs.count({"user": "u1", "$expr": {"$lt": [{"$add": ["$n", "$n"]}, n]}})
+
+    for n in (1, 2):
+        run(n)
+    calls = python_calls(lambda: run(5))
+    assert len(calls) <= 40, calls  # compiling takes over a hundred

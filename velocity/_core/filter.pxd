@@ -12,7 +12,7 @@ cdef extern from "eval/filter.h" nogil:
         FILTER_AND, FILTER_OR, FILTER_EXISTS, FILTER_TYPE, FILTER_SIZE, FILTER_MOD
         FILTER_EQ, FILTER_LT, FILTER_LTE, FILTER_GT, FILTER_GTE, FILTER_IN
         FILTER_STARTS, FILTER_CONTAINS, FILTER_ELEMENT, FILTER_ELEMENT_VALUE
-        FILTER_FIELDS, FILTER_TEXT, FILTER_BITS, FILTER_ORDER, FILTER_DOCUMENT
+        FILTER_FIELDS, FILTER_TEXT, FILTER_BITS, FILTER_ORDER, FILTER_VALUE, FILTER_DOCUMENT
         ORDER_LESS, ORDER_EQUAL, ORDER_GREATER
         FILTER_DEPTH_MAX, FILTER_NODES_MAX, FILTER_VALUES_MAX
         KIND_NULL, KIND_BOOL, KIND_INT, KIND_FLOAT, KIND_TIME, KIND_BYTES, KIND_STRING
@@ -36,6 +36,7 @@ cdef extern from "eval/filter.h" nogil:
     ctypedef struct vel_filter:
         const vel_names *names
         filter_node *nodes
+        uint32_t node_count
         vel_buffer bytes
         bint needs_python
         filter_text text, document
@@ -76,6 +77,7 @@ cdef class Filter:
     cdef object _owner           # otherwise this keeps it alive
     cdef list _predicates        # Python predicates on a string or a document
     cdef object _where           # the current field during compilation; None for a bare value
+    cdef bint _in_element        # an $elemMatch is being compiled
 
     # Start a scan of documents that use the name dictionary `names`.
     cdef int scan_begin(self, vel_scan *s, const vel_names *names, object skip, object limit,
@@ -89,7 +91,9 @@ cdef class Filter:
     cdef int _conditions(self, uint32_t parent, object spec, int depth) except -1
     cdef int _branches(self, uint32_t parent, str op, object branches, int depth) except -1
     cdef int _document(self, uint32_t parent, str op, object argument, int depth) except -1
-    cdef int _expression(self, uint32_t parent, object spec, int depth) except -1
+    cdef int _schema(self, uint32_t parent, object condition) except -1
+    cdef int _test(self, uint32_t parent, object test) except -1
+    cdef int _expression(self, uint32_t parent, object spec, object condition, int depth) except -1
     cdef bint _order(self, uint32_t parent, str op, object sides) except -1
     cdef uint32_t _add_predicate(self, object condition) except? 0
     cdef uint32_t _path(self, str dotted) except 0

@@ -46,6 +46,7 @@ limits_attach()
 pycodec_init(SchemaError)
 
 cdef int COMMON_DEPTH = 6  # a value may contain itself
+cdef uint32_t SCHEMA_NODES = 1000  # a filter with more leaves further schemas to Python
 cdef object Pattern = re.Pattern
 cdef object _UNCOMPILED = object()  # passed as the spec if the caller compiles the filter
 cdef dict ORDERS = {"$eq": ORDER_EQUAL, "$ne": ORDER_LESS | ORDER_GREATER, "$lt": ORDER_LESS,
@@ -53,6 +54,8 @@ cdef dict ORDERS = {"$eq": ORDER_EQUAL, "$ne": ORDER_LESS | ORDER_GREATER, "$lt"
                     "$gte": ORDER_GREATER | ORDER_EQUAL}
 cdef dict COMPARISONS = {"$eq": FILTER_EQ, "$ne": FILTER_EQ, "$lt": FILTER_LT, "$lte": FILTER_LTE,
                          "$gt": FILTER_GT, "$gte": FILTER_GTE}
+cdef dict TESTS = {"all": FILTER_AND, "any": FILTER_OR, "value": FILTER_VALUE,
+                   "fields": FILTER_FIELDS, "element": FILTER_ELEMENT_VALUE}
 
 
 cdef inline bint is_operator(object name):
@@ -314,14 +317,41 @@ cdef class Filter:
             raise unknown_top_level_operator(op)
         condition = DOCUMENT_OPERATORS[op](argument)
         if op == "$expr" and not callable(argument):
-            return self._expression(parent, argument, depth)
-        node = self._add(parent, FILTER_DOCUMENT, 0)
-        self.f.nodes[node].text = self._add_predicate(condition)
+            return self._expression(parent, argument, condition, depth)
+        # A partial index rejects every filter that has a predicate, even an unused one.
+        number = self._add_predicate(condition)
+        if op != "$jsonSchema" or not self._schema(parent, condition):
+            node = self._add(parent, FILTER_DOCUMENT, 0)
+            self.f.nodes[node].text = number
         return 0
 
-    cdef int _expression(self, uint32_t parent, object spec, int depth) except -1:
+    cdef int _schema(self, uint32_t parent, object condition) except -1:
+        """Add the tests that a schema implies. Return whether they are all of it."""
+        if self._in_element or self.f.node_count > SCHEMA_NODES:
+            return False  # an element may be a list, which matches no schema
+        tests, is_complete = condition.tests()
+        field, self._where = self._where, None
+        for test in tests:
+            self._test(parent, test)
+        self._where = field
+        return is_complete
+
+    cdef int _test(self, uint32_t parent, object test) except -1:
+        """Compile a Test of py/language/schema_tests.py."""
+        cdef uint32_t node
+        if type(test) is dict:
+            return self._operators(parent, 0, test, 0)
+        kind, parts, name, negated = test
+        node = self._add(parent, TESTS[kind], 0 if name is None else self._path(name))
+        self.f.nodes[node].negated = negated
+        for part in parts:
+            self._test(node, part)
+        return 0
+
+    cdef int _expression(self, uint32_t parent, object spec, object condition, int depth) except -1:
         """Compile an expression that must be true. Comparisons of fields and their boolean
-        combinations become nodes, and other expressions programs for the evaluator.
+        combinations become nodes, and other expressions programs for the evaluator. `condition` is
+        the compiled expression, or None.
         """
         cdef uint32_t node
         if type(spec) is dict and len(spec) == 1 and depth < FILTER_DEPTH_MAX:
@@ -332,10 +362,11 @@ cdef class Filter:
                 node = self._add(parent, FILTER_OR if op == "$or" else FILTER_AND, 0)
                 self.f.nodes[node].negated = op == "$not"
                 for each in argument if isinstance(argument, (list, tuple)) else [argument]:
-                    self._expression(node, each, depth + 1)
+                    self._expression(node, each, None, depth + 1)
                 return 0
         node = self._add(parent, FILTER_DOCUMENT, 0)
-        condition = DOCUMENT_OPERATORS["$expr"](spec)
+        if condition is None:
+            condition = DOCUMENT_OPERATORS["$expr"](spec)
         self.f.nodes[node].text = self._add_predicate(condition)
         code = condition.code()
         if code is not None:
@@ -509,8 +540,8 @@ cdef class Filter:
     cdef int _element(self, uint32_t parent, uint32_t path, object argument, int depth) except -1:
         if not is_object(argument):
             raise ArgumentError(f"requires a dict of operators or conditions, got {argument!r:.80}")
-        field = self._where
-        on_value = is_value_condition(argument)
+        field, in_element = self._where, self._in_element
+        on_value, self._in_element = is_value_condition(argument), True
         try:
             if on_value:
                 return self._operators(self._add(parent, FILTER_ELEMENT_VALUE, path), 0, argument,
@@ -520,7 +551,7 @@ cdef class Filter:
             step = "$elemMatch" if on_value or field is None else f"{field}.$elemMatch"
             raise inside(step, error) from None
         finally:
-            self._where = field
+            self._where, self._in_element = field, in_element
 
     cdef int _pattern(self, uint32_t parent, uint32_t path, object pattern,
                       object options) except -1:

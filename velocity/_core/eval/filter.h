@@ -51,6 +51,8 @@ typedef enum {
                                  * one at order.path or with `value`. order.signs has a bit for each
                                  * accepted outcome. If a path crosses a list, Python evaluates
                                  * condition order.text */
+    FILTER_VALUE,               /* the value at the path exists and, without expanding lists,
+                                 * matches all children, which have no path */
     FILTER_DOCUMENT             /* Python evaluates condition `text` on the entire document, unless
                                  * `program` decides it */
 } filter_op;

@@ -121,7 +121,7 @@ static unsigned node_cost(const vel_filter *f, const filter_node *n) {
     case FILTER_TEXT: case FILTER_DOCUMENT:
         return COSTS - 1;
     case FILTER_AND: case FILTER_OR: case FILTER_ELEMENT: case FILTER_ELEMENT_VALUE:
-    case FILTER_FIELDS: {
+    case FILTER_FIELDS: case FILTER_VALUE: {
         unsigned highest = 2;
         for (uint32_t i = n->first; i; i = f->nodes[i].next) {
             unsigned cost = node_cost(f, &f->nodes[i]);

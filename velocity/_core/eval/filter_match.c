@@ -207,6 +207,8 @@ static filter_result test_value(evaluation *e, const filter_node *n, const uint8
         if (!object_subject(v, end, &fields)) return FILTER_NO;
         return combine(e, n->first, &fields, FILTER_NO);
     }
+    case FILTER_VALUE:
+        return combine(e, n->first, &(subject){.value = v, .end = end}, FILTER_NO);
     default:
         return test_text(e, n, &x);
     }
@@ -217,7 +219,7 @@ static filter_result test_value(evaluation *e, const filter_node *n, const uint8
 /* Whether a condition also applies to the elements of a list at the end of its path. */
 VEL_INLINE bool expands_lists(const filter_node *n) {
     return n->op != FILTER_EXISTS && n->op != FILTER_SIZE && n->op != FILTER_ELEMENT &&
-           n->op != FILTER_ELEMENT_VALUE;
+           n->op != FILTER_ELEMENT_VALUE && n->op != FILTER_VALUE;
 }
 
 static filter_result test_elements(evaluation *e, const filter_node *n, const uint8_t *v,

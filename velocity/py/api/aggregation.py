@@ -29,6 +29,7 @@ from velocity.py.language.expressions.compiler import Compiler
 from velocity.py.language.expressions.sort import Order
 from velocity.py.language.expressions.values import Fields, Parameter
 from velocity.py.language.id_field import ID
+from velocity.py.language.templates import NOW, SHAPES_MAX, template_of
 from velocity.py.values import clock
 from velocity.py.values.equality import copied
 
@@ -37,7 +38,6 @@ if TYPE_CHECKING:
     from velocity.py.api.collection import Collection
     from velocity.py.language.native.stages import Programs
 
-_SHAPES_MAX = 256  # in the cache
 _COPIES_MAX = 8  # of one shape, for concurrent calls
 
 # Stages that pass documents through unchanged, so the results share no objects.
@@ -158,13 +158,9 @@ class _Pipeline:
         self._matches = [each for each in self.input.stages if isinstance(each, Match)]
 
     def _template(self, spec: Any) -> Any:
-        template = copied(spec)
-        places: list[tuple[Any, Any]] = []
-        pipeline_shape(template, [], places)
-        for container, key in places:
-            parameter = container[key] = Parameter(container[key])
-            self._parameters.append(parameter)
-            if parameter.value == "$$NOW":
+        template, self._parameters = template_of(spec)
+        for parameter in self._parameters:
+            if parameter.value == NOW:
                 parameter.value = self._database.now
                 self._times.append(parameter)
         return template
@@ -201,7 +197,7 @@ class _Pipeline:
         self._database.release()
         self.input.release()
         if self._shape is not None:
-            if len(_idle) >= _SHAPES_MAX and self._shape not in _idle:
+            if len(_idle) >= SHAPES_MAX and self._shape not in _idle:
                 _idle.clear()
             idle = _idle.setdefault(self._shape, [])
             if len(idle) < _COPIES_MAX:

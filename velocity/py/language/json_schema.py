@@ -65,17 +65,20 @@ def _names(argument: Any, known: Any) -> set[str]:
     return set(names)
 
 
-def _type(argument: Any, _spec: Any) -> Check:
-    allowed = set().union(*(_TYPES[name] for name in _names(argument, _TYPES)))
-    return lambda value: type_of(value) in allowed
-
-
-def _bson_type(argument: Any, _spec: Any) -> Check:
+def allowed_types(keyword: str, argument: Any) -> set[str]:
+    """Return the results of `type_of` that `type` or `bsonType` accepts."""
+    if keyword == "type":
+        return set().union(*(_TYPES[name] for name in _names(argument, _TYPES)))
     allowed = _names(argument, _BSON_TYPES)
     if "number" in allowed:
         allowed |= _TYPES["number"]
     if "long" in allowed:  # ints are typed by magnitude, so a small long reads as "int"
         allowed.add("int")
+    return allowed
+
+
+def _type(keyword: str, argument: Any, _spec: Any) -> Check:
+    allowed = allowed_types(keyword, argument)
     return lambda value: type_of(value) in allowed
 
 
@@ -296,7 +299,7 @@ _KEYWORDS: dict[str, Callable[[Any, Mapping[str, Any]], Check]] = {
     "additionalProperties": _additional_properties,
     "allOf": _all_of,
     "anyOf": _any_of,
-    "bsonType": _bson_type,
+    "bsonType": partial(_type, "bsonType"),
     "dependencies": _dependencies,
     "enum": _enum,
     "exclusiveMaximum": partial(_exclusive, "maximum"),
@@ -317,6 +320,6 @@ _KEYWORDS: dict[str, Callable[[Any, Mapping[str, Any]], Check]] = {
     "patternProperties": _pattern_properties,
     "properties": _properties,
     "required": _required,
-    "type": _type,
+    "type": partial(_type, "type"),
     "uniqueItems": _unique_items,
 }

@@ -150,14 +150,23 @@ class Expressions:
         raise UnsupportedError
 
 
-def condition_code(spec: Any, now: datetime) -> bytes | None:
-    """Return the program of an $expr in a filter, or None if only Python can evaluate it."""
+def condition_program(spec: Any, now: datetime) -> Callable[[], bytes | None]:
+    """Compile an $expr in a filter. The result returns the code for the current values of its
+    parameters, or None if only Python can evaluate it.
+    """
     program = Program()
 
     def read(parts: Sequence[str]) -> int:
         return program.add(Op.LOAD, data=encoded_path(parts))
 
+    def code() -> bytes | None:
+        try:
+            return program.code_to(ending)
+        except UnsupportedError:
+            return None
+
     try:
-        return program.code([Expressions(program, read, now).compile(spec)])
+        ending = program.ending([Expressions(program, read, now).compile(spec)])
     except (UnsupportedError, RecursionError):
-        return None
+        return lambda: None
+    return code
