@@ -331,3 +331,13 @@ def test_an_increment_beyond_the_range_of_a_float_reports_its_field():
         with pytest.raises(OverflowError, match=r"\$inc 'f': .* out of range"):
             c.update_where({}, {"$inc": {"f": 10**400}})
         assert c["d"] == {"f": 0.5}
+
+
+@pytest.mark.parametrize("others", [0, 66_000], ids=["numbered", "inline"])
+def test_a_pipeline_removes_a_stored_id_field(others):
+    with velocity.open() as db:
+        c = db.create_collection("c")
+        c.put("names", {f"f{n}": n for n in range(others)})
+        c.put("d", {"_id": "stored", "n": 1})
+        c.update("d", [{"$set": {"n": {"$add": ["$n", 1]}}}])
+        assert c["d"] == {"n": 2}

@@ -1,11 +1,14 @@
 # Updates that depend on a document's values, which edit programs cannot express: positional paths,
-# $pull with a condition, and $push with $sort. Included by engine.pyx.
+# $pull with a condition, $push with $sort, and pipelines. Included by engine.pyx.
 #
 # A *resolver* takes a list of documents, and returns for each an update that has the same effect on
 # it and that the core covers. It returns None instead if anything is unusual or wrong: as with edit
 # programs, py/language/operators defines the semantics and reports all errors.
 
 from velocity._core.document import order_key
+
+cdef extern from "value/names.h":
+    uint32_t name_number "names_find"(const vel_names *n, const uint8_t *name, size_t size)
 
 cdef object NO_VALUE = object()
 cdef frozenset LOGICAL = frozenset({"$and", "$or", "$nor"})
@@ -220,13 +223,57 @@ cdef object without_list(object operator, object argument, object old):
     return {"$each": pushed([], argument)} if operator == "$push" else None
 
 
+@cython.final
+cdef class _PipelineResolver:
+    """The resolver of a pipeline that py/embedded/update_pipelines.py has compiled."""
+
+    cdef Evaluator evaluator  # makes one row for each document
+    cdef list assigned        # (name, output); a missing value removes the field
+    cdef list removed         # names
+
+    def __cinit__(self, Evaluator evaluator not None, list assigned not None,
+                  list removed not None):
+        self.evaluator, self.assigned, self.removed = evaluator, assigned, removed
+
+    def __call__(self, list documents):
+        cdef list updates = []
+        cdef size_t taken = 0, row
+        cdef vel_names *names = self.evaluator.names
+        if name_number(names, b"_id", 3) or name_count_of(names) == NAMES_MAX:
+            for document in documents:
+                if "_id" in document:  # a pipeline replaces it with the id, and then removes it
+                    return None
+        try:
+            while len(updates) < len(documents):
+                if (not self.evaluator.run(documents[len(updates):], &taken)
+                        or self.evaluator.p.evaluator.rows != taken):
+                    return None
+                for row in range(taken):
+                    updates.append(self.update_of(row))
+        except (DeclinedError, ValueError):
+            return None
+        return updates
+
+    cdef dict update_of(self, size_t row):
+        cdef dict values = {}, removed = dict.fromkeys(self.removed, 1) if self.removed else {}
+        cdef vel_cell cell
+        for name, output in self.assigned:
+            cell = self.evaluator.output(output, row)
+            if cell.type == CELL_MISSING:
+                removed[name] = 1
+            else:
+                values[name] = self.evaluator.decoded(cell)
+        return {"$set": values, "$unset": removed} if removed else {"$set": values}
+
+
 cdef object resolver_of(CollectionBase c, object update, object filter, object array_filters):
     """Return the resolver of an update, or None."""
     cdef _OperatorResolver resolver
     if c.e.options.deterministic:
         return None
     if type(update) is list:
-        return c._pipeline_resolver(update) if array_filters is None else None
+        parts = c._pipeline_resolver(update) if array_filters is None else None
+        return None if parts is None else _PipelineResolver(*parts)
     if type(update) is not dict:
         return None
     resolver = _OperatorResolver.__new__(_OperatorResolver)
