@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping
-from contextlib import suppress
 from datetime import datetime
 from typing import Any
 
@@ -60,8 +59,8 @@ def id_text(value: Any) -> str:
 
 
 def _split(document: Fields) -> tuple[str, Fields]:
-    fields = {name: value for name, value in document.items() if name != "_id"}
-    return id_text(document.get("_id", MISSING)), fields
+    fields = dict(document)
+    return id_text(fields.pop("_id", MISSING)), fields
 
 
 def _name_of(context: Context, spec: Any, what: str) -> str:
@@ -129,7 +128,8 @@ def _unwritten(collection: Target, expected: Any) -> Operation:
     return "unwritten", collection, None, None, None, expected
 
 
-Change = Callable[[Fields, Fields], Fields | None]  # (old, new) -> fields, or None to keep old
+# (id, old, new) -> fields, or None to keep old. An "_id" among the fields is ignored.
+Change = Callable[[str, Fields, Fields], Fields | None]
 
 
 def _when_matched(context: Context, spec: Any, variables: Mapping[str, Any]) -> Change:
@@ -140,19 +140,19 @@ def _when_matched(context: Context, spec: Any, variables: Mapping[str, Any]) -> 
         within = inner._replace(compiler=known, scope=scope, database=None, within="$merge")
         stages = compile_stages(within, spec)
 
-        def change(old: Fields, new: Fields) -> Fields:
-            scope["new"] = new
+        def change(id: str, old: Fields, new: Fields) -> Fields:
+            scope["new"] = new = {**new, "_id": id}
             for name, value in variables.items():
                 scope[name] = value(new, context.scope)
-            [made] = run_stages(stages, [old])
-            return made
+            [made] = run_stages(stages, [{**old, "_id": id}])
+            return dict(made)
 
         return change
     actions: dict[str, Change] = {
-        "replace": lambda _old, new: new,
-        "merge": lambda old, new: {**old, **new},
-        "keepExisting": lambda _old, _new: None,
-        "fail": lambda old, _new: inner.fail(f"document {old['_id']!r} already exists"),
+        "replace": lambda _id, _old, new: new,
+        "merge": lambda _id, old, new: {**old, **new},
+        "keepExisting": lambda _id, _old, _new: None,
+        "fail": lambda id, _old, _new: inner.fail(f"document {id!r} already exists"),
     }
     if spec not in tuple(actions):
         problem = f"expected a pipeline or one of {', '.join(actions)}, got {spec!r:.80}"
@@ -203,6 +203,7 @@ class Merge:
         if not isinstance(paths, (list, tuple)) or not paths:
             context.fail(f"on must be a path or a non-empty list of paths, got {on!r:.80}")
         self._on = [(path, checked_path(f"{context.location}: on", path)) for path in paths]
+        self._is_by_id = list(paths) == ["_id"]
         inner = context.at("let").compiler
         let = checked_mapping(inner.location, fields.get("let", {}), "a dict of expressions")
         variables = {inner.variable(name): inner.expression(value) for name, value in let.items()}
@@ -231,7 +232,7 @@ class Merge:
         return []
 
     def _write(self, collection: Target, rows: list[Fields], into_empty: _Merged | None) -> None:
-        is_by_id = [path for path, _ in self._on] == ["_id"]
+        is_by_id = self._is_by_id
         with collection._attempts("$merge") as attempts:
             while attempts.begin():
                 observed, expected = (collection, None) if is_by_id else collection._observed()
@@ -239,17 +240,20 @@ class Merge:
                     merged = into_empty
                 else:
                     merged = self._merged(observed, rows)
-                with suppress(ConflictError):
+                try:
                     collection._backend.apply(merged.operations(collection, expected, is_by_id))
                     return
+                except ConflictError:
+                    pass
 
     def _merged(self, collection: Target | None, rows: list[Fields]) -> _Merged:
         merged = _Merged()
         written, stored = merged.written, merged.stored
-        ids: dict[bytes, str | None] = {}  # the id of the match, by the key of the `on` fields
+        ids: dict[bytes | str, str | None] = {}  # the id of the match, by the key of `on`
         for row in checked(rows):
             own_id, new = _split(row)
-            key, filter = self._target_filter(row)
+            is_own = self._is_by_id and "_id" in row
+            key, filter = (own_id, {"_id": own_id}) if is_own else self._target_filter(row)
             if key not in ids:
                 found = None if collection is None else collection.find_one(filter)
                 if found is not None and found.id in written and found.id not in stored:
@@ -257,9 +261,9 @@ class Merge:
                 ids[key] = None if found is None else stored.setdefault(found.id, found).id
             if (id := ids[key]) is not None:
                 old = written[id] if id in written else stored[id].to_dict()
-                changed = self._change({**old, "_id": id}, {**new, "_id": id})
-                if changed is not None:
-                    written[id] = {name: value for name, value in changed.items() if name != "_id"}
+                if (changed := self._change(id, old, new)) is not None:
+                    changed.pop("_id", None)
+                    written[id] = changed
             elif self._when_not_matched == "fail":
                 self._context.fail(f"no document matches {own_id!r}, and whenNotMatched is 'fail'")
             elif self._when_not_matched == "insert":
