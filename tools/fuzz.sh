@@ -28,8 +28,8 @@ core=(base buffer xxh3 lz value value_check value_compare value_lookup value_mer
     group sort rfc3339 schema frame fast_path mailbox poller spin plain_call value_inline write_codec
     transaction_request queue_request limits merge_sort projection
     query_call query_call_filter query_call_update edit_check edit_apply
-    cell key_table program evaluator operator_numbers operator_dates operator_containers join
-    pipeline pattern_compile pattern_search nested_column)
+    cell key_table program evaluator operator_numbers operator_dates operator_containers
+    operator_reshape join pipeline pattern_compile pattern_search nested_column)
 codec=(pynames pycodec pydecode pydict pyshape pytime)
 
 if ! command -v "$clang" > /dev/null; then

@@ -1,4 +1,4 @@
-/* edit.c: an edit program from a client, applied to a document.
+/* edit.c: an edit program from a client or from this process, applied to a document.
  *
  * Input: u8 count of names, u16 size of the body, the body, the program.
  */
@@ -14,6 +14,7 @@ static bool is_idempotent(const uint8_t *edits, size_t size) {
     while (!fields_next(&it, &f)) {
         edit_operator op = f.name[0];
         if (op == EDIT_INC || op == EDIT_MUL || op == EDIT_PUSH || op == EDIT_POP) return false;
+        if (op == EDIT_BIT || op == EDIT_RENAME) return false;
         if (op == EDIT_UNSET || op == EDIT_PULL || op == EDIT_PULL_ALL) return false;
     }
     return true;
@@ -35,6 +36,13 @@ static void apply(const document *d, const uint8_t *edits, size_t size, vel_name
     buffer_free(&again);
 }
 
+/* Whether this process could have encoded a program that has operators which are not sent. */
+static bool is_local(const uint8_t *edits, size_t size, const vel_names *names) {
+    const char *why;
+    return !fast_path_check_body(edits, size, names, &why) && !edits_can_be_sent(edits, size) &&
+           edits_covered(edits, size);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     input in = {data, data + size};
     uint32_t name_count = input_byte(&in) % NAMES;
@@ -42,8 +50,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     document d = input_document(&in, name_count);
     size_t left = (size_t)(in.end - in.at);
     const char *why = NULL;
-    if (fast_path_check_edits(in.at, left, names, &why)) CHECK(why);
-    else apply(&d, in.at, left, names);
+    bool rejected = fast_path_check_edits(in.at, left, names, &why);
+    CHECK(!rejected || why);
+    if (!rejected || is_local(in.at, left, names)) apply(&d, in.at, left, names);
     document_free(&d);
     names_free(names);
     return 0;
