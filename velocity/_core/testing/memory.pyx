@@ -118,8 +118,6 @@ cdef extern from "heap/btree.h" nogil:
 cdef extern from "base/radix.h":
     ctypedef struct radix_item:
         uint64_t key, value
-    enum:
-        STRING_SLACK
     void radix_sort_strings(const uint8_t *, radix_item *, radix_item *, size_t, size_t)
 
 epoch_init()
@@ -146,7 +144,6 @@ def sorted_strings(list strings not None):
     """Sort byte strings with radix_sort_strings."""
     cdef size_t i, count = len(strings)
     cdef bytes all = b"".join([len(s).to_bytes(4, "little") + s for s in strings])
-    all += bytes(STRING_SLACK)
     cdef const uint8_t *data = all
     cdef radix_item *items = <radix_item *>malloc((2 * count + 1) * sizeof(radix_item))
     if items == NULL:
