@@ -1,4 +1,4 @@
-"""`update_where` and `delete_where` while another client writes their matches."""
+"""`update_where`, `delete_where` and `$out` while another client writes their matches."""
 
 from __future__ import annotations
 
@@ -44,7 +44,9 @@ def test_conflicts_end_at_the_timeout(jobs, other, monkeypatch, call):
 
     monkeypatch.setattr(transactions, "run", always_conflicting)
     monkeypatch.setattr(matches, "time", SimpleNamespace(monotonic=lambda: len(rivals) * TIMEOUT))
-    with pytest.raises(velocity.ConflictError, match="timeout of .* Nothing was changed.* limit"):
+    with pytest.raises(
+        velocity.ConflictError, match="timeout of .* Nothing was changed.* batch_size"
+    ):
         CALLS[call](jobs)
     assert jobs.count(WAITING) == 4
 
@@ -137,3 +139,19 @@ def test_a_locked_write_obeys_a_new_unique_index(jobs, other):
     jobs.insert("free", {"n": 10})
     with pytest.raises(velocity.UniqueError):
         jobs.insert("taken", {"n": 210})
+
+
+@pytest.mark.parametrize(("written", "attempts"), [("a", 1), ("new", 2)])
+def test_out_starts_again_only_for_other_ids(db, jobs, other, monkeypatch, written, attempts):
+    rows, apply, batches = db.create_collection("rows"), db._backend.apply, []
+    rows.put("a", {"n": 1})
+
+    def after_a_rival(ops):
+        batches.append(ops)
+        other["jobs"].put(written, {"n": -1})
+        return apply(ops)
+
+    monkeypatch.setattr(db._backend, "apply", after_a_rival)
+    rows.aggregate([{"$out": "jobs"}])
+    assert [(each.id, each["n"]) for each in jobs.scan()] == [("a", 1)]
+    assert len(batches) == attempts

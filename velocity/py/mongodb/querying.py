@@ -18,7 +18,7 @@ from velocity.py.mongodb.layout import id_range
 from velocity.py.mongodb.reads import cursors, groups
 from velocity.py.mongodb.reads.explain import explain
 from velocity.py.mongodb.reads.queries import Query, logged_if_slow
-from velocity.py.mongodb.reads.searches import Count, Find, Searches
+from velocity.py.mongodb.reads.searches import Count, Find, Ids, Searches
 from velocity.py.mongodb.reads.source import Source
 from velocity.py.storage.handle import StorageCollection
 from velocity.py.storage.primitives import Record
@@ -63,6 +63,12 @@ class QueryingCollection(StorageCollection):
             seconds = time.monotonic() - began
             self._searches.append(Find(filter, order, skip, limit, records, seconds))
         return make_documents(records)
+
+    def _ids(self) -> list[str]:
+        if self._searches is None:
+            return super()._ids()
+        self._searches.append(ids := Ids(self._source))
+        return ids.result
 
     def _stream(
         self,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
@@ -55,7 +56,23 @@ class Find:
         return [sort_key({**each.fields, ID: each.id}, self._order) for each in records]
 
 
-Searches = list[Count | Find]
+class Ids:
+    """The ids of all documents, which hold even if those are updated."""
+
+    def __init__(self, source: Source) -> None:
+        began = time.monotonic()
+        self.result = _ids(source)
+        self.seconds = time.monotonic() - began
+
+    def holds(self, source: Source) -> bool:
+        return _ids(source) == self.result
+
+
+Searches = list[Count | Find | Ids]
+
+
+def _ids(source: Source) -> list[str]:
+    return sorted(record.id for record in queries.find(source, {}, (), 0, None))
 
 
 def _stamps(records: Sequence[Record]) -> dict[str, int]:
