@@ -189,7 +189,7 @@ static vel_status adopt_keydirs(vel_engine *e) {
             c->documents = x->count;
             /* The expiries are listed first. */
             if (e->expiry.live && x->count)
-                expiry_set_horizon(&e->expiry, &c->expiry,
+                expiry_set_horizon(&e->expiry, c->expiry,
                                    (expiry_entry){x->next_expiry ? x->next_expiry : INT64_MIN, 0});
             status = partitions_open(e, c, x->count);
         }

@@ -82,9 +82,9 @@ static vel_status write_document(vel_engine *e, vel_collection *c, uint64_t slot
     uint64_t hash = engine_hash(e, record_id(record), record_id_size(record));
     int64_t expiry = record_expiry(record);
     expiries_record(e, c, hash, header, expiry, true);
-    if (expiry_precedes((expiry_entry){expiry, hash}, c->expiry.horizon)) return VEL_OK;
-    if (!(status = expiry_reserve(&e->expiry, &c->expiry, 1)))
-        expiry_push(&e->expiry, &c->expiry, (expiry_entry){expiry, hash});
+    if (expiry_precedes((expiry_entry){expiry, hash}, c->expiry->horizon)) return VEL_OK;
+    if (!(status = expiry_reserve(&e->expiry, c->expiry, 1)))
+        expiry_push(&e->expiry, c->expiry, (expiry_entry){expiry, hash});
     return status;
 }
 
@@ -112,7 +112,7 @@ static vel_status write_keydirs(vel_engine *e, vel_error *error) {
     for (uint32_t i = 0; i < e->alive_count && !status; i++)
         if (!e->alive[i]->dropped) status = write_keydir(e, e->alive[i], error);
     for (uint32_t i = 0; i < e->alive_count && !status; i++)
-        expiry_set_horizon(&e->expiry, &e->alive[i]->expiry, EXPIRY_NONE);
+        expiry_set_horizon(&e->expiry, e->alive[i]->expiry, EXPIRY_NONE);
     if (status) atomic_set_relaxed(&e->keyspaces.lost, true);
     return status;
 }

@@ -40,7 +40,7 @@ static vel_status describe(vel_engine *e, vel_buffer *trees) {
         if (status) return status;
         run_manifest_tree *to = (run_manifest_tree *)(void *)(trees->data + trees->size);
         *to++ = (run_manifest_tree){.definition = TREE_KEYDIR, .count = c->documents,
-                                    .next_expiry = c->expiry.next, .keyspace = c->keydir,
+                                    .next_expiry = c->next_expiry, .keyspace = c->keydir,
                                     .collection = c->id};
         if ((c->ids_complete && !ids_overflow(e, c)) || ids_buffered_only(c))
             *to++ = (run_manifest_tree){TREE_IDS, c->documents, {0}, c->ids.keyspace, c->id, 0, 0};

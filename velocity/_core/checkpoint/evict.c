@@ -54,7 +54,7 @@ static void survey_expiries(survey *s, vel_expiry *x) {
 }
 
 static void survey_collection(survey *s, vel_collection *c) {
-    survey_expiries(s, &c->expiry);
+    survey_expiries(s, c->expiry);
     if (c->ids_complete) survey_tree(s, &c->ids, &c->ids_latch);
     else s->building += c->ids.memory;
     for (uint32_t n = 0; c->indexes && n < c->indexes->count; n++) {

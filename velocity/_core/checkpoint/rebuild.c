@@ -34,7 +34,7 @@ static vel_status rebuild_document(recovery *r, vel_segment *s, vel_collection *
     bool cold = atomic_get_relaxed(&e->has_cold);
     uint64_t header = block_header_make(entry_address(x), size, x->expiry != 0);
     vel_status status = table_reserve(&c->table, &x->hash, 1);
-    if (!status && x->expiry) status = expiry_reserve(&e->expiry, &c->expiry, 1);
+    if (!status && x->expiry) status = expiry_reserve(&e->expiry, c->expiry, 1);
     uint64_t block_size = cold ? sizeof header : e->record_offset + (uint64_t)size;
     if (!status) status = slab_alloc(&e->slab, block_size, &ref);
     if (status) return status;
@@ -52,7 +52,7 @@ static vel_status rebuild_document(recovery *r, vel_segment *s, vel_collection *
                          record_id_size(record), true);
     if (x->expiry) {
         e->expiry.live++;
-        expiry_push(&e->expiry, &c->expiry, (expiry_entry){x->expiry, x->hash});
+        expiry_push(&e->expiry, c->expiry, (expiry_entry){x->expiry, x->hash});
         expiries_record(e, c, x->hash, header, x->expiry, true);
     }
     return VEL_OK;

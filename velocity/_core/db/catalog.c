@@ -12,9 +12,9 @@ vel_status catalog_charge_names(vel_engine *e, vel_collection *c) {
     return status;
 }
 
-void collection_free(vel_collection *c) {
+void collection_free(vel_engine *e, vel_collection *c) {
+    expiry_close(&e->expiry, &c->expiry);
     marks_sweep(c);
-    pthread_mutex_destroy(&c->ids_lock);
     pthread_rwlock_destroy(&c->columns_lock);
     if (c->names) names_free(c->names);
     free(c->name);
@@ -42,7 +42,8 @@ void catalog_remove(vel_engine *e, const vel_collection *c) {
 }
 
 uint64_t catalog_own_memory(uint32_t name_size) {
-    return sizeof(vel_collection) + name_size + 2 * sizeof(void *) + sizeof(uint32_t);
+    return sizeof(vel_collection) + sizeof(vel_expiry) + name_size + 2 * sizeof(void *) +
+           sizeof(uint32_t);
 }
 
 vel_status catalog_add(vel_engine *e, uint32_t id, uint8_t level, const uint8_t *name,
@@ -56,18 +57,18 @@ vel_status catalog_add(vel_engine *e, uint32_t id, uint8_t level, const uint8_t 
         slab_uncharge(&e->slab, memory);
         return VEL_E_NOMEM;
     }
-    pthread_mutex_init(&c->ids_lock, NULL);
     pthread_rwlock_init(&c->columns_lock, NULL);
-    expiry_open(&c->expiry);
+    c->expiry = expiry_open(&c->next_expiry);
     c->id = id;
     c->index = e->collection_count;
     c->level = level;
     c->name = malloc(name_size + 1);
     c->name_size = name_size;
     c->names = names_new();
-    status = c->name && c->names ? table_open(&c->table, &e->slab, &e->limbo) : VEL_E_NOMEM;
+    bool allocated = c->name && c->names && c->expiry;
+    status = allocated ? table_open(&c->table, &e->slab, &e->limbo) : VEL_E_NOMEM;
     if (status) {
-        collection_free(c);
+        collection_free(e, c);
         slab_uncharge(&e->slab, memory);
         return status;
     }

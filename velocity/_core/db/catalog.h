@@ -38,7 +38,7 @@ void catalog_swap_name(vel_engine *e, vel_collection *c, catalog_name *name);
 void catalog_retire_name(vel_engine *e, catalog_name name);
 void catalog_free_old_names(vel_engine *e);
 /* Requires: no handles, a closed hash table, partitions_close, and an attached thread state. */
-void collection_free(vel_collection *c);
+void collection_free(vel_engine *e, vel_collection *c);
 /* Returns NULL if the collection does not exist or was dropped. Requires commit_lock. */
 vel_collection *catalog_by_name(vel_engine *e, const char *name, size_t name_size);
 /* Like catalog_by_name, but catalog_lock is also sufficient. */

@@ -59,13 +59,14 @@ typedef struct vel_collection {
     /* While a batch reserves: the slots it needs in this table, and the offset of their hashes. */
     size_t batch_slots, batch_at;
     bool batch_placed;
+    bool reaping_behind;      /* the last step of reaping left due entries; read relaxed */
     /* The ordered ids, built for the first scan that needs them (write/ids.h). */
     bool ids_complete;        /* the tree has been built */
+    bool ids_building;        /* a thread is building it */
     uint32_t ids_read_at;     /* monotonic seconds; maintained only in the overflow slab */
     vel_btree ids;            /* root 0: none */
     vel_latch ids_latch;      /* write-locked to change `ids` or `ids_complete` */
     uint64_t ids_added;       /* atomic: ids inserted, or possibly inserted, since open */
-    pthread_mutex_t ids_lock;  /* held while the tree is built */
     /* Cached columns (column_cache.h) and, to update them, the tags of the most recently changed
      * documents, indexed by change_count. Replacing `changed_tags` and `changed_mask` requires both
      * columns_lock and commit_lock. */
@@ -73,9 +74,8 @@ typedef struct vel_collection {
     struct column_cache *columns;  /* columns_lock; NULL: none */
     uint32_t *changed_tags;   /* [changed_mask + 1]; NULL: not tracked */
     uint64_t changed_mask;
-    /* change_count before and after the latest consecutive removals by expiry or eviction. */
-    uint64_t automatic_begin, automatic_end;
-    vel_expiry expiry;        /* commit_lock */
+    vel_expiry *expiry;       /* commit_lock; owned until expiry_close */
+    int64_t next_expiry;      /* atomic: no document expires earlier (expiry.h) */
     vel_waiters waiters;      /* for the jobs of a queue; commit_lock */
     struct scan_marks *marks;  /* atomic: a list with those of each running scan (scan_marks.h) */
 } vel_collection;
@@ -108,13 +108,15 @@ VEL_INLINE void collection_changed(vel_collection *c, uint64_t hash) {
 }
 /* Mark the latest change as a removal by expiry or eviction. Requires commit_lock. */
 VEL_INLINE void collection_note_automatic(vel_collection *c) {
-    if (c->automatic_end != c->change_count - 1) c->automatic_begin = c->change_count - 1;
-    c->automatic_end = c->change_count;
+    vel_expiry *x = c->expiry;
+    if (x->automatic_end != c->change_count - 1) x->automatic_begin = c->change_count - 1;
+    x->automatic_end = c->change_count;
 }
 /* Whether anything other than expiry and eviction has changed the collection since its change_count
  * was `since`. Requires commit_lock. */
 VEL_INLINE bool collection_written(const vel_collection *c, uint64_t since) {
-    uint64_t written = c->automatic_end == c->change_count ? c->automatic_begin : c->change_count;
+    const vel_expiry *x = c->expiry;
+    uint64_t written = x->automatic_end == c->change_count ? x->automatic_begin : c->change_count;
     return since < written || since > c->change_count;
 }
 /* A seqlock around the batches that begin with this collection while it has `replacers`. A query
@@ -143,7 +145,7 @@ VEL_INLINE uint64_t collection_count(const vel_collection *c) {
 /* Whether collection_count, the indexes and the ids may include a document that has expired by
  * `now`. Takes no lock. */
 VEL_INLINE bool collection_is_due(const vel_collection *c, int64_t now) {
-    return atomic_get_acquire(&c->expiry.next) <= now;
+    return atomic_get_acquire(&c->next_expiry) <= now;
 }
 /* Acquire another reference. The caller must already hold one. */
 VEL_INLINE void collection_hold(vel_collection *c) { atomic_add_relaxed(&c->handles, 1); }

@@ -109,6 +109,7 @@ struct vel_engine {
     vel_stamps stamps;
     uint64_t index_seq;       /* atomic: engine_bump_index_seq */
     vel_expiries expiry;
+    pthread_cond_t ids_built; /* a collection's `ids_building` has been cleared */
     vel_slab overflow;        /* open while an id tree exceeds max_memory (write/ids.h) */
     uint64_t column_memory;   /* bytes of cached columns; read relaxed */
     uint64_t idle_memory;     /* slab bytes that defragmentation cannot recover; read relaxed */

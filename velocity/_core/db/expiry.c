@@ -4,17 +4,29 @@
 static void update_next(vel_expiry *x) {
     int64_t next = expiry_first(x).expiry;
     if (x->horizon.expiry < next) next = x->horizon.expiry;
-    atomic_set_release(&x->next, x->taken < next ? x->taken : next);
+    atomic_set_release(x->next, x->taken < next ? x->taken : next);
 }
 
 /* Like update_next, if it may have become earlier. */
 static void lower_next(vel_expiries *all, vel_expiry *x) {
     update_next(x);
-    if (x->next < all->next) atomic_set_release(&all->next, x->next);
+    if (*x->next < all->next) atomic_set_release(&all->next, *x->next);
 }
 
-void expiry_open(vel_expiry *x) {
-    *x = (vel_expiry){.horizon = EXPIRY_NONE, .taken = INT64_MAX, .next = INT64_MAX};
+static vel_expiry empty_heap(int64_t *next) {
+    *next = INT64_MAX;
+    return (vel_expiry){.horizon = EXPIRY_NONE, .taken = INT64_MAX, .next = next};
+}
+
+void expiries_open(vel_expiries *all) {
+    all->next = INT64_MAX;
+    all->closed = empty_heap(&all->closed_next);
+}
+
+vel_expiry *expiry_open(int64_t *next) {
+    vel_expiry *x = malloc(sizeof *x);
+    if (x) *x = empty_heap(next);
+    return x;
 }
 
 void expiry_set_horizon(vel_expiries *all, vel_expiry *x, expiry_entry horizon) {
@@ -35,9 +47,13 @@ void expiry_evict_all(vel_expiries *all, vel_expiry *x) {
     x->count = x->capacity = x->kept = 0;
 }
 
-void expiry_close(vel_expiries *all, vel_expiry *x) {
+void expiry_close(vel_expiries *all, vel_expiry **heap) {
+    vel_expiry *x = *heap;
+    if (!x) return;
     expiry_evict_all(all, x);
-    expiry_set_horizon(all, x, EXPIRY_NONE);
+    atomic_set_release(x->next, INT64_MAX);
+    *heap = &all->closed;
+    if (x != *heap) free(x);
 }
 
 vel_status expiry_reserve(vel_expiries *all, vel_expiry *x, size_t count) {
@@ -76,7 +92,7 @@ void expiry_push(vel_expiries *all, vel_expiry *x, expiry_entry entry) {
     vel_assert(x->count < x->capacity);
     x->entries[x->count++] = entry;
     sift_up(x, x->count - 1);
-    if (entry.expiry < x->next) lower_next(all, x);
+    if (entry.expiry < *x->next) lower_next(all, x);
 }
 
 expiry_entry expiry_pop(vel_expiry *x) {

@@ -5,7 +5,10 @@
  * in the heap; the entry is recognized as stale when it is due. If most entries are stale, the heap
  * is filtered (expiry_filter).
  *
- * Threads: commit_lock; both `next` fields are read without it (acquire).
+ * A heap is allocated separately, so that a drop can free it. Only its next expiry is read without
+ * the lock, and is therefore stored in the collection.
+ *
+ * Threads: commit_lock; both `next` values are read without it (acquire).
  */
 #ifndef VEL_EXPIRY_H
 #define VEL_EXPIRY_H
@@ -22,15 +25,6 @@ VEL_INLINE bool expiry_precedes(expiry_entry a, expiry_entry b) {
     return a.expiry < b.expiry || (a.expiry == b.expiry && a.hash < b.hash);
 }
 
-/* The totals of an engine's heaps. */
-typedef struct {
-    uint64_t live;        /* documents with an expiry; read relaxed without the lock */
-    uint64_t memory;      /* bytes of all heaps */
-    uint64_t charged;     /* how many of them are charged to the slab's budget */
-    int64_t next;         /* at most the `next` of any heap */
-    uint32_t hand;        /* the collection that the flusher reaps next, as an index in `alive` */
-} vel_expiries;
-
 typedef struct {
     expiry_entry *entries;
     uint64_t count, capacity;
@@ -38,13 +32,27 @@ typedef struct {
     uint64_t pending;     /* while a batch reserves: the entries that it will push */
     expiry_entry horizon; /* entries from this one on may be only in the runs (keydir/expiries.h) */
     int64_t taken;        /* the earliest entry that a thread is reaping; INT64_MAX: none */
-    int64_t next;         /* no document expires earlier: the minimum of entries, horizon, taken */
-    bool behind;          /* the last step of reaping left due entries; read relaxed */
+    int64_t *next;        /* no document expires earlier: the minimum of entries, horizon, taken */
+    /* change_count before and after the latest consecutive removals by expiry or eviction. */
+    uint64_t automatic_begin, automatic_end;
 } vel_expiry;
 
-/* Initialize an empty heap. expiry_close frees the entries and empties it again. */
-void expiry_open(vel_expiry *x);
-void expiry_close(vel_expiries *all, vel_expiry *x);
+/* The totals of an engine's heaps. */
+typedef struct {
+    uint64_t live;        /* documents with an expiry; read relaxed without the lock */
+    uint64_t memory;      /* bytes of all heaps */
+    uint64_t charged;     /* how many of them are charged to the slab's budget */
+    int64_t next;         /* at most the `next` of any heap */
+    uint32_t hand;        /* the collection that the flusher reaps next, as an index in `alive` */
+    vel_expiry closed;    /* the empty heap that dropped collections share */
+    int64_t closed_next;
+} vel_expiries;
+
+void expiries_open(vel_expiries *all);
+/* Allocate an empty heap that maintains *next. Returns NULL if out of memory. */
+vel_expiry *expiry_open(int64_t *next);
+/* Free a heap, and replace it with the shared empty one. Idempotent. */
+void expiry_close(vel_expiries *all, vel_expiry **heap);
 /* Reserve capacity for `count` more pushes, as expiry_push requires. Can return VEL_E_NOMEM. */
 vel_status expiry_reserve(vel_expiries *all, vel_expiry *x, size_t count);
 void expiry_push(vel_expiries *all, vel_expiry *x, expiry_entry entry);

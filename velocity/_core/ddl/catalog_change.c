@@ -302,7 +302,7 @@ static vel_status try_create(vel_engine *e, const char *name, size_t name_size, 
         table_close(&c->table);
         slab_uncharge(&e->slab, catalog_own_memory(c->name_size));
         partitions_close(c);
-        collection_free(c);
+        collection_free(e, c);
     }
     pthread_mutex_unlock(&e->commit_lock);
     pthread_mutex_unlock(&e->catalog_lock);

@@ -26,7 +26,7 @@ static bool precedes(position a, position b) {
 }
 
 static position horizon_of(const vel_collection *c) {
-    return (position){c->expiry.horizon.expiry, c->id, c->expiry.horizon.hash};
+    return (position){c->expiry->horizon.expiry, c->id, c->expiry->horizon.hash};
 }
 
 /* The first entry of a collection that does not precede a position. */
@@ -58,17 +58,17 @@ typedef struct {
 
 /* Whether the step has loaded every entry of a collection from its horizon up to a position. */
 static bool is_following(const step *s, const vel_collection *c, position at) {
-    return (c == s->c || c->expiry.count < EXPIRIES_SHARED) &&
+    return (c == s->c || c->expiry->count < EXPIRIES_SHARED) &&
            !precedes(horizon_of(c), s->from) && !precedes(at, horizon_of(c));
 }
 
 static vel_status load_entry(step *s, vel_collection *c, position at) {
     vel_expiries *all = &s->e->expiry;
-    vel_status status = expiry_reserve(all, &c->expiry, 1);
+    vel_status status = expiry_reserve(all, c->expiry, 1);
     if (status) return status;
-    expiry_push(all, &c->expiry, (expiry_entry){at.time, at.hash});
+    expiry_push(all, c->expiry, (expiry_entry){at.time, at.hash});
     position after = {at.time, at.collection + (at.hash == UINT64_MAX), at.hash + 1};
-    expiry_set_horizon(all, &c->expiry, entry_from(c, after));
+    expiry_set_horizon(all, c->expiry, entry_from(c, after));
     s->loaded += c == s->c;
     return VEL_OK;
 }
@@ -94,7 +94,7 @@ static vel_status take_step(step *s, vel_error *error) {
     else if (status) return status;
     for (uint32_t i = 0; i < e->alive_count; i++) {
         vel_collection *c = e->alive[i];
-        if (is_following(s, c, at)) expiry_set_horizon(&e->expiry, &c->expiry, entry_from(c, at));
+        if (is_following(s, c, at)) expiry_set_horizon(&e->expiry, c->expiry, entry_from(c, at));
     }
     return VEL_OK;
 }
@@ -115,7 +115,7 @@ void expiries_update_next(vel_engine *e) {
     engine_requires_lock(e);
     int64_t next = INT64_MAX;
     for (uint32_t i = 0; i < e->alive_count; i++)
-        if (e->alive[i]->expiry.next < next) next = e->alive[i]->expiry.next;
+        if (e->alive[i]->next_expiry < next) next = e->alive[i]->next_expiry;
     atomic_set_release(&e->expiry.next, next);
 }
 

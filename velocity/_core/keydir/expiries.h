@@ -22,7 +22,7 @@ void expiries_record(vel_engine *e, const vel_collection *c, uint64_t hash, uint
                      int64_t expiry, bool inserted);
 /* Whether the heap may lack its earliest entry, and that may be due at `now`. */
 VEL_INLINE bool expiries_are_missing(const vel_collection *c, int64_t now) {
-    const vel_expiry *x = &c->expiry;
+    const vel_expiry *x = c->expiry;
     return x->horizon.expiry <= now && x->horizon.expiry != INT64_MAX &&
            !expiry_precedes(expiry_first(x), x->horizon);
 }

@@ -26,8 +26,8 @@ static bool entry_is_current(void *context, const expiry_entry *entry) {
 
 void reap_prune(vel_engine *e, vel_collection *c) {
     engine_requires_lock(e);
-    if (expiry_is_stale(&c->expiry, c->documents < e->expiry.live ? c->documents : e->expiry.live))
-        expiry_filter(&c->expiry, entry_is_current, &(owner){e, c});
+    if (expiry_is_stale(c->expiry, c->documents < e->expiry.live ? c->documents : e->expiry.live))
+        expiry_filter(c->expiry, entry_is_current, &(owner){e, c});
 }
 
 /* An exact entry_is_current, which reads cold documents. An unreadable one counts as current. */
@@ -51,7 +51,7 @@ void reap_follow(vel_engine *e, int64_t now) {
     engine_requires_lock(e);
     for (uint32_t i = 0; i < e->alive_count; i++) {
         vel_collection *c = e->alive[i];
-        vel_expiry *x = &c->expiry;
+        vel_expiry *x = c->expiry;
         /* After a failure the collection stays due, and the next call retries. */
         if (expiries_are_missing(c, now) && expiries_fault_in(e, c, NULL)) continue;
         while (x->count && expiry_first(x).expiry <= now && !entry_is_due(e, c, *x->entries))

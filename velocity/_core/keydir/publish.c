@@ -58,7 +58,7 @@ void publish_put(vel_engine *e, vel_collection *c, uint64_t hash, const vel_publ
     count_live(e, c, hash, with, 1);
     /* A document that keeps its expiry also keeps its heap entry. */
     if (with->expiry && with->expiry != old->expiry)
-        expiry_push(&e->expiry, &c->expiry, (expiry_entry){with->expiry, hash});
+        expiry_push(&e->expiry, c->expiry, (expiry_entry){with->expiry, hash});
     if (old->ref) count_live(e, c, hash, old, -1);
     announce(e, c, hash, old->ref, with->ref);
 }

@@ -178,9 +178,10 @@ static vel_status open_once(const vel_options *options, char *refused, vel_engin
     pthread_mutex_init(&e->manifest_lock, NULL);
     pthread_mutex_init(&e->watch_lock, NULL);
     cond_init(&e->watch_wake);
+    cond_init(&e->ids_built);
     write_locks_open(&e->write_locks);
     changed_ids_open(&e->changed_ids, options->max_memory);
-    e->expiry.next = INT64_MAX;
+    expiries_open(&e->expiry);
     keyspaces_begin(&e->keyspaces);
     e->keyspaces.rebuild = checkpoint_rebuild;
     e->keyspaces.relieve_stall = checkpoint_relieve_stall;
@@ -274,7 +275,7 @@ void engine_free(vel_engine *e) {
     if (engine_is_inherited(e)) return;
     for (uint32_t i = 0; i < e->collection_count; i++) {
         partitions_close(e->collections[i]);
-        collection_free(e->collections[i]);
+        collection_free(e, e->collections[i]);
     }
     free(e->collections);
     free(e->alive);
@@ -289,6 +290,7 @@ void engine_free(vel_engine *e) {
     pthread_mutex_destroy(&e->manifest_lock);
     pthread_mutex_destroy(&e->watch_lock);
     pthread_cond_destroy(&e->watch_wake);
+    pthread_cond_destroy(&e->ids_built);
     write_locks_close(&e->write_locks);
     free(e->directory);
     free(e);

@@ -63,7 +63,7 @@ static vel_status reserve(replayed *x) {
     if (status || x->plan.deletes) return status;
     if (x->plan.record.expiry) {
         reap_prune(e, c);
-        status = expiry_reserve(&e->expiry, &c->expiry, 1);
+        status = expiry_reserve(&e->expiry, c->expiry, 1);
     }
     if (!status) status = slab_alloc(&e->slab, sizeof(uint64_t), &x->plan.ref);
     if (status || x->before) return status;

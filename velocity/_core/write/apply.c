@@ -124,7 +124,7 @@ static void release(vel_engine *e, const vel_write *writes, const write_plan *pl
 static vel_status reserve_expiries(vel_engine *e, const vel_write *writes, size_t count) {
     vel_status status = VEL_OK;
     for (size_t i = 0; i < count; i++) {
-        vel_expiry *x = &writes[i].collection->expiry;
+        vel_expiry *x = writes[i].collection->expiry;
         if (!status && x->capacity - x->count < x->pending) {
             reap_prune(e, writes[i].collection);
             status = expiry_reserve(&e->expiry, x, x->pending);
@@ -146,7 +146,7 @@ VEL_INLINE vel_status reserve(batch *b, size_t count) {
         b->op_count++;
         b->frame_size += op_size(p->record.size);
         if (p->deletes || !p->record.expiry) continue;
-        b->writes[i].collection->expiry.pending++;
+        b->writes[i].collection->expiry->pending++;
         expires = true;
     }
     vel_status status = expires ? reserve_expiries(e, b->writes, count) : VEL_OK;

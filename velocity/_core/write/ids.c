@@ -216,7 +216,7 @@ static vel_status fill(builder *b, vel_error *error) {
     return status;
 }
 
-/* Requires ids_lock. */
+/* Requires: this thread has set ids_building. */
 static vel_status build(vel_engine *e, vel_collection *c, vel_slab *slab, vel_error *error) {
     builder b = {.e = e, .c = c};
     pthread_mutex_lock(&e->commit_lock);
@@ -242,10 +242,19 @@ static vel_status build(vel_engine *e, vel_collection *c, vel_slab *slab, vel_er
     return status;
 }
 
+/* Setting the flag waits until no other thread has it. */
+static void set_building(vel_engine *e, vel_collection *c, bool building) {
+    pthread_mutex_lock(&e->commit_lock);
+    while (building && c->ids_building) pthread_cond_wait(&e->ids_built, &e->commit_lock);
+    c->ids_building = building;
+    if (!building) pthread_cond_broadcast(&e->ids_built);
+    pthread_mutex_unlock(&e->commit_lock);
+}
+
 /* Build the tree unless it is complete. Without the GIL. */
 static vel_status ensure_built(vel_engine *e, vel_collection *c, vel_error *error) {
     vel_status status = VEL_END;
-    pthread_mutex_lock(&c->ids_lock);
+    set_building(e, c, true);
     while (status == VEL_END) {
         pthread_mutex_lock(&e->commit_lock);
         bool done = c->ids_complete;
@@ -256,7 +265,7 @@ static vel_status ensure_built(vel_engine *e, vel_collection *c, vel_error *erro
             background_wake_flusher(e);  /* for ids_trim */
         }
     }
-    pthread_mutex_unlock(&c->ids_lock);
+    set_building(e, c, false);
     return status;
 }
 

@@ -13,9 +13,9 @@
  * discarded a few seconds after its last scan.
  *
  * Threads: the tree changes under commit_lock and ids_latch. A reader holds commit_lock for one
- * slice of ids if it is free, and otherwise uses the latch and a snapshot (db/tree_read.h). A
- * builder holds the collection's ids_lock, which precedes commit_lock in the lock order, and takes
- * commit_lock for a few ids at a time.
+ * slice of ids if it is free, and otherwise uses the latch and a snapshot (db/tree_read.h). One
+ * thread at a time builds a tree: it sets the collection's ids_building, and takes commit_lock for
+ * a few ids at a time.
  */
 #ifndef VEL_IDS_H
 #define VEL_IDS_H

@@ -70,9 +70,9 @@ static vel_write *writes_of(reaper *r, size_t *count) {
 /* Take up to REAP_BATCH due entries, in order and without duplicates. Even after an error it takes
  * the resident ones. Requires: commit_lock. */
 static vel_status take_due(reaper *r, int64_t now) {
-    vel_expiry *x = &r->c->expiry;
+    vel_expiry *x = r->c->expiry;
     vel_status status = VEL_OK;
-    expiry_set_taken(x, x->next);
+    expiry_set_taken(x, *x->next);
     if (expiries_are_missing(r->c, now)) status = expiries_fault_in(r->e, r->c, r->error);
     reap_prune(r->e, r->c);
     for (size_t i = 0; i < REAP_BATCH && x->count && expiry_first(x).expiry <= now; i++) {
@@ -87,7 +87,7 @@ static vel_status take_due(reaper *r, int64_t now) {
 /* Put back the first `count` entries, and let other threads reap. Requires: commit_lock. */
 static void give_back(reaper *r, size_t count) {
     vel_engine *e = r->e;
-    vel_expiry *x = &r->c->expiry;
+    vel_expiry *x = r->c->expiry;
     bool restores = !r->c->dropped && !expiry_reserve(&e->expiry, x, count);
     for (size_t i = 0; restores && i < count; i++) expiry_push(&e->expiry, x, r->entries[i]);
     expiry_set_taken(x, INT64_MAX);
@@ -127,7 +127,7 @@ static vel_status reap_batch(vel_engine *e, vel_collection *c, int64_t now, vel_
     if (count) status = engine_apply(e, writes, count, now, APPLY_NO_WAIT, &outcome, error);
     pthread_mutex_lock(&e->commit_lock);
     give_back(&r, status ? r.count : left);
-    atomic_set_relaxed(&c->expiry.behind, c->expiry.next <= now);
+    atomic_set_relaxed(&c->reaping_behind, c->next_expiry <= now);
     if (!status) e->expired_count += count;
     if (!status) status = found ? found : loaded;
     snprintf(e->expiry_text, sizeof e->expiry_text, "%.250s", status ? error->what : "");
@@ -145,8 +145,8 @@ vel_status reap_step(vel_engine *e, vel_collection *c, int64_t now, vel_error *e
     if (!may_reap(e)) return VEL_END;
     pthread_mutex_lock(&e->commit_lock);
     vel_status status = keyspaces_adoption_pending(e) ? VEL_BUSY : VEL_OK;
-    bool taken = c->expiry.taken != INT64_MAX;
-    if (!status && !taken && !c->dropped && c->expiry.next <= now)
+    bool taken = c->expiry->taken != INT64_MAX;
+    if (!status && !taken && !c->dropped && c->next_expiry <= now)
         return reap_batch(e, c, now, error);
     pthread_mutex_unlock(&e->commit_lock);
     /* The other thread's step advances `next`, or else ends within about this time. */
@@ -179,12 +179,12 @@ vel_status engine_reap(vel_engine *e, int64_t now, bool *more, vel_error *error)
 
 /* Take all due entries of a collection, and add the deletes of their documents. */
 static vel_status collect_due(reaper *r, int64_t now) {
-    const vel_expiry *x = &r->c->expiry;
     vel_status status = VEL_OK;
     for (bool more = true; more && !status;) {
         size_t from = r->count;
         pthread_mutex_lock(&r->e->commit_lock);
         status = take_due(r, now);
+        const vel_expiry *x = r->c->expiry;
         more = (x->count && expiry_first(x).expiry <= now) || expiries_are_missing(r->c, now);
         pthread_mutex_unlock(&r->e->commit_lock);
         for (size_t i = from; i < r->count && !status; i++) status = find_expired(r, r->entries[i]);

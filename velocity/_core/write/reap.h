@@ -26,7 +26,7 @@ VEL_INLINE uint64_t reap_steps_for_count(const vel_collection *c) {
 }
 /* The steps that any other read takes: none if the flusher has a backlog in the collection. */
 VEL_INLINE uint64_t reap_steps_for_read(const vel_collection *c) {
-    return !atomic_get_relaxed(&c->expiry.behind);
+    return !atomic_get_relaxed(&c->reaping_behind);
 }
 
 /* Take one step in the next collection that is due at `now`. *more: further steps are needed.

@@ -22,7 +22,7 @@ static void undo_one(vel_engine *e, const vel_undo *u) {
         /* Rolling back a put reuses its slot; a delete may need a new one. If a reservation fails,
          * the write stays visible until the next open recovers the document from the log. */
         if (!with.ref && table_reserve(&c->table, &u->hash, 1)) return;
-        if (old.expiry && expiry_reserve(&e->expiry, &c->expiry, 1)) return;
+        if (old.expiry && expiry_reserve(&e->expiry, c->expiry, 1)) return;
         if (u->indexes && index_undo_reserve(e, u->indexes)) return;
         publish_put(e, c, u->hash, &with, &old);
     } else if (with.ref) {
