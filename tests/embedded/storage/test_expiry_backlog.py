@@ -10,8 +10,9 @@ import pytest
 import velocity
 from support.clocks import engines_ahead
 from support.waiting import DEADLINE, eventually
-from velocity import UniqueError
+from velocity import QueryTimeoutError, UniqueError
 from velocity._core.engine import file_watch, with_commit_lock
+from velocity._core.limits import Limits
 
 BACKLOG = 20_000
 HOUR = 3600
@@ -76,6 +77,7 @@ def test_counts_in_the_collection_stay_exact(store):
 FIRST_LIVE = {
     "by id": lambda cache: cache.find({}, "_id", 1).documents,
     "by index": lambda cache: cache.find({}, "n", 1).documents,
+    "scan": lambda cache: list(cache.scan(limit=1)),
 }
 
 
@@ -94,6 +96,16 @@ def test_a_query_reads_cold_expired_documents_in_batches(persistent, first_live)
         finally:
             file_watch(None)
     assert len(reads) < 1000
+
+
+def test_a_scan_can_be_stopped_among_expired_documents(persistent):
+    fill(persistent.open(), backlog=2000)
+    persistent.close()
+    with persistent.open(read_only=True) as db, engines_ahead(2 * HOUR):
+        scan = db["cache"].scan(limit=1)
+        with pytest.raises(QueryTimeoutError), Limits(1e-9):
+            next(scan)
+        assert next(scan, None) is None
 
 
 @pytest.mark.slow

@@ -37,6 +37,7 @@ cdef class Scan:
     cdef uint64_t ids_added    # the collection's count of added ids at that time
     cdef size_t size           # size of the next slice
     cdef uint64_t left         # remaining limit
+    cdef uint64_t passed       # ids without a document; slices grow with them despite a limit
     cdef uint64_t outrun_at    # the value of `left` at which it is outrun; 0 with a limit
     cdef int64_t newest        # once it is outrun: the creation time of the last document to yield
 
@@ -79,8 +80,12 @@ cdef class Scan:
                     self._ignore_later_inserts()
                 elif not self._read(wait):
                     break
-                elif self.newest:
+                elif self.more and not self.buffered:  # many more documents may be skipped
+                    if not wait:
+                        break
+                    yield_gil()
                     PyErr_CheckSignals()
+                    check_limits()
         return None
 
     cdef object _next_buffered(self):
@@ -182,7 +187,7 @@ cdef class Scan:
         cdef vel_key keys[SLICE_MAX]
         cdef vel_error error
         cdef vel_status status
-        cdef size_t i, count = 0, size = min(self.size, self.left)
+        cdef size_t i, count = 0, size = min(self.size, max(self.left, self.passed))
         cdef c_bool settled = False
         cdef list before = self.buffered, items = []
         cdef bytes low = self.low, high = self.high
@@ -226,6 +231,7 @@ cdef class Scan:
             if self.newest and as_documents:
                 items = [item for item in items if created_at(item) <= self.newest]
             self.more = count == size
+            self.passed += count - len(items)
             self.buffered, self.at = items, 0
             self.changes, self.ids_added = changes, ids_added
             self.size = next_size(size, items)
