@@ -136,7 +136,7 @@ def test_interleaved_expiries_of_many_collections(durable):
     chance, names = random.Random(1), [f"c{n}" for n in range(5)]
     hours = {name: {} for name in names}
     db = durable.open(
-        **{"max_memory": 64} if durable.mode == "memory-first" else {"cache_size": 0.05}
+        **{"max_memory": 64 << 20} if durable.mode == "memory-first" else {"cache_size": 0.05}
     )
     for name in names:
         db.create_collection(name)
