@@ -22,6 +22,7 @@ from velocity import (
 )
 from velocity.py.api import filtered_writes
 from velocity.py.api.filtered_writes import as_written
+from velocity.py.language.projections import returned_part
 
 pytestmark = pytest.mark.needs("atomic")
 
@@ -255,6 +256,7 @@ def test_a_write_does_not_return_the_document_that_has_replaced_its_own(db, leas
     written = as_written(("insert", db._handle("leases"), "a", NEW, None, None), 1)
     assert (written, written.version, written.modified) == (NEW, 1, None)
     assert pickle.loads(pickle.dumps(written)).revision == written.revision
+    assert returned_part(["owner"])(written).revision == written.revision
     assert not any(way(db, written.revision) for way in WAYS.values())
 
 

@@ -105,10 +105,11 @@ def _add_slices(tree: dict[str, Any], slices: dict[str, Any]) -> bool:
 
 
 def part_of(document: Document, project: Project | None) -> Document:
-    """Project a document, stored or not, preserving its version and timestamps."""
+    """Project a document, stored or not, preserving its version, revision and timestamps."""
     if project is None:
         return document
-    return _copied(document.id, project(document), document.version, document._times)
+    part = _copied(document.id, project(document), document.version, document._times)
+    return part._as_revision(document._revision_stamp)
 
 
 def returned_part(fields: Any) -> Callable[[Document | None], Document | None]:
