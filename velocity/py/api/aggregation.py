@@ -29,7 +29,7 @@ from velocity.py.language.expressions.compiler import Compiler
 from velocity.py.language.expressions.sort import Order
 from velocity.py.language.expressions.values import Fields, Parameter
 from velocity.py.language.id_field import ID
-from velocity.py.language.templates import NOW, SHAPES_MAX, template_of
+from velocity.py.language.templates import NOW, TemplateCache, template_of
 from velocity.py.values import clock
 from velocity.py.values.equality import copied
 
@@ -37,8 +37,6 @@ if TYPE_CHECKING:
     from velocity._core.document import Document
     from velocity.py.api.collection import Collection
     from velocity.py.language.native.stages import Programs
-
-_COPIES_MAX = 8  # of one shape, for concurrent calls
 
 # Stages that pass documents through unchanged, so the results share no objects.
 _PASS_THROUGH = frozenset({Match, SortStage, TopSort, Skip, Limit})
@@ -197,14 +195,10 @@ class _Pipeline:
         self._database.release()
         self.input.release()
         if self._shape is not None:
-            if len(_idle) >= SHAPES_MAX and self._shape not in _idle:
-                _idle.clear()
-            idle = _idle.setdefault(self._shape, [])
-            if len(idle) < _COPIES_MAX:
-                idle.append(self)
+            _idle.put_back(self._shape, self)
 
 
-_idle: dict[bytes, list[_Pipeline]] = {}  # by shape, for all collections
+_idle: TemplateCache[_Pipeline] = TemplateCache()  # for all collections
 
 
 def _acquire(collection: Collection, spec: Any, converted: bool = False) -> _Pipeline:

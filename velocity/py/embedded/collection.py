@@ -8,8 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import closing
-from functools import cache
-from importlib import import_module
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from velocity._core.document import Document
@@ -24,14 +22,18 @@ from velocity.py.embedded.metadata import read_metadata
 from velocity.py.embedded.queries import EmbeddedQueries
 from velocity.py.language.id_field import ID
 from velocity.py.language.projections import Project
+from velocity.py.runtime.deferred import Deferred
 from velocity.py.values.ids import new_id
 
 if TYPE_CHECKING:
     from velocity.py.api.columns import ColumnSource
     from velocity.py.api.queue.store import JobStore
     from velocity.py.api.watch import MakeEvent
+    from velocity.py.embedded import update_pipelines
     from velocity.py.embedded.backend import EmbeddedBackend
     from velocity.py.records.search_hit import SearchHit
+else:
+    update_pipelines = Deferred(globals(), "velocity.py.embedded.update_pipelines")
 
 T = TypeVar("T")
 
@@ -81,7 +83,7 @@ class EmbeddedCollection(MatchWriter, EmbeddedQueries, Collection):  # type: ign
         return bool(read_metadata(self).get("shard", True))
 
     def _pipeline_resolver(self, pipeline: list[Any]) -> Any:
-        return update_pipelines().pipeline_resolver(self, pipeline)
+        return update_pipelines.pipeline_resolver(self, pipeline)
 
     def _job_store(self) -> JobStore:
         from velocity.py.embedded.queue import DirectJobStore, EngineJobStore
@@ -149,12 +151,6 @@ class _Matches:
                 with closing(collection._stream(self._call, filter)) as found:
                     return collection._columns_of(paths, checked(found))
         return collection._columns(paths, filter)
-
-
-@cache
-def update_pipelines() -> Any:
-    """The module, which is slow to import."""
-    return import_module("velocity.py.embedded.update_pipelines")
 
 
 def direct(collection: Collection) -> EmbeddedCollection:

@@ -22,7 +22,7 @@ from velocity.py.language.expressions.compiler import Compiler
 from velocity.py.language.id_field import ID
 from velocity.py.language.native.program import UnsupportedError
 from velocity.py.language.native.stages import NativeStages, Reshaping, compile_reshaping
-from velocity.py.language.templates import SHAPES_MAX, bind, template_of
+from velocity.py.language.templates import TemplateCache, bind, template_of
 
 # The evaluator, the fields that get its outputs, and the fields that are removed.
 ResolverParts = tuple[Evaluator, list[tuple[str, int]], list[str]]
@@ -57,7 +57,7 @@ class _Compiled:
         return evaluator, self._assigned, self._removed
 
 
-_idle: dict[bytes, _Compiled] = {}  # by shape
+_idle: TemplateCache[_Compiled] = TemplateCache()
 
 
 def pipeline_resolver(collection: CollectionBase, pipeline: list[Any]) -> ResolverParts | None:
@@ -66,11 +66,12 @@ def pipeline_resolver(collection: CollectionBase, pipeline: list[Any]) -> Resolv
     if not pipeline or (shape := pipeline_shape(pipeline, values)) is None:
         return None
     try:
-        compiled = _idle.pop(shape, None) or _Compiled(pipeline)
+        try:
+            compiled = _idle[shape].pop()
+        except LookupError:
+            compiled = _Compiled(pipeline)
         parts = compiled.bound(collection, values)
     except (QueryError, DeclinedError, UnsupportedError, RecursionError):
         return None
-    if len(_idle) >= SHAPES_MAX:
-        _idle.clear()
-    _idle[shape] = compiled
+    _idle.put_back(shape, compiled)
     return parts

@@ -10,7 +10,7 @@ from velocity._core.errors import QueryError
 from velocity.py.language.expressions.compiler import Compiler
 from velocity.py.language.expressions.registry import Expression
 from velocity.py.language.expressions.values import Fields, Parameter, is_true
-from velocity.py.language.templates import SHAPES_MAX, bind, template_of
+from velocity.py.language.templates import SHAPES_MAX, TemplateCache, bind, template_of
 from velocity.py.values import clock
 from velocity.py.values.equality import copied
 
@@ -37,7 +37,7 @@ class _Program:
 
 
 _valid: set[bytes] = set()  # shapes
-_idle: dict[bytes, _Program] = {}  # by shape
+_idle: TemplateCache[_Program] = TemplateCache()
 
 
 class Condition:
@@ -71,9 +71,10 @@ class Condition:
         """Return its program for the core, if there is one."""
         if (shape := self._shape) is None:
             return _Program(self._spec, False, self._now).code([], self._now)
-        program = _idle.pop(shape, None) or _Program(self._spec, True, self._now)
+        try:
+            program = _idle[shape].pop()
+        except LookupError:
+            program = _Program(self._spec, True, self._now)
         code = program.code(self._values, self._now)
-        if len(_idle) >= SHAPES_MAX:
-            _idle.clear()
-        _idle[shape] = program
+        _idle.put_back(shape, program)
         return code

@@ -6,7 +6,7 @@ _core/bindings/query/pipeline_shape.pxi defines shapes and parameters.
 from __future__ import annotations
 
 from datetime import datetime
-from typing import Any
+from typing import Any, TypeVar
 
 from velocity._core.engine import pipeline_shape
 from velocity.py.language.expressions.values import Parameter
@@ -14,7 +14,26 @@ from velocity.py.values import clock
 from velocity.py.values.equality import copied
 
 SHAPES_MAX = 256  # in each cache
+COPIES_MAX = 8  # of one shape, for concurrent calls
 NOW = "$$NOW"
+
+T = TypeVar("T")
+
+
+class TemplateCache(dict[bytes, list[T]]):
+    """Compiled templates by shape. A call takes one out while it sets and uses its parameters:
+    `cache[shape].pop()`, which raises LookupError if there is none.
+    """
+
+    __slots__ = ()
+
+    def put_back(self, shape: bytes, compiled: T) -> None:
+        if (copies := self.get(shape)) is None:
+            if len(self) >= SHAPES_MAX:
+                self.clear()
+            copies = self[shape] = []
+        if len(copies) < COPIES_MAX:
+            copies.append(compiled)
 
 
 def template_of(pipeline: Any) -> tuple[Any, list[Parameter]]:
