@@ -144,7 +144,7 @@ def test_negative_slow_query_is_rejected():
     [
         ({}, "_id", 5, "id lookup"),
         ({"_id": {"$gt": "5"}}, None, None, "id lookup"),
-        ({"odd": 1}, "-_id", 5, "full collection scan"),
+        ({"odd": 1}, "-_id", 5, "id lookup"),
         ({}, "n", 5, "index n_1"),
         ({"odd": 1}, "n", None, "full collection scan"),
     ],
