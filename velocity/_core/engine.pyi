@@ -198,6 +198,9 @@ class LockHolder:
 def while_waiting(callback: Callable[[], None]) -> Callable[[], None]:
     """Set the function that a thread calls every 10 ms while it waits for a write lock."""
 
+def document_states(documents: Iterable[Document]) -> bytes:
+    """Return the input of a scan's digest, as docs/internals/wire-protocol.md specifies it."""
+
 def track_changes(c: CollectionBase) -> int:
     """Have writers record the ids that they change from now on. Return the `change_count`."""
 

@@ -12,6 +12,7 @@ from operator import attrgetter
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.document import Document
+from velocity._core.engine import document_states
 from velocity.py.api.backend import Op, OpKind
 from velocity.py.api.overlay import Page, id_bytes
 
@@ -30,8 +31,7 @@ class Digest:
         self._hash = blake2b(digest_size=16)
 
     def add(self, documents: Iterable[Document]) -> None:
-        states = [f"{stamp} {len(id)} {id}" for id, stamp in map(_state, documents)]
-        self._hash.update(id_bytes("".join(states)))
+        self._hash.update(document_states(documents))
 
     @property
     def value(self) -> bytes:

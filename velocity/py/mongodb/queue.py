@@ -8,6 +8,7 @@ from datetime import timezone
 import pymongo
 
 from velocity._core.errors import UnavailableError
+from velocity.py.api.attempts import ATTEMPTS_MAX
 from velocity.py.api.collection import Collection
 from velocity.py.api.queue.arguments import SECOND
 from velocity.py.api.queue.store import JobStore, when_due
@@ -32,13 +33,19 @@ class MongoJobStore(JobStore):
         """
         now = self.time()
         blocked = {id: until for id, until in self._blocked.items() if until > now}
-        while found := self._due(now, {"_id": {"$nin": list(blocked)}} if blocked else {}):
-            if delayed := [job for job in found if job["state"] != "held"]:
-                self._apply(*[self._update(job, when_due(job)) for job in delayed])
+        conflicts = 0  # in a row
+        while conflicts < ATTEMPTS_MAX and (
+            found := self._due(now, {"_id": {"$nin": list(blocked)}} if blocked else {})
+        ):
+            conflicts += 1
+            delayed = [job for job in found if job["state"] != "held"]
+            if delayed and self._apply(*[self._update(job, when_due(job)) for job in delayed]):
+                conflicts = 0
             for job in (job for job in found if job["state"] == "held"):
                 try:
                     with pymongo.timeout(self._connection.timeout * BLOCKED_SHARE):
-                        self._apply(self._update(job, when_due(job)))
+                        if self._apply(self._update(job, when_due(job))):
+                            conflicts = 0
                 except UnavailableError:
                     blocked[job.id] = self.time() + BLOCKED_PAUSE
         self._blocked = blocked

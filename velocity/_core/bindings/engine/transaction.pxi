@@ -373,3 +373,19 @@ cdef class TransactionBase:
             return False
         self._add("delete", c, collection, id, None, None)
         return True
+
+
+cdef extern from "<stdio.h>" nogil:
+    int snprintf(char *out, size_t size, const char *format, ...)
+
+
+def document_states(documents):
+    cdef char head[48]
+    cdef int size
+    cdef list parts = []
+    for document in documents:
+        id = <str?>document.id
+        size = snprintf(head, sizeof(head), "%lld %zd ", <long long>document._stamp, len(id))
+        parts.append(head[:size])
+        parts.append(id_encoded(id))
+    return b"".join(parts)

@@ -24,6 +24,7 @@ from typing import Any, NamedTuple
 from velocity._core.document import Document, _copied
 from velocity._core.engine import ChangeReader, Engine
 from velocity._core.errors import HistoryLostError, QueryError
+from velocity.py.api.attempts import Attempts
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.watch import MakeEvent
 from velocity.py.cluster.raft.members import APPLIED
@@ -134,8 +135,8 @@ class History:
 
     def _oldest(self, tip: Tip) -> tuple[int, int]:
         """Return `_next_marker` for the start of the retained history."""
-        frame = tip.first - 1
-        while True:
+        frame, attempts = tip.first - 1, Attempts("watch", cause="compactions of the log")
+        while attempts.begin():
             try:
                 return self._next_marker(tip, frame)
             except HistoryLostError as error:
