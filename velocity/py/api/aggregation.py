@@ -55,6 +55,7 @@ class _Collections:
     def __init__(self, source: Collection) -> None:
         self.source, self.now = source, clock.now()  # of the current call
         self.programs: Programs = {}
+        self.has_output = False  # whether the pipeline ends with $out or $merge
         # The checks of the compiler, which each call repeats.
         self.checks: list[tuple[Callable[[_Collections, str], object], str]] = []
         # The open queries. Weak, because a nested pipeline can abandon one for each document.
@@ -97,6 +98,7 @@ class _Collections:
 
     def check_output(self, name: str) -> None:
         self._check_output(name)
+        self.has_output = True
         self.checks.append((_Collections._check_output, name))
 
     def documents(self, name: str, stages: list[Stage]) -> Iterable[Fields]:
@@ -223,7 +225,9 @@ def aggregate(collection: Collection, pipeline: Any) -> list[Fields]:
     """Run a pipeline and return its results."""
     compiled = _acquire(collection, pipeline)
     try:
-        return collection._repeatable(compiled.results)
+        if compiled.input.database.has_output:
+            return collection._repeatable(compiled.results)
+        return collection._between_replacements(collection._repeatable, compiled.results)
     finally:
         compiled.release()
 

@@ -63,7 +63,7 @@ class OverlayScan(Iterator[Document]):
     def __next__(self) -> Document:
         self._check()
         while self._left:
-            document = next(self._stored, None)
+            document: Document | None = next(self._stored, None)
             if document is None:
                 if self._buffered:
                     return self._returned(self._pop_buffered(), False)

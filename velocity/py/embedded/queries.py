@@ -91,7 +91,7 @@ class EmbeddedQueries(QueryBase):
                 self._cache(plan, planner, filter, sort, order, entries, skip, limit)
             return found
 
-        return self._between_replacements(self._with_planner, run)
+        return self._between_replacements(lambda: self._with_planner(run))
 
     def _execute(
         self,

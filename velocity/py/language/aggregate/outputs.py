@@ -114,7 +114,7 @@ def _replace(collection: Target, contents: Mapping[str, Fields]) -> None:
             obsolete = [id for id in ids if id not in kept]
             deletes = [("delete", collection, id, None, None, None) for id in obsolete]
             try:
-                collection._backend.apply([_unwritten(collection, expected), *deletes, *puts])
+                collection._replace_all([_unwritten(collection, expected), *deletes, *puts])
                 return
             except ConflictError:
                 pass
