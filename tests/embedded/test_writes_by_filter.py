@@ -152,7 +152,7 @@ REPEATED = {
 
 @pytest.mark.parametrize("call", REPEATED.values(), ids=REPEATED)
 def test_repeated_call_stays_in_the_core(call):
-    with velocity.open() as db:
+    with velocity.open() as db, velocity.open() as other, other.transaction():
         c = sessions(db)
         assert call(c, 1)
         called = []

@@ -79,7 +79,6 @@ def test_ranges_are_merged_to_sort_by_later_index_fields(jobs, query, sort, merg
     ("query", "sort"),
     [
         (FILTER, "seq"),  # time precedes seq in the index
-        (FILTER, ["time", "-seq"]),  # neither forwards nor backwards
         ({**FILTER, "pool": {"$gt": ""}}, SORT),
         ({"colony": "c", "place": {"$in": ["", "berlin"]}}, SORT),  # any pool
         ({"colony": "c", "pool": {"$in": [None, "me"]}}, SORT),  # any place
@@ -93,6 +92,14 @@ def test_ranges_are_not_merged(jobs, query, sort):
     assert plan["merged"] == 0
     assert plan["order"] == "sort"
     assert "sorted in memory" in plan["why"] or plan["plan"] == "scan"
+
+
+def test_merged_ranges_have_their_ties_sorted(jobs):
+    unindexed = ids(jobs.find(FILTER, sort=["time", "-seq"], limit=10))
+    jobs.create_index(INDEX)
+    plan = jobs.explain(FILTER, sort=["time", "-seq"], limit=10)
+    assert plan["merged"] == 4 and "except for ties" in plan["why"]
+    assert ids(jobs.find(FILTER, sort=["time", "-seq"], limit=10)) == unindexed
 
 
 def test_maximum_number_of_ranges_is_merged(jobs):

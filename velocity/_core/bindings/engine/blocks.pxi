@@ -41,10 +41,16 @@ cpdef void close_block(object transaction) except *:
 
 cpdef inline int check_write(object handle) except -1:
     """Warn if the caller is in a transaction block of the database that has this collection."""
-    return 0 if BLOCKS.next is None else check_blocks(handle)
+    if is_in_block(handle):
+        warn_outside_transaction(handle.name)
+    return 0
 
 
-cdef int check_blocks(object handle) except -1:
+cdef inline bint is_in_block(object handle) except -1:
+    return BLOCKS.next is not None and has_own_block(handle)
+
+
+cdef bint has_own_block(object handle) except -1:
     cdef _Block block
     cdef tuple own = ()
     cdef void *context = pyobject_context()
@@ -58,6 +64,5 @@ cdef int check_blocks(object handle) except -1:
         if isinstance(handle, CollectionBase) and (<CollectionBase>handle)._waiting is not None:
             handle = (<CollectionBase>handle)._waiting
         if not transaction._ended and transaction._db._handles.get(handle.name) is handle:
-            warn_outside_transaction(handle.name)
-            break
-    return 0
+            return True
+    return False

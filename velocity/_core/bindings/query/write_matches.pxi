@@ -396,9 +396,9 @@ cdef object take_cached(QueryBase c, object filter, object sort):
         bound_query_close(&a)
 
 
-cdef inline bint is_ordinary_call(CollectionBase c, object consistency) noexcept:
+cdef inline bint is_ordinary_call(CollectionBase c, object consistency) except -1:
     """Whether a call needs no check of its level, no warning and no statistics."""
-    return consistency is None and BLOCKS.next is None and c.e.calls == NULL
+    return consistency is None and not is_in_block(c) and c.e.calls == NULL
 
 
 cdef inline bint is_ordinary_update(object update) except -1:
@@ -476,7 +476,7 @@ cdef class MatchWriter(QueryBase):
         cdef int64_t now = clock_wall_ns()
         buffer_borrow(&body, stack, sizeof(stack))
         try:
-            if (array_filters is None and consistency is None and BLOCKS.next is None
+            if (array_filters is None and consistency is None and not is_in_block(self)
                     and type(fields) is dict and not dict_has_paths(fields)):
                 self._check_nowait(True)
                 self._begin(&w, id, WRITE_PUT, REQUIRE_ABSENT)
