@@ -30,12 +30,12 @@ class Interleaved(EmbeddedCollection):
 
     rival = None
 
-    def _match_steps(self, filter, distinct=True):
+    def _match_steps(self, filter, wanted=None):
         rival, self.rival = self.rival, None
         if rival is None:
-            yield from super()._match_steps(filter, distinct)
+            yield from super()._match_steps(filter, wanted)
             return
-        for step in Stream(self, filter, (), 0, 100).headers(distinct):  # a short first step
+        for step in Stream(self, filter, (), 0, 100).headers(100):  # a short first step
             assert len(step) < COUNT
             rival()
             yield step

@@ -110,7 +110,7 @@ def check(c, stored, filter, sort, limit, offset):
     for page in pages:
         assert len(page) == len(ids.intersection(page)) == len(expected[offset:][:limit]), case
     assert pages[0] == pages[1], case
-    assert sorted(one.id for step in c._match_steps(filter) for one in step) == sorted(ids), case
+    assert {one.id for step in c._match_steps(filter) for one in step} == set(ids), case
 
 
 def compare(c, seed, shapes, between=lambda: None):

@@ -504,7 +504,6 @@ class IndexWalk:
         filter: Filter | None,
         wanted: int | None,
         budget: int,
-        distinct: bool,
         headers: bool,
     ) -> None: ...
     @property

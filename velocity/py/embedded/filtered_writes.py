@@ -76,7 +76,7 @@ class Matches:
     ) -> None:
         self._collection, self._filter, self._limit = collection, filter, limit
         self._changes, self._locked = Changes(collection), locked
-        self._steps: Iterator[list[Document]] | None = collection._match_steps(filter, False)
+        self._steps: Iterator[list[Document]] | None = collection._match_steps(filter, limit)
         self._stamps: dict[str, int] = {}
         self.is_contended = False
 
@@ -269,7 +269,7 @@ def candidate_ids(collection: EmbeddedCollection, filter: Filter) -> Iterator[st
     """Collection._candidate_ids."""
     changes = Changes(collection)
     try:
-        for step in collection._match_steps(filter, False):
+        for step in collection._match_steps(filter):
             yield from [each.id for each in step]
             yield from changes.take(COLLECT_AFTER)
         yield from changes.take()

@@ -139,17 +139,16 @@ class EmbeddedQueries(QueryBase):
         return islice(documents, min(skip, sys.maxsize), end)
 
     def _match_steps(
-        self, filter: Mapping[str, Any], distinct: bool = True
+        self, filter: Mapping[str, Any], wanted: int | None = None
     ) -> Iterator[list[Document]]:
-        """Yield the matches in steps and in any order. They may lack their fields.
-
-        Without `distinct`, memory is constant, but a document may be returned more than once.
+        """Yield the matches in steps, in any order and in constant memory. They may repeat, and
+        may lack their fields. The caller probably needs only the first `wanted` (None: all).
         """
-        if (documents := self._find_short(filter, None, 0, None)) is not None:
+        if wanted is None and (documents := self._find_short(filter, None, 0, None)) is not None:
             return iter([documents] if documents else [])
         from velocity.py.embedded.streams import Stream
 
-        return Stream(self, filter, (), 0, None).headers(distinct)
+        return Stream(self, filter, (), 0, None).headers(wanted)
 
     def _explain(
         self, filter: Mapping[str, Any], sort: Any, order: Sort, skip: int, limit: int | None

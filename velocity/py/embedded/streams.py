@@ -54,8 +54,9 @@ class Stream:
         """Return the matches in order."""
         return chain.from_iterable(self._with_plans(self._documents))
 
-    def headers(self, distinct: bool) -> Steps:
-        """Yield the matches without their fields, in steps and in any order."""
+    def headers(self, wanted: int | None) -> Steps:
+        """Implement `_match_steps`."""
+        self._wanted = wanted
 
         def run(plan: Plan) -> Steps:
             earlier = self._walks[:]
@@ -63,7 +64,7 @@ class Stream:
                 # A step meets an id twice if the document is deleted and inserted during it.
                 steps: Steps = ([*{one.id: one for one in some}.values()] for some in self._scan())
             else:
-                self._walks.append(self._walk(plan, distinct, headers=True))
+                self._walks.append(self._walk(plan, headers=True))
                 steps = iter(self._walks[-1].step, None)
             return self._new(steps, earlier)
 
@@ -106,7 +107,7 @@ class Stream:
             return self._all_sorted(plan, earlier)
         if plan.kind == "scan":
             return self._current(self._new(self._scan(), earlier))
-        walk = self._walk(plan, True, headers=False)
+        walk = self._walk(plan, headers=False)
         self._walks.append(walk)
         steps = self._new(iter(walk.step, None), earlier)
         return self._with_sorted_ties(walk, steps) if plan.ties else steps
@@ -114,7 +115,7 @@ class Stream:
     def _all_sorted(self, plan: Plan, earlier: list[IndexWalk]) -> Steps:
         sorter = Sorter(self._collection, self._order, self._wanted)
         if plan.kind != "scan":
-            steps: Steps = iter(self._walk(plan, True, headers=False).step, None)
+            steps: Steps = iter(self._walk(plan, headers=False).step, None)
         elif earlier:
             steps = self._current(self._scan())
         else:
@@ -138,10 +139,10 @@ class Stream:
             self._unsorted.update(header.id for header in sorter.take(sys.maxsize))
             raise
 
-    def _walk(self, plan: Plan, distinct: bool, headers: bool) -> IndexWalk:
+    def _walk(self, plan: Plan, headers: bool) -> IndexWalk:
         budget = 0 if plan.fallback is None else walk_budget(plan.fallback.estimate)
         wanted = self._wanted if plan.ordered else None
-        return IndexWalk(self._collection, plan, self._compiled, wanted, budget, distinct, headers)
+        return IndexWalk(self._collection, plan, self._compiled, wanted, budget, headers)
 
     def _new(self, steps: Steps, earlier: list[IndexWalk]) -> Steps:
         """Omit the documents that earlier walks have returned."""

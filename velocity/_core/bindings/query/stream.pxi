@@ -34,7 +34,7 @@ cdef class IndexWalk:
     """Reads the matches of a plan that uses indexes or the ids.
 
     The caller probably needs only the first `wanted` (None: all). The walk is abandoned after
-    `budget` entries (0: never). With `distinct`, it returns each match at most once.
+    `budget` entries (0: never). It returns each document at most once, but `headers` may repeat.
     """
     cdef QueryExecutor collection
     cdef object plan, filter   # they keep the query's inputs alive
@@ -44,13 +44,13 @@ cdef class IndexWalk:
     cdef vel_query q
 
     def __cinit__(self, QueryExecutor collection not None, plan, Filter filter, wanted,
-                  uint64_t budget, bint distinct, bint headers):
+                  uint64_t budget, bint headers):
         collection._check()
         self.collection, self.plan, self.filter = collection, plan, filter
         self.sources = _Sources(plan.sources)
         collection._bind(&self.q, self.sources, plan, filter)
         self.q.e, self.q.c = collection.e, collection.c
-        self.q.distinct, self.q.headers = distinct and plan.kind != "id", headers
+        self.q.distinct, self.q.headers = not headers and plan.kind != "id", headers
         self.q.limit = ROUND if wanted is None else min(max(wanted, 1), ROUND)
         self.q.ties.by_id = 0  # it would leave a tie unfinished
         self.q.entry_limit, self.q.outrun_at = budget, 2 * plan.estimate + OUTRUN_SLACK
