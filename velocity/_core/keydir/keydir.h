@@ -36,8 +36,8 @@ VEL_INLINE void keydir_record(vel_engine *e, const vel_collection *c, uint64_t h
 VEL_INLINE bool keydir_pointer_is_valid(const vel_engine *e, uint64_t pointer) {
     const vel_log_map *map = atomic_get_acquire(&e->log.map);
     uint64_t address = pointer & BLOCK_ADDRESS;
-    return !(pointer & ~BLOCK_LOG_POINTER) && map && map->count && address > map->items[0].first &&
-           address < atomic_get_relaxed(&e->log.next_address);
+    return !(pointer & ~BLOCK_LOG_POINTER) && map && atomic_get_acquire(&map->count) &&
+           address > map->items[0].first && address < atomic_get_relaxed(&e->log.next_address);
 }
 
 /* Reads a keydir in tag order. Valid only while commit_lock is held continuously. */
