@@ -332,8 +332,6 @@ class CollectionBase:
     def __setitem__(self, id: str, fields: Fields) -> None: ...
     def __delitem__(self, id: str) -> None: ...
 
-SCAN_SLACK: int  # items that a scan may yield beyond twice the size of its collection
-
 @final
 class Scan(Iterator[Any]):
     """An iterator over the documents of a range, or over their ids.

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import threading
-from itertools import islice
 
 import pytest
 
@@ -11,7 +10,6 @@ from support.backends import cases
 from support.threads import run_threads
 from support.waiting import eventually, run_async
 from velocity import DatabaseClosedError, NotFoundError
-from velocity._core.engine import SCAN_SLACK
 
 COUNT = 600
 
@@ -80,37 +78,6 @@ def test_scan_skips_documents_that_expire_ahead_of_it(way, db):
     assert next(given)[0] == "j0000"
     eventually(lambda: jobs.get("j0599") is None)
     assert [id for id, _ in given] == ["j0001", "j0002", "j0003", "j0004"]
-
-
-def outrun(scan, jobs, new_id):
-    """Consume a scan while inserting as many ids ahead of it. Return the ids that it yields."""
-    seen = []
-    while some := [getattr(each, "id", each) for each in islice(scan, 500)]:
-        jobs.put_many((new_id(len(seen) + n), {}) for n in range(500))
-        seen += some
-        assert len(seen) < 3 * SCAN_SLACK, "the scan does not end"
-    return seen
-
-
-@pytest.mark.needs("space")
-@pytest.mark.parametrize("way", ["ids", "reverse"])
-def test_scan_ends_although_inserts_extend_its_range(way, db):
-    jobs = filled(db)
-    old = list(jobs)
-    if way == "ids":
-        seen = outrun(iter(jobs), jobs, lambda n: f"k{n:06}")
-    else:
-        seen = outrun(jobs.scan(reverse=True), jobs, lambda n: f"i{999_999 - n}")[::-1]
-    assert seen == sorted(set(seen)) and set(seen) >= set(old) and len(seen) >= SCAN_SLACK
-
-
-@pytest.mark.needs("space", "direct_writes", "same_process")
-def test_scan_ends_although_inserts_precede_its_last_ids(db):
-    jobs = filled(db)
-    jobs.put_many((f"z{n:03}", {}) for n in range(COUNT))
-    old = list(jobs)
-    seen = outrun(iter(jobs), jobs, lambda n: f"k{n:06}")
-    assert seen == sorted(set(seen)) and set(seen) >= set(old)
 
 
 def test_loop_can_write_each_document_of_its_own_scan(db):

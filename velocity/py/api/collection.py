@@ -689,8 +689,7 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
         """Iterate over documents in id order, which is the order of the ids' UTF-8 bytes.
 
         A scan is not a snapshot. It sees concurrent writes to ids that it has not reached yet, and
-        yields each id at most once. After far more documents than the collection had, it skips
-        later inserts, so that it ends.
+        yields each id at most once.
 
         Args:
             prefix: Include only ids that start with this string.

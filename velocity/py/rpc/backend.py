@@ -45,8 +45,6 @@ class SharedWriteCount:
 class RemoteScan(PagedScan):
     """A scan that fetches its pages. Each is valid until the caller's next write."""
 
-    _backend: RpcBackend
-
     def __init__(self, backend: RpcBackend, collection: Collection, *arguments: Any) -> None:
         super().__init__(*arguments)
         self._backend, self._collection = backend, collection

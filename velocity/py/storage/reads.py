@@ -75,8 +75,6 @@ def read(backend: StorageBackend, collection: Collection, ids: list[str]) -> lis
 class StorageScan(PagedScan):
     """A page is valid until the next write through this backend, or until a document expires."""
 
-    _backend: StorageBackend
-
     def __init__(self, backend: StorageBackend, collection: Collection, *arguments: Any) -> None:
         super().__init__(*arguments)
         self._backend, self._collection = backend, collection

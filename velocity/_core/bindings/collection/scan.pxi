@@ -5,15 +5,6 @@
 # rest of the slice is discarded and the scan resumes after the last id yielded. Each document is
 # therefore current when it is reached. Slices grow while no ids are added, and otherwise shrink to
 # the number of items that were yielded.
-#
-# Inserts can be faster than the consumer. A scan that has yielded far more documents than the
-# collection had is *outrun*: it then ignores the documents that are inserted later, and so ends.
-
-cdef extern from "query/query.h" nogil:
-    int64_t newest_stamp "query_newest_stamp"(vel_engine *e)
-
-cdef uint64_t scan_slack = 10_000  # items, in addition to twice the size of the collection
-SCAN_SLACK = scan_slack
 
 DEF SLICE_FIRST = 32           # small, so that the first item arrives early
 DEF SLICE_MAX = 256            # amortizes the call, yet needs little memory
@@ -38,8 +29,6 @@ cdef class Scan:
     cdef size_t size           # size of the next slice
     cdef uint64_t left         # remaining limit
     cdef uint64_t passed       # ids without a document; slices grow with them despite a limit
-    cdef uint64_t outrun_at    # the value of `left` at which it is outrun; 0 with a limit
-    cdef int64_t newest        # once it is outrun: the creation time of the last document to yield
 
     def __init__(self, CollectionBase collection not None, bytes low not None, bytes high,
                  bint reverse=False, limit=None, bint ids=False):
@@ -48,8 +37,6 @@ cdef class Scan:
         self.more, self.buffered = True, []
         self.left = UINT64_MAX if limit is None else limit
         self.size = SLICE_FIRST if limit is None else SLICE_MAX
-        if limit is None:
-            self.outrun_at = self.left - 2 * collection_count(collection.c) - scan_slack
 
     def __iter__(self):
         return self
@@ -72,15 +59,9 @@ cdef class Scan:
                 if item is not None:
                     self.left -= 1
                     return item
-                if not self.more:
+                if not self.more or not self._read(wait):
                     break
-                if self.left <= self.outrun_at:
-                    if not wait:
-                        break
-                    self._ignore_later_inserts()
-                elif not self._read(wait):
-                    break
-                elif self.more and not self.buffered:  # many more documents may be skipped
+                if self.more and not self.buffered:  # many more documents may be skipped
                     if not wait:
                         break
                     yield_gil()
@@ -130,9 +111,7 @@ cdef class Scan:
         cdef size_t size
         cdef uint64_t hash
         cdef vel_status status
-        if c._engine._limits & HANDLE_CLOSED:
-            return self
-        if collection_ids_added(c.c) != self.ids_added and not self.newest:
+        if collection_ids_added(c.c) != self.ids_added or c._engine._limits & HANDLE_CLOSED:
             return self
         if type(item) is str:
             id = <const uint8_t *>id_bytes(item, &id_size)
@@ -159,25 +138,6 @@ cdef class Scan:
         self.buffered, self.at, self.more = [], 0, True
         return 0
 
-    cdef int _ignore_later_inserts(self) except -1:
-        """End the range at its last id, and skip the documents that are created from now on."""
-        cdef CollectionBase c = self.collection
-        cdef int64_t newest = 0
-        c._check()
-        with nogil:
-            if not engine_enter(c.e):  # else the next read raises
-                newest = newest_stamp(c.e)
-                engine_leave(c.e)
-        last = next(Scan(c, self.low, self.high, not self.reverse, 1, True), None)
-        if last is None:
-            self.more = False
-        elif self.reverse:
-            self.low = id_encoded(last)
-        else:
-            self.high = id_encoded(last) + b"\0"
-        self.newest, self.outrun_at = newest, 0
-        return 0
-
     cdef bint _read(self, bint wait) except -1:
         """Read the next slice. Return False if there is none, or if that would block."""
         cdef CollectionBase c = self.collection
@@ -192,7 +152,7 @@ cdef class Scan:
         cdef list before = self.buffered, items = []
         cdef bytes low = self.low, high = self.high
         # Checked before the ids are read: a document reaped later may still be among them.
-        cdef bint as_documents = not self.ids or self.newest != 0 or c._is_due()
+        cdef bint as_documents = not self.ids or c._is_due()
         cdef uint64_t changes = collection_changes(c.c), ids_added = collection_ids_added(c.c)
         c._check()
         range_begin(&r, low, high)
@@ -224,12 +184,7 @@ cdef class Scan:
             if count:
                 i = count - 1
                 last = (<const char *>arena.data + found[i].at)[:found[i].size]
-                if self.reverse:
-                    self.high = last
-                else:
-                    self.low = last + b"\0"
-            if self.newest and as_documents:
-                items = [item for item in items if created_at(item) <= self.newest]
+                self.low, self.high = (low, last) if self.reverse else (last + b"\0", high)
             self.more = count == size
             self.passed += count - len(items)
             self.buffered, self.at = items, 0
@@ -238,12 +193,6 @@ cdef class Scan:
             return count > 0
         finally:
             buffer_free(&arena)
-
-
-cdef inline int64_t created_at(Document document) noexcept:
-    cdef vel_record r
-    record_read(document._record, &r)
-    return r.created
 
 
 cdef size_t next_size(size_t size, list items) except 0:
