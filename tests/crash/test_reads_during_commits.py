@@ -49,7 +49,7 @@ class Model:
         )
         self.jobs.create_index("n")
         self.jobs.create_index(["state", "n"])
-        self.counts_are_exact = True
+        self.hashes_differ = True
         for _ in range(10):
             self.put(MANY // 10)
 
@@ -83,12 +83,15 @@ class Model:
         span = {"n": {"$gte": low, "$lt": high}}
         inside = {id: d for id, d in self.expected.items() if low <= d["n"] < high}
         assert {doc.id: doc.fields for doc in jobs.find(span)} == inside
-        assert jobs.count(span) == len(inside) or not self.counts_are_exact
+        assert jobs.count(span) == len(inside) or not self.hashes_differ
         for query, states in [({}, "abc"), ({"state": {"$in": ["a", "c"]}}, "ac")]:
             values = sorted(d["n"] for d in inside.values() if d["state"] in states)
             for sort, wanted in [("n", values), ("-n", values[::-1])]:
-                found = jobs.find(query | span, sort=sort, limit=limit)
-                assert [doc["n"] for doc in found] == wanted[:limit]
+                if self.hashes_differ:
+                    found = jobs.find(query | span, sort=sort, limit=limit)
+                    assert [doc["n"] for doc in found] == wanted[:limit]
+                else:  # colliding documents are returned together, at the first one's entry
+                    assert sorted(doc["n"] for doc in jobs.find(query | span, sort=sort)) == values
 
     def check_scans(self, jobs):
         first, limit = self.id(), self.chance.choice([1, 400])
@@ -122,8 +125,8 @@ def test_reads_during_a_commit_match_the_model(persistent, write_buffer_size, ma
     try:
         with persistent.open(cache_size=CACHE, flush_interval=0.005) as db:
             model = Model(db, 1)
-            model.counts_are_exact = mask == 2**64 - 1  # colliding documents share entries
-            for turn in range(12 if model.counts_are_exact else 3):
+            model.hashes_differ = mask == 2**64 - 1  # colliding documents share entries
+            for turn in range(12 if model.hashes_differ else 3):
                 model.write()
                 if turn == 2:
                     db.compact()
