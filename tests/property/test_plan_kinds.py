@@ -110,7 +110,9 @@ def check(c, stored, filter, sort, limit, offset):
     for page in pages:
         assert len(page) == len(ids.intersection(page)) == len(expected[offset:][:limit]), case
     assert pages[0] == pages[1], case
-    assert {one.id for step in c._match_steps(filter) for one in step} == set(ids), case
+    stepped = [one.id for step in c._match_steps(filter) for one in step]
+    may_repeat = filter.keys() & {"tags", "items", "$or"}  # multikey and union plans
+    assert sorted(set(stepped) if may_repeat else stepped) == sorted(ids), case
 
 
 def compare(c, seed, shapes, between=lambda: None):
