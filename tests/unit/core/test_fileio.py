@@ -174,9 +174,11 @@ def test_mapping_and_file_are_coherent(fd):
 
 
 def test_fork_does_not_inherit_the_mapping(fd):
-    storage.file_allocate(fd, 0, 4096)
-    mapped = MappedFile(fd, 4096)
-    assert in_fork(lambda: (faulthandler.disable(), mapped.read(0, 1))) in (
+    size = 256 << 20  # the child's own mappings may fill the ends of the gap, but not its middle
+    storage.file_truncate(fd, size)
+    mapped = MappedFile(fd, size)
+    assert mapped.read(size // 2, 1) == b"\0"
+    assert in_fork(lambda: (faulthandler.disable(), mapped.read(size // 2, 1))) in (
         -signal.SIGSEGV,
         -signal.SIGBUS,
     )
