@@ -5,6 +5,8 @@ from __future__ import annotations
 import os
 import shutil
 import signal
+import subprocess
+import sys
 
 import pytest
 
@@ -325,3 +327,17 @@ def test_unreferenced_reader_is_closed(owner, tmp_path):
     engine = reader._backend.engine.root
     del reader
     eventually(lambda: engine.closed)
+
+
+LIST_THREADS_LAST = """
+import atexit, sys, threading
+atexit.register(lambda: print(*[each.name for each in threading.enumerate()]))
+import velocity
+reader = velocity.open(sys.argv[1], read_only=True)
+"""
+
+
+@pytest.mark.parametrize("ending", ["", "reader.close()"], ids=["open", "closed"])
+def test_follower_thread_ends_before_the_interpreter(owner, tmp_path, ending):
+    command = [sys.executable, "-c", LIST_THREADS_LAST + ending, tmp_path / "data"]
+    assert subprocess.check_output(command, text=True, timeout=DEADLINE) == "MainThread\n"

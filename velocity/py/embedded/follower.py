@@ -24,9 +24,9 @@ def refresh(engine: Any, timeout: float = math.inf) -> None:
     _sync_indexes(engine.root)
 
 
-def start_following(engine: Any) -> None:
+def start_following(engine: Any) -> BackgroundThread:
     """Follow the owner until the engine is closed or garbage collected."""
-    BackgroundThread("velocity-follow", _follow, weakref.ref(engine))
+    return BackgroundThread("velocity-follow", _follow, weakref.ref(engine))
 
 
 def _follow(reference: weakref.ref[Any]) -> None:

@@ -302,9 +302,7 @@ def _open_engine(config: Config, entry: _Directory) -> OpenEngine:
     except BaseException:
         engine.close()
         raise
-    close_at_exit(engine)
-    if config.read_only:
-        start_following(engine)
+    close_at_exit(engine, start_following(engine) if config.read_only else None)
     seconds = time.monotonic() - started
     if seconds >= SLOW_OPEN:
         counters = engine.stats()

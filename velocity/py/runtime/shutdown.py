@@ -13,16 +13,23 @@ from contextlib import ExitStack
 from typing import Any
 
 from velocity._core.errors import DatabaseClosedError, StorageError
+from velocity.py.runtime.threads import BackgroundThread
 
 logger = logging.getLogger("velocity")
 
-_open_engines: weakref.WeakSet[Any] = weakref.WeakSet()
+JOIN_TIMEOUT = 1.0  # seconds for the thread of a closed engine
+
+_open_engines: weakref.WeakKeyDictionary[Any, BackgroundThread | None] = weakref.WeakKeyDictionary()
 _open_servers: weakref.WeakSet[Any] = weakref.WeakSet()
 
 
-def close_at_exit(engine: Any) -> None:
-    """Close an engine at exit, unless it is closed or collected first. It must have `owner_pid`."""
-    _open_engines.add(engine)
+def close_at_exit(engine: Any, thread: BackgroundThread | None = None) -> None:
+    """Close an engine at exit, unless it is closed or collected first. It must have `owner_pid`.
+
+    `thread` ends soon after the engine closes. It is joined, because the interpreter would
+    terminate it in the middle of a call of the core.
+    """
+    _open_engines[engine] = thread
 
 
 def stop_at_exit(server: Any) -> None:
@@ -34,8 +41,10 @@ def stop_at_exit(server: Any) -> None:
 def _close_all() -> None:
     end_daemons_quietly()  # only daemon threads are left
     with ExitStack() as closing:  # a failure does not prevent the others from closing
-        for engine in list(_open_engines):
+        for engine, thread in list(_open_engines.items()):
             if engine.owner_pid == os.getpid():  # a forked child does not own the engine
+                if thread is not None:
+                    closing.callback(thread.join, JOIN_TIMEOUT)
                 closing.callback(_close, engine)
         for server in list(_open_servers):
             closing.callback(server.close)
