@@ -35,28 +35,20 @@ static uint8_t *write_id(uint8_t *p, uint32_t number, const vel_record *r) {
     return (uint8_t *)memcpy(p, r->id, r->id_size) + r->id_size;
 }
 
-/* Replace *out with the record's body, after the id as the field with this name number. A path
- * selects the first field of its name, so the id hides a stored "_id". */
-static vel_status body_after_id(const vel_record *r, uint32_t number, vel_buffer *out) {
-    vel_fields it;
-    out->size = 0;
-    if (buffer_reserve(out, (size_t)r->body_size + r->id_size + 24)) return VEL_E_NOMEM;
-    if (fields_begin(&it, r->body, r->body_size)) it = (vel_fields){r->body, r->body, 0};
-    uint8_t *p = write_id(varint_write(out->data, it.left + 1), number, r);
-    memcpy(p, it.at, (size_t)(it.end - it.at));
-    out->size = (size_t)(p + (it.end - it.at) - out->data);
-    return VEL_OK;
-}
+typedef enum {
+    ID_FIRST,     /* needs no search: a path selects the first field of its name */
+    ID_IN_PLACE,  /* of a stored "_id", or else last. Python sees the order of the fields */
+} id_position;
 
-/* Replace *out with the record's body, in which the id takes the place of a stored "_id", or else
- * comes last. Python sees the order of the fields. */
-static vel_status body_with_id(const vel_record *r, uint32_t number, vel_buffer *out) {
+/* Replace *out with the record's body, with the id as the field with this name number. */
+VEL_INLINE vel_status body_with_id(const vel_record *r, uint32_t number, id_position position,
+                                   vel_buffer *out) {
     vel_fields it;
     vel_field field;
     out->size = 0;
     if (buffer_reserve(out, (size_t)r->body_size + r->id_size + 24)) return VEL_E_NOMEM;
     if (fields_begin(&it, r->body, r->body_size)) it = (vel_fields){r->body, r->body, 0};
-    const uint8_t *first = it.at, *stored = it.end, *after = it.end;
+    const uint8_t *first = it.at, *stored = position == ID_FIRST ? first : it.end, *after = stored;
     uint32_t count = it.left + 1;
     for (const uint8_t *at = it.at; stored == it.end && !fields_next(&it, &field); at = it.at) {
         if (!is_id(&field, number)) continue;
@@ -89,8 +81,8 @@ filter_result filter_try_with_id(vel_filter *f, const vel_record *r) {
     do {
         number = id_number(f);
         filter_resolve(f);
-        result = body_after_id(r, number, &body) ? FILTER_MAYBE
-                                                 : filter_try(f, body.data, body.size);
+        result = body_with_id(r, number, ID_FIRST, &body) ? FILTER_MAYBE
+                                                          : filter_try(f, body.data, body.size);
     } while (number != id_number(f));
     buffer_free(&body);
     return result;
@@ -104,7 +96,7 @@ vel_status filter_decide_record(vel_filter *f, const vel_record *r, bool *matche
     do {
         number = id_number(f);
         filter_resolve(f);
-        status = body_with_id(r, number, &body);
+        status = body_with_id(r, number, ID_IN_PLACE, &body);
         if (!status) status = decide(f, body.data, body.size, matches);
     } while (!status && number != id_number(f));
     buffer_free(&body);

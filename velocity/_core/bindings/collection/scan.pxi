@@ -65,7 +65,6 @@ cdef class Scan:
                     if not wait:
                         break
                     yield_gil()
-                    PyErr_CheckSignals()
                     check_limits()
         return None
 
