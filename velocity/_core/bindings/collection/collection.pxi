@@ -453,30 +453,17 @@ cdef class CollectionBase:
         return 0
 
     def __len__(self):
+        return self._live_count()
+
+    @cython.final
+    cdef Py_ssize_t _live_count(self) except -1:
         if has_moved(self):
             return len(self._moved)
-        cdef uint64_t count, seen = collection_replacements(self.c)
         self._check()
         if collection_is_due_now(self.e, self.c) and self._reap(reap_steps_for_count(self.c)):
             self._before_waiting()
-            count = self._count_filter({})
-        else:
-            count = collection_count(self.c)
-        if collection_replaced_since(self.c, seen):
-            self._read_between_batches(&count, &seen)
-        return count
-
-    @cython.final
-    cdef int _read_between_batches(self, uint64_t *count, uint64_t *replacements) except -1:
-        """Read collection_count and collection_replacements under the commit lock."""
-        self._check()
-        self._before_waiting()
-        before_commit_wait()
-        with nogil:
-            commit_lock_take(self.e)
-            count[0], replacements[0] = collection_count(self.c), collection_replacements(self.c)
-            commit_lock_give(self.e)
-        return 0
+            return self._count_filter({})
+        return <Py_ssize_t>collection_count(self.c)
 
     def _ids(self):
         """Return the ids of all live documents, sorting them without the id tree."""

@@ -90,10 +90,23 @@ cdef class QueryBase(QueryExecutor):
     @cython.final
     cdef uint64_t _await_replacement(self) except? 1:
         """Return collection_replacements at a time when none is being applied."""
-        cdef uint64_t count, seen = collection_replacements(self.c)
+        cdef uint64_t seen = collection_replacements(self.c)
         if seen % 2:
-            self._read_between_batches(&count, &seen)
+            self._check()
+            self._before_waiting()
+            before_commit_wait()
+            with nogil:
+                commit_lock_take(self.e)
+                seen = collection_replacements(self.c)
+                commit_lock_give(self.e)
         return seen
+
+    def __len__(self):
+        cdef uint64_t seen = collection_replacements(self.c)
+        cdef Py_ssize_t count = self._live_count()
+        if collection_replaced_since(self.c, seen) and not has_moved(self):
+            return self._between_replacements(CollectionBase.__len__, self)
+        return count
 
     def _index_version(self):
         """Return a counter that changes whenever an index is created or dropped."""
