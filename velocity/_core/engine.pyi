@@ -697,6 +697,12 @@ def add_stamps(stamps: dict[str, int], documents: list[Document]) -> None:
 def read_ids(c: CollectionBase, ids: list[str]) -> list[Document | None]:
     """Like `get_many`, but not counted as a call."""
 
+def prefetch_capacity(c: CollectionBase) -> int:
+    """Return the most ids that `prefetch_ids` should get at once."""
+
+def prefetch_ids(c: CollectionBase, ids: list[str]) -> None:
+    """Load the table entries of documents that are about to be written, if that saves reads."""
+
 def as_pair(pair: Any) -> tuple[str, Fields]:
     """Convert an item of put_many to (id, fields). Raises SchemaError."""
 

@@ -160,17 +160,12 @@ vel_status partitions_fault_in_tags(vel_engine *e, vel_collection *c, const radi
     return finish_batch(e, c, &a, status);
 }
 
-/* A partition may change while not resident if the reader includes the write buffer. */
-static bool loads_by_tag(const vel_engine *e, const vel_collection *c) {
-    return e->keyspaces.read && !(c->partition_seq & SEQ_REBUILDING);
-}
-
 void partitions_admit(vel_engine *e, vel_collection *c, uint64_t hash, const vel_buffer *pointers,
                       uint64_t changes) {
     engine_requires_lock(e);
     uint64_t hashes[ADMITTED_MAX], refs[ADMITTED_MAX];
     size_t count = pointers->size / sizeof *refs;
-    if (count > ADMITTED_MAX || c->change_count != changes || !loads_by_tag(e, c) ||
+    if (count > ADMITTED_MAX || c->change_count != changes || !partitions_load_by_tag(e, c) ||
         !partition_is_nonresident(c, hash) || table_has_tag(&c->table, hash))
         return;
     for (size_t i = 0; i < count; i++) hashes[i] = hash;
@@ -190,7 +185,7 @@ vel_status partitions_fault_in(vel_engine *e, vel_collection *c, uint64_t hash, 
     vel_error own;
     if (vel_likely(!partition_is_nonresident(c, hash)) || e->keyspaces.replaying) return VEL_OK;
     uint64_t tag = table_tag(hash), partition = tag >> c->partitions->shift;
-    bool by_tag = loads_by_tag(e, c);
+    bool by_tag = partitions_load_by_tag(e, c);
     if (by_tag && (table_has_tag(&c->table, hash) || tag_filter_excludes(c->filter, tag)))
         return VEL_OK;
     if (nonblock) return VEL_BUSY;

@@ -69,6 +69,11 @@ VEL_INLINE bool partitions_probe_complete(const vel_collection *c, uint64_t hash
            partitions_seq(c) == seen_seq;
 }
 
+/* A partition may change while not resident if the reader includes the write buffer. */
+VEL_INLINE bool partitions_load_by_tag(const vel_engine *e, const vel_collection *c) {
+    return e->keyspaces.read && !(c->partition_seq & SEQ_REBUILDING);
+}
+
 /* Allocate partitions for `count` documents, all resident. Returns NULL if out of memory. */
 vel_partitions *partitions_new(uint64_t count);
 /* Mark all `count` documents of an empty table as not resident. Returns VEL_OK or VEL_E_NOMEM. */

@@ -87,7 +87,7 @@ def _write_all(
         with closing(_candidates(collection, filter, limit)) as ids:
             while count != limit:
                 most = min(size, sys.maxsize if limit is None else limit - count)
-                if not (batch := _next_batch(ids, most)):
+                if not (batch := next_batch(ids, most)):
                     break
                 check()
                 count += write(_restricted(filter, batch))
@@ -112,10 +112,11 @@ def _candidates(
         yield from first
     with closing(IdSpool()) as spool:
         collection._repeatable(lambda: spool.add(collection._candidate_ids(filter)))
-        yield from (id for id in spool.distinct() if id not in first) if first else spool.distinct()
+        rest = (id for id in spool.distinct() if id not in first) if first else spool.distinct()
+        yield from collection._prefetched(rest)
 
 
-def _next_batch(ids: Iterator[str], most: int) -> list[str]:
+def next_batch(ids: Iterator[str], most: int) -> list[str]:
     batch: list[str] = []
     size = 0
     while size < IDS_BYTES_MAX:

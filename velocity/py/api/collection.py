@@ -1415,6 +1415,10 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
         other ids. Read them in `_repeatable`."""
         return batched_writes.all_ids(self)
 
+    def _prefetched(self, ids: Iterator[str]) -> Iterator[str]:
+        """Return the ids of documents that are about to be written. A backend may read ahead."""
+        return ids
+
     def _ids(self) -> list[str]:
         return list(self)
 

@@ -62,6 +62,7 @@ class EmbeddedCollection(MatchWriter, EmbeddedQueries, Collection):  # type: ign
     _insert_unless_found = filtered_writes.insert_unless_found
     _first_match = filtered_writes.first_match
     _candidate_ids = filtered_writes.candidate_ids
+    _prefetched = filtered_writes.prefetched
 
     @forwarder
     def add(

@@ -17,6 +17,8 @@ from velocity._core.document import Document
 from velocity._core.engine import (
     add_stamps,
     changed_since,
+    prefetch_capacity,
+    prefetch_ids,
     read_ids,
     track_changes,
     write_few,
@@ -26,7 +28,7 @@ from velocity._core.errors import ConflictError
 from velocity._core.limits import check, hold
 from velocity.py.api.attempts import Attempts
 from velocity.py.api.backend import Op
-from velocity.py.api.batched_writes import all_ids
+from velocity.py.api.batched_writes import all_ids, next_batch
 from velocity.py.api.filtered_writes import EDIT_FAILURES, FilteredWrite
 
 if TYPE_CHECKING:
@@ -275,3 +277,10 @@ def candidate_ids(collection: EmbeddedCollection, filter: Filter) -> Iterator[st
         yield from changes.take()
     except ChangesLostError:
         yield from all_ids(collection)
+
+
+def prefetched(collection: EmbeddedCollection, ids: Iterator[str]) -> Iterator[str]:
+    """Collection._prefetched."""
+    while some := next_batch(ids, prefetch_capacity(collection)):
+        prefetch_ids(collection, some)
+        yield from some
