@@ -29,7 +29,7 @@ from velocity.py.language.expressions.compiler import Compiler
 from velocity.py.language.expressions.sort import Order
 from velocity.py.language.expressions.values import Fields, Parameter
 from velocity.py.language.id_field import ID
-from velocity.py.language.templates import TemplateCache, bind, template_of
+from velocity.py.language.templates import NOW, TemplateCache, template_of
 from velocity.py.values import clock
 from velocity.py.values.equality import copied
 
@@ -152,20 +152,27 @@ class _Pipeline:
         """With a shape, it compiles a copy of `spec` in which the parameters can be replaced."""
         self._shape, self._database = shape, _Collections(source)
         self._parameters: list[Parameter] = []
+        self._times: list[Parameter] = []  # those that stand for $$NOW
         stages = self._database.compile(spec if shape is None else self._template(spec))
         self.input = PipelineInput(stages, self._database)
         self._matches = [each for each in self.input.stages if isinstance(each, Match)]
 
     def _template(self, spec: Any) -> Any:
         template, self._parameters = template_of(spec)
-        bind(self._parameters, [each.value for each in self._parameters], self._database.now)
+        for parameter in self._parameters:
+            if parameter.value == NOW:
+                parameter.value = self._database.now
+                self._times.append(parameter)
         return template
 
     def bind(self, source: Collection, values: list[Any]) -> None:
         """Prepare another call, and repeat the checks that depend on it."""
+        for parameter, value in zip(self._parameters, values):
+            parameter.value = value
         database = self._database
         database.source, database.now = source, clock.now()
-        bind(self._parameters, values, database.now)
+        for parameter in self._times:
+            parameter.value = database.now
         for check, name in database.checks:
             check(database, name)
         try:
@@ -204,7 +211,9 @@ def _acquire(collection: Collection, spec: Any, converted: bool = False) -> _Pip
         if converted:
             return _Pipeline(collection, spec)
         return _acquire(collection, plain(spec, collection._backend.default), True)
-    if (pipeline := _idle.take(shape)) is None:
+    try:
+        pipeline = _idle[shape].pop()
+    except LookupError:
         with suppress(QueryError):
             return _Pipeline(collection, spec, shape)
         return _Pipeline(collection, spec)  # its message has the values instead of parameters

@@ -66,7 +66,10 @@ def pipeline_resolver(collection: CollectionBase, pipeline: list[Any]) -> Resolv
     if not pipeline or (shape := pipeline_shape(pipeline, values)) is None:
         return None
     try:
-        compiled = _idle.take(shape) or _Compiled(pipeline)
+        try:
+            compiled = _idle[shape].pop()
+        except LookupError:
+            compiled = _Compiled(pipeline)
         parts = compiled.bound(collection, values)
     except (QueryError, DeclinedError, UnsupportedError, RecursionError):
         return None

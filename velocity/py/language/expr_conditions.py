@@ -71,7 +71,10 @@ class Condition:
         """Return its program for the core, if there is one."""
         if (shape := self._shape) is None:
             return _Program(self._spec, False, self._now).code([], self._now)
-        program = _idle.take(shape) or _Program(self._spec, True, self._now)
+        try:
+            program = _idle[shape].pop()
+        except LookupError:
+            program = _Program(self._spec, True, self._now)
         code = program.code(self._values, self._now)
         _idle.put_back(shape, program)
         return code

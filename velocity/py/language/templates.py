@@ -21,15 +21,12 @@ T = TypeVar("T")
 
 
 class TemplateCache(dict[bytes, list[T]]):
-    """Compiled templates by shape. A call takes one out while it sets and uses its parameters."""
+    """Compiled templates by shape. A call takes one out while it sets and uses its parameters:
+    `cache[shape].pop()`, which raises LookupError if there is none. That is not a method, because
+    Python calls dominate the cost of a small pipeline.
+    """
 
     __slots__ = ()
-
-    def take(self, shape: bytes) -> T | None:
-        try:
-            return self[shape].pop()
-        except LookupError:
-            return None
 
     def put_back(self, shape: bytes, compiled: T) -> None:
         if (copies := self.get(shape)) is None:
