@@ -96,6 +96,21 @@ def test_deletes_replace_the_matches_that_are_gone(limit, batch_size):
         assert (c.count(TENANT), c.count({"tenant": 0})) == (matches - count, others)
 
 
+def test_each_batch_gets_only_its_part_of_a_list_of_ids():
+    filters = []
+
+    class Recording(EmbeddedCollection):
+        def delete_where(self, filter, **options):
+            if options.keys().isdisjoint({"batch_size", "limit"}):  # one batch
+                filters.append(filter)
+            return super().delete_where(filter, **options)
+
+    with velocity.VelocityDB(backend=EmbeddedBackend(velocity.Config(), Recording)) as db:
+        ids = [f"k{n}" for n in range(100, 700)]
+        assert sessions(db).delete_where({"_id": {"$in": ids}}, batch_size=200) == 600
+        assert filters == [{"_id": {"$in": ids[at : at + 200]}} for at in (0, 200, 400)]
+
+
 def test_upsert_finds_a_match_that_moves_behind_the_search():
     with interleaved() as db:
         c, last = sessions(db), f"k{2 * COUNT - 1}"

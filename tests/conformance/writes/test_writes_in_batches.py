@@ -29,9 +29,10 @@ def numbers(items):
         {"n": {"$gte": 5}},
         {"tags": {"$gte": 6}},
         {"_id": {"$gte": "i05"}, "$and": [{"n": {"$gte": 0}}]},
+        {"_id": {"$in": [f"i{n:02}" for n in range(2, 40)], "$ne": "i02"}, "tags": {"$ne": 4}},
         {"$expr": {"$gte": ["$n", 5]}},
     ],
-    ids=["moves ahead in the index", "has several entries", "by id", "unindexed"],
+    ids=["moves ahead in the index", "has several entries", "by id", "listed ids", "unindexed"],
 )
 def test_each_match_is_updated_once(items, filter):
     assert items.update_where(filter, RAISE, batch_size=7) == COUNT - 5

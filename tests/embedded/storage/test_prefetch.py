@@ -16,6 +16,7 @@ SETTINGS = {"storage_mode": "persistent", "cache_size": 0.25}  # too small for a
 ODD = {"odd": True}
 WRITES = {
     "delete": lambda jobs: jobs.delete_where(ODD, batch_size=100),
+    "limit": lambda jobs: jobs.delete_where(ODD, batch_size=100, limit=COUNT // 2),
     "update": lambda jobs: jobs.update_where(ODD, {"odd": False}, batch_size=100),
 }
 

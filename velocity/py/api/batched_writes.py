@@ -83,14 +83,16 @@ def _write_all(
         return write(filter, limit=limit)
     write(filter, limit=0)  # validates the arguments
     count = 0
+    listed, rest = _split_id_list(filter)
     try:
-        with closing(_candidates(collection, filter, limit)) as ids:
+        with closing(_candidates(collection, filter, limit)) as candidates:
+            ids = candidates if listed is None else (id for id in candidates if id in listed)
             while count != limit:
                 most = min(size, sys.maxsize if limit is None else limit - count)
                 if not (batch := next_batch(ids, most)):
                     break
                 check()
-                count += write(_restricted(filter, batch))
+                count += write(_restricted(rest, batch))
     except VelocityError as error:
         if count:
             _report_progress(error, count)
@@ -109,7 +111,7 @@ def _candidates(
         first = collection._repeatable(
             lambda: dict.fromkeys(islice(collection._candidate_ids(filter), limit))
         )
-        yield from first
+        yield from collection._prefetched(iter(first))
     with closing(IdSpool()) as spool:
         collection._repeatable(lambda: spool.add(collection._candidate_ids(filter)))
         rest = (id for id in spool.distinct() if id not in first) if first else spool.distinct()
@@ -125,6 +127,18 @@ def next_batch(ids: Iterator[str], most: int) -> list[str]:
         batch += some
         size += len("".join(some).encode()) + ID_OVERHEAD * len(some)
     return batch
+
+
+def _split_id_list(filter: Filter) -> tuple[set[str] | None, Filter]:
+    """Separate the ids that a filter lists, so that each batch need not process all of them."""
+    condition = filter.get(ID)
+    listed = condition.get("$in") if isinstance(condition, Mapping) else None
+    if not isinstance(listed, (list, tuple)) or not all(type(each) is str for each in listed):
+        return None, filter
+    rest = {name: value for name, value in filter.items() if name != ID}
+    if others := {name: value for name, value in filter[ID].items() if name != "$in"}:
+        rest[ID] = others
+    return set(listed), rest
 
 
 def _restricted(filter: Filter, ids: list[str]) -> Filter:
