@@ -25,7 +25,7 @@ def distinct_values(
 ) -> list[Fields] | None:
     """Group the matches by a path. Return None if they must be read one by one."""
     if not filter:
-        for each in collection._planner().indexes:
+        for each in collection._current_indexes()[1]:
             if each.fields[0] == (path, 1) and each.where is None and type(each.index) is Index:
                 if (groups := _skipped(each.index, path.split("."))) is not None:
                     return groups
@@ -38,10 +38,13 @@ def _skipped(index: Index, parts: list[str]) -> list[Fields] | None:
     has lists or many values, or a write interferes.
     """
     groups: list[Fields] = []
-    low, passed = b"", 0
+    low = b""
     try:
         state = index.multikey_fields
-        while not state & 1 and len(groups) <= _SKIPS_MIN + passed // _SKIP_COST:
+        while not state & 1:
+            extra = len(groups) - _SKIPS_MIN
+            if extra > 0 and extra * _SKIP_COST > index.count_range(b"", low):
+                break
             check()
             found = index.documents(low, None, False, 1)
             if not found:
@@ -53,7 +56,6 @@ def _skipped(index: Index, parts: list[str]) -> list[Fields] | None:
                 return None
             groups.append({ID: value})
             low = key + AFTER
-            passed += index.count_range(key, low)
     except NotFoundError:  # the index was dropped
         pass
     return None

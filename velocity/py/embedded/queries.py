@@ -270,11 +270,16 @@ class EmbeddedQueries(QueryBase):
 
         if not indexed:
             return Planner(self._size, [UsableIndex(IdIndex(self))], None)
+        version, indexes = self._current_indexes()
+        return Planner(self._size, indexes, version)
+
+    def _current_indexes(self) -> tuple[int, list[UsableIndex]]:
+        """Return the index version, and the indexes that a query can use."""
         version = self._index_version()
         cached = self._usable.get(None)
         if cached is None or cached[0] != version:
             cached = self._usable[None] = (version, _usable_indexes(self))
-        return Planner(self._size, cached[1], version)
+        return cached
 
     def _cache(
         self,
