@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gc
+import sysconfig
 import weakref
 from concurrent.futures import ThreadPoolExecutor
 
@@ -80,6 +81,8 @@ def test_an_asyncio_database_releases_a_dropped_collection():
             runner = weakref.ref((await db.create_collection("users"))._runner)
             assert db["users"]._runner is runner()
             await db.drop_collection("users")
+            if sysconfig.get_config_var("Py_GIL_DISABLED"):
+                gc.collect()  # frees what an idle thread has allocated and another has released
             assert runner() is None
 
     run_async(main())
