@@ -110,14 +110,18 @@ def test_writes_to_pending_documents(tmp_path, seed, mask, where):
         assert "rebuilt" not in db.health().checks["recovery"]
 
 
-def test_ctrl_c_stops_the_build(tmp_path):
+@pytest.mark.parametrize("receiver", ["main", "builder"])
+def test_ctrl_c_stops_the_build(tmp_path, receiver):
+    """A signal for the builder does not wake the main thread, nor does one just before it waits."""
     filled(tmp_path, random.Random(1))
     reads = []
 
     def interrupt(point, path, to, done, error):
         if done and path.endswith(".seg"):
             if not reads:
-                signal.pthread_kill(threading.main_thread().ident, signal.SIGINT)
+                main = threading.main_thread().ident
+                thread = main if receiver == "main" else threading.get_ident()
+                signal.pthread_kill(thread, signal.SIGINT)
                 eventually(is_cancelled)
             reads.append(path)
 

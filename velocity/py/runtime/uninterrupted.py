@@ -13,6 +13,9 @@ from velocity._core.limits import Limits, remaining
 P = ParamSpec("P")
 T = TypeVar("T")
 
+# Seconds. A signal does not end a wait if it arrives just before it, or in another thread.
+SIGNAL_POLL = 0.05
+
 
 def uninterrupted(
     change: Callable[P, T], on_interrupt: Callable[[], object] | None = None
@@ -48,7 +51,8 @@ def uninterrupted(
                     _thread.start_new_thread(run, ())
                 elif on_interrupt is not None:
                     on_interrupt()
-                done.acquire()
+                while not done.acquire(timeout=SIGNAL_POLL):
+                    pass
             except BaseException as error:
                 # The function has not started, and now never will.
                 if claimed.acquire(blocking=False):
