@@ -19,7 +19,8 @@ static vel_names *some_names(uint8_t count) {
 /* An accepted request encodes to the same bytes. */
 static void check_operation(const uint8_t *from, const uint8_t *to, const vel_write *w) {
     vel_buffer out = {0};
-    CHECK(w->id >= from && w->expected + w->expected_size == to);
+    size_t stamp_size = w->flags & WRITE_IF_STAMP ? sizeof w->expected_stamp : 0;
+    CHECK(w->id >= from && w->expected + w->expected_size + stamp_size == to);
     CHECK(!fast_path_write_operation(&out, w));
     CHECK(out.size == (size_t)(to - from) && !memcmp(out.data, from, out.size));
     buffer_free(&out);

@@ -18,16 +18,23 @@ static vel_names *some_names(void) {
     return names;
 }
 
-/* Each value lies in the filter, and has an index key. */
-static void check_values(const query_call *call) {
+static void check_scalar(filter_value v) {
     vel_buffer key = {0};
+    CHECK(parts_read(v.at).kind < KIND_LIST && !value_key(v.at, v.end, NULL, SIZE_MAX, &key));
+    buffer_free(&key);
+}
+
+/* Each value lies in the filter, and is a scalar with an index key, or a list of those. */
+static void check_values(const query_call *call) {
+    vel_fields list;
+    filter_value item;
     CHECK(call->key_size <= QUERY_KEY_MAX && call->value_count <= QUERY_CALL_VALUES_MAX);
     for (const filter_value *v = call->values; v < call->values + call->value_count; v++) {
         CHECK(v->at > call->filter.at && v->end <= call->filter.end);
-        CHECK(value_skip(v->at, v->end) == v->end && parts_read(v->at).kind < KIND_LIST);
-        CHECK(!value_key(v->at, v->end, NULL, SIZE_MAX, &key));
+        CHECK(value_skip(v->at, v->end) == v->end);
+        if (!call_enter(*v, KIND_LIST, &list)) check_scalar(*v);
+        else while (call_next_item(&list, &item)) check_scalar(item);
     }
-    buffer_free(&key);
 }
 
 static void check_filter(const query_call *call, uint64_t keys, const vel_names *names) {
