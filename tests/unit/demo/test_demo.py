@@ -62,7 +62,11 @@ def test_bad_lines_of_a_trace_are_reported_with_their_number(tmp_path):
     assert "must be an integer, got 'x2'" in problems[2]
 
 
-@pytest.mark.parametrize("content", [None, gzip.compress(TRACE.encode())[:-10], b"\x1f\x8b\x08"])
+@pytest.mark.parametrize(
+    "content",
+    [None, gzip.compress(TRACE.encode())[:-10], b"\x1f\x8b\x08"],
+    ids=["missing", "truncated", "header only"],  # the compressed bytes contain the time
+)
 def test_unreadable_trace_raises(content, tmp_path):
     path = tmp_path / "trace.swf"
     if content is not None:
