@@ -55,6 +55,7 @@ def test_limit_counts_all_batches(items, limit):
 
 
 @pytest.mark.slow
+@pytest.mark.needs("space")
 def test_the_ids_of_a_batch_may_exceed_the_size_of_a_filter(db):
     items = db.create_collection("items")
     for first in range(6):

@@ -16,7 +16,7 @@ from support.proxies import COLLECTIONS
 from support.waiting import eventually
 from velocity._core.usage import forwarder
 
-OPTIONS = ("type", "id_field", "version_field")
+OPTIONS = ("type", "id_field", "version_field", "revision_field")
 
 
 class Restarted(Condition):
