@@ -6,6 +6,7 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timedelta
+from importlib.metadata import version
 
 import pytest
 
@@ -13,6 +14,7 @@ pytest.importorskip("huey")
 
 from huey import Huey, chord, crontab, signals
 from huey.exceptions import HueyException, ResultTimeout, TaskException, TaskLockedException
+from packaging.version import Version
 
 import velocity
 from support.queues import HOUR, counted
@@ -280,8 +282,23 @@ def test_an_unknown_task_is_kept(new_huey, max_attempts, state):
     assert counted(huey.storage.queue) == {state: 1}
 
 
-def test_a_result_that_cannot_be_pickled_makes_a_dead_job(huey):
-    huey.task(name="unpicklable")(lambda: threading.Lock())()
+def test_a_result_that_cannot_be_pickled_is_reported(huey):
+    result = huey.task(name="unpicklable")(lambda: threading.Lock())()
+    if Version(version("huey")) < Version("3.6"):
+        with pytest.raises(TypeError, match="pickle"):
+            work(huey)
+        assert counted(huey.storage.queue) == {"dead": 1}
+    else:  # Huey treats it as an exception of the task
+        work(huey)
+        with pytest.raises(TaskException, match="pickle"):
+            result()
+        assert counted(huey.storage.queue) == {}
+
+
+def test_an_argument_for_the_next_task_that_cannot_be_pickled_makes_a_dead_job(new_huey):
+    huey = new_huey(results=False)
+    first = huey.task(name="unpicklable")(lambda: threading.Lock())
+    huey.enqueue(first.s().then(huey.task()(echo)))
     with pytest.raises(TypeError, match="pickle"):
         work(huey)
     assert counted(huey.storage.queue) == {"dead": 1}
