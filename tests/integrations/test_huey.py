@@ -5,6 +5,7 @@ from __future__ import annotations
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from datetime import datetime, timedelta
 from importlib.metadata import version
 
@@ -293,6 +294,19 @@ def test_a_result_that_cannot_be_pickled_is_reported(huey):
         with pytest.raises(TaskException, match="pickle"):
             result()
         assert counted(huey.storage.queue) == {}
+
+
+def test_a_committed_task_is_not_retried_for_a_result_that_cannot_be_pickled(huey):
+    @huey.task(context=True, retries=3)
+    def commit(task):
+        with huey.storage.db.transaction() as tx:
+            tx.done(task.receipt)
+        return threading.Lock()
+
+    commit()
+    with suppress(TypeError):  # before Huey 3.6
+        work(huey)
+    assert counted(huey.storage.queue) == {}
 
 
 def test_an_argument_for_the_next_task_that_cannot_be_pickled_makes_a_dead_job(new_huey):

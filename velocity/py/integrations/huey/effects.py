@@ -36,14 +36,14 @@ def run_task(task: Any, job: velocity.Job, function: Callable[[], Any]) -> Any:
         try:
             return function()
         except Exception as error:
-            if is_committed(job):
-                task.retries = 0
-                raise
-            if not is_enlisted(job) or _is_outcome(job, error):
+            if is_committed(job) or not is_enlisted(job) or _is_outcome(job, error):
                 raise
             is_repeatable = isinstance(error, velocity.ConflictError) and not job.lost
             if not is_repeatable or (delay := retries.next_delay()) is None:
                 raise Uncommitted from error
+        finally:
+            if is_committed(job):
+                task.retries = 0  # also after a return: Huey may fail to pickle the result
         time.sleep(delay)
 
 
