@@ -79,6 +79,14 @@ void radix_sort(radix_item *items, radix_item *spare, size_t count) {
             radix_sort(items + from, spare, to - from);
 }
 
+size_t radix_sort_unique(radix_item *items, radix_item *spare, size_t count) {
+    size_t kept = 0;
+    radix_sort(items, spare, count);
+    for (size_t i = 0; i < count; i++)
+        if (!kept || items[kept - 1].key != items[i].key) items[kept++] = items[i];
+    return kept;
+}
+
 /* --- strings --------------------------------------------------------------------------------- */
 
 /* The eight bytes at offset `depth` as a big-endian integer, zero-padded past the end. It reads

@@ -12,6 +12,8 @@ typedef struct { uint64_t key, value; } radix_item;
 /* Stable sort by key. `spare` is scratch space for `count` items. The time is proportional to the
  * number of key bytes needed to distinguish the keys. */
 void radix_sort(radix_item *items, radix_item *spare, size_t count);
+/* radix_sort, keeping only the first item of each key. Returns the number of items kept. */
+size_t radix_sort_unique(radix_item *items, radix_item *spare, size_t count);
 
 /* The string at an offset. If `strings` is NULL, offsets are absolute addresses. */
 VEL_INLINE const uint8_t *radix_string(const uint8_t *strings, uint64_t offset) {

@@ -185,9 +185,7 @@ static vel_status sort_tags(vel_buffer *tags, size_t *count) {
     radix_item *items = (radix_item *)(void *)tags->data;
     *count = 0;
     if (status || !all) return status;
-    radix_sort(items, items + all, all);
-    for (size_t i = 0; i < all; i++)
-        if (!*count || items[*count - 1].key != items[i].key) items[(*count)++] = items[i];
+    *count = radix_sort_unique(items, items + all, all);
     return VEL_OK;
 }
 

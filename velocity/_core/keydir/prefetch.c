@@ -25,12 +25,8 @@ bool prefetch_saves_reads(const vel_engine *e, const vel_collection *c, uint64_t
 }
 
 size_t prefetch_sort(radix_item *items, radix_item *spare, size_t count) {
-    size_t kept = 0;
     for (size_t i = 0; i < count; i++) items[i].key = table_tag(items[i].key);
-    radix_sort(items, spare, count);
-    for (size_t i = 0; i < count; i++)
-        if (!kept || items[i].key != items[kept - 1].key) items[kept++] = items[i];
-    return kept;
+    return radix_sort_unique(items, spare, count);
 }
 
 void prefetch_tags(vel_engine *e, vel_collection *c, const radix_item *tags, size_t count) {

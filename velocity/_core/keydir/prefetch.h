@@ -3,7 +3,8 @@
  * A sparse table (partition.h) reads a page of the keydir for each document that it lacks. In tag
  * order, the documents of a large set share those pages.
  *
- * Threads: within engine_enter, without the GIL, not pinned, and without commit_lock. */
+ * Threads: not pinned, and without commit_lock. prefetch_tags blocks: call it within engine_enter,
+ * without the GIL. */
 #ifndef VEL_PREFETCH_H
 #define VEL_PREFETCH_H
 
