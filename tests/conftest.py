@@ -239,6 +239,16 @@ def small_segments():
     engine.segment_size_set(0)
 
 
+@pytest.fixture
+def hash_mask(request):
+    """Engines use only the bits of id hashes that an indirect parameter selects, by default all."""
+    from velocity._core import engine
+
+    engine.hash_mask_set(getattr(request, "param", 2**64 - 1))
+    yield
+    engine.hash_mask_set(2**64 - 1)
+
+
 class CrashOptions:
     """The command-line options for crash states."""
 

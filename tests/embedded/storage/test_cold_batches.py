@@ -8,19 +8,11 @@ from itertools import islice
 import pytest
 
 from support.clocks import engines_ahead
-from velocity._core.engine import hash_mask_set
 
 pytestmark = pytest.mark.needs("internals")
 
 COUNT = 6000
 IDS = [f"u{n:05}" for n in range(COUNT)]
-
-
-@pytest.fixture(params=[2**64 - 1, 0xFFFC << 48 | 1], ids=["hashes", "collisions"])
-def hash_mask(request):
-    hash_mask_set(request.param)
-    yield
-    hash_mask_set(2**64 - 1)
 
 
 def write(users, expected, chance, ids):
@@ -41,6 +33,9 @@ def check(users, expected, chance):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", [0], indirect=True)
+@pytest.mark.parametrize(
+    "hash_mask", [2**64 - 1, 0xFFFC << 48 | 1], ids=["hashes", "collisions"], indirect=True
+)
 def test_batches_match_a_model(hash_mask, bounded, seed):
     chance, expected = random.Random(seed), {}
     users = bounded.open(cache_size=1).create_collection("users")

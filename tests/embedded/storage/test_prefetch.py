@@ -22,13 +22,6 @@ WRITES = {
 
 
 @pytest.fixture
-def hash_mask(request):
-    engine.hash_mask_set(getattr(request, "param", 2**64 - 1))
-    yield
-    engine.hash_mask_set(2**64 - 1)
-
-
-@pytest.fixture
 def db(tmp_path, hash_mask):
     with velocity.open(tmp_path, **SETTINGS) as db:
         db.create_collection("jobs").put_many((f"j{n}", {"odd": n % 2 == 1}) for n in range(COUNT))
