@@ -213,7 +213,7 @@ def _restart_expiry(task: Any) -> None:
 
 
 def _abandon(job: velocity.Job, error: BaseException) -> None:
-    """Settle a job after an error outside its task, such as a result that cannot be pickled."""
+    """Settle a job after an error outside its task, as in enqueuing the next task."""
     transient = isinstance(error, (velocity.UnavailableError, velocity.StorageError))
     with contextlib.suppress(velocity.VelocityError):  # then its lease ends
         if transient or not isinstance(error, Exception):
