@@ -1,0 +1,55 @@
+"""The documents of a queue's collection. docs/internals/queue.md describes their fields."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+from velocity._core.document import Document
+
+# These are also in queue/job.h.
+RESERVED = "_velocity/"  # begins the id of each document that is not a job
+SETTINGS = f"{RESERVED}settings"
+SCHEDULE = f"{RESERVED}schedule/"
+BLOCKED = 9 * 10**18  # the `due` of a job that waits for its key
+
+TIMED = {"state": {"$in": ["delayed", "held"]}}
+ORDER = ["-priority", "due", "sequence"]
+DUE_FIELDS = [
+    "state", "due", "sequence", "position", "attempts", "max_attempts", "deadline", "cancelled",
+    "next.state", "next.due",
+]  # fmt: skip
+
+
+def ready_in(topics: Sequence[str]) -> dict[str, Any]:
+    """Return the filter for the ready jobs of these topics."""
+    if not topics:
+        return {"state": "ready"}
+    return {"state": "ready", "topic": topics[0] if len(topics) == 1 else {"$in": list(topics)}}
+
+
+def is_held(job: Document, token: int, now: int) -> bool:
+    return bool(job.get("state") == "held" and job.get("token") == token and job["due"] > now)
+
+
+def position_of(job: Document) -> int:
+    """Return the `due` with which a held job returns to its place."""
+    return int(job.get("position") or job.get("sequence") or job["due"])
+
+
+def when_due(job: Document) -> dict[str, Any] | None:
+    """Return the changes of a delayed or held job that has fallen due, or None if it is removed.
+
+    The document needs only DUE_FIELDS.
+    """
+    if job["state"] != "held":
+        return {"state": "ready"}
+    if replacement := job.get("next"):
+        return dict(replacement)
+    if job.get("cancelled"):
+        return None
+    is_late = 0 < (job.get("deadline") or 0) <= job["due"]
+    error = "the time limit was exceeded" if is_late else "the lease expired"
+    if 0 < job.get("max_attempts", 0) <= job.get("attempts", 0):
+        return {"state": "dead", "error": error, "traceback": None}
+    return {"state": "ready", "due": position_of(job), "error": error, "traceback": None}
