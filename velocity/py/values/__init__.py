@@ -1,1 +1,1 @@
-"""Values outside the core: equality, ordering, new ids and the clock."""
+"""Values outside the core: equality, ordering, new ids, the clock and cron expressions."""
