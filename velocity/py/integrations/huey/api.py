@@ -4,15 +4,17 @@ from __future__ import annotations
 
 import contextlib
 import copy
+from collections.abc import Callable
 from datetime import datetime, timedelta, timezone
 from functools import partial
 from typing import Any
 
-from huey import Huey, signals
+from huey import signals
 from huey.api import ResultGroup, Task
 
 import velocity
 from velocity.py.api.queue.transactional import is_committed
+from velocity.py.integrations.huey import framework
 from velocity.py.integrations.huey.effects import Uncommitted, run_task
 from velocity.py.integrations.huey.locks import Holders, LeasedLock, executing
 from velocity.py.integrations.huey.storage import SCHEDULE, TASKS, VelocityStorage, logger
@@ -20,7 +22,7 @@ from velocity.py.integrations.huey.storage import SCHEDULE, TASKS, VelocityStora
 _TOPICS = [TASKS, SCHEDULE]
 
 
-class VelocityHuey(Huey):  # type: ignore[misc]
+class VelocityHuey(framework.HookedHuey):
     """A Huey whose tasks, schedule and locks survive the death of a consumer.
 
     It takes the arguments of `Huey` and of `VelocityStorage`, of which `url` is required. Delivery
@@ -59,12 +61,12 @@ class VelocityHuey(Huey):  # type: ignore[misc]
             previous.receipt = None
         if not self.results:
             return None
-        results = self._pipeline_results(task)
+        results = framework.pipeline_results(self, task)
         return results[0] if len(results) == 1 else ResultGroup(results)
 
     def _prepare(self, task: Any) -> tuple[bytes, float | None]:
         task.resolve_expires(self.utc)
-        self._emit(signals.SIGNAL_ENQUEUED, task)
+        framework.emit(self, signals.SIGNAL_ENQUEUED, task)
         return self.serialize_task(task), task.priority
 
     def add_schedule(self, task: Any) -> None:
@@ -72,13 +74,13 @@ class VelocityHuey(Huey):  # type: ignore[misc]
         if not self._is_queued:
             super().add_schedule(task)
             return
-        now = self._get_timestamp()
+        now = framework.now(self)
         eta = task.eta or now
         delay = self._epoch(eta) - self._epoch(now) if eta > now else 0
         message = self.serialize_task(task)
         self.storage.add_to_schedule(message, eta, task.priority, delay, task.receipt)
         task.receipt = None
-        self._emit(signals.SIGNAL_SCHEDULED, task)
+        framework.emit(self, signals.SIGNAL_SCHEDULED, task)
 
     def _epoch(self, moment: datetime) -> float:
         return (moment.replace(tzinfo=timezone.utc) if self.utc else moment).timestamp()
@@ -100,24 +102,24 @@ class VelocityHuey(Huey):  # type: ignore[misc]
         """
         if timestamp is not None:
             return super().read_periodic(timestamp)
-        now = self._get_timestamp()
+        now = framework.now(self)
         tasks, minute = super().read_periodic(now), int(self._epoch(now) // 60)
         for task in tasks:
-            task._periodic_key = self._task_key(type(task), f"periodic:{minute}")
+            task._periodic_key = framework.task_key(self, task, f"periodic:{minute}")
         return tasks
 
-    def _check_chord(self, cc: Any, value: Any) -> None:
+    def _around_chord(self, chord: Any, value: Any, proceed: Callable[[], None]) -> None:
         """Huey's own version would count a member twice if it is delivered twice."""
         if not self._is_queued or (member := executing.get()) is None:
-            super()._check_chord(cc, value)
+            proceed()
             return
 
         def prepare(parts: list[bytes | None]) -> tuple[bytes, float | None]:
-            callback = copy.copy(cc.callback)
+            callback = copy.copy(chord.callback)
             callback.extend_data(([part and self.serializer.deserialize(part) for part in parts],))
             return self._prepare(callback)
 
-        self.storage.join_chord(cc, self.serializer.serialize(value), member.receipt, prepare)
+        self.storage.join_chord(chord, self.serializer.serialize(value), member.receipt, prepare)
         member.receipt = None
 
     # --- running tasks ---
@@ -135,7 +137,7 @@ class VelocityHuey(Huey):  # type: ignore[misc]
             raise
         if job.topic == SCHEDULE:
             _restart_expiry(task)
-            self._emit(signals.SIGNAL_ENQUEUED, task)
+            framework.emit(self, signals.SIGNAL_ENQUEUED, task)
         task.receipt = job
         return task
 
@@ -154,32 +156,31 @@ class VelocityHuey(Huey):  # type: ignore[misc]
             job.release()  # does nothing if the job was replaced
         return value
 
-    def _execute(self, task: Any, timestamp: datetime) -> Any:
+    def _around_execution(self, task: Any, proceed: Callable[[], Any]) -> Any:
         """Keep a task in the queue if the transaction that completes its job did not commit."""
         if (job := task.receipt) is None or not self._is_queued:
-            return super()._execute(task, timestamp)
+            return proceed()
         task.execute = partial(run_task, task, job, task.execute)
         try:
-            return super()._execute(task, timestamp)
+            return proceed()
         except Uncommitted as failure:
             error, task.receipt = failure.__cause__, None
             logger.warning("Task %s did not commit, and is not acknowledged: %r", task.id, error)
-            self._emit(signals.SIGNAL_ERROR, task, error)
-            self._run_post_execute(task, None, error)
+            framework.emit(self, signals.SIGNAL_ERROR, task, error)
+            framework.run_post_execute(self, task, error)
             with job:  # stops the renewal, even if the database is unavailable
                 job.retry(min(job.attempts, self.storage.lease), error)
             return None
         finally:
             del task.execute
 
-    def _emit(self, signal: str, task: Any, *args: Any, **kwargs: Any) -> None:
+    def _allows_signal(self, signal: str, task: Any) -> bool:
         """A task that has committed does not count as interrupted: a handler would repeat it."""
-        if (
+        return (
             signal != signals.SIGNAL_INTERRUPTED
             or not task.receipt
             or not is_committed(task.receipt)
-        ):
-            super()._emit(signal, task, *args, **kwargs)
+        )
 
     def ack(self, task: Any) -> Any:
         """Remove a task from the queue. Return False if its lease was lost."""
@@ -199,8 +200,7 @@ class VelocityHuey(Huey):  # type: ignore[misc]
 
     def flush_locks(self, *names: str) -> set[str]:
         """Release locks and return their names. Those of other running processes stay held."""
-        prefix = f"{self.name}.lock."
-        known = {key.removeprefix(prefix) for key in self._locks} | {each.strip() for each in names}
+        known = framework.lock_names(self) | {each.strip() for each in names}
         return {name for name in known if self.lock_task(name).clear()}
 
 

@@ -11,6 +11,7 @@ from huey.api import TaskLock
 from huey.exceptions import TaskLockedException
 
 import velocity
+from velocity.py.integrations.huey.framework import lock_key
 from velocity.py.integrations.huey.storage import VelocityStorage
 
 NAME_MAX = 255  # bytes
@@ -30,13 +31,13 @@ class LeasedLock(TaskLock):  # type: ignore[misc]
 
     def __init__(self, huey: Any, name: str, ttl: float | None, holders: Holders) -> None:
         super().__init__(huey, name, ttl)
-        self._holders = holders
+        self._app, self._label, self._hold_max, self._holders = huey, name, ttl, holders
 
     def _new_lock(self) -> velocity.Lock | None:
         """Return None in immediate mode, whose storage is in memory."""
-        if not isinstance(storage := self._huey.storage, VelocityStorage):
+        if not isinstance(storage := self._app.storage, VelocityStorage):
             return None
-        if len(encoded := (name := f"huey:{self._key}").encode()) > NAME_MAX:
+        if len(encoded := (name := f"huey:{lock_key(self)}").encode()) > NAME_MAX:
             name = f"huey:{hashlib.sha256(encoded).hexdigest()}"
         return storage.db.lock(name, lease=storage.lease)
 
@@ -44,11 +45,11 @@ class LeasedLock(TaskLock):  # type: ignore[misc]
         # The lock of a dead worker may outlast the lease of its task, by up to one lease.
         job = getattr(executing.get(), "receipt", None)
         redelivered = job is not None and job.attempts > 1
-        if lock.acquire(wait=self._huey.storage.lease if redelivered else 0):
+        if lock.acquire(wait=self._app.storage.lease if redelivered else 0):
             if not super().is_locked():
                 return
             lock.release()
-        raise TaskLockedException(f"unable to acquire lock {self._name}")
+        raise TaskLockedException(f"unable to acquire lock {self._label}")
 
     def __enter__(self) -> LeasedLock:
         if (lock := self._new_lock()) is None:
@@ -56,21 +57,21 @@ class LeasedLock(TaskLock):  # type: ignore[misc]
             return self
         self._take(lock)
         timer = None
-        if self._ttl is not None:
-            timer = threading.Timer(self._ttl, lock.release)
+        if self._hold_max is not None:
+            timer = threading.Timer(self._hold_max, lock.release)
             timer.daemon = True
             timer.start()
-        self._holders[self._key, threading.get_ident()] = lock, timer
+        self._holders[lock_key(self), threading.get_ident()] = lock, timer
         return self
 
     def __exit__(self, *_: object) -> None:
-        if isinstance(self._huey.storage, VelocityStorage):
+        if isinstance(self._app.storage, VelocityStorage):
             self._release(threading.get_ident())
         else:
             super().clear()
 
     def _release(self, holder: int) -> bool:
-        lock, timer = self._holders.pop((self._key, holder), (None, None))
+        lock, timer = self._holders.pop((lock_key(self), holder), (None, None))
         if timer is not None:
             timer.cancel()
         return lock is not None and lock.release()
@@ -89,7 +90,9 @@ class LeasedLock(TaskLock):  # type: ignore[misc]
         return (lock is not None and lock.locked()) or bool(super().is_locked())
 
     def clear(self) -> bool:
-        released = [self._release(each) for key, each in list(self._holders) if key == self._key]
+        released = [
+            self._release(each) for key, each in list(self._holders) if key == lock_key(self)
+        ]
         return super().clear() or any(released)
 
     locked, release = is_locked, clear
