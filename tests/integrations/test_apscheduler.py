@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import sys
 import threading
@@ -11,15 +12,18 @@ import pytest
 
 pytest.importorskip("apscheduler")
 
+from apscheduler import events as codes
 from apscheduler.executors.debug import DebugExecutor
+from apscheduler.executors.pool import ProcessPoolExecutor, ThreadPoolExecutor
 from apscheduler.jobstores.base import JobLookupError
+from apscheduler.schedulers.asyncio import AsyncIOScheduler
 from apscheduler.schedulers.background import BackgroundScheduler
 from apscheduler.triggers.interval import IntervalTrigger
 
 import velocity
 from support.queues import HOUR
 from support.schedulers import events, hold, open_gate, record
-from support.waiting import attempts, eventually, join
+from support.waiting import attempts, eventually, join, run_async
 from velocity.apscheduler import JobStore, VelocityJobStore
 from velocity.py.integrations.databases import database
 
@@ -37,11 +41,11 @@ def start(url, tmp_path):
     """Start a scheduler that runs its jobs within its rounds. Its store is its attribute `store`."""
     started = []
 
-    def start(lease=HOUR, paused=False, url=url):
-        store = JobStore(url, lease=lease)
+    def start(lease=HOUR, paused=False, url=url, executor=None, **options):
+        store = JobStore(url, lease=lease, **options)
         scheduler = BackgroundScheduler(
             jobstores={"default": store},
-            executors={"default": DebugExecutor()},
+            executors={"default": executor or DebugExecutor()},
             job_defaults={"misfire_grace_time": HOUR},
             timezone="UTC",
         )
@@ -169,6 +173,153 @@ def test_replacing_a_job_does_not_repeat_its_latest_run(start, add, fired):
     assert leader.get_job("a").next_run_time == moment + timedelta(hours=1)
 
 
+def runs(url):
+    return database(url).queue("apscheduler_jobs_runs")
+
+
+SCHEDULES = {
+    "cron": {"trigger": "cron", "year": 2150},
+    "jitter": {"trigger": "cron", "year": 2150, "jitter": 600},
+    "ended": {"trigger": "cron", "year": 2020},
+    "interval": {"trigger": "interval", "hours": 1},
+    "start date": {"trigger": "interval", "weeks": 10_000, "start_date": "2020-01-01"},
+}
+
+
+@pytest.mark.parametrize("schedule", SCHEDULES.values(), ids=SCHEDULES)
+def test_adding_a_job_again_keeps_the_run_that_is_due(start, add, fired, schedule):
+    client, moment = start(paused=True), now()
+    add(client, "a", **schedule, next_run_time=moment)
+    assert add(client, "a", **schedule, name="new", replace_existing=True).next_run_time == moment
+    assert client.get_job("a").name == "new"
+    assert fired(start()) == {"a": 1}
+
+
+def test_adding_an_interval_job_again_does_not_postpone_it(start, add):
+    client = start(paused=True)
+    first = add(client, "a", "interval", hours=1)
+    add(client, "a", "interval", hours=1, replace_existing=True)
+    assert client.get_job("a").next_run_time == first.next_run_time
+    assert (
+        client.reschedule_job("a", trigger="interval", hours=1).next_run_time > first.next_run_time
+    )
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        {"hours": 2},
+        {"start_date": "2150-01-01"},
+        {"next_run_time": "2150-01-01"},
+        {"next_run_time": None},
+    ],
+    ids=str,
+)
+def test_another_schedule_replaces_the_run_that_is_due(start, add, fired, change):
+    client = start(paused=True)
+    add(client, "a", "interval", hours=1, next_run_time=now())
+    add(client, "a", "interval", **{"hours": 1} | change, replace_existing=True)
+    assert fired(start()) == {}
+
+
+@pytest.mark.parametrize(("coalesce", "count"), [(True, 1), (False, 4)])
+def test_overdue_runs_follow_coalesce(start, add, fired, coalesce, count):
+    leader, first = start(), now() - timedelta(days=3)
+    add(
+        leader,
+        "a",
+        "interval",
+        days=1,
+        next_run_time=first,
+        coalesce=coalesce,
+        misfire_grace_time=None,
+    )
+    assert fired(leader) == {"a": count}
+    assert leader.get_job("a").next_run_time == first + timedelta(days=4)
+
+
+@pytest.mark.parametrize("rerun", [False, True])
+def test_listeners_receive_the_events_of_the_memory_store(start, add, tmp_path, url, rerun):
+    scheduler, seen = leading(start(executor=ThreadPoolExecutor(), rerun=rerun)), []
+    scheduler.add_jobstore("memory", "memory")
+    scheduler.add_listener(seen.append, codes.EVENT_ALL & -codes.EVENT_JOB_ADDED)
+    for store in ("default", "memory"):
+        add(scheduler, "done", jobstore=store)
+        add(scheduler, "missed", jobstore=store, run_date="2020-01-01")
+        add(scheduler, "failed", function="operator:add", jobstore=store)
+        add(scheduler, store, function=hold, jobstore=store)
+        eventually(lambda: len(seen) % 18 == 15)
+        add(scheduler, store, jobstore=store)  # one instance too many
+        eventually(lambda: len(seen) % 18 == 0)
+    ours, theirs = (sorted(event.code for event in part) for part in (seen[:18], seen[18:]))
+    assert ours == theirs and codes.EVENT_JOB_MAX_INSTANCES in ours
+    open_gate(tmp_path)
+    eventually(lambda: runs(url).counts()["held"] == 0)
+
+
+def test_a_shutdown_that_waits_for_a_job_gives_up_the_lock_first(start, add, fired, tmp_path):
+    first, second = leading(start(executor=ThreadPoolExecutor())), start()
+    add(first, "long", function=hold)
+    eventually(lambda: events(tmp_path)["long"])
+    (stopping := threading.Thread(target=first.shutdown)).start()
+    assert fired(leading(second)) == {"long": 1}
+    open_gate(tmp_path)
+    join(stopping)
+
+
+def test_a_leader_whose_executor_is_closed_leaves_its_runs_to_another(start, fired):
+    first, second = leading(start(executor=(executor := ThreadPoolExecutor()))), start()
+    executor.shutdown()
+    fired(first)
+    assert second.store.is_leader
+
+
+@pytest.mark.slow
+def test_a_run_that_the_executor_rejects_is_retried(start, fired, caplog):
+    class Failing(DebugExecutor):
+        def submit_job(self, job, run_times):
+            if "Cannot submit job" not in caplog.text:
+                raise OSError("no thread")
+            super().submit_job(job, run_times)
+
+    assert fired(start(1, executor=Failing())) == {}
+
+
+def test_a_job_without_its_executor_is_kept(start, add, fired):
+    add(leader := start(), "a", executor="other")
+    assert (fired(leader), [job.id for job in leader.get_jobs()]) == ({}, ["a"])
+
+
+@pytest.mark.slow
+def test_a_delayed_run_waits_for_the_running_instance(start, add, fired, tmp_path):
+    scheduler = start(2, executor=ThreadPoolExecutor())
+    add(scheduler, "a", function=hold)
+    eventually(lambda: events(tmp_path)["a"])
+    add(scheduler, "a", run_date=now() - timedelta(minutes=30))
+    assert fired(scheduler) == {"a": 1}
+    open_gate(tmp_path)
+    eventually(lambda: events(tmp_path)["a"] == 2)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("rerun", [False, True])
+def test_a_process_pool_settles_its_runs(start, fired, url, rerun):
+    fired(start(executor=ProcessPoolExecutor(1), rerun=rerun))
+    eventually(lambda: runs(url).counts()["held"] == 0)
+
+
+def test_rerun_returns_a_coroutine_that_a_shutdown_cancels(url):
+    async def main():
+        scheduler = AsyncIOScheduler(jobstores={"default": JobStore(url, lease=HOUR, rerun=True)})
+        scheduler.add_job(asyncio.sleep, args=[HOUR], misfire_grace_time=None)
+        scheduler.start()
+        await asyncio.to_thread(eventually, lambda: runs(url).counts()["held"])
+        scheduler.shutdown()
+        await asyncio.to_thread(eventually, lambda: runs(url).counts()["ready"])
+
+    run_async(main())
+
+
 def test_the_time_of_a_failover_is_not_a_misfire(start, add, fired, url):
     for number, _ in enumerate(attempts()):  # a stall after the failover is a misfire
         grace, lock = 2**number, database(url).lock("apscheduler:apscheduler_jobs", lease=HOUR)
@@ -224,6 +375,11 @@ def test_a_scheduler_continues_after_an_outage(start, add, url, tmp_path, caplog
 def test_a_wrong_lease_is_rejected(lease):
     with pytest.raises(velocity.ConfigError, match="lease must be"):
         JobStore("velocity://./unused", lease=lease)
+
+
+def test_a_wrong_rerun_is_rejected():
+    with pytest.raises(velocity.ConfigError, match="rerun must be"):
+        JobStore("velocity://./unused", rerun="sometimes")
 
 
 def test_settings_may_be_strings_from_a_file(url):

@@ -1,4 +1,4 @@
-"""Schedulers in separate processes, killed in mid-job."""
+"""Schedulers in separate processes, which exit or are killed in mid-job."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from apscheduler.schedulers.background import BackgroundScheduler
 
 from support.apscheduler_process import KINDS
 from support.cluster.deployment import ROOT, Deployment, environment_for, retried
-from support.schedulers import events, hold, kill_group, record, running
+from support.schedulers import events, hold, kill_group, open_gate, record, running
 from support.waiting import DEADLINE, eventually
 from velocity.apscheduler import JobStore
 from velocity.py.integrations.databases import database
@@ -37,9 +37,9 @@ def client_of(url):
             client.shutdown()
 
 
-def start(stack, directory, url, kind, lease=0.5):
+def start(stack, directory, url, kind, lease=0.5, rerun=False):
     program = stack.enter_context(
-        running("support.apscheduler_process", directory, url, kind, lease)
+        running("support.apscheduler_process", directory, url, kind, lease, rerun)
     )
     eventually(lambda: events(directory)[kind])
     return program
@@ -70,6 +70,40 @@ def test_three_schedulers_fire_each_job_once_although_the_owner_is_killed(tmp_pa
         assert len(client.get_jobs()) == 50
     names = [*KINDS, "interrupted", *(f"job {number}" for number in range(100))]
     assert events(tmp_path) == dict.fromkeys(names, 1)
+
+
+@pytest.mark.parametrize("rerun", [False, True])
+def test_a_kill_loses_no_run_that_waits_for_a_thread(tmp_path, rerun):
+    url, names = f"velocity://{tmp_path}/db", [f"job {number}" for number in range(30)]
+    with contextlib.ExitStack() as stack:
+        client = stack.enter_context(client_of(url))
+        first = start(stack, tmp_path, url, "background", 5, rerun)
+        for name in names:
+            client.add_job(hold, args=(tmp_path, name))
+        eventually(lambda: not client.get_jobs() and len(events(tmp_path).keys() & names) == 10)
+        kill_group(first)
+        started = events(tmp_path)
+        open_gate(tmp_path)
+        start(stack, tmp_path, url, "blocking", 5, rerun)
+        expected = [1 + rerun * started[name] for name in names]
+        eventually(lambda: [events(tmp_path)[name] for name in names] == expected)
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_a_leader_that_exits_is_replaced_while_its_last_job_runs(tmp_path, kind):
+    url = f"velocity://{tmp_path}/db"
+    with contextlib.ExitStack() as stack:
+        client = stack.enter_context(client_of(url))
+        first = start(stack, tmp_path, url, kind, lease=3600)
+        client.add_job(hold, args=(tmp_path, "long"))
+        eventually(lambda: events(tmp_path)["long"])
+        start(stack, tmp_path, url, min(KINDS.keys() - {kind}), lease=3600)
+        first.terminate()
+        eventually(lambda: events(tmp_path)["exiting"])
+        run_jobs(client, tmp_path, range(50))
+        open_gate(tmp_path)
+        assert first.wait(DEADLINE) == 0
+    assert set(events(tmp_path).values()) == {1}
 
 
 def test_schedulers_on_a_cluster(tmp_path):

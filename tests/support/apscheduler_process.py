@@ -1,8 +1,9 @@
-"""Runs a scheduler until it is killed. The arguments are DIRECTORY URL KIND LEASE."""
+"""Runs a scheduler until a signal ends it. The arguments are DIRECTORY URL KIND LEASE RERUN."""
 
 from __future__ import annotations
 
 import asyncio
+import signal
 import sys
 import time
 
@@ -22,8 +23,15 @@ KINDS = {
 }
 
 
-def start(directory, url, kind, lease):
-    scheduler = KINDS[kind](jobstores={"default": JobStore(url, lease=lease)}, timezone="UTC")
+def start(directory, url, kind, lease, rerun):
+    def leave(*_):
+        """Exit without a shutdown, as a web worker does."""
+        record(directory, "exiting")
+        sys.exit()
+
+    signal.signal(signal.SIGTERM, leave)
+    store = JobStore(url, lease=lease, rerun=rerun)
+    scheduler = KINDS[kind](jobstores={"default": store}, timezone="UTC")
     scheduler.add_listener(lambda _: record(directory, kind), EVENT_SCHEDULER_STARTED)
     scheduler.start()
 

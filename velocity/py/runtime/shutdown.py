@@ -65,12 +65,12 @@ def check_main_thread() -> None:
     The interpreter joins all other threads before it exits, and one that waits for changes would
     block it forever.
     """
-    if getattr(sys, "last_value", None) is not None and _is_shutting_down():
+    if getattr(sys, "last_value", None) is not None and is_shutting_down():
         end_daemons_quietly()
         raise _MainThreadFailed("the process is exiting after an exception in the main thread")
 
 
-def _is_shutting_down() -> bool:
+def is_shutting_down() -> bool:
     """Whether the interpreter is joining threads.
 
     It joins executor threads first, while the main thread still counts as alive.

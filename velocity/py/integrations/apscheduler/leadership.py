@@ -15,8 +15,11 @@ from apscheduler.events import EVENT_SCHEDULER_PAUSED
 from apscheduler.schedulers.base import STATE_RUNNING
 
 import velocity
+from velocity.py.runtime.shutdown import is_shutting_down
 
 RETRY = 1.0  # seconds after a database error
+# Seconds. A shutdown and an exit first wait for the running jobs, and no event announces them.
+STOP_CHECK = 0.2
 
 
 @dataclass
@@ -50,6 +53,7 @@ class Leadership:
         self._term: Term | None = None
         self._responded = threading.Event()  # a round has begun since the last wakeup
         self._stopped = threading.Event()
+        self._ends_at_exit = False  # False if the interpreter waits for the thread of the rounds
         scheduler.add_listener(self._resign, EVENT_SCHEDULER_PAUSED)
         threading.Thread(target=self._run, name="velocity-apscheduler", daemon=True).start()
 
@@ -57,9 +61,11 @@ class Leadership:
     def term(self) -> Term | None:
         """The current term, or None unless this scheduler leads."""
         term = self._term
-        return None if term is None or term.lock.lost else term
+        return None if term is None or term.lock.lost or not self._is_running() else term
 
     def begin_round(self) -> None:
+        thread = threading.current_thread()
+        self._ends_at_exit = thread.daemon or thread is threading.main_thread()
         self._responded.set()
 
     def renew(self) -> Term | None:
@@ -86,6 +92,8 @@ class Leadership:
                 term.lock.release()
 
     def _is_running(self) -> bool:
+        if self._ends_at_exit and is_shutting_down():
+            return False
         return self._scheduler.state == STATE_RUNNING and not self._stopped.is_set()
 
     def _run(self) -> None:
@@ -119,7 +127,7 @@ class Leadership:
         try:
             if self._is_running():
                 self._logger.info("This scheduler runs the jobs of this store")
-            while self._is_running() and self.term is term:
+            while self.term is term:
                 self._wake()
                 self._wait_for_change(term)
         finally:
@@ -136,6 +144,7 @@ class Leadership:
     def _wait_for_change(self, term: Term) -> None:
         """Return when another process has written a job, or when the lease needs a renewal."""
         end = time.monotonic() + self._lease / 3
-        while not term.changes.closed and (left := end - time.monotonic()) > 0:
-            if (event := term.changes.next(left)) is not None and event.document is not None:
+        while self.term is term and (left := end - time.monotonic()) > 0:
+            event = term.changes.next(min(left, STOP_CHECK))
+            if term.changes.closed or (event is not None and event.document is not None):
                 return

@@ -4,7 +4,7 @@
 | --- | --- |
 | `state` | The pickled job |
 | `next` | The next run time in seconds since 1970, or None if paused. It overrides `state` |
-| `fired` | The latest run time for which the job was started |
+| `fired` | The latest run time for which a run was queued |
 | `revision` | A random string that every write changes, for conditional writes |
 | `writer` | The store and process of the latest write |
 """
@@ -15,16 +15,20 @@ import logging
 import os
 import pickle
 from collections.abc import Iterable, Iterator
-from datetime import datetime, timezone
+from datetime import datetime, timezone, tzinfo
 from typing import Any
 
-from apscheduler.job import Job
-
 import velocity
+from velocity.py.integrations.apscheduler.framework import restore_job
+from velocity.py.integrations.apscheduler.times import keeps_next_run
 
 
 def seconds(moment: datetime | None) -> float | None:
     return None if moment is None else moment.timestamp()
+
+
+def zone_of(job: Any) -> tzinfo:
+    return job.next_run_time.tzinfo if job.next_run_time else timezone.utc
 
 
 def pickled(job: Any) -> bytes:
@@ -35,12 +39,17 @@ def new_revision() -> str:
     return os.urandom(12).hex()
 
 
+def _set_next_run(job: Any, due: float | None) -> None:
+    if due != seconds(job.next_run_time):
+        job.next_run_time = None if due is None else datetime.fromtimestamp(due, zone_of(job))
+
+
 class JobRecords:
     def __init__(self, db: velocity.VelocityDB, name: str, scheduler: Any, alias: str) -> None:
         self.jobs = db.create_collection(name, consistency="strong", if_not_exists=True)
         self.jobs.create_index("next")
         self.logger = logging.getLogger(f"apscheduler.jobstores.{alias}")
-        self._scheduler, self._alias, self._name = scheduler, alias, new_revision()
+        self.db, self.scheduler, self.alias, self._name = db, scheduler, alias, new_revision()
         self._skipped: dict[str, str] = {}  # the revision of each job that is unusable here
 
     @property
@@ -51,23 +60,37 @@ class JobRecords:
         """Return the fields of a write."""
         return {**fields, "revision": new_revision(), "writer": self._writer}
 
-    def swap(self, id: str, revision: str, fields: dict[str, Any] | None) -> bool:
-        """Update a job, or delete it if `fields` is None, unless it has changed."""
-        if fields is None:
-            return self.jobs.find_one_and_delete({"_id": id, "revision": revision}) is not None
-        return self.jobs.compare_and_swap(id, {"revision": revision}, fields).success
+    def replace(self, job: Any) -> None:
+        """Store a new definition of a job, even if its last run has just removed it."""
+
+        def write(tx: velocity.Transaction) -> Any:
+            fields = self.stamped(state=pickled(job), next=seconds(job.next_run_time))
+            if (stored := tx.get(self.jobs.name, job.id)) is not None:
+                fields["fired"] = stored.get("fired")
+                if self._continues(stored, job):
+                    fields["next"] = stored["next"]
+            tx.put(self.jobs.name, job.id, fields)
+            return fields["next"]
+
+        _set_next_run(job, self.db.run_transaction(write))
+
+    def _continues(self, stored: velocity.Document, job: Any) -> bool:
+        try:
+            old = self.load(stored)
+        except Exception:  # its function may have been renamed
+            return False
+        return keeps_next_run(old, job, datetime.now(zone_of(old)), stored.get("fired"))
 
     def watch(self) -> velocity.Watch:
         """Watch the writes of others. A scheduler wakes itself for its own."""
         return self.jobs.watch({"writer": {"$ne": self._writer}})
 
+    def restore(self, state: bytes) -> Any:
+        return restore_job(pickle.loads(state), self.scheduler, self.alias)
+
     def load(self, document: velocity.Document) -> Any:
-        job = Job.__new__(Job)
-        job.__setstate__(pickle.loads(document["state"]))
-        job._scheduler, job._jobstore_alias = self._scheduler, self._alias
-        if (due := document["next"]) != seconds(job.next_run_time):
-            zone = job.next_run_time.tzinfo if job.next_run_time else timezone.utc
-            job.next_run_time = None if due is None else datetime.fromtimestamp(due, zone)
+        job = self.restore(document["state"])
+        _set_next_run(job, document["next"])
         return job
 
     def loaded(

@@ -1,110 +1,119 @@
-"""Rounds: hands due jobs to the scheduler so that no run starts twice.
+"""Rounds: turns due jobs into runs, and submits those to the executors.
 
-APScheduler starts a run and then stores the job's next run time. Here that time is stored first, by
-a conditional write, and only the scheduler whose write succeeds receives the job.
+APScheduler's own loop submits a run and then stores the job's next run time, even if the executor
+has rejected the run. Here one transaction stores that time and adds the run to a queue, from which
+this leader or the next one submits it.
 """
 
 from __future__ import annotations
 
 import math
 import time
-from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
 
+from apscheduler import events
+from apscheduler.executors.base import MaxInstancesReachedError
+
 import velocity
+from velocity.py.integrations.apscheduler.framework import dispatch, executor_of, is_executor_closed
 from velocity.py.integrations.apscheduler.leadership import RETRY, Leadership, Term
-from velocity.py.integrations.apscheduler.records import JobRecords, pickled, seconds
-
-
-@dataclass
-class Run:
-    job: Any
-    term: Term
-    fields: dict[str, Any] | None  # of the conditional write. None deletes the job
+from velocity.py.integrations.apscheduler.records import JobRecords, pickled, seconds, zone_of
+from velocity.py.integrations.apscheduler.runs import Runs
+from velocity.py.integrations.apscheduler.times import due_times
 
 
 class Rounds:
     """The scheduler calls its methods while it holds the lock of its job stores."""
 
-    def __init__(self, records: JobRecords, leadership: Leadership) -> None:
-        self._records, self.leadership = records, leadership
-        self.current: Run | None = None  # the run that the scheduler is starting
-        self._uncertain: Run | None = None  # its write has an unknown outcome
+    def __init__(self, records: JobRecords, runs: Runs, leadership: Leadership) -> None:
+        self._records, self.runs, self.leadership = records, runs, leadership
+        self._logger = records.logger
         self._retry_at = -math.inf
 
-    def begin(self, now: datetime) -> Iterator[Any]:
-        """Claim each due job only when the scheduler reaches it. This raises no database error."""
+    def run(self, now: datetime) -> None:
+        """Submit the queued runs and those that are due. This raises no database error."""
         self.leadership.begin_round()
         try:
-            if self.leadership.renew() is not None:
-                yield from self._hand_over(self._recovered())
-                yield from self._hand_over(self._claimed(now))
+            if self.leadership.renew() is None:
+                return
+            self._submit_queued()
+            for document, job in self._records.loaded(self._records.due(now)):
+                if self.leadership.renew() is None:
+                    return
+                self._fire(document, job, now)
         except velocity.VelocityError as error:
             self._failed(error)
 
-    def _hand_over(self, runs: Iterable[Run]) -> Iterator[Any]:
-        for run in runs:
-            job, term = run.job, run.term
-            if job.misfire_grace_time is not None and job.next_run_time.timestamp() < term.began:
-                job.misfire_grace_time += term.vacancy  # a failover is not a misfire
-            self.current = run
-            try:
-                yield job
-            finally:
-                self.current = None
-
-    def _claimed(self, now: datetime) -> Iterator[Run]:
+    def _fire(self, document: velocity.Document, job: Any, now: datetime) -> None:
         records = self._records
-        for document, job in records.loaded(records.due(now)):
-            if (term := self.leadership.renew()) is None:
-                return
-            # Another process has replaced the job, with a time that it computed before the run.
-            repeated = document["next"] == document.get("fired")
-            try:
-                run = Run(job, term, self._advanced(job, job.next_run_time if repeated else now))
-            except Exception:
-                records.skip(document)
-                continue
-            try:
-                if records.swap(job.id, document["revision"], run.fields) and not repeated:
-                    yield run
-            except velocity.UnavailableError as error:
-                if error.outcome == "unknown" and not repeated:
-                    self._uncertain = run
-                raise
-
-    def _advanced(self, job: Any, now: datetime) -> dict[str, Any] | None:
-        """Return the fields of a job after its runs up to `now`, or None if it has no others."""
-        last = (job._get_run_times(now) or [job.next_run_time])[-1]
-        if (following := job.trigger.get_next_fire_time(last, now)) is None:
-            return None
-        return self._records.stamped(
-            state=pickled(job), next=seconds(following), fired=seconds(last)
-        )
-
-    def _recovered(self) -> Iterator[Run]:
-        """Yield the run of a write that a failover interrupted, if that write was applied."""
-        if (run := self._uncertain) is None:
+        try:
+            executor_of(job)
+            times, following = due_times(job, now, document.get("fired"))
+            state = pickled(job)
+        except Exception:
+            records.skip(document)
             return
-        document, self._uncertain = self._records.jobs.get(run.job.id), None
-        if run.term is not self.leadership.term:  # another scheduler may have started it
-            self._records.logger.warning("An outage may have cost job %r a run", run.job.id)
-        elif (document and document["revision"]) == (run.fields and run.fields["revision"]):
-            yield run
 
-    def conclude(self, run: Run, following: datetime | None) -> None:
-        """Store the scheduler's own next run time if it differs, as it does with jitter.
+        def advance(tx: velocity.Transaction) -> tuple[bool, str | None]:
+            name = records.jobs.name
+            stored = tx.get(name, job.id)
+            if stored is None or stored["revision"] != document["revision"]:
+                return False, None
+            if following is None:
+                tx.delete(name, job.id)
+            else:
+                fired = seconds(times[-1]) if times else stored["fired"]
+                fields = records.stamped(state=state, next=seconds(following), fired=fired)
+                tx.update(name, job.id, fields)
+            return following is None, self.runs.add(tx, job.id, state, times) if times else None
 
-        None removes the job.
-        """
-        if run.fields is not None and run.fields["next"] != seconds(following):
-            fields = None if following is None else self._records.stamped(next=seconds(following))
+        try:
+            is_removed, run_id = records.db.run_transaction(advance)
+        except ValueError:  # such as a job that is too large for the queue
+            records.skip(document)
+            return
+        self._submit_queued(run_id, job)
+        if is_removed:
+            dispatch(job, events.JobEvent, events.EVENT_JOB_REMOVED)
+
+    def _submit_queued(self, new_id: str | None = None, new_job: Any = None) -> None:
+        """Submit the runs in the queue, up to the one that this round has just added."""
+        while (term := self.leadership.renew()) and (run := self.runs.queue.claim(wait=0)):
+            is_new = run.id == new_id
             try:
-                self._records.swap(run.job.id, run.fields["revision"], fields)
-            except velocity.VelocityError as error:
-                self._failed(error)
+                job = new_job if is_new else self._records.restore(run.body["state"])
+                self._submit(run, job, term, is_new)
+            except velocity.VelocityError:
+                raise
+            except Exception as error:
+                if is_executor_closed(error):
+                    run.release()
+                    self._logger.info("This scheduler can start no more runs: %s", error)
+                    self.leadership.stop()
+                else:
+                    self._logger.exception("Cannot submit job %r, retrying", run.body["job"])
+                    run.retry(self.runs.lease, error)
+            if is_new:
+                return
+
+    def _submit(self, run: velocity.Job, job: Any, term: Term, is_new: bool) -> None:
+        """A run that a failover has delayed is neither a misfire nor one instance too many."""
+        times = [datetime.fromtimestamp(each, zone_of(job)) for each in run.body["times"]]
+        is_delayed = not is_new or times[0].timestamp() < term.began
+        if is_delayed and job.misfire_grace_time is not None:
+            job.misfire_grace_time += term.vacancy + (0 if is_new else time.time() - term.began)
+        try:
+            executor_of(job).submit_job(job, self.runs.guarded(run, job, times))
+        except MaxInstancesReachedError as error:
+            if is_delayed:
+                self.runs.postpone(run)
+                return
+            run.done()
+            self._logger.warning("A run is skipped: %s", error)
+            dispatch(job, events.JobSubmissionEvent, events.EVENT_JOB_MAX_INSTANCES, times)
+        else:
+            dispatch(job, events.JobSubmissionEvent, events.EVENT_JOB_SUBMITTED, times)
 
     def next_time(self) -> float | None:
         """Return when the next round is due. A scheduler that does not lead needs none."""
@@ -118,5 +127,5 @@ class Rounds:
         return self._retry_at
 
     def _failed(self, error: Exception) -> None:
-        self._records.logger.warning("Cannot process the jobs of this store, retrying: %s", error)
+        self._logger.warning("Cannot process the jobs of this store, retrying: %s", error)
         self._retry_at = time.time() + RETRY

@@ -9,18 +9,21 @@ from functools import partial
 from typing import Any
 
 from apscheduler.jobstores.base import BaseJobStore, ConflictingIdError, JobLookupError
+from apscheduler.util import asbool
 
 import velocity
+from velocity.py.integrations.apscheduler.framework import scheduler_and_alias
 from velocity.py.integrations.apscheduler.leadership import Leadership
 from velocity.py.integrations.apscheduler.records import JobRecords, pickled, seconds
 from velocity.py.integrations.apscheduler.rounds import Rounds
+from velocity.py.integrations.apscheduler.runs import Runs
 from velocity.py.integrations.databases import database
 
 LEASE_MIN, LEASE_MAX = 0.1, 86_400  # seconds
 
 
 class JobStore(BaseJobStore):  # type: ignore[misc]
-    """A job store that any number of schedulers can share. No run of a job starts twice.
+    """A job store that any number of schedulers can share. Each run of a job starts once.
 
     The scheduler that holds a lock runs the jobs, and the others stand by. Each needs an instance
     of its own. The database is opened when the scheduler starts.
@@ -29,17 +32,29 @@ class JobStore(BaseJobStore):  # type: ignore[misc]
         url: The database, as for `velocity.from_url`.
         name: The collection that stores the jobs.
         lease: Seconds after which another scheduler replaces one that has died or hangs.
+        rerun: Start a run again if its process dies before it has finished.
 
     Raises:
-        ConfigError: `lease` is invalid.
+        ConfigError: `lease` or `rerun` is invalid.
     """
 
-    def __init__(self, url: str, name: str = "apscheduler_jobs", lease: float | str = 10) -> None:
+    def __init__(
+        self,
+        url: str,
+        name: str = "apscheduler_jobs",
+        lease: float | str = 10,
+        rerun: bool | str = False,
+    ) -> None:
         super().__init__()
         self._url, self._name, self._lease = url, name, _checked_lease(lease)
+        try:
+            self._rerun = asbool(rerun)
+        except ValueError:
+            raise velocity.ConfigError(f"rerun must be a boolean, got {rerun!r:.80}") from None
         self._opened: JobRecords | None = None
         self._rounds: Rounds | None = None
         self._looked_up: tuple[Any, float | None] = None, None  # a job, and its next run time
+        self._conflicting: Any = None  # with replace_existing, update_job receives this job next
 
     def __repr__(self) -> str:
         return f"<velocity.apscheduler.JobStore {self._name!r}>"  # the URL may have a token
@@ -47,7 +62,7 @@ class JobStore(BaseJobStore):  # type: ignore[misc]
     @property
     def _records(self) -> JobRecords:
         if self._opened is None:
-            self._opened = JobRecords(database(self._url), self._name, self._scheduler, self._alias)
+            self._opened = JobRecords(database(self._url), self._name, *scheduler_and_alias(self))
         return self._opened
 
     @property
@@ -62,9 +77,10 @@ class JobStore(BaseJobStore):  # type: ignore[misc]
         self._opened = None
         records, lease = self._records, self._lease
         if scheduler is not None:
+            runs = Runs(records, lease, self._rerun)
             new_lock = partial(database(self._url).lock, f"apscheduler:{self._name}", lease=lease)
-            leadership = Leadership(scheduler, new_lock, records.watch, lease, self._logger)
-            self._rounds = Rounds(records, leadership)
+            leadership = Leadership(scheduler, new_lock, records.watch, lease, records.logger)
+            self._rounds = Rounds(records, runs, leadership)
 
     def shutdown(self) -> None:
         """Release the lock."""
@@ -75,11 +91,12 @@ class JobStore(BaseJobStore):  # type: ignore[misc]
     def get_due_jobs(self, now: datetime) -> Iterable[Any]:
         """Return the due jobs, sorted by their next run time and then by id.
 
-        In a scheduler's store this is only for the scheduler: iterating over the result marks each
-        job as started.
+        In a scheduler's store this is only for the scheduler: it submits the jobs to their
+        executors, and returns none.
         """
         if self._rounds is not None:
-            return self._rounds.begin(now)
+            self._rounds.run(now)
+            return []
         return [job for _, job in self._records.loaded(self._records.due(now))]
 
     def get_next_run_time(self) -> datetime | None:
@@ -108,12 +125,14 @@ class JobStore(BaseJobStore):  # type: ignore[misc]
         try:
             self._records.jobs.insert(job.id, fields)
         except velocity.DuplicateKeyError:
+            self._conflicting = job
             raise ConflictingIdError(job.id) from None
 
     def update_job(self, job: Any) -> None:
         """Replace a job. Raises `JobLookupError` if it does not exist."""
-        if self._rounds and (run := self._rounds.current) and run.job is job:
-            self._rounds.conclude(run, job.next_run_time)
+        conflicting, self._conflicting = self._conflicting, None
+        if conflicting is job:
+            self._records.replace(job)
             return
         fields = self._records.stamped(state=pickled(job), next=seconds(job.next_run_time))
         (known, due), self._looked_up = self._looked_up, (None, None)
@@ -126,14 +145,14 @@ class JobStore(BaseJobStore):  # type: ignore[misc]
 
     def remove_job(self, job_id: str) -> None:
         """Remove a job. Raises `JobLookupError` if it does not exist."""
-        if self._rounds and (run := self._rounds.current) and run.job.id == job_id:
-            self._rounds.conclude(run, None)
-        elif not self._records.jobs.delete(job_id):
+        if not self._records.jobs.delete(job_id):
             raise JobLookupError(job_id)
 
     def remove_all_jobs(self) -> None:
-        """Remove all jobs."""
+        """Remove all jobs, and the runs that wait for a leader."""
         self._records.jobs.clear()
+        if self._rounds is not None:
+            self._rounds.runs.queue.purge()
 
 
 def _checked_lease(lease: float | str) -> float:
