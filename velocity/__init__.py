@@ -83,7 +83,8 @@ if TYPE_CHECKING:
     from velocity.py.api.connect import connect
     from velocity.py.api.cursor import Cursor
     from velocity.py.api.from_url import from_url
-    from velocity.py.api.queue.job import Job, JobInfo
+    from velocity.py.api.queue.info import JobInfo
+    from velocity.py.api.queue.job import Job
     from velocity.py.api.queue.listener import Listener
     from velocity.py.api.queue.lock import Lock
     from velocity.py.api.queue.queue import Queue
@@ -224,7 +225,7 @@ _MODULE_OF = {
     "Health": "records.results",
     "IndexInfo": "records.index_info",
     "Job": "api.queue.job",
-    "JobInfo": "api.queue.job",
+    "JobInfo": "api.queue.info",
     "Listener": "api.queue.listener",
     "Lock": "api.queue.lock",
     "Member": "config.cluster",

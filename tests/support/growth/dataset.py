@@ -16,7 +16,7 @@ from support.backends import MONGODB, OWNERS, Backend, url_for
 from support.store import Store
 from velocity._core import engine
 from velocity.py.api.queue.catalog import LOCKS
-from velocity.py.api.queue.inspection import STATES
+from velocity.py.api.queue.info import STATES
 
 DAY = 86_400  # seconds: nothing expires or becomes due during a test
 GROUPS = 10

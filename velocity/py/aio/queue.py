@@ -19,7 +19,8 @@ from velocity._core.limits import Limits
 from velocity.py.aio.claims import revocable_claim
 from velocity.py.aio.wrappers import AsyncWrapper, exit_inline, never_inline, writes
 from velocity.py.api.queue.arguments import Seconds, Topics, checked_topics, deadline, integer
-from velocity.py.api.queue.job import Job, JobInfo
+from velocity.py.api.queue.info import JobInfo
+from velocity.py.api.queue.job import Job
 from velocity.py.api.queue.lock import Lock
 from velocity.py.api.queue.queue import Queue
 from velocity.py.runtime.runner import Runner
@@ -221,6 +222,10 @@ class AsyncQueue(AsyncWrapper[Queue]):
     """Make a dead job ready. See `Queue.revive`."""
     purge = never_inline(Queue.purge)
     """Remove the delayed and the ready jobs. See `Queue.purge`."""
+    topics = never_inline(Queue.topics)
+    """Return the topics that have jobs. See `Queue.topics`."""
+    list = never_inline(Queue.list)
+    """Return a page of jobs. See `Queue.list`."""
 
 
 class AsyncLock(_Leased[Lock]):

@@ -10,6 +10,7 @@ from support.growth.cases.collection import Atomic
 from support.growth.counts import LINEAR
 from support.growth.dataset import DAY, Dataset
 from support.waiting import DEADLINE
+from velocity.py.api.queue.info import STATES
 
 
 def claim(d: Dataset) -> velocity.Job:
@@ -64,6 +65,12 @@ CASES = {
     ),
     "Queue.oldest_age": Searching(lambda d: d.queue.oldest_age()),
     "Queue.oldest_age topic": Searching(lambda d: d.queue.oldest_age("default")),
+    "Queue.topics": Searching(lambda d: d.queue.topics()),
+    "Queue.list": Searching(lambda d: all(d.queue.list(state, limit=3) for state in STATES)),
+    "Queue.list next page": Searching(
+        lambda d: all(d.queue.list(limit=3, after=job.cursor) for job in d.prepared),
+        before=lambda d: [d.queue.list(state, limit=1)[0] for state in STATES],
+    ),
     "Queue.cancel": Searching(lambda d: d.queue.cancel(d.prepared), before=put_in_new_topic),
     "Queue.revive": Searching(lambda d: d.queue.revive(d.prepared), before=dead_job),
     "Queue.purge": Searching(lambda d: d.queue.purge(), LINEAR, destructive=True),

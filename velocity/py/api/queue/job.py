@@ -4,60 +4,19 @@ from __future__ import annotations
 
 import math
 import os
-from dataclasses import dataclass
-from datetime import datetime, timedelta
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, Literal, NoReturn
+from typing import TYPE_CHECKING, Any, NoReturn
 
-from velocity._core.document import Document
 from velocity._core.engine import Lease, Renewer, WouldBlock
 from velocity._core.errors import QueryError
 from velocity._core.waiting import steady_clock
-from velocity.py.api.queue.arguments import EPOCH, SECONDS_MIN, Seconds, duration
-from velocity.py.api.queue.store import Claimed, is_held, when_due
+from velocity.py.api.queue.arguments import SECONDS_MIN, Seconds, duration
+from velocity.py.api.queue.store import Claimed, is_held
 
 if TYPE_CHECKING:
     from velocity.py.api.queue.queue import Queue
 
 ERROR_MAX = 10_000  # characters of an exception's description
-
-
-@dataclass(frozen=True)
-class JobInfo:
-    """The state of a job at one moment, as returned by `Queue.get` and `Queue.wait`.
-
-    Attributes:
-        id: The job's id.
-        topic: Its topic.
-        body: The value that was put.
-        priority: Its priority.
-        state: `"delayed"`, `"ready"`, `"held"`, `"done"` or `"dead"`.
-        attempts: The number of claims so far, without those that were released.
-        due: When a delayed job becomes ready, or the lease of a held job ends. In the other states,
-            when the job entered the state.
-        result: The value that was passed to `Job.done`, or None.
-        error: The error of the latest attempt that failed, or None.
-    """
-
-    id: str
-    topic: str
-    body: Any
-    priority: int
-    state: Literal["delayed", "ready", "held", "done", "dead"]
-    attempts: int
-    due: datetime
-    result: Any
-    error: Any
-
-
-def info_of(job: Document, now: int) -> JobInfo:
-    """A job that is due stays delayed or held in its document until a claim makes it ready."""
-    fields = job.to_dict()
-    if fields["state"] in ("delayed", "held") and fields["due"] <= now:
-        fields.update(when_due(job))
-    fields.update(id=job.id, due=EPOCH + timedelta(microseconds=fields["due"] // 1000))
-    named: dict[str, Any] = {name: fields.get(name) for name in JobInfo.__dataclass_fields__}
-    return JobInfo(**named)
 
 
 class Job:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 from velocity._core.errors import QueryError
 from velocity._core.limits import Limits
 from velocity._core.waiting import steady_clock
-from velocity.py.api.queue import inspection
+from velocity.py.api.queue import inspection, listing
 from velocity.py.api.queue.arguments import (
     SECONDS_MIN,
     Seconds,
@@ -25,7 +25,8 @@ from velocity.py.api.queue.arguments import (
     job_fields,
     timing,
 )
-from velocity.py.api.queue.job import Job, JobInfo, job_of_receipt
+from velocity.py.api.queue.info import JobInfo
+from velocity.py.api.queue.job import Job, job_of_receipt
 from velocity.py.api.queue.listener import Listener
 from velocity.py.api.queue.state import Backoff, QueueState, new_job_id
 
@@ -301,6 +302,32 @@ class Queue:
         while removed >= PURGE_BATCH:
             total += (removed := self._state.jobs.delete_where(pending, limit=PURGE_BATCH))
         return total
+
+    def topics(self) -> list[str]:
+        """Return the topics that have jobs in any state, sorted by name."""
+        return listing.topics(self._state.jobs)
+
+    def list(
+        self,
+        state: str | None = None,
+        topic: str | None = None,
+        limit: int = 100,
+        *,
+        after: str | None = None,
+    ) -> list[JobInfo]:
+        """Return a page of jobs, ordered by state, by descending priority and by due time.
+
+        Ready jobs are thus in the order of claims. The pages are not a snapshot: a job that changes
+        between two of them, also by a renewal of its lease, may be listed twice or not at all.
+
+        Args:
+            state: `"delayed"`, `"ready"`, `"held"`, `"done"` or `"dead"`. None lists all, in this
+                order.
+            topic: List only this topic. None lists all.
+            limit: The maximum number of jobs.
+            after: The `cursor` of the last job of the previous page, which need not exist any more.
+        """
+        return listing.page(self._state.store, state, _in_topic(topic), limit, after)
 
 
 def _in_topic(topic: str | None) -> dict[str, str]:

@@ -13,7 +13,7 @@ from velocity._core.errors import NotFoundError
 from velocity._core.suggestions import similar
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.queue.arguments import checked_topic
-from velocity.py.api.queue.job import JobInfo
+from velocity.py.api.queue.info import JobInfo
 from velocity.py.api.queue.queue import Queue
 from velocity.py.cli.common.arguments import Parser
 from velocity.py.cli.common.console import confirm, print_notice
