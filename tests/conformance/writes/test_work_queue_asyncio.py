@@ -9,6 +9,7 @@ import pytest
 import velocity
 from support.queues import HOUR
 from support.waiting import DEADLINE, eventually, run_async
+from velocity.py.aio.arguments import ITEMS_MAX
 from velocity.py.runtime.runner import THREADS_MAX
 
 pytestmark = pytest.mark.needs("atomic")
@@ -42,9 +43,10 @@ def test_a_cancelled_claim_keeps_no_job(scratch):
             await asyncio.to_thread(eventually, lambda: waits)
             idle.cancel()
             await asyncio.wait([idle])
-            assert idle.cancelled() and not waits
+            assert idle.cancelled()
+            await asyncio.to_thread(eventually, lambda: not waits)
             id = await queue.put("a")
-            claiming = asyncio.create_task(queue.claim())
+            claiming = asyncio.create_task(queue.claim_many(ITEMS_MAX + 1))  # in a thread
             await asyncio.sleep(0)
             claiming.cancel()
             await asyncio.wait([claiming])

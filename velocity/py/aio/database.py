@@ -55,6 +55,7 @@ from velocity.py.api.typed.documents import given
 from velocity.py.backup.verify import verify as sync_verify
 from velocity.py.client.remote import RemoteBackend, RemoteCollection
 from velocity.py.config.settings import Config
+from velocity.py.embedded.backend import EmbeddedBackend
 from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.records.enums import Consistency
 from velocity.py.records.results import VerifyReport
@@ -321,6 +322,14 @@ def _database_runner(db: VelocityDB, runner: Runner, loops: LoopPools) -> Runner
     return runner
 
 
+def _queue_runner(db: VelocityDB, runner: Runner) -> Runner:
+    """Return the runner for queues and locks. The core declines their calls that need the disk."""
+    own, backend = Runner(runner), db._backend
+    if isinstance(backend, EmbeddedBackend) and db._transaction_engine and backend.default is None:
+        own.writes_may_wait = db.config.sync_writes
+    return own
+
+
 def _collection_runner(collection: Collection, runner: Runner, loops: LoopPools) -> Runner:
     """Return the runner for a collection, given that of its database."""
     if isinstance(collection, RemoteCollection):
@@ -348,11 +357,12 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
     use the database in an `async with` block.
     """
 
-    __slots__ = ("_entries", "_loops")
+    __slots__ = ("_entries", "_loops", "_queue_runner")
 
     def __init__(self, db: VelocityDB, runner: Runner) -> None:
         self._entries, self._loops = db._entries.by_name, LoopPools()
         super().__init__(db, _database_runner(db, runner, self._loops))
+        self._queue_runner = _queue_runner(db, runner)
         db._backend.prepare_for_tasks()
 
     async def __aenter__(self) -> AsyncVelocityDB:
@@ -566,11 +576,11 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
             consistency=consistency,
             create=create,
         )
-        return AsyncQueue(queue, self._runner, self._handle(queue.jobs))
+        return AsyncQueue(queue, self._queue_runner, self._handle(queue.jobs))
 
     def lock(self, name: str, *, lease: float | timedelta = 30) -> AsyncLock:
         """Return a lock for an `async with` block, without `await`. See `VelocityDB.lock`."""
-        return AsyncLock(self._sync.lock(name, lease=lease), self._runner)
+        return AsyncLock(self._sync.lock(name, lease=lease), self._queue_runner)
 
     list_queues = never_inline(VelocityDB.list_queues)
     """Return the names of all queues. See `VelocityDB.list_queues`."""

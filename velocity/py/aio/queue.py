@@ -1,63 +1,54 @@
 """The job queue and the lock for asyncio.
 
-A call that waits for a job, a lock or a result has a thread of its own, so that it never occupies
-the database's executor. The tasks that wait for the same topics take turns to use one.
+A claim is first tried on the event loop, like the calls of wrappers.py. It never waits for a job on
+the database's executor: waiting tasks share the threads of waiting.py.
 """
 
 from __future__ import annotations
 
-import asyncio
-import threading
 import time
-from collections import deque
-from collections.abc import Awaitable, Callable
-from concurrent.futures import Future
+from asyncio import sleep
 from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from velocity._core.limits import Limits
+from velocity._core.engine import WouldBlock, without_commit_wait
+from velocity.py.aio.arguments import ITEMS_MAX
 from velocity.py.aio.claims import revocable_claim
+from velocity.py.aio.waiting import waiters_of
 from velocity.py.aio.wrappers import AsyncWrapper, exit_inline, never_inline, writes
 from velocity.py.api.queue.arguments import Seconds, Topics, checked_topics, deadline, integer
 from velocity.py.api.queue.info import JobInfo
 from velocity.py.api.queue.job import Job
 from velocity.py.api.queue.lock import Lock
 from velocity.py.api.queue.queue import Queue
+from velocity.py.api.queue.waits import ANY_TOPIC, FINAL, finished_jobs, ready_topics
 from velocity.py.runtime.runner import Runner
 
 if TYPE_CHECKING:
     from velocity.py.aio.database import AsyncCollection
 
 L = TypeVar("L", Job, Lock)
-T = TypeVar("T")
 
 
-def _in_own_thread(call: Callable[..., T], *args: Any) -> Awaitable[T]:
-    outcome: Future[T] = Future()
-    outcome.set_running_or_notify_cancel()
-
-    def run() -> None:
+async def _claim(
+    runner: Runner, queue: Queue, count: int, topics: Topics, lease: Seconds | None, renew: bool
+) -> list[Job]:
+    """Claim jobs that are ready now. If the task is cancelled, release them."""
+    if not (runner.writes_may_wait or runner.barriers) and count <= ITEMS_MAX:
+        runner.calls_left -= 1
+        if runner.calls_left <= 0 and runner.must_yield():
+            await sleep(0)
         try:
-            outcome.set_result(call(*args))
-        except BaseException as error:
-            outcome.set_exception(error)
+            return without_commit_wait(queue._claim, count, topics, 0, lease, renew)
+        except WouldBlock:
+            pass
+    claim = partial(runner.wait, queue._claim, count, topics, 0, lease, renew)
+    return await revocable_claim(claim, undo=partial(runner.wait, _release))
 
-    threading.Thread(target=run, name="velocity-aio-wait", daemon=True).start()
-    return asyncio.wrap_future(outcome)
 
-
-async def _claim(runner: Runner, claim: Callable[[Limits], list[Job]], waits: bool) -> list[Job]:
-    """Run a claim. If the task is cancelled, release the jobs that it got."""
-
-    def release(jobs: list[Job]) -> None:
-        for job in jobs:
-            job.release()
-
-    limits = Limits()
-    run: Callable[..., Awaitable[list[Job]]] = _in_own_thread if waits else runner.wait
-    return await revocable_claim(
-        partial(run, claim, limits), limits.cancel, partial(runner.wait, release)
-    )
+def _release(jobs: list[Job]) -> None:
+    for job in jobs:
+        job.release()
 
 
 def _field(name: str) -> Any:
@@ -116,12 +107,11 @@ class AsyncQueue(AsyncWrapper[Queue]):
     A claim that is cancelled releases any job that it got.
     """
 
-    __slots__ = ("_jobs", "_turns")
+    __slots__ = ("_jobs",)
 
     def __init__(self, queue: Queue, runner: Runner, jobs: AsyncCollection) -> None:
         super().__init__(queue, runner)
         self._jobs = jobs
-        self._turns: dict[Any, deque[asyncio.Future[None]]] = {}  # by event loop and topics
 
     def __repr__(self) -> str:
         return f"<velocity.aio.AsyncQueue {self.name!r}>"
@@ -158,39 +148,13 @@ class AsyncQueue(AsyncWrapper[Queue]):
         renew: bool = True,
     ) -> list[AsyncJob]:
         """Claim the next ready jobs. See `Queue.claim_many`."""
-        count, names, end = (
-            integer("count", count, 1),
-            checked_topics(topics),
-            deadline("wait", wait),
-        )
-
-        def claim(limits: Limits, end: float = 0) -> list[Job]:
-            left = max(0, end - time.monotonic())
-            return self._sync._claim(count, names or None, left, lease, renew, limits)
-
-        jobs = await _claim(self._runner, claim, False)
-        if not jobs and time.monotonic() < end:
-            jobs = await self._claim_in_turn(frozenset(names), partial(claim, end=end), end)
-        return [AsyncJob(job, self._runner) for job in jobs]
-
-    async def _claim_in_turn(
-        self, topics: frozenset[str], claim: Callable[[Limits], list[Job]], end: float
-    ) -> list[Job]:
-        loop = asyncio.get_running_loop()
-        turns, turn = self._turns.setdefault((loop, topics), deque()), loop.create_future()
-        turns.append(turn)
-        try:
-            while turns[0] is not turn:
-                if (left := end - time.monotonic()) <= 0:
-                    return []
-                await asyncio.wait([turn], timeout=min(left, 3600))
-            return await _claim(self._runner, claim, True)
-        finally:
-            turns.remove(turn)
-            if not turns:
-                del self._turns[loop, topics]
-            elif not turns[0].done():
-                turns[0].set_result(None)
+        queue, runner, names = self._sync, self._runner, checked_topics(topics)
+        count, end = integer("count", count, 1), deadline("wait", wait)
+        claim = partial(_claim, runner, queue, count, names or None, lease, renew)
+        if not (jobs := await claim()) and time.monotonic() < end:
+            waiters = waiters_of(queue._state, ready_topics, runner)
+            jobs = await waiters.until(claim, names or [ANY_TOPIC], end)
+        return [AsyncJob(job, runner) for job in jobs]
 
     async def job(self, receipt: str) -> AsyncJob:
         """Return a claimed job by its receipt. See `Queue.job`."""
@@ -198,11 +162,16 @@ class AsyncQueue(AsyncWrapper[Queue]):
 
     async def wait(self, id: str, timeout: Seconds | None = None) -> JobInfo | None:
         """Wait until a job is done or dead. See `Queue.wait`."""
-        limits = Limits()
-        return await revocable_claim(
-            partial(_in_own_thread, self._sync._wait, id, timeout, limits),
-            partial(_in_own_thread, limits.cancel),  # which may free the wait's change stream
-        )
+
+        async def outcome() -> list[JobInfo | None]:
+            job = await self.get(id)
+            return [job] if job is None or job.state in FINAL else []
+
+        end = deadline("timeout", timeout)
+        if not (found := await outcome()) and time.monotonic() < end:
+            waiters = waiters_of(self._sync._state, finished_jobs, self._runner)
+            found = await waiters.until(outcome, [id], end) or await outcome()
+        return found[0] if found else None
 
     put = writes(Queue.put)
     """Add a job. See `Queue.put`."""
@@ -260,9 +229,15 @@ class AsyncLock(_Leased[Lock]):
 
     async def acquire(self, wait: Seconds | None = None, renew: bool = True) -> bool:
         """Acquire the lock. See `Lock.acquire`."""
-        return bool(
-            await _claim(self._runner, partial(self._sync._acquire, wait, renew), wait != 0)
-        )
+        runner, name, end = self._runner, self.name, deadline("wait", wait)
+        queue = await runner.wait(self._sync._queue)
+        claim = partial(_claim, runner, queue, 1, name, None, renew)
+        waiters, may_wait = waiters_of(queue._state, ready_topics, runner), time.monotonic() < end
+        # Otherwise a task that acquires the lock in a loop would starve the waiting ones.
+        jobs = [] if may_wait and name in waiters else await claim()
+        if may_wait and not jobs:
+            jobs = await waiters.until(claim, [name], end)
+        return bool(self._sync._hold(jobs))
 
     release = writes(Lock.release)
     """Release the lock. See `Lock.release`."""

@@ -142,4 +142,5 @@ def _restart_runners() -> None:
         executor.restart()
     for runner in runners:
         runner.barriers.clear()
-        runner.reads_may_wait = True  # a fork reaches the database through a socket, if at all
+        # A fork reaches the database through a socket, if at all.
+        runner.reads_may_wait = runner.writes_may_wait = True

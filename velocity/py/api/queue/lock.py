@@ -88,10 +88,17 @@ class Lock:
     def _acquire(
         self, wait: Seconds | None, renew: bool, limits: Limits | None = None
     ) -> list[Job]:
+        return self._hold(self._queue()._claim(1, self._name, wait, None, renew, limits))
+
+    def _queue(self) -> Queue:
+        """Return the queue of all locks, with this lock's job in it."""
         queue, name = self._locks(), self._name
         if queue._state.jobs.get(name) is None:  # it stays forever, to preserve the fence
             queue.put(None, topic=name, id=name)
-        if jobs := queue._claim(1, name, wait, None, renew, limits):
+        return queue
+
+    def _hold(self, jobs: list[Job]) -> list[Job]:
+        if jobs:
             self._job, self._pid = jobs[0], os.getpid()
         return jobs
 
