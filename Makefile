@@ -19,7 +19,7 @@ quietly = output=$$($(1) 2>&1) || { printf '%s\n' "$$output" >&2; exit 1; }
 # Container images often set this. Each of the tests' many interpreters would recompile the package.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: build demo cluster-demo sharded-demo colonyos-demo test test-all test-sharded test-workers test-integrations conformance handles crash debug asan tsan oldest newest freethreaded coverage analyze fuzz soak replacing procedures upgrade simulate bench lint portability docs wheel sdist clean
+.PHONY: build demo cluster-demo sharded-demo colonyos-demo test test-all test-sharded test-workers test-integrations conformance handles crash debug asan tsan oldest newest freethreaded coverage analyze fuzz soak soak-frameworks replacing procedures upgrade simulate bench lint portability docs wheel sdist clean
 
 build: $(BUILT)
 
@@ -158,6 +158,10 @@ fuzz: build
 # Runs an hour of mixed load in each storage mode, by default. See docs/internals/testing.md.
 soak: build $(VENV)/.test
 	MALLOC_ARENA_MAX=1 PYTHONPATH=tests $(PY) -m support.soak $(ARGS)
+
+# Restarts and kills gunicorn and each framework's workers for 30 minutes. See docs/internals/testing.md.
+soak-frameworks: build $(VENV)/.test
+	PYTHONPATH=tests $(PY) -m support.sites $(ARGS)
 
 # Kills and replaces cluster nodes for ten minutes. Requires Go. See docs/internals/testing.md.
 replacing: build $(VENV)/.test build/porcupine

@@ -1,0 +1,1 @@
+"""The soak test of the frameworks: sites on gunicorn, under rolling restarts and kills."""
