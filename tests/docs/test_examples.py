@@ -24,6 +24,7 @@ NEEDED = {
     "docs/guides/typed-collections.md": "pydantic",
     "docs/integrations/fastapi.md": "fastapi",
     "docs/integrations/apscheduler.md": "apscheduler",
+    "docs/integrations/celery.md": "celery",
     "docs/integrations/huey.md": "huey",
     "docs/integrations/django.md": "django_tasks",
 }

@@ -142,3 +142,12 @@ def test_fastapi_workers_start_together(example):
 
     names = example.race(lambda: run_async(work()), rounds=2)
     assert sorted(names) == list(velocity.open("data")["links"])
+
+
+@pytest.mark.races("docs/integrations/celery.md#exactly-once-effects")
+def test_repeated_celery_tasks_apply_each_deposit_once(example):
+    pytest.importorskip("celery")
+    step = example.prepare("for id in")
+    example["app"].finalize()  # as a worker does before it starts its threads
+    example.race(step)
+    assert example["accounts"]["ada"]["balance"] == 60

@@ -6,7 +6,7 @@ import contextlib
 import hashlib
 import importlib
 import sys
-from datetime import datetime, timezone
+from datetime import datetime, timedelta, timezone
 
 import pytest
 
@@ -193,6 +193,37 @@ def test_an_outage_of_the_broker_does_not_fail_a_chord(app, url):
     app.backend.mark_as_done("part", 1, Context(id="part", group="group", chord=callback))
     assert result.state == "PENDING"
     assert counted(database(url).queue("celery_messages")) == {"ready": 1}
+
+
+def finish_part(app, index):
+    request = Context(id=str(index), group="group", group_index=index, chord=app.tasks["note"].s())
+    app.backend.mark_as_done(request.id, index, request)
+
+
+def test_a_chord_continues_after_its_results_have_expired(app, url):
+    app.conf.result_expires = 0.05
+    app.backend.set_chord_size("group", 2)
+    finish_part(app, 0)
+    eventually(lambda: not list(database(url)["celery_results"].scan()))
+    finish_part(app, 1)
+    with app.connection() as connection:
+        assert connection.SimpleQueue("celery").get_nowait().payload[0] == [[0, 1]]
+    eventually(lambda: not list(database(url)["celery_chords"].scan()))
+
+
+@pytest.mark.parametrize("age", [{"$inc": {"renewed": -HOUR}}, {"$unset": {"renewed": 1}}])
+def test_the_parts_of_a_chord_are_renewed_once_in_each_time_to_live(app, url, age):
+    app.conf.result_chord_expires = HOUR
+    app.backend.set_chord_size("group", 100)
+    for index in range(60):
+        finish_part(app, index)
+    chords, now = database(url)["celery_chords"], datetime.now(timezone.utc)
+    chords.update(app.backend.get_key_for_chord("group"), age)
+    finish_part(app, 60)
+    finish_part(app, 61)
+    _, *parts = chords.scan()
+    assert max(part.version for part in parts) == 2
+    assert min(part.expires for part in parts) > now + timedelta(hours=2, milliseconds=-1)
 
 
 def test_a_scheduler_rejects_another_broker(app):

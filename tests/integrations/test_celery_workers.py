@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import itertools
 import json
 import subprocess
@@ -15,45 +14,15 @@ pytest.importorskip("celery")
 
 from celery import chord
 
-from support.celery_app import application
+from support.celery_site import Site, outcome
 from support.cluster.deployment import ROOT, Deployment, environment_for, retried
 from support.processes.programs import Program
 from support.queues import HOUR, counted
-from support.schedulers import events, kill_group, open_gate, running
+from support.schedulers import kill_group, open_gate, running
 from support.waiting import DEADLINE, attempts, eventually
 from velocity.py.integrations.databases import database
 
 pytestmark = pytest.mark.slow
-
-
-class Site(contextlib.ExitStack):
-    """The processes of one application."""
-
-    def __init__(self, directory, lease, url=None):
-        super().__init__()
-        self.directory, self.lease = directory, lease
-        self.url = url or f"velocity://{directory}/db?timeout={DEADLINE}"
-
-    @property
-    def events(self):
-        return events(self.directory)
-
-    def start(self, *arguments, lease=None):
-        ready, settings = self.events["ready"], (self.directory, self.url, lease or self.lease)
-        program = self.enter_context(running("support.celery_app", *settings, *arguments))
-        eventually(lambda: self.events["ready"] > ready or program.poll() is not None)
-        assert program.returncode is None
-        return program
-
-    def worker(self, name, *arguments, lease=None):
-        return self.start("worker", "-c2", f"--hostname={name}", *arguments, lease=lease)
-
-    def connect(self):
-        """Open the database in this process, and return the application's tasks."""
-        self.app = self.enter_context(application(self.directory, self.url, self.lease))
-        self.db = database(self.url)
-        self.messages = self.db.queue("celery_messages")
-        return self.app.tasks
 
 
 def growing_leases(tmp_path):
@@ -62,10 +31,6 @@ def growing_leases(tmp_path):
     for number, _ in enumerate(attempts(lambda: f"the last attempt had {site.events}")):
         (directory := tmp_path / str(number)).mkdir()
         yield (site := Site(directory, 0.5 * 2**number))
-
-
-def outcome(result):
-    return result.get(timeout=DEADLINE)
 
 
 @pytest.mark.parametrize("pool", ["prefork", "threads", "solo"])
@@ -118,6 +83,26 @@ def test_a_callback_runs_once_if_the_task_that_has_sent_it_is_repeated(tmp_path)
         eventually(lambda: not counted(site.messages, "callbacks"))
     assert site.events["stored"] > 1
     assert site.events["callback"] == 1
+
+
+@pytest.mark.parametrize("pool", ["prefork", "threads", "solo"])
+def test_only_the_task_that_crashes_its_worker_is_dead(tmp_path, pool):
+    with Site(tmp_path, HOUR) as site:
+        tasks = site.connect(broker_transport_options={"lease": 3, "max_attempts": 2})
+        tasks["crash"].delay(times=100)
+        healthy = [tasks["note"].delay(number, seconds=0.3) for number in range(3)]
+        site.supervise(lambda: set(counted(site.messages, "celery")) == {"dead"}, f"--pool={pool}")
+        assert [each.result for each in healthy] == [0, 1, 2]
+        assert site.events["crash"] == 2
+
+
+def test_a_task_is_revoked_while_no_worker_runs(tmp_path):
+    with Site(tmp_path, HOUR) as site:
+        result = site.connect()["note"].delay("revoked")
+        result.revoke()
+        site.worker("worker")
+        eventually(result.ready)
+        assert (result.state, site.events["revoked"]) == ("REVOKED", 0)
 
 
 def senders(site, entry):
@@ -190,12 +175,14 @@ def test_a_worker_and_a_beat_on_a_cluster_whose_leader_is_killed(tmp_path):
         url = f"velocity://{','.join(cluster.addresses.values())}?timeout={DEADLINE}"
         with Site(tmp_path, 30, url) as site:
             tasks = retried(site.connect)
+            retried((revoked := tasks["note"].delay("revoked")).revoke)
             site.worker("worker")
             joined = chord([tasks["note"].s("a"), tasks["long"].s()], tasks["callback"].s())()
             eventually(lambda: site.events["long"])
             cluster.kill(cluster.leader())
             open_gate(tmp_path)
             assert outcome(joined) == ["a", "finished"]
+            assert revoked.state == "REVOKED"
             site.start("beat")
             eventually(lambda: retried(lambda: senders(site, "daily")))
 

@@ -6,16 +6,20 @@
 from __future__ import annotations
 
 import contextlib
+import json
 import logging
 import os
+import signal
 import sys
+import time
 from datetime import datetime, timezone
+from pathlib import Path
 
 import kombu.pools
 from celery import Celery, Task, signals
 from celery.beat import BeatLazyFunc
 
-from support.schedulers import hold, record
+from support.schedulers import events, hold, record
 from support.waiting import DEADLINE
 from velocity.py.integrations.databases import database
 
@@ -32,13 +36,18 @@ def create(directory, url, lease):
         task_acks_late=True,
         beat_scheduler="velocity.celery:Scheduler",
     )
+    if url.startswith("redis:"):
+        app.conf.update(broker_transport=None, result_backend=url)
+    if (settings := Path(directory, "settings.json")).exists():
+        app.conf.update(json.loads(settings.read_text()))
 
     class HeldBeforeItsAcknowledgement(Task):
         def after_return(self, *arguments):
             hold(directory, "stored")
 
     @app.task(name="note", shared=False)
-    def note(event=None):
+    def note(event=None, seconds=0):
+        time.sleep(seconds)
         record(directory, event)
         return event
 
@@ -46,6 +55,12 @@ def create(directory, url, lease):
     def long():
         hold(directory, "long")
         return "finished"
+
+    @app.task(name="crash", shared=False)
+    def crash(times, whole_worker=True):
+        if events(directory)["crash"] < times:
+            record(directory, "crash")
+            os.kill(-os.getpgrp() if whole_worker else os.getpid(), signal.SIGKILL)
 
     @app.task(name="unacknowledged", shared=False, base=HeldBeforeItsAcknowledgement)
     def unacknowledged():
@@ -62,7 +77,8 @@ def create(directory, url, lease):
 @contextlib.contextmanager
 def application(directory, url, lease):
     """The application in the test's process. Its connections and its database end with it."""
-    with database(url), create(directory, url, lease) as app:
+    db = contextlib.nullcontext() if url.startswith("redis:") else database(url)
+    with db, create(directory, url, lease) as app:
         try:
             yield app
         finally:
@@ -83,12 +99,16 @@ def main(directory, url, lease, *arguments):
     def ready(**details):
         record(directory, "ready")
 
+    def discarded(**details):
+        record(directory, "discarded")
+
     def note_outage(entry):
         if "unavailable" in entry.msg:
             record(directory, f"outage in {arguments[0]}")
         return True
 
     signals.worker_ready.connect(ready)
+    signals.task_revoked.connect(discarded)
     signals.beat_init.connect(ready)
     logging.getLogger("velocity.celery").addFilter(note_outage)
     app.set_current()

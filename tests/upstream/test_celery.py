@@ -5,9 +5,7 @@ Their tasks record what they do in a Redis server, which is neither the broker n
 
 from __future__ import annotations
 
-import contextlib
 import os
-import shutil
 import subprocess
 import sys
 from collections import Counter
@@ -18,9 +16,8 @@ import pytest
 
 from support.cluster.clusters import free_ports
 from support.manual import ROOT
-from support.processes.programs import Program
+from support.redis_server import redis_server, requires_redis
 from support.upstream import source_of
-from support.waiting import attempts
 
 pytest.importorskip("celery")
 pytest.importorskip("redis")
@@ -57,19 +54,6 @@ EXPLAINED = {
     ),
     "test_error_propagates_from_chord": "Celery expects it to fail with Redis, too",
 }
-
-
-@contextlib.contextmanager
-def redis_server(directory, port):
-    command = ["redis-server", "--bind", "127.0.0.1", "--port", str(port), "--save", ""]
-    with Program(command, cwd=directory, stdout=subprocess.PIPE, text=True) as server:
-        for _ in attempts():
-            line = server.stdout.readline()
-            assert line, "redis-server has exited"
-            if "Ready to accept connections" in line:
-                break
-        yield
-        server.kill()
 
 
 def run_suite(directory, redis_port, tests, shard=0, shards=1):
@@ -114,7 +98,7 @@ def unexplained(outcomes):
     return [id for id in failed if id.partition("[")[0].rpartition("::")[2] not in EXPLAINED]
 
 
-@pytest.mark.skipif(shutil.which("redis-server") is None, reason="requires redis-server")
+@requires_redis
 @pytest.mark.timeout(2 * TIMEOUT)
 def test_the_suite_of_celery(tmp_path):
     source_of("celery")  # downloads it once, for all shards

@@ -10,6 +10,7 @@ from typing import Any
 from celery import beat
 
 import velocity
+from velocity.py.integrations.celery import framework
 from velocity.py.integrations.celery.outbox import OUTAGES, Outbox
 from velocity.py.integrations.celery.storage import RUNS, collection
 from velocity.py.integrations.celery.transport import Transport
@@ -45,7 +46,7 @@ class Scheduler(beat.Scheduler):  # type: ignore[misc]
                 "velocity.celery:Scheduler requires a velocity:// broker, got the transport "
                 f"{transport.driver_name!r}. Change broker_url or beat_scheduler"
             )
-        self._ensure_connected()
+        framework.connect_scheduler(self)
         return self.connection.transport.broker
 
     def tick(self, *args: Any, **kwargs: Any) -> float:
@@ -88,7 +89,8 @@ class Scheduler(beat.Scheduler):  # type: ignore[misc]
             if last.tzinfo is not None:  # a crontab reads its fields
                 last = last.astimezone(entry.default_now().tzinfo)
             entry.last_run_at, entry.total_run_count = last, run["total_run_count"]
-        self._heap, self._loaded = None, True
+        framework.reset_due_times(self)
+        self._loaded = True
 
     def _id(self, entry: Any) -> str:
         return f"{self.app.main}/{entry.name}"

@@ -5,17 +5,20 @@ from __future__ import annotations
 import contextlib
 import logging
 import os
+from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any
 
 import velocity
 from velocity.py.integrations.celery.bindings import Bindings
+from velocity.py.integrations.celery.ordering import STRATEGIES
+from velocity.py.integrations.celery.revocations import Revocations
 from velocity.py.integrations.celery.storage import MESSAGES, masked
 from velocity.py.integrations.databases import database
 
 logger = logging.getLogger("velocity.celery")
 
-MAILBOX = ".pidbox"  # ends the name of the queue in which a worker receives commands
+MAILBOX = ".pidbox"  # ends the names of the exchanges and queues for commands and their replies
 LEASE = 30  # seconds
 MAX_ATTEMPTS = 20
 BINDING_TTL = 60  # seconds
@@ -26,6 +29,7 @@ TEMPORARY_MESSAGE_TTL = 86400  # seconds; nobody empties the temporary queue of 
 class Declaration:
     """The properties of a queue."""
 
+    topic: str
     temporary: bool = False  # its bindings expire after the connection has ended
     exclusive: bool = False  # it begins empty, and is deleted with the connection
     message_ttl: float | None = None
@@ -63,38 +67,58 @@ class Broker:
         self.lease = options.get("lease", LEASE)
         self.max_attempts = options.get("max_attempts", MAX_ATTEMPTS)
         self.messages = self.db.queue(MESSAGES, lease=self.lease, max_attempts=self.max_attempts)
+        self.unlimited_messages = self.db.queue(MESSAGES, lease=self.lease, max_attempts=None)
+        self.queue_order = _queue_order(options.get("queue_order_strategy") or STRATEGIES[0])
+        self.revocations = Revocations(self.db)
         self.bindings = Bindings(self.db, _binding_ttl(options.get("binding_ttl", BINDING_TTL)))
         self._declared: dict[str, Declaration] = {}
+        self._id = os.urandom(6).hex()
 
     @property
     def inherited(self) -> bool:
         """Whether this is a forked child, which leaves the messages and queues to its parent."""
         return os.getpid() != self._pid
 
+    def is_last_attempt(self, job: velocity.Job) -> bool:
+        return bool(self.max_attempts and job.attempts >= self.max_attempts)
+
+    def release(self, jobs: Iterable[velocity.Job]) -> None:
+        """Return jobs to the queue. Without a database, they return when their leases end."""
+        if not self.inherited:
+            with contextlib.suppress(velocity.UnavailableError, velocity.DatabaseClosedError):
+                for job in jobs:
+                    job.release()
+
     def declare(self, queue: str, exclusive: bool, auto_delete: bool, arguments: Any) -> None:
-        # Older versions of Celery do not declare a worker's mailbox as exclusive.
-        exclusive = exclusive or (auto_delete and queue.endswith(MAILBOX))
+        topic = queue
+        if auto_delete and queue.endswith(MAILBOX):
+            # During a restart, two workers have the same name. Each must receive every command.
+            topic, exclusive = f"{self._id}.{queue}", True
         temporary = exclusive or auto_delete
         ttl: float | None = TEMPORARY_MESSAGE_TTL if temporary else None
         if (milliseconds := (arguments or {}).get("x-message-ttl")) is not None:
             ttl = milliseconds / 1000
         if exclusive and queue not in self._declared:
-            self.messages.purge(queue)  # such as a shutdown command for a killed predecessor
-        self._declared[queue] = Declaration(temporary, exclusive, ttl)
+            self.messages.purge(topic)  # the messages for a killed predecessor
+        self._declared[queue] = Declaration(topic, temporary, exclusive, ttl)
 
     def declaration(self, queue: str) -> Declaration:
-        return self._declared.get(queue) or Declaration()
+        return self._declared.get(queue) or Declaration(queue)
+
+    def topic(self, queue: str) -> str:
+        return self.declaration(queue).topic
 
     def route(self, exchange: str, key: str) -> dict[str, float | None]:
-        """Return the queues that receive a message, each with its time to live for messages."""
+        """Return the topics that receive a message, each with its time to live for messages."""
         if exchange:
             return self.bindings.route(exchange, key)
-        return {key: self.declaration(key).message_ttl}
+        return {self.topic(key): self.declaration(key).message_ttl}
 
     def delete(self, queue: str) -> None:
+        topic = self.topic(queue)
         self._declared.pop(queue, None)
-        self.bindings.remove(queue=queue)
-        self.messages.purge(queue)
+        self.bindings.remove(queue=topic)
+        self.messages.purge(topic)
 
     def close(self) -> None:
         if self.inherited:
@@ -105,6 +129,15 @@ class Broker:
             for queue, declaration in list(self._declared.items()):
                 if declaration.exclusive:
                     self.delete(queue)
+
+
+def _queue_order(value: Any) -> str:
+    if value in STRATEGIES:
+        return str(value)
+    logger.warning(
+        "queue_order_strategy must be one of %s, got %.80r. Using the first", STRATEGIES, value
+    )
+    return STRATEGIES[0]
 
 
 def _binding_ttl(value: Any) -> float:

@@ -2,11 +2,8 @@
 
 from __future__ import annotations
 
-import contextlib
 import logging
-import os
-import time
-from collections import deque
+import uuid
 from collections.abc import Callable
 from functools import partial
 from typing import Any
@@ -14,13 +11,14 @@ from typing import Any
 from kombu.transport import base, virtual
 
 import velocity
-from velocity.py.integrations.celery.broker import Broker, report_outage
-from velocity.py.integrations.celery.messages import Message, job_of, message_of
+from velocity.py.integrations.celery import framework
+from velocity.py.integrations.celery.broker import MAILBOX, Broker, report_outage
+from velocity.py.integrations.celery.messages import Message, job_of, message_of, new_tag
 from velocity.py.integrations.celery.outbox import publish
+from velocity.py.integrations.celery.prefetch import REJECTED, Prefetch
 
 logger = logging.getLogger("velocity.celery")
 
-CLAIM_MAX = 100  # messages in one claim
 UNCONFIRMED = "velocity_unconfirmed"  # a property: the tag of a publish that kombu may retry
 
 
@@ -38,8 +36,9 @@ class QoS(virtual.QoS):  # type: ignore[misc]
         self._settle(delivery_tag, self._requeue if requeue else velocity.Job.done)
 
     def _requeue(self, job: velocity.Job) -> bool:
-        held = job.retry(error="the consumer rejected the message")
-        if held and job.attempts >= (self.channel.broker.max_attempts or float("inf")):
+        if not self.channel.broker.is_last_attempt(job):
+            return job.retry(error=REJECTED)
+        if held := job.fail(REJECTED):
             logger.error(
                 "message %s in queue %r is dead after %d attempts", job.id, job.topic, job.attempts
             )
@@ -50,16 +49,18 @@ class QoS(virtual.QoS):  # type: ignore[misc]
             return
         was_full = not self.can_consume()
         super().ack(delivery_tag)
+        unblocked = self.channel.prefetch.settled(delivery_tag)
         if (transport := self.channel.connection) is not None:
-            if was_full:
+            if was_full or unblocked:
                 transport.dispatcher.wake()
             transport.dispatcher.run(partial(_settle_or_warn, job, settle))
 
     def restore_unacked(self) -> list[Any]:
-        jobs, self.jobs = list(self.jobs.values()), {}
-        self._flush()
-        self._delivered.clear()
-        self.channel.release(jobs)
+        jobs, self.jobs = self.jobs, {}
+        for delivery_tag in jobs:
+            super().ack(delivery_tag)
+            self.channel.prefetch.settled(delivery_tag)
+        self.channel.broker.release(jobs.values())
         return []
 
 
@@ -83,7 +84,7 @@ class Channel(virtual.Channel):  # type: ignore[misc]
     def __init__(self, connection: Any, **kwargs: Any) -> None:
         super().__init__(connection, **kwargs)
         self.broker: Broker = connection.broker
-        self.claimed: deque[velocity.Job] = deque()  # not delivered yet
+        self.prefetch = Prefetch(self.broker, self._decode)
         self._subscribers: dict[str, tuple[str, bool, Callable[[Any], object]]] = {}  # by tag
 
     # --- queues and bindings ---
@@ -91,20 +92,19 @@ class Channel(virtual.Channel):  # type: ignore[misc]
     def prepare_queue_arguments(self, arguments: Any, **options: Any) -> Any:
         return base.to_rabbitmq_queue_arguments(arguments, **options)
 
-    def _new_queue(
+    def queue_declare(
         self,
-        queue: str,
+        queue: str | None = None,
+        passive: bool = False,
         exclusive: bool = False,
         auto_delete: bool = False,
         arguments: Any = None,
-        **kwargs: Any,
-    ) -> None:
-        self.broker.declare(queue, exclusive, auto_delete, arguments)
-
-    def queue_declare(self, queue: str | None = None, passive: bool = False, **kwargs: Any) -> Any:
-        if passive and queue:  # leaves the properties as they are
-            return virtual.base.queue_declare_ok_t(queue, self._size(queue), 0)
-        return super().queue_declare(queue, passive, **kwargs)
+        **_: Any,
+    ) -> Any:
+        queue = queue or f"amq.gen-{uuid.uuid4()}"
+        if not passive:
+            self.broker.declare(queue, exclusive, auto_delete, arguments)
+        return virtual.base.queue_declare_ok_t(queue, self._counts(queue)["ready"], 0)
 
     def queue_bind(
         self, queue: str, exchange: str = "", routing_key: str = "", *args: Any, **kwargs: Any
@@ -113,14 +113,14 @@ class Channel(virtual.Channel):  # type: ignore[misc]
         kind, declaration = self.typeof(exchange), self.broker.declaration(queue)
         _, pattern, _ = kind.prepare_bind(queue, exchange, key, None)
         binding = {"exchange": exchange, "type": kind.type, "key": key, "pattern": pattern}
-        binding.update(queue=queue, message_ttl=declaration.message_ttl)
+        binding.update(queue=declaration.topic, message_ttl=declaration.message_ttl)
         self.broker.bindings.add(binding, declaration.temporary)
 
     def queue_unbind(
         self, queue: str, exchange: str = "", routing_key: str = "", *args: Any, **kwargs: Any
     ) -> None:
-        exchange = exchange or "amq.direct"
-        self.broker.bindings.remove(exchange=exchange, key=routing_key or "", queue=queue)
+        exchange, topic = exchange or "amq.direct", self.broker.topic(queue)
+        self.broker.bindings.remove(exchange=exchange, key=routing_key or "", queue=topic)
 
     def get_table(self, exchange: str) -> list[tuple[str, str | None, str]]:
         return [(b["key"], b["pattern"], b["queue"]) for b in self.broker.bindings.of(exchange)]
@@ -128,31 +128,29 @@ class Channel(virtual.Channel):  # type: ignore[misc]
     def queue_delete(
         self, queue: str, if_unused: bool = False, if_empty: bool = False, **kwargs: Any
     ) -> None:
-        if not (if_empty and any(self.broker.messages.counts(queue).values())):
+        if not (if_empty and any(self._counts(queue).values())):
             self.broker.delete(queue)
 
     def exchange_delete(self, exchange: str, *args: Any, **kwargs: Any) -> None:
         self.broker.bindings.remove(exchange=exchange)
         self.state.exchanges.pop(exchange, None)
 
-    def _size(self, queue: str) -> int:
-        return self.broker.messages.counts(queue)["ready"]
+    def queue_purge(self, queue: str, **_: Any) -> int:
+        return self.broker.messages.purge(self.broker.topic(queue))
 
-    def _purge(self, queue: str) -> int:
-        return self.broker.messages.purge(queue)
+    def _counts(self, queue: str) -> dict[str, int]:
+        return self.broker.messages.counts(self.broker.topic(queue))
 
     # --- publishing ---
 
-    def _next_delivery_tag(self) -> str:
-        return f"{time.time_ns():016x}{os.urandom(8).hex()}"
-
     def basic_publish(self, message: Message, exchange: str, routing_key: str, **_: Any) -> None:
         broker, properties = self.broker, message["properties"]
-        unconfirmed = properties.pop(UNCONFIRMED, None)
-        self._inplace_augment_message(message, exchange, routing_key)
-        tag = unconfirmed or properties["delivery_tag"]
-        priority = self._get_message_priority(message)
+        tag = properties["delivery_tag"] = properties.pop(UNCONFIRMED, None) or new_tag()
+        properties["delivery_info"].update(exchange=exchange, routing_key=routing_key)
+        priority = framework.priority_of(self, message)
         try:
+            if exchange and exchange.endswith(MAILBOX) and not routing_key:  # a reply has a key
+                broker.revocations.record(message)
             queues = broker.route(exchange, routing_key or "")
             if not queues and self.deadletter_queue:
                 queues = {self.deadletter_queue: None}
@@ -175,19 +173,17 @@ class Channel(virtual.Channel):  # type: ignore[misc]
         consumer_tag: str,
         **_: Any,
     ) -> None:
-        self._subscribers[consumer_tag] = queue, no_ack, callback
-        self.connection.dispatcher.subscribe(self, self._queues())
+        self._subscribers[consumer_tag] = self.broker.topic(queue), no_ack, callback
+        self.connection.dispatcher.subscribe(self, set(self._topics()))
 
     def basic_cancel(self, consumer_tag: str) -> None:
         if self._subscribers.pop(consumer_tag, None) is None:
             return
-        queues, claimed = self._queues(), self.claimed
-        self.claimed = deque(job for job in claimed if job.topic in queues)
-        self.connection.dispatcher.subscribe(self, queues)
-        self.release([job for job in claimed if job.topic not in queues])
+        self.connection.dispatcher.subscribe(self, set(self._topics()))
+        self.prefetch.retain(self._topics())
 
-    def _queues(self) -> set[str]:
-        return {queue for queue, _, _ in self._subscribers.values()}
+    def _topics(self) -> list[str]:
+        return list(dict.fromkeys(topic for topic, _, _ in self._subscribers.values()))
 
     def basic_qos(self, *args: Any, **kwargs: Any) -> None:
         super().basic_qos(*args, **kwargs)
@@ -198,17 +194,17 @@ class Channel(virtual.Channel):  # type: ignore[misc]
         self.connection.dispatcher.wake()
 
     def basic_get(self, queue: str, no_ack: bool = False, **_: Any) -> Any:
-        while (job := self.broker.messages.claim(queue)) is not None:
-            if (message := self._accept(job, no_ack)) is not None:
+        while (job := self.broker.messages.claim(self.broker.topic(queue))) is not None:
+            if (message := self._decode(job)) is not None and self._accept(job, message, no_ack):
                 return message
         return None
 
+    def can_consume(self) -> bool:
+        return self.qos.can_consume() and not self.prefetch.blocked
+
     def claim(self) -> None:
-        """Claim as many messages as the prefetch limit allows, unless some are undelivered."""
-        room = self.qos.can_consume_max_estimate()
-        if room != 0 and self._subscribers and not self.claimed:
-            count = min(room or CLAIM_MAX, CLAIM_MAX)
-            self.claimed.extend(self.broker.messages.claim_many(count, self._queues()))
+        """Prepare the next messages for `deliver`."""
+        self.prefetch.claim(self._topics(), self.qos)
 
     def deliver(self) -> bool | None:
         """Pass the next claimed message to its consumer.
@@ -216,40 +212,38 @@ class Channel(virtual.Channel):  # type: ignore[misc]
         Returns:
             Whether that consumer acknowledges its messages, or None if nothing was delivered.
         """
-        while self.claimed and self.qos.can_consume():
-            job = self.claimed.popleft()
+        while self.qos.can_consume() and (claim := self.prefetch.take()) is not None:
+            job = claim.job
             _, no_ack, callback = next(s for s in self._subscribers.values() if s[0] == job.topic)
-            if (message := self._accept(job, no_ack)) is not None:
-                callback(message)
+            if self._accept(job, claim.message, no_ack):
+                if not no_ack:
+                    self.prefetch.hold(claim)
+                callback(claim.message)
                 return not no_ack
         return None
 
-    def _accept(self, job: velocity.Job, no_ack: bool) -> Any:
-        """Return the message of a job, or None if it must not be delivered."""
-        if job.lost:  # the process was stopped, and another one may have the message
-            return None
+    def _decode(self, job: velocity.Job) -> Any:
+        """Return the message of a job, or None if it is invalid."""
         try:
-            message = self.Message(message_of(job), channel=self)
+            return self.Message(message_of(job), channel=self)
         except ValueError as error:
             logger.error("%s. It is now dead", error)
             job.fail(error)
             return None
+
+    def _accept(self, job: velocity.Job, message: Any, no_ack: bool) -> bool:
+        """Record a delivery. Return False if the message must not be delivered."""
+        if job.lost:  # the process was stopped, and another one may have the message
+            return False
         if no_ack:
-            return message if job.done() else None
+            return job.done()
         self.qos.jobs[message.delivery_tag] = job
         self.qos.append(message, message.delivery_tag)
-        return message
-
-    def release(self, jobs: list[velocity.Job]) -> None:
-        """Return jobs to the queue. Without a database, they return when their leases end."""
-        if not self.broker.inherited:
-            with contextlib.suppress(velocity.UnavailableError, velocity.DatabaseClosedError):
-                for job in jobs:
-                    job.release()
+        return True
 
     def close(self) -> None:
         if not self.closed:
-            claimed, self.claimed, self._subscribers = list(self.claimed), deque(), {}
+            self._subscribers = {}
             self.connection.dispatcher.subscribe(self, set())
-            super().close()  # releases the delivered messages, which are the older ones
-            self.release(claimed)
+            super().close()  # releases the delivered messages
+            self.prefetch.retain(())

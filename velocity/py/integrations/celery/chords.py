@@ -3,13 +3,18 @@
 One transaction stores a task's result, records the task as a part of the chord and, if it is the
 last, enqueues the callback. Parts are stored by task id, so a task that runs twice counts once. A
 callback for another broker is published before the commit: it can be repeated, but not lost.
+
+The state of an unfinished chord expires if no task finishes for one time to live. Its other
+documents last twice as long, so it suffices to renew them once in each time to live.
 """
 
 from __future__ import annotations
 
 import logging
 import math
+import time
 from collections.abc import Callable, Mapping, Sequence
+from itertools import islice
 from typing import TYPE_CHECKING, Any
 
 from celery import maybe_signature, states
@@ -29,6 +34,14 @@ Write = tuple[str, dict[str, Any], float | None]  # the id, fields and time to l
 State = dict[str, Any]
 
 NEW: State = {"run": 0, "size": None, "added": 0, "count": 0, "joined": False}
+IDLE_MIN = 7 * 86400  # seconds for which a chord waits for its next task, by default
+RENEWAL_BATCH = 50  # documents
+
+
+def _idle_limit(backend: ResultBackend) -> float | None:
+    if (configured := backend.app.conf.get("result_chord_expires")) is not None:
+        return float(backend.prepare_expires(configured)) or None
+    return max(float(backend.expires), IDLE_MIN) if backend.expires else None
 
 
 class Chord:
@@ -42,7 +55,8 @@ class Chord:
         self._backend, self._db = backend, backend.database
         self._documents = collection(self._db, CHORDS)
         self._id: str = backend.get_key_for_chord(group_id)
-        self._ttl = getattr(backend, "chord_expires", backend.expires) or None
+        self._ttl = _idle_limit(backend)
+        self._part_ttl = self._ttl and 2 * self._ttl
 
     def _prefix(self, state: State) -> str:
         return f"{self._id}/{state['run']}/"
@@ -55,7 +69,8 @@ class Chord:
                 state.update(NEW, run=state["run"] + 1)
             if nested_header is not None and not state["joined"]:
                 structure = self._backend.encode(nested_header.as_tuple())
-                tx.put(CHORDS, f"{self._prefix(state)}header", {"value": structure}, ttl=self._ttl)
+                id = f"{self._prefix(state)}header"
+                tx.put(CHORDS, id, {"value": structure}, ttl=self._part_ttl)
 
         self._change(begin)
 
@@ -75,7 +90,7 @@ class Chord:
                 state["count"] += 1
                 part = {"order": [index, state["count"]], "outcome": outcome}
                 if state["size"] is None or state["count"] < state["size"] + state["added"]:
-                    tx.put(CHORDS, id, part, ttl=self._ttl)
+                    tx.put(CHORDS, id, part, ttl=self._part_ttl)
                 else:
                     state["joined"] = True
                     self._join(tx, state, request, part, writes)
@@ -86,15 +101,24 @@ class Chord:
         if state["joined"]:  # the state remains, so that repeated tasks are ignored
             prefix = self._prefix(state)
             self._documents.delete_where({"_id": {"$gt": prefix, "$lt": f"{prefix}~"}})
+        elif self._ttl and time.time() > state.get("renewed", 0) + self._ttl:
+            self._renew(state)
+
+    def _renew(self, state: State) -> None:
+        now, documents = time.time(), self._documents.scan(self._prefix(state))
+        while batch := [(each.id, each.to_dict()) for each in islice(documents, RENEWAL_BATCH)]:
+            self._documents.put_many(batch, ttl=self._part_ttl)
+        self._change(lambda tx, state: state.update(renewed=now))
 
     def _change(self, change: Callable[[velocity.Transaction, State], None]) -> State:
         """Change the state in a transaction, and return it."""
 
         def attempt(tx: velocity.Transaction) -> State:
-            before = dict(tx.get(CHORDS, self._id, NEW))
+            before = dict(tx.get(CHORDS, self._id, {**NEW, "renewed": time.time()}))
             change(tx, state := dict(before))
             if state != before:
-                tx.put(CHORDS, self._id, state, ttl=self._ttl)
+                ttl = (state["joined"] and self._backend.expires) or self._ttl
+                tx.put(CHORDS, self._id, state, ttl=ttl)
             return state
 
         return self._db.run_transaction(attempt, timeout=None)
@@ -115,7 +139,9 @@ class Chord:
         callback, outbox = maybe_signature(request.chord, app=self._backend.app), Outbox(self._db)
         try:
             if len(parts) < state["count"]:
-                raise ChordError("Results of the header have expired. Increase result_expires")
+                raise ChordError(
+                    "Results of the header have expired. Increase result_chord_expires"
+                )
             values = self._values(parts, header)
             with outbox.collecting():
                 callback.delay(values)

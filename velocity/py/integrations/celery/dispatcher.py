@@ -108,7 +108,9 @@ class Dispatcher:
         with selectors.DefaultSelector() as selector:
             selector.register(self._wakeup_reader(), selectors.EVENT_READ)
             for channel in list(self._queues):
-                if channel.qos.can_consume():
+                if channel.can_consume():
+                    if channel.prefetch.pending:
+                        return [channel]
                     selector.register(self._listener(channel), selectors.EVENT_READ, channel)
             ready = [key.data for key, _ in selector.select(timeout)]
         if None not in ready:
@@ -126,10 +128,10 @@ class Dispatcher:
     def _register(self) -> None:
         """Update the descriptors of the event loop. It calls this before each wait."""
         for channel in list(self._queues):
-            if self._postponed or not channel.qos.can_consume():
+            if self._postponed or not channel.can_consume():
                 if channel in self._listeners:
                     self._unregister(self._listeners[channel].fileno())
-            elif channel.claimed:
+            elif channel.prefetch.pending:
                 self.wake()
             elif channel not in self._listeners:
                 self.run(self._open_listeners)
@@ -146,9 +148,9 @@ class Dispatcher:
             self._hub.remove_reader(descriptor)
 
     def _on_readable(self, channel: Channel) -> None:
-        if not channel.claimed:
+        if not channel.prefetch.pending:
             self.run(channel.claim)
-            if channel.claimed and not self._has_mailbox(channel):
+            if channel.prefetch.pending and not self._has_mailbox(channel):
                 self._deliver_commands()
             channel.deliver()
 
@@ -167,6 +169,8 @@ class Dispatcher:
         # the loop sends the acknowledgement, which must not wait for the next task.
         self._clear_wakeup()
         for channel in list(self._queues):
+            if channel.prefetch.pending:
+                self.run(channel.claim)
             if channel.deliver() is not None:
                 break
 

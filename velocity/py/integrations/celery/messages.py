@@ -5,6 +5,7 @@ The body of a job is a pair: the message's headers and properties in kombu's JSO
 
 from __future__ import annotations
 
+import os
 import time
 from collections.abc import Mapping
 from datetime import datetime, timedelta, timezone
@@ -21,12 +22,25 @@ SECONDS_MAX = 50 * 365 * 86400  # of a delay or a time to live
 TTL_MIN = 0.001
 
 
+def new_tag() -> str:
+    """Return a unique prefix for the job ids of a message."""
+    return f"{time.time_ns():016x}{os.urandom(8).hex()}"
+
+
+def sent_at(job: velocity.Job) -> float:
+    """Return the time of a job's tag, or the current time if its id has no tag."""
+    try:
+        return int(job.id[:16], 16) / 1e9
+    except ValueError:
+        return time.time()
+
+
 def job_of(message: Message, queue_ttl: float | None) -> dict[str, Any]:
     """Return the arguments `body`, `at` and `ttl` of Queue.put."""
     headers, expiration = message["headers"], message["properties"].get("expiration")
     at, ttl = None, queue_ttl
     if "task" in headers:  # an expired task must reach a worker, which marks it as revoked
-        at = _eta(headers)
+        at = _eta(headers, EARLIEST_ZONE)  # the worker waits for any remainder
     elif expiration is not None:
         ttl = min(float(expiration) / 1000, SECONDS_MAX if ttl is None else ttl)
     if ttl is not None:
@@ -34,14 +48,18 @@ def job_of(message: Message, queue_ttl: float | None) -> dict[str, Any]:
     return {"body": [dumps({**message, "body": None}), message["body"]], "at": at, "ttl": ttl}
 
 
-def _eta(headers: Mapping[str, Any]) -> float | None:
-    """Return a time that is not after the task's ETA. The worker waits for any remainder."""
+def is_early(headers: Mapping[str, Any]) -> bool:
+    """Return whether a task waits in its worker, with Celery's default time zone."""
+    return (_eta(headers, timezone.utc) or 0) > time.time()
+
+
+def _eta(headers: Mapping[str, Any], default_zone: timezone) -> float | None:
     try:
         eta = datetime.fromisoformat(headers["eta"])
     except (KeyError, TypeError, ValueError):
         return None
     if eta.utcoffset() is None:  # the worker's configuration determines the time zone
-        eta = eta.replace(tzinfo=EARLIEST_ZONE)
+        eta = eta.replace(tzinfo=default_zone)
     return min(eta.timestamp(), time.time() + SECONDS_MAX)
 
 

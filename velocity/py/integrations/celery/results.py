@@ -11,12 +11,12 @@ from typing import Any
 from urllib.parse import quote, urlencode
 
 from celery import states
-from celery.backends.base import KeyValueStoreBackend
 from celery.exceptions import TimeoutError
 from celery.result import GroupResult
 from kombu.utils.functional import retry_over_time
 
 import velocity
+from velocity.py.integrations.celery import framework
 from velocity.py.integrations.celery.chords import Chord, Write
 from velocity.py.integrations.celery.storage import RESULTS, collection, masked
 from velocity.py.integrations.celery.updates import updates
@@ -31,7 +31,7 @@ INTERVAL = 0.5  # seconds between two calls of `on_interval`, unless the caller 
 _deferred: ContextVar[list[Write] | None] = ContextVar("velocity_deferred", default=None)
 
 
-class ResultBackend(KeyValueStoreBackend):  # type: ignore[misc]
+class ResultBackend(framework.Backend):
     """A Celery result backend that keeps results and chords in VelocityDB.
 
     Set `result_backend` to a URL that `velocity.from_url` accepts, or to `"velocity://"` for the
@@ -101,9 +101,9 @@ class ResultBackend(KeyValueStoreBackend):  # type: ignore[misc]
 
     def set(self, key: str, value: str | bytes) -> None:
         """Store a serialized value."""
-        self._set_with_state(key, value, None)
+        self._write(key, value, None)
 
-    def _set_with_state(self, key: str, value: str | bytes, state: str | None) -> None:
+    def _write(self, key: str, value: str | bytes, state: str | None) -> None:
         ttl = (self._failure_expires if state == states.FAILURE else self.expires) or None
         fields = {"key": key, "state": state, "value": value}
         if (deferred := _deferred.get()) is not None:
@@ -133,9 +133,9 @@ class ResultBackend(KeyValueStoreBackend):  # type: ignore[misc]
         Raises:
             celery.exceptions.TimeoutError: Some tasks were not ready within `timeout` seconds.
         """
-        pending = {}
+        pending, cache = {}, framework.result_cache(self)
         for id in dict.fromkeys(task_ids):
-            if (cached := self._cache.get(id)) and cached["status"] in READY_STATES:
+            if (cached := cache.get(id)) and cached["status"] in READY_STATES:
                 yield id, cached
             else:
                 pending[self.get_key_for_task(id)] = id
@@ -157,7 +157,7 @@ class ResultBackend(KeyValueStoreBackend):  # type: ignore[misc]
                     on_message(meta)
                 if meta["status"] in READY_STATES:
                     id = pending.pop(document.id)
-                    self._cache[id] = meta
+                    cache[id] = meta
                     yield id, meta
         if pending:
             raise TimeoutError("The operation timed out.")
@@ -172,7 +172,7 @@ class ResultBackend(KeyValueStoreBackend):  # type: ignore[misc]
         on_message: Callback = None,
     ) -> Meta:
         """Wait until a task is ready, and return its result."""
-        self._ensure_not_eager()
+        framework.warn_if_eager(self)
         [(_, meta)] = self.get_many([task_id], timeout, interval, no_ack, on_message, on_interval)
         return meta
 
@@ -189,7 +189,7 @@ class ResultBackend(KeyValueStoreBackend):  # type: ignore[misc]
     ) -> Any:
         """Implement `AsyncResult.get`."""
         meta = self.wait_for(result.id, timeout, interval, no_ack, on_interval, on_message)
-        result._maybe_set_cache(meta)
+        framework.cache_result(result, meta)
         if on_interval is not None and meta["status"] in states.PROPAGATE_STATES:
             on_interval()  # raises the error of a parent, if that has caused the failure
         return result.maybe_throw(propagate=propagate, callback=callback)

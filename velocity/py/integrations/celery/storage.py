@@ -8,6 +8,7 @@ import velocity
 
 MESSAGES = "celery_messages"  # a job queue, with one topic for each of Celery's queues
 BINDINGS = "celery_bindings"
+REVOCATIONS = "celery_revocations"
 RESULTS = "celery_results"
 CHORDS = "celery_chords"
 RUNS = "celery_beat"

@@ -23,6 +23,8 @@ class Transport(virtual.Transport):  # type: ignore[misc]
     - `max_attempts`: Deliveries after which a message is dead (default 20). None means no limit.
     - `binding_ttl`: Seconds after which a dead process's temporary queues stop receiving messages
       (default 60).
+    - `queue_order_strategy`: The order in which a worker serves its queues: `"round_robin"` (the
+      default), `"priority"` or `"sorted"`.
     """
 
     Channel = Channel
