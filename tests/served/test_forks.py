@@ -213,7 +213,7 @@ def another_thread_in(block):
 
 
 def test_fork_resets_locks_held_by_another_thread(db, in_fork, waiting_threads):
-    users = db["users"]
+    users, unlocked = db["users"], db.create_collection("unlocked")
 
     def hold(stay):
         with metadata._metadata_lock, users._upsert_lock():
@@ -226,7 +226,7 @@ def test_fork_resets_locks_held_by_another_thread(db, in_fork, waiting_threads):
             assert c.update_where({"n": 1}, {"$set": {"m": 2}}, upsert=True) == 1
 
     with another_thread_in(hold):
-        in_fork(lambda: users.add({}))
+        in_fork(lambda: unlocked.add({}))  # the owner makes a write to users wait for the lock
         in_fork(child)
 
 
