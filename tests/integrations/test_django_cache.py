@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import asyncio
 import multiprocessing
+import os
 from decimal import Decimal
 
 import pytest
@@ -18,6 +19,7 @@ from support.django_site import HOUR, set_up, url_of
 from support.waiting import DEADLINE, eventually, run_async
 from velocity.django import Cache
 from velocity.py.integrations.databases import database
+from velocity.py.integrations.django.cache import SWEEP_STEP
 
 set_up()
 
@@ -154,6 +156,35 @@ def test_a_batch_above_the_limit_is_swept_down_to_it(url):
     cache = Cache(url, {"OPTIONS": {"MAX_ENTRIES": 10}})
     cache.set_many(dict.fromkeys(range(4500), 1), None)
     assert len(cache.entries) == 10
+
+
+@pytest.mark.parametrize(("limit", "frequency"), [(5000, 3), (5000, 0), (10, 3)])
+def test_one_write_sweeps_one_step_of_a_large_cache(url, limit, frequency):
+    Cache(url, {"OPTIONS": {"MAX_ENTRIES": 5000}}).set_many(dict.fromkeys(range(5000), 1), None)
+    cache = Cache(url, {"OPTIONS": {"MAX_ENTRIES": limit, "CULL_FREQUENCY": frequency}})
+    cache.set("new", 1, None)
+    assert len(cache.entries) == 5001 - SWEEP_STEP
+    assert list(cache.get_many([0, 4999, "new"])) == [4999, "new"]
+
+
+def test_a_cache_that_was_stored_without_an_index_gets_one(url, cache):
+    stored = database(url).create_collection("django_cache", consistency="strong")
+    stored.put(cache.make_key("old"), {"value": 7, "written": 1.0})
+    assert cache.get("old") == 7
+    assert stored.explain(None, sort="written", limit=SWEEP_STEP)["index"] == ["written_1"]
+
+
+@pytest.mark.slow
+def test_concurrent_sweeps_keep_up_with_the_writers(url):
+    cache = Cache(url, {"OPTIONS": {"MAX_ENTRIES": 3000}})
+
+    def work():
+        for batch in range(15):
+            cache.set_many({f"{os.getpid()}.{batch}.{n}": 1 for n in range(700)}, None)
+
+    cache.set("first", 1, None)
+    in_processes(4, work)
+    assert 3000 - 4 * SWEEP_STEP <= len(cache.entries) <= 3000 + 4 * 700
 
 
 def test_expired_entries_do_not_cause_a_sweep(url):

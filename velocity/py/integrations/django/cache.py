@@ -6,6 +6,7 @@ sweep orders the entries. The database expires them.
 
 from __future__ import annotations
 
+import contextlib
 import hashlib
 import pickle
 import time
@@ -25,7 +26,10 @@ OPTIONS = "COLLECTION", "CULL_FREQUENCY", "MAX_ENTRIES"
 INTEGER_LIMIT = 2**62  # the sum of two smaller integers fits in a document
 KEY_MAX = 250  # characters. Longer keys are stored by their hash.
 TTL_MIN, TTL_MAX = 0.001, 100 * 365 * 86_400  # seconds
-SWEEP_BATCH = 2_000  # entries in one write
+SWEEP_STEP = 500  # entries that a sweep reads and removes at a time
+SWEEP_RACES = 16  # attempts at each step, whose entries a concurrent sweep may remove first
+# If these prevent the index, the cache still works, but a sweep reads all entries.
+NO_INDEX = velocity.MemoryLimitError, velocity.PermissionDeniedError, velocity.ReadOnlyError
 
 # Django creates a Cache for each thread, and under ASGI for each request.
 _collections: dict[tuple[str, str], tuple[velocity.VelocityDB, velocity.Collection]] = {}
@@ -47,6 +51,8 @@ class Cache(BaseCache):  # type: ignore[misc]
         check_options("the cache's OPTIONS", options, OPTIONS)
         url = checked_url("the cache's LOCATION", location)
         self._address = url, options.get("COLLECTION", DEFAULT_COLLECTION)
+        self._limit = _integer_option(params, "MAX_ENTRIES", 300)
+        self._sweep_divisor = _integer_option(params, "CULL_FREQUENCY", 3) or 1
 
     @property
     def entries(self) -> velocity.Collection:
@@ -55,6 +61,8 @@ class Cache(BaseCache):  # type: ignore[misc]
             url, name = self._address
             db = database(url)
             entries = resend(db.create_collection, name, consistency="strong", if_not_exists=True)
+            with contextlib.suppress(*NO_INDEX):
+                resend(entries.create_index, "written")
             opened = _collections[self._address] = db, entries
         return opened[1]
 
@@ -92,7 +100,7 @@ class Cache(BaseCache):  # type: ignore[misc]
             resend(self.entries.delete_many, list(entries))
         elif entries:
             resend(self.entries.put_many, entries.items(), ttl=ttl)
-            self._sweep(next(reversed(entries)))
+            self._sweep(next(reversed(entries)), len(entries))
         return []
 
     def add(
@@ -173,16 +181,28 @@ class Cache(BaseCache):  # type: ignore[misc]
             return None
         return 0 if seconds <= 0 else max(float(seconds), TTL_MIN)
 
-    def _sweep(self, newest: str) -> None:
-        """Remove the least recently written entries if there are too many."""
-        entries = self.entries
-        if (count := len(entries)) <= self._max_entries:
-            return
-        surplus = max(count - self._max_entries, count // (self._cull_frequency or 1))
-        oldest = entries.find({"_id": {"$ne": newest}}, "written", surplus, fields=["written"])
-        ids = [entry.id for entry in oldest]
-        for start in range(0, len(ids), SWEEP_BATCH):
-            resend(entries.delete_many, ids[start : start + SWEEP_BATCH])
+    def _sweep(self, newest: str, added: int = 1) -> None:
+        """Remove the least recently written entries if there are too many.
+
+        A call removes at most one step more than it has added, whatever the size of the cache.
+        """
+        entries, removed = self.entries, 0
+        for _ in range(SWEEP_RACES * (added // SWEEP_STEP + 1)):
+            if removed > added or (count := len(entries)) <= self._limit:
+                return
+            step = min(max(count - self._limit, count // self._sweep_divisor), SWEEP_STEP)
+            oldest = entries.find(None, "written", step + 1, fields=["written"])
+            if not (ids := [entry.id for entry in oldest if entry.id != newest][:step]):
+                return
+            removed += resend(entries.delete_many, ids)
+
+
+def _integer_option(params: Mapping[str, Any], name: str, default: int) -> int:
+    """Read an option by the rules of `BaseCache`, which keeps its value private."""
+    try:
+        return int(params.get(name.lower(), params.get("OPTIONS", {}).get(name, default)))
+    except (TypeError, ValueError):
+        return default
 
 
 def _is_small_integer(value: Any) -> bool:
