@@ -1,7 +1,11 @@
-"""The tasks framework in use: `django.tasks` of Django 6, or its backport `django_tasks`."""
+"""The tasks framework in use: `django.tasks` of Django 6, or its backport `django_tasks`.
+
+No other module uses their private or undocumented names.
+"""
 
 from __future__ import annotations
 
+from datetime import datetime
 from importlib import import_module
 from importlib.util import find_spec
 from typing import Any
@@ -38,3 +42,9 @@ BaseTaskBackend: Any = import_module(f"{_PACKAGE}.backends.base").BaseTaskBacken
 normalize_json = import_module(
     "django.utils.json" if _PACKAGE == "django.tasks" else "django_tasks.utils"
 ).normalize_json
+
+
+def set_outcome(result: Any, status: Any, finished_at: datetime, value: Any = None) -> None:
+    """Finish a `TaskResult`. The class is frozen; Django's backends do the same."""
+    for name, field in ("status", status), ("finished_at", finished_at), ("_return_value", value):
+        object.__setattr__(result, name, field)

@@ -16,7 +16,7 @@ from django.conf import settings
 from django.utils.module_loading import import_string
 
 import velocity
-from velocity.py.integrations.django.framework import base, normalize_json
+from velocity.py.integrations.django.framework import base, normalize_json, set_outcome
 
 Record = dict[str, Any]
 
@@ -89,13 +89,12 @@ def unfinished(task: Any, alias: str, id: str, body: Record, running: bool = Fal
 
 
 def finish(result: Any, outcome: Record) -> None:
-    """Add the outcome to a `TaskResult`. The class is frozen; Django's backends do the same."""
-    object.__setattr__(result, "finished_at", _local(outcome["finished_at"]))
+    """Add the outcome to a `TaskResult`."""
+    finished_at, statuses = _local(outcome["finished_at"]), base.TaskResultStatus
     if "value" in outcome:
-        object.__setattr__(result, "_return_value", json.loads(outcome["value"]))
-        object.__setattr__(result, "status", base.TaskResultStatus.SUCCESSFUL)
+        set_outcome(result, statuses.SUCCESSFUL, finished_at, json.loads(outcome["value"]))
         return
-    object.__setattr__(result, "status", base.TaskResultStatus.FAILED)
+    set_outcome(result, statuses.FAILED, finished_at)
     if "error" in outcome:
         result.errors.append(base.TaskError(**outcome["error"]))
 
