@@ -5,6 +5,7 @@ from __future__ import annotations
 import errno
 import fcntl
 import os
+import stat
 from collections.abc import Callable
 from typing import ParamSpec, TypeVar
 
@@ -28,6 +29,28 @@ def retry_interrupted(call: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -
             return call(*args, **kwargs)
         except InterruptedError as error:
             reraise_interrupt(error)
+
+
+def inherit_permissions(file: int | str, directory: os.stat_result) -> None:
+    """Give a file, socket or subdirectory the mode, group and owner of a directory.
+
+    Only root can set the owner, and only a member the group. What is not permitted is skipped.
+    """
+    status = retry_interrupted(os.stat, file)
+    mode = directory.st_mode & (0o2777 if stat.S_ISDIR(status.st_mode) else 0o666)
+    _if_permitted(os.chmod, file, mode | status.st_mode & 0o600)
+    if status.st_gid != directory.st_gid:
+        _if_permitted(os.chown, file, -1, directory.st_gid)
+    if status.st_uid != directory.st_uid:
+        _if_permitted(os.chown, file, directory.st_uid, -1)
+
+
+def _if_permitted(call: Callable[..., None], *args: object) -> None:
+    try:
+        retry_interrupted(call, *args)
+    except OSError as error:  # EINVAL: the id does not exist in this container
+        if error.errno not in (errno.EPERM, errno.EACCES, errno.EINVAL, errno.ENOTSUP):
+            raise
 
 
 def sync_file(fd: int, path: str | os.PathLike[str]) -> None:

@@ -1,7 +1,7 @@
 """Listening sockets.
 
-A Unix socket appears under its name only once it is listening. It gets the owner and mode of its
-directory, so that only users with access to the directory can connect.
+A Unix socket appears under its name only once it is listening. It gets the owner, group and mode of
+its directory, so that only users with access to the directory can connect.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ import socket
 import stat
 
 from velocity._core.errors import StorageError
-from velocity.py.runtime.files import retry_interrupted
+from velocity.py.runtime.files import inherit_permissions, retry_interrupted
 from velocity.py.runtime.forks import closed_on_fork
 from velocity.py.wire.addresses import Address, host_and_port, reachable
 from velocity.py.wire.tcp import configure_tcp
@@ -79,7 +79,8 @@ def _listening_at_path(path: str) -> socket.socket:
                 retry_interrupted(os.unlink, temporary)
             listener.bind(temporary)
             try:
-                _copy_permissions(temporary, os.path.dirname(path) or ".")
+                directory = retry_interrupted(os.stat, os.path.dirname(path) or ".")
+                inherit_permissions(temporary, directory)
                 listener.listen(BACKLOG)
                 retry_interrupted(os.rename, temporary, usable)
             except BaseException:
@@ -108,16 +109,8 @@ def _check_unused(path: str, usable: str) -> None:
             probe.connect(usable)
         except ConnectionRefusedError:
             return
+        except PermissionError:
+            raise
         except OSError:
             pass  # a listener exists but is busy
     raise StorageError(errno.EADDRINUSE, f"cannot listen on unix:{path}: {IN_USE}")
-
-
-def _copy_permissions(path: str, directory: str) -> None:
-    """Give a socket the owner and the mode of its directory."""
-    parent = retry_interrupted(os.stat, directory)
-    retry_interrupted(os.chmod, path, stat.S_IMODE(parent.st_mode) & 0o666)
-    status = retry_interrupted(os.stat, path)
-    if (status.st_uid, status.st_gid) != (parent.st_uid, parent.st_gid):
-        with contextlib.suppress(PermissionError):  # the directory's permissions still apply
-            retry_interrupted(os.chown, path, parent.st_uid, parent.st_gid)

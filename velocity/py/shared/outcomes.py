@@ -18,7 +18,7 @@ import weakref
 from velocity._core.engine import MARK_SIZE, MARK_SLOTS, read_mark
 from velocity._core.errors import StorageError
 from velocity._core.interrupts import reraise_interrupt
-from velocity.py.runtime.files import DISK_FULL, retry_interrupted
+from velocity.py.runtime.files import DISK_FULL, inherit_permissions, retry_interrupted
 
 logger = logging.getLogger("velocity")
 
@@ -85,8 +85,10 @@ def create_marks(directory: str, instance: bytes, recovered: int) -> memoryview 
     earlier.pop(instance, None)  # an engine that stayed open is served again
     owners = b"".join(_OWNER.pack(*each) for each in list(earlier.items())[:_OWNERS])
     try:
-        with open(f"{path}.tmp", "w+b") as file:
-            os.fchmod(file.fileno(), os.stat(directory).st_mode & 0o666)
+        with contextlib.suppress(FileNotFoundError):  # another user may have left it
+            retry_interrupted(os.unlink, f"{path}.tmp")
+        with open(f"{path}.tmp", "x+b") as file:
+            inherit_permissions(file.fileno(), retry_interrupted(os.stat, directory))
             # Every byte is written: a store into a hole raises SIGBUS once the disk is full.
             file.write((_HEAD.pack(MAGIC, instance) + owners).ljust(SIZE, b"\0"))
             file.flush()

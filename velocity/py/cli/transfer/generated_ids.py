@@ -19,7 +19,12 @@ from typing import IO
 
 from velocity.py.cli.common.options import address_of_server, data_dir
 from velocity.py.cli.common.settings import warn
-from velocity.py.runtime.files import retry_interrupted, sync_directory, sync_file
+from velocity.py.runtime.files import (
+    inherit_permissions,
+    retry_interrupted,
+    sync_directory,
+    sync_file,
+)
 from velocity.py.values.ids import encode_ascending
 
 _RANDOM_BITS = 80
@@ -92,10 +97,9 @@ class IdGenerator:
                 self._seed = int(text, 16)
                 return
         with open(self._seed_path, "w", encoding="ascii") as file:
+            # Another user may repeat the import.
+            inherit_permissions(file.fileno(), retry_interrupted(os.stat, directory))
             file.write(f"{self._seed:032x}\n")
             file.flush()
             sync_file(file.fileno(), self._seed_path)
-        owner = retry_interrupted(os.stat, directory)
-        with suppress(PermissionError):  # another user may repeat the import
-            retry_interrupted(os.chown, self._seed_path, owner.st_uid, owner.st_gid)
         sync_directory(directory)

@@ -13,15 +13,15 @@ import json
 import os
 import secrets
 import shutil
+import stat
 import sys
 import unicodedata
 import zlib
-from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 from velocity._core.interrupts import reraise_interrupt
-from velocity.py.runtime.files import retry_interrupted, sync_file
+from velocity.py.runtime.files import inherit_permissions, retry_interrupted, sync_file
 
 FORMAT = 2  # an index in another format (such as another tokenizer) is rebuilt
 STATE = "STATE"
@@ -70,7 +70,8 @@ class IndexFiles:
     def load(self, fields: list[str]) -> int | None:
         """Return the last indexed sequence, or None if the index must be rebuilt.
 
-        That is the case if it is missing, corrupt or has other fields.
+        That is the case if it is missing, corrupt or has other fields, or if a killed process of
+        another user has left tantivy's hidden files inaccessible.
         """
         try:
             self.adopt()
@@ -78,7 +79,8 @@ class IndexFiles:
         except (OSError, ValueError) as error:
             reraise_interrupt(error)
             return None
-        return sequence
+        usable = all(os.access(each, os.R_OK | os.W_OK) for each in self.path.glob(".*"))
+        return sequence if usable else None
 
     def store(self, fields: list[str], sequence: int) -> None:
         """Write STATE for the current files."""
@@ -102,7 +104,7 @@ class IndexFiles:
             file.flush()
             sync_file(file.fileno(), temporary)
         retry_interrupted(os.replace, temporary, self.path / STATE)
-        self._chown_to_owner()
+        self._inherit_permissions()
 
     def invalidate(self) -> None:
         """Make the next open ignore the files."""
@@ -113,16 +115,24 @@ class IndexFiles:
         self.remove()
         self._name = self._new_name()
         retry_interrupted(self.path.mkdir, parents=True)
-        self._chown_to_owner()
+        self._inherit_permissions()
         self.sums = {}
 
-    def _chown_to_owner(self) -> None:
-        """As root, give the files to the owner of the data directory, like the database's own."""
+    def _inherit_permissions(self) -> None:
+        """Keep the files usable for the data directory's owner and group, like the database's."""
         directory = os.fstat(self._data_dir)
-        if os.geteuid() == 0 and directory.st_uid:
-            for each in (self._all, self.path, *self.path.iterdir()):
-                with suppress(FileNotFoundError):  # removed by a concurrent segment merge
-                    os.chown(each, directory.st_uid, directory.st_gid, follow_symlinks=False)
+        if os.geteuid() == directory.st_uid and not directory.st_mode & stat.S_IWGRP:
+            return
+        for each in (self._all, self.path, *self.path.iterdir()):
+            try:
+                file = os.open(each, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK)
+            except OSError as error:  # a link, or removed by a concurrent segment merge
+                reraise_interrupt(error)
+                continue
+            try:
+                inherit_permissions(file, directory)
+            finally:
+                os.close(file)
 
     def remove(self) -> None:
         for entry in directories_of(self._all, self._number):
