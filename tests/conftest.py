@@ -277,6 +277,14 @@ def _no_faults_left():
         engine.file_watch(None)
 
 
+@pytest.fixture(autouse=True)
+def _no_delegation_left():
+    """A test that runs a worker in this process must not make it a worker for the next test."""
+    yield
+    if ownership := sys.modules.get("velocity.py.shared.ownership"):
+        ownership._delegates = False
+
+
 @pytest.fixture(params=["core", "relay"])
 def tls_mode(request, monkeypatch):
     """Whether the core has OpenSSL, in this process and its children."""

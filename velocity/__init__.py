@@ -126,6 +126,7 @@ if TYPE_CHECKING:
     from velocity.py.schema.definition import Field, Schema
     from velocity.py.schema.field_type import FieldType
     from velocity.py.server.serve import serve
+    from velocity.py.shared.ownership import delegate_ownership
 
 __version__ = "0.2.0"
 
@@ -199,6 +200,7 @@ __all__ = [
     "Watch",
     "connect",
     "copy",
+    "delegate_ownership",
     "from_url",
     "open",
     "repair",
@@ -250,6 +252,7 @@ _MODULE_OF = {
     "Watch": "api.watch",
     "connect": "api.connect",
     "copy": "copying.copy",
+    "delegate_ownership": "shared.ownership",
     "from_url": "api.from_url",
     "repair": "backup.repair",
     "restore": "backup.restore",

@@ -26,6 +26,7 @@ from django_tasks import default_task_backend as backend
 import velocity
 from support.django_site import tasks
 from support.manual import ROOT
+from support.processes.children import parent_of
 from support.waiting import DEADLINE, attempts, eventually
 from velocity.django import WorkerLostError
 from velocity.py.integrations.databases import database
@@ -46,11 +47,11 @@ def log(tmp_path):
 
 @contextlib.contextmanager
 def owning_worker(tmp_path, **options):
-    """Start a worker that owns the directory, and point this process at it."""
+    """Start a worker whose child owns the directory, and point this process at it."""
     with worker(url := url_of(tmp_path / "data"), **options) as process:
         eventually(lambda: (tmp_path / "data" / "velocity.sock").exists())
         with using(url):
-            assert database(url).owner == process.pid
+            assert parent_of(database(url).owner) == process.pid
             yield process
 
 

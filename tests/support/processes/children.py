@@ -15,7 +15,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from support.processes.programs import Program
-from support.waiting import read_some, waitpid
+from support.waiting import DEADLINE, read_some, waitpid
 
 TESTS = Path(__file__).resolve().parents[2]
 ACK = struct.Struct("<I")
@@ -78,6 +78,12 @@ def read_to_end(descriptor: int) -> bytes:
 def spawn(job: str, *arguments: object) -> Child:
     """Start job `job` of support/processes/worker.py."""
     return Child([job, *(a if isinstance(a, str) else json.dumps(a) for a in arguments)])
+
+
+def parent_of(pid: int) -> int:
+    if sys.platform == "linux":
+        return int(Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[1])
+    return int(subprocess.check_output(["ps", "-o", "ppid=", "-p", str(pid)], timeout=DEADLINE))
 
 
 def run_in_fork(call: Callable[[], object], fork: Callable[[], int] = os.fork) -> str:

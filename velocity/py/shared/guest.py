@@ -6,15 +6,16 @@ on.
 
 from __future__ import annotations
 
+import errno
 import os
 import time
-from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 
 from velocity._core.errors import (
     ConfigError,
     DatabaseLockedError,
+    StorageError,
     UnavailableError,
     VelocityError,
     database_closed,
@@ -24,18 +25,13 @@ from velocity.py.client.connection import BROKEN, SILENCE, Connection
 from velocity.py.client.pool import Pool
 from velocity.py.client.remote import RemoteBackend
 from velocity.py.config.settings import Config
-from velocity.py.runtime.threads import no_op
+from velocity.py.embedded.opening import OtherSettingsError
 from velocity.py.shared.outcomes import MarkFile, current_marks
-from velocity.py.shared.owner import Service, own, socket_of
+from velocity.py.shared.owner import socket_of
+from velocity.py.shared.ownership import Ownership
 from velocity.py.wire.addresses import Address
 
 PAUSE = 0.01  # seconds between attempts to reach an owner
-
-
-def owner_unreachable(locked: DatabaseLockedError) -> DatabaseLockedError:
-    """Add the reason why sharing failed to a lock error, and return it."""
-    cause = "That process did not open it with share=True, or is not responding"
-    return locked.amend(problem=f"{locked.problem}. {cause}")
 
 
 def anchored(config: Config) -> Config:
@@ -51,12 +47,12 @@ class SharedPool(Pool):
         self.directory: str = str(config.data_dir)
         super().__init__([socket_of(self.directory)], config.timeout)
         self._config = replace(config, create=False)  # a failover never starts an empty database
-        self._service: Service | None = None  # started by this pool in a failover
-        self._leave: Callable[[], object] = no_op
+        self._ownership = Ownership()
+        self._denied = False  # the latest attempt to connect lacked the permission
 
     def close(self) -> None:
         super().close()
-        self._leave()
+        self._ownership.close()
 
     def separate(self) -> Pool:
         return SharedPool(self._config)
@@ -67,6 +63,7 @@ class SharedPool(Pool):
             connection = self._open(self.addresses[0], max(end - time.monotonic(), 0.01))
         except BROKEN as error:
             reraise_interrupt(error)
+            self._denied = isinstance(error, PermissionError)
             return None
         theirs, ours = connection.server_info.storage_mode, self._config.storage_mode.value
         if theirs != ours:
@@ -77,6 +74,18 @@ class SharedPool(Pool):
                 "process"
             )
         return connection
+
+    def unreachable(self, locked: DatabaseLockedError) -> VelocityError:
+        """Return the error for an owner that `join` has not reached."""
+        if self._denied:
+            return StorageError(
+                errno.EACCES,
+                f"{self.addresses[0].path}: user {os.geteuid()} cannot connect to the owner of the "
+                "data directory: permission denied. Give the directory mode 2770 and a group that "
+                "both users belong to, and restart the owner",
+            )
+        cause = "That process did not open it with share=True, or is not responding"
+        return locked.amend(problem=f"{locked.problem}. {cause}")
 
     def _open(self, address: Address, timeout: float) -> Connection:
         connection = super()._open(address, timeout)
@@ -100,37 +109,39 @@ class SharedPool(Pool):
 
     def _connect(self, end: float, only: Address | None = None) -> Connection:
         """Connect to the owner, failing over to this process if there is none."""
+        reached = self.reach(self._config, end)
+        if isinstance(reached, Connection):
+            return reached
+        raise UnavailableError.from_error(reached).amend(
+            outcome="not-applied", code="owner_unreachable"
+        )
+
+    def reach(self, config: Config, end: float) -> Connection | VelocityError:
+        """Connect to the owner, first opening `config` if there is none. At the deadline, return
+        the reason instead.
+        """
+        extended = False
         while (connection := self.join(end)) is None:
             if self.closed:
                 raise database_closed()
             try:
-                if self._become_owner():
+                if self._ownership.acquire(config, end) and not extended:
                     end = time.monotonic() + max(self.timeout, SILENCE)  # excludes recovery
+                    extended = True
                     continue
-                cause = VelocityError(
-                    f"{self.directory}: this process owns the data directory, but its server is "
-                    "not responding"
+                cause: VelocityError = UnavailableError(
+                    f"{self.directory}: this process or its child owns the data directory, but its "
+                    "server is not responding",
+                    "not-applied",
                 )
+            except OtherSettingsError as error:
+                return error
             except DatabaseLockedError as error:
-                cause = owner_unreachable(error)
+                cause = self.unreachable(error)
             if time.monotonic() >= end:
-                raise UnavailableError.from_error(cause).amend(
-                    outcome="not-applied", code="owner_unreachable"
-                )
+                return cause
             time.sleep(PAUSE)
         return connection
-
-    def _become_owner(self) -> bool:
-        """Become the owner. Return False if this pool already is. Raises DatabaseLockedError if
-        another process is.
-        """
-        service = own(self._config)
-        with self._lock:
-            if service is not self._service and not self.closed:
-                self._service, self._leave = service, service.leave_with(self)
-                return True
-        service.leave()
-        return False
 
 
 class SharedBackend(RemoteBackend):

@@ -2,17 +2,62 @@
 
 from __future__ import annotations
 
+import contextlib
+import errno
 import time
+from collections.abc import Iterator
+from contextvars import ContextVar
 
-from velocity._core.errors import DatabaseLockedError
+from velocity._core.errors import DatabaseLockedError, StorageError, VelocityError
 from velocity.py.api.backend import Backend
 from velocity.py.config.settings import Config
 from velocity.py.embedded.opening import OtherSettingsError
 from velocity.py.shared.fork import OwnerBackend
-from velocity.py.shared.guest import PAUSE, SharedBackend, SharedPool, anchored, owner_unreachable
+from velocity.py.shared.guest import PAUSE, SharedBackend, SharedPool, anchored
+from velocity.py.shared.ownership import delegates
+
+# Seconds for which a denied open is retried: another user's new file gets its group a moment later.
+PERMISSION_WAIT = 0.25
+
+_clients_only = ContextVar("clients_only", default=False)
+
+
+@contextlib.contextmanager
+def clients_only() -> Iterator[None]:
+    """Make shared handles clients even in the owner, so that it can delegate its ownership."""
+    token = _clients_only.set(True)
+    try:
+        yield
+    finally:
+        _clients_only.reset(token)
 
 
 def open_shared(config: Config) -> Backend:
+    attempt = _open_client if delegates() or _clients_only.get() else _open_owner_or_client
+    end = time.monotonic() + PERMISSION_WAIT
+    while True:
+        try:
+            return attempt(config)
+        except StorageError as error:
+            if error.errno != errno.EACCES or time.monotonic() >= end:
+                raise
+        time.sleep(PAUSE)
+
+
+def _open_client(config: Config) -> Backend:
+    pool = SharedPool(absolute := anchored(config))
+    try:
+        reached = pool.reach(absolute, time.monotonic() + config.timeout)
+        if isinstance(reached, VelocityError):
+            raise reached
+    except BaseException:
+        pool.close()
+        raise
+    pool.keep(reached)
+    return SharedBackend(config, pool)
+
+
+def _open_owner_or_client(config: Config) -> Backend:
     """Try both in turn until the timeout: the owner may be starting or exiting."""
     end = time.monotonic() + config.timeout
     while True:
@@ -27,5 +72,5 @@ def open_shared(config: Config) -> Backend:
             pool.keep(connection)
             return SharedBackend(config, pool)
         if time.monotonic() >= end:
-            raise owner_unreachable(locked)
+            raise pool.unreachable(locked)
         time.sleep(PAUSE)

@@ -5,7 +5,9 @@ The directory's lock alone determines the owner.
 
 from __future__ import annotations
 
+import contextlib
 import os
+import stat
 import threading
 import weakref
 from collections.abc import Callable
@@ -46,6 +48,7 @@ class Service:
         self._db = db  # the service's own handle
         directory = str(db.config.data_dir)
         marks = create_marks(directory, instance_of(db), recovered_sequence(engine_of(db)))
+        _remove_inaccessible_socket(directory)
         self._server = Server(db, [socket_of(directory)], marks=marks)
 
     def leave_with(self, user: object) -> Callable[[], None]:
@@ -81,6 +84,20 @@ class Service:
             self._db.close()
         finally:
             self.ended.end()
+
+
+def owned_directories() -> list[str]:
+    """Return the directories that this process serves."""
+    with _lock:
+        return [engine.data_dir for engine in _services]
+
+
+def _remove_inaccessible_socket(directory: str) -> None:
+    """A listener cannot probe such a socket, but the lock proves that its owner has exited."""
+    path = os.path.join(directory, SOCKET)
+    with contextlib.suppress(OSError):
+        if stat.S_ISSOCK(os.lstat(path).st_mode) and not os.access(path, os.W_OK):
+            os.unlink(path)
 
 
 def own(config: Config) -> Service:

@@ -33,6 +33,11 @@ class Command(BaseCommand):  # type: ignore[misc]
         add("--burst", action="store_true", help="exit once no task is ready (default: wait)")
         add("--max-tasks", type=int, metavar="N", help="exit after N tasks (default: no limit)")
 
+    def execute(self, *args: Any, **options: Any) -> Any:
+        """Delegate before the system checks, which import code that may open a database."""
+        velocity.delegate_ownership()
+        return super().execute(*args, **options)
+
     def handle(self, *args: Any, **options: Any) -> None:
         """Run tasks until a signal, `--burst` or `--max-tasks` ends the worker."""
         backend = _backend(options["backend"])

@@ -1,0 +1,37 @@
+"""The program of the child process that delegate.py starts."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import logging
+import socket
+from typing import Any
+
+from velocity._core.errors import VelocityError
+from velocity.py.config.settings import Config
+from velocity.py.shared.fork import OwnerBackend
+from velocity.py.shared.opening import open_shared
+from velocity.py.wire.errors import error_data
+from velocity.py.wire.values import encoded
+
+
+def main(settings: str) -> None:
+    """Own the directory until the worker disconnects, unless another process serves it."""
+    logging.basicConfig(format="%(asctime)s velocity[%(process)d] %(levelname)s %(message)s")
+    with socket.socket(fileno=0) as worker, contextlib.suppress(ConnectionError):
+        worker.setblocking(True)
+        try:
+            backend = open_shared(Config.from_dict(json.loads(settings)))
+        except VelocityError as error:
+            _report(worker, error=error_data(error))
+            return
+        owns = isinstance(backend, OwnerBackend)
+        _report(worker, owns=owns)
+        if owns:
+            worker.recv(1)  # the database is closed at exit
+
+
+def _report(worker: socket.socket, **outcome: Any) -> None:
+    worker.sendall(encoded(outcome))
+    worker.shutdown(socket.SHUT_WR)
