@@ -220,7 +220,7 @@ def test_fork_resets_locks_held_by_another_thread(db, in_fork, waiting_threads):
             stay()
 
     def child():
-        with velocity.open() as own, users._upsert_lock():
+        with velocity.open() as own, db["users"]._upsert_lock():
             c = own.create_collection("c")
             c.create_index("n")
             assert c.update_where({"n": 1}, {"$set": {"m": 2}}, upsert=True) == 1
