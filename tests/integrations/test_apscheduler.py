@@ -352,7 +352,8 @@ def test_a_job_that_cannot_be_loaded_is_skipped_and_kept(start, add, fired, monk
 
 def test_a_scheduler_continues_after_an_outage(start, add, url, tmp_path, caplog):
     with contextlib.ExitStack() as stack:
-        server = stack.enter_context(velocity.serve(database(url), f"unix:{tmp_path}/s"))
+        served = stack.enter_context(velocity.from_url(url))
+        server = stack.enter_context(velocity.serve(served, f"unix:{tmp_path}/s"))
         remote = f"velocity://?socket={tmp_path}/s&timeout=0.1"
         for _ in attempts():
             with contextlib.suppress(velocity.UnavailableError):  # a stall exceeds the timeout
@@ -366,7 +367,7 @@ def test_a_scheduler_continues_after_an_outage(start, add, url, tmp_path, caplog
             lambda: "Cannot process the jobs" in caplog.text or not scheduler.store.is_leader
         )
         before = events(tmp_path)["a"]
-        stack.enter_context(velocity.serve(database(url), f"unix:{tmp_path}/s"))
+        stack.enter_context(velocity.serve(served, f"unix:{tmp_path}/s"))
         eventually(lambda: events(tmp_path)["a"] > before + 1)
         scheduler.shutdown()
 

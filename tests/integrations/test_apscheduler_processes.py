@@ -16,6 +16,7 @@ from apscheduler.schedulers.background import BackgroundScheduler
 
 from support.apscheduler_process import KINDS
 from support.cluster.deployment import ROOT, Deployment, environment_for, retried
+from support.processes.children import parent_of
 from support.schedulers import events, hold, kill_group, open_gate, record, running
 from support.waiting import DEADLINE, eventually
 from velocity.apscheduler import JobStore
@@ -59,7 +60,7 @@ def test_three_schedulers_fire_each_job_once_although_the_owner_is_killed(tmp_pa
     with contextlib.ExitStack() as stack:
         first = start(stack, tmp_path, url, killed)
         client = stack.enter_context(client_of(url))
-        assert database(url).owner == first.pid
+        assert parent_of(database(url).owner) == first.pid
         client.add_job(hold, args=(tmp_path, "interrupted"))
         eventually(lambda: events(tmp_path)["interrupted"])
         for kind in KINDS.keys() - {killed}:

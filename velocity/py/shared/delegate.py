@@ -55,11 +55,13 @@ class Delegate:
         try:
             self._socket, theirs = _socket.socketpair()
             reset_on_fork(self, lambda inherited: inherited._socket.close())
-            with contextlib.closing(theirs):
+            with contextlib.closing(theirs), contextlib.ExitStack() as on_failure:
+                on_failure.callback(self._socket.close)
                 stdin = os.POSIX_SPAWN_DUP2, theirs.fileno(), 0
                 self._pid = posix.posix_spawn(
                     command[0], command, os.environ, file_actions=[stdin], setsigmask=BLOCKED
                 )
+                on_failure.pop_all()
         except OSError as error:
             reraise_interrupt(error)
             raise CannotDelegate(error) from None

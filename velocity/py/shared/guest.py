@@ -85,6 +85,8 @@ class SharedPool(Pool):
                 "both users belong to, and restart the owner",
             )
         cause = "That process did not open it with share=True, or is not responding"
+        if locked.problem.endswith(cause):  # a delegate has reported it
+            return locked
         return locked.amend(problem=f"{locked.problem}. {cause}")
 
     def _open(self, address: Address, timeout: float) -> Connection:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import sys
 import time
 import weakref
 from collections.abc import Callable
@@ -15,10 +16,11 @@ from velocity.py.runtime.shutdown import stop_at_exit
 from velocity.py.runtime.threads import native_lock, no_op
 from velocity.py.shared.delegate import POLL, CannotDelegate, Delegate
 from velocity.py.shared.owner import Service, own, owned_directories
+from velocity.py.shared.worker_commands import is_worker_command
 
 logger = logging.getLogger("velocity")
 
-_delegates = False  # a forked child inherits it
+_delegates = is_worker_command(sys.argv)  # a forked child inherits it
 _in_process: weakref.WeakSet[Ownership] = weakref.WeakSet()  # those that have used a Service
 _starting: dict[str | None, object] = {}  # by directory: the call that is starting a delegate
 _lock = native_lock()

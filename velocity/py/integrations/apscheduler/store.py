@@ -74,6 +74,8 @@ class JobStore(BaseJobStore):  # type: ignore[misc]
         """Open the database, and compete for the lock whenever the scheduler is running."""
         self.shutdown()  # a scheduler whose start has failed starts its stores again
         super().start(scheduler, alias)
+        if scheduler is not None:
+            velocity.delegate_ownership()
         self._opened = None
         records, lease = self._records, self._lease
         if scheduler is not None:

@@ -43,6 +43,7 @@ class VelocityHuey(framework.HookedHuey):
     def create_consumer(self, **options: Any) -> Any:
         """Open the database, so that a wrong setting raises at once, and return a consumer."""
         if self._is_queued:
+            velocity.delegate_ownership()
             self.storage.queue_size()
         return super().create_consumer(**options)
 

@@ -1,0 +1,150 @@
+"""velocity.delegate_ownership: a child process owns shared directories instead of the worker."""
+
+from __future__ import annotations
+
+import gc
+import os
+import signal
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+import velocity
+from support.processes.children import TESTS, parent_of, run_in_fork
+from support.processes.programs import Program
+from support.waiting import DEADLINE, eventually
+from velocity.py.integrations.databases import database
+from velocity.py.shared.worker_commands import is_worker_command
+
+WORKER = f"""
+import sys, velocity
+velocity.delegate_ownership()
+db = velocity.open(sys.argv[1], share=True, timeout={DEADLINE}, flush_interval=3600)
+db.create_collection("c").put("a", dict(n=1))
+print(db.owner, flush=True)
+sys.stdin.read()
+"""
+
+
+def delegated(path, **settings):
+    velocity.delegate_ownership()
+    return velocity.open(path, **{"share": True, "timeout": DEADLINE} | settings)
+
+
+def test_a_child_owns_the_directory_with_the_settings_until_it_is_closed(tmp_path):
+    with delegated(tmp_path / "é \"'", max_memory="8MB", default=str) as db:
+        assert parent_of(owner := db.owner) == os.getpid()
+        db.create_collection("c").put("a", {"path": tmp_path})
+        with pytest.raises(velocity.MemoryLimitError):
+            db["c"].put("b", {"data": bytes(10 << 20)})
+    with pytest.raises(ProcessLookupError):
+        os.kill(owner, 0)
+    with velocity.open(tmp_path / "é \"'") as db:
+        assert db["c"]["a"]["path"] == str(tmp_path)
+
+
+def test_the_child_lasts_as_long_as_a_collection_is_referenced(tmp_path):
+    db = delegated(tmp_path)
+    owner, collection = db.owner, db.create_collection("c")
+    del db
+    gc.collect()
+    assert parent_of(owner) == os.getpid()
+    del collection
+    gc.collect()
+    velocity.open(tmp_path).close()
+
+
+def test_signals_for_the_worker_and_its_forks_do_not_end_the_child(tmp_path):
+    with delegated(tmp_path) as db:
+        owner = db.owner
+        for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+            os.kill(owner, number)
+        assert run_in_fork(lambda: (db.create_collection("c"), db.close())) == ""
+        assert (db.list_collections(), db.owner) == (["c"], owner)
+
+
+@pytest.mark.slow
+def test_errors_of_the_child_are_raised_by_open(tmp_path):
+    with pytest.raises(velocity.NotFoundError, match="no database found"):
+        delegated(tmp_path / "missing", create=False)
+    with velocity.open(tmp_path), pytest.raises(velocity.DatabaseLockedError) as caught:
+        delegated(tmp_path, timeout=0.1)
+    assert str(caught.value).count("did not open it with share=True") == 1
+
+
+@pytest.mark.slow
+def test_a_killed_child_is_replaced_without_leaks(tmp_path):
+    gc.collect()
+    before, owners = len(os.listdir("/dev/fd")), []
+    with delegated(tmp_path) as db, ThreadPoolExecutor(8) as threads:
+        for _ in range(4):
+            owners.append(db.owner)
+            os.kill(owners[-1], signal.SIGKILL)
+            eventually(lambda: owners[-1] not in list(threads.map(lambda _: db.owner, range(8))))
+            assert parent_of(db.owner) == os.getpid()
+    gc.collect()
+    assert len(os.listdir("/dev/fd")) <= before
+    for owner in owners:
+        with pytest.raises(ProcessLookupError):
+            os.kill(owner, 0)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("end", ["exit", "kill", "gevent"])
+def test_the_child_closes_the_database_when_the_worker_ends(tmp_path, end):
+    source = WORKER
+    if end == "gevent":
+        pytest.importorskip("gevent")
+        source = "from gevent import monkey; monkey.patch_all()" + source
+    pipes = dict.fromkeys(["stdin", "stdout", "stderr"], subprocess.PIPE)
+    with Program([sys.executable, "-c", source, tmp_path], cwd=TESTS.parent, **pipes) as worker:
+        assert parent_of(int(worker.stdout.readline())) == worker.pid
+        if end == "kill":
+            worker.kill()
+        assert worker.communicate() == (b"", b"")
+    with velocity.open(tmp_path, lock_timeout=DEADLINE if end == "kill" else 0) as db:
+        assert db["c"]["a"]["n"] == 1
+
+
+@pytest.mark.slow
+def test_the_handle_of_an_integration_is_handed_over_during_writes(tmp_path):
+    def count():
+        written = 0
+        while db.owner == os.getpid():
+            counters.update("a", {"$inc": {"n": 1}}, upsert=True)
+            written += 1
+        return written
+
+    with ThreadPoolExecutor(3) as threads:
+        with database(f"velocity://{tmp_path}?timeout={DEADLINE}") as db:
+            counters = db.create_collection("counters")
+            writers = [threads.submit(count) for _ in range(3)]
+            eventually(lambda: "a" in counters)
+            velocity.delegate_ownership()
+            assert sum(each.result(DEADLINE) for each in writers) == counters["a"]["n"]
+
+
+def test_an_embedded_handle_stays_the_owner_with_a_warning(tmp_path, caplog):
+    with velocity.open(tmp_path, share=True), delegated(tmp_path) as second:
+        assert second.owner == os.getpid()
+    assert f"{tmp_path}: this worker already owns the directory" in caplog.text
+
+
+@pytest.mark.parametrize("broken", ["missing", "failing"])
+def test_without_an_interpreter_the_worker_owns_it(tmp_path, monkeypatch, caplog, broken):
+    if broken == "missing":
+        monkeypatch.setattr(sys, "executable", str(tmp_path / "python"))
+    else:
+        monkeypatch.setenv("PYTHONHOME", str(tmp_path))
+    with delegated(tmp_path) as db:
+        assert db.owner == os.getpid()
+    assert "cannot start a process to own the directory" in caplog.text
+
+
+def test_worker_commands_are_recognized():
+    workers = "/bin/celery -A a worker", "celery/__main__.py worker", "./manage.py run_huey -w 2"
+    others = "", "/bin/celery beat", "gunicorn worker", "manage.py help velocity_worker"
+    assert all(is_worker_command(each.split()) for each in workers)
+    assert not any(is_worker_command(each.split()) for each in others)
