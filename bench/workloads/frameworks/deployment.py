@@ -1,6 +1,6 @@
 """One framework on one backend: a worker, a producer, and on Redis the server.
 
-VelocityDB has no server. The worker starts first, and so owns the shared directory.
+VelocityDB has no server. The worker starts first, and so its child owns the shared directory.
 """
 
 import os

@@ -84,7 +84,7 @@ def suicide():
 
 @task
 def kill_owner(url, path, line):
-    """Kill the database's owner, which may be this worker. A later attempt acts like `note`."""
+    """Kill the database's owner, a child of some worker. A later attempt acts like `note`."""
     if not os.path.exists(marker := f"{path}.{line}"):
         append(marker, owner := eventually(lambda: database(url).owner))
         os.kill(owner, signal.SIGKILL)
