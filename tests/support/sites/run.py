@@ -146,6 +146,7 @@ class Run:
         yield (
             f"{self._disruptions['restart']} restarts, {self._disruptions['kill']} kills, "
             f"{len(self._accepted):,} of {self._sent:,} tasks accepted, "
+            f"{self._site.journal('started').total() - finished.total()} interrupted, "
             f"{len(self._accepted - finished.keys())} lost, {checks.repeats(finished)} repeated"
         )
         if once := self._site.journal("once"):

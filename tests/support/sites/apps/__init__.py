@@ -20,6 +20,7 @@ def record(journal, number):
 
 def perform(number, payload):
     assert len(payload) == PAYLOAD
+    record("started", number)
     time.sleep(DURATION)
     record("finished", number)
 

@@ -20,6 +20,7 @@ scheduler = BackgroundScheduler(
         "default": JobStore(URL, lease=LEASE, rerun=True),
         "once": JobStore(URL, "once", LEASE),
     },
+    executors={"default": {"type": "threadpool", "max_workers": 4}},  # full before the samples
     job_defaults={"misfire_grace_time": None, "coalesce": False, "max_instances": 1000},
     timezone="UTC",
 )
