@@ -108,12 +108,13 @@ def test_a_later_consumer_discards_revoked_tasks(app, settings):
 
 @pytest.mark.parametrize("stamps", [{"batch": "x"}, {"batch": ["x", "z"]}, ["batch=x"]])
 def test_a_later_consumer_discards_tasks_with_revoked_stamps(app, stamps):
-    for id, stamp in {"one": "x", "list": ["y", "x"], "kept": "y"}.items():
+    for id, stamp in {"kept": "y", "one": "x", "list": ["y", "x"]}.items():
         signature = app.tasks["note"].s().set(task_id=id)
         signature.stamp(batch=stamp)
         signature.delay()
     app.control.revoke_by_stamped_headers(stamps)
     app.control.revoke_by_stamped_headers({"batch": "y"}, destination=["another worker"])
+    signature.set(task_id="later").delay()
     assert discarded(app) == {"one", "list"}
 
 

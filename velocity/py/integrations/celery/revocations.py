@@ -1,7 +1,8 @@
 """Revocations: stores revoked task ids and stamps, for workers that have missed the command.
 
 A revocation applies to the messages that are sent before it expires, however long they then wait.
-So expired revocations are kept too, up to the number that a worker keeps in memory.
+So expired revocations are kept too, up to the number that a worker keeps in memory. That of a
+stamp expires at once, because Celery lets a program reuse the stamp after a restart of its workers.
 """
 
 from __future__ import annotations
@@ -34,10 +35,11 @@ class Revocations:
 
     def record(self, command: Message) -> None:
         """Store the revocations, if any, of a command that this process is publishing."""
-        if self._documents is None or not (keys := _revoked_by(_decoded(command))):
+        keys, seconds = _revoked_by(_decoded(command))
+        if self._documents is None or not keys:
             return
         documents, state, now = self._documents, worker_state(), time.time()
-        documents.put_many((key, {"until": now + state.REVOKE_EXPIRES}) for key in keys)
+        documents.put_many((key, {"until": now + seconds}) for key in keys)
         if (excess := min(documents.count() - state.REVOKES_MAX, 2 * len(keys))) > 0:
             documents.create_index("until")
             expired = {"until": {"$lt": now}}
@@ -69,18 +71,19 @@ def _decoded(command: Message) -> Any:
         return None
 
 
-def _revoked_by(command: Any) -> list[str]:
+def _revoked_by(command: Any) -> tuple[list[str], float]:
+    """Return the keys of the revocations, and the seconds until they expire."""
     match command:
         case {"method": "revoke" | "terminate", "arguments": {"task_id": ids}}:
-            return [_key(id) for id in maybe_list(ids) or ()]
+            return [_key(id) for id in maybe_list(ids) or ()], worker_state().REVOKE_EXPIRES
         case {
             "method": "revoke_by_stamped_headers",
             "arguments": {"headers": stamps},
         } if not (command.get("destination") or command.get("pattern")):
             if isinstance(stamps, list):  # from the command line
                 stamps = dict(str(stamp).partition("=")[::2] for stamp in stamps)
-            return _stamp_keys(stamps)
-    return []
+            return _stamp_keys(stamps), 0
+    return [], 0
 
 
 def _task_id(message: Any) -> Any:
