@@ -60,6 +60,7 @@ TRAITS = {
     "live_scans": "scans that notice the expiry of documents that they have read ahead",
     "no_outbox": "an engine that keeps and reads no documents on behalf of other replicas",
     "ordered_batches": "events of a batch with one sequence number, in the order of its writes",
+    "queue_rules": "queues with stored settings, keys, replacements, pauses and schedules",
     "same_process": "a handle that is not a client of a server",
     "sequence_numbers": "stats().sequence as the sequence number of the last write",
     "single_node": "a database that is not replicated",
@@ -104,6 +105,7 @@ MISSING = frozenset({"search"} if sysconfig.get_config_var("Py_GIL_DISABLED") el
 CLIENT_LACKS = MISSING | {"direct_writes", "internals", "live_scans", "same_process"}
 ASYNCIO_LACKS = MISSING | {"direct_writes", "internals", "synchronous_api"}
 NODE_LACKS = MISSING | {
+    "queue_rules",
     "directory",
     "internals",
     "live_scans",

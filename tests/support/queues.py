@@ -8,6 +8,12 @@ from support.clocks import await_renewal
 from support.waiting import DEADLINE, eventually, repeat_until
 
 BRIEF, HOUR = 0.02, 3600  # seconds
+LARGE = "x" * 20_000  # a body whose lease has a document of its own
+
+
+def bodies(queue, topics=None):
+    """Claim the ready jobs."""
+    return [job.body for job in queue.claim_many(100, topics)]
 
 
 def counted(queue, topic=None):

@@ -1370,8 +1370,32 @@ def is_queue_call(payload: bytes) -> bool:
 def collection_time(c: CollectionBase) -> int:
     """Return the time of a collection's engine, in ns since 1970."""
 
-def queue_call(c: CollectionBase, payload: bytes) -> bytes | None:
-    """Execute a CALL on a queue. Return the payload of its RESULT, or None if it is declined."""
+def retry_delay(first: int, attempts: int, seed: int) -> int:
+    """Return the backoff after a failed attempt, in ns. `seed` determines the jitter."""
+
+class QueueCalls:
+    """The writes of a JobStore, in the core."""
+
+    def put(
+        self, jobs: Sequence[Sequence[Any]], delay: int, at: int, ttl: int, replace: bool = False
+    ) -> bool: ...
+    def apply(
+        self, event: int, jobs: Sequence[Sequence[Any]], duration: int, backoff: int
+    ) -> list[bool]: ...
+    def change(
+        self, id: str, token: int, fields: Mapping[str, Any] | None, delay: int, ttl: int
+    ) -> bool: ...
+    def take(
+        self,
+        topics: Sequence[str],
+        count: int,
+        lease: int,
+        max_attempts: int,
+        token: int,
+        resent: bool,
+        worker: str,
+        checks_schedules: bool,
+    ) -> list[Any] | None: ...
 
 @final
 class JobWaiter:
@@ -1400,6 +1424,10 @@ class Renewer:
         Return None once the renewer is stopped. Otherwise return the id, token and length of a
         lease that the caller must renew, followed by `finish`. The socket is then unusable.
         """
+    def give_up(self) -> tuple[list[tuple[str, int]], list[tuple[str, int]]]:
+        """Mark the leases as lost, after `run`. Return the ids and tokens of those that were being
+        renewed, and of those whose jobs were freed unsettled. Shared leases are left out.
+        """
     def finish(self, held: bool | None) -> None:
         """Report whether the lease was still held, or None to retry soon."""
     def wait_running(self) -> None:
@@ -1408,18 +1436,31 @@ class Renewer:
         """For tests: advance the clock on which its leases are renewed and expire."""
     def stop(self) -> None: ...
 
-@final
-class Lease:
-    """A lease of `length` ns that was granted at or after `granted`, a time of steady_clock.
+class JobBase:
+    """The state of a claimed job."""
 
-    `renewer` renews it until this object is freed or stopped. It may be None.
-    """
+    _lost: bool | None  # None until it is settled, or found to be lost
+    _is_enlisted: bool  # whether it has been passed to Transaction.done
+    _pid: int  # of the process that has entered its `with` block
+    _token: int
+    _keep: int
+    _length: int
+    def _begin_lease(self, length: int, granted: float) -> None:
+        """Begin a lease of `length` ns that was granted at or after a time of steady_clock."""
+    def _has_expired(self) -> bool:
+        """Return whether a renewal was refused, or the lease or the time limit has passed."""
+    def _share_lease(self) -> None:
+        """Leave the lease out of `Renewer.give_up`."""
+    def _stop_renewal(self) -> None: ...
+    def _ended(self, held: bool) -> bool:
+        """Record whether it was still held at its settlement, and return that."""
+    def _done_op(self, result: Any) -> Any:
+        """Return the operation of a commit that completes it."""
 
-    def __new__(
-        cls, renewer: Renewer | None, id: str, token: int, length: int, granted: float
-    ) -> Lease: ...
-    def stop(self) -> None:
-        """Stop renewing it."""
-    @property
-    def expired(self) -> bool:
-        """Whether a renewal was refused, or none has succeeded within the lease's length."""
+def make_jobs(
+    queue: Any, taken: list[Any], token: int, granted: float, renewer: Renewer | None
+) -> list[Any]:
+    """Return the jobs in the result of `JobStore.take`. They have no lease if `granted` is 0."""
+
+def job_id(random: int) -> str:
+    """Return the time and a number of 64 bits as hexadecimal digits."""

@@ -291,6 +291,15 @@ def collection_dropped_error(name: str, how: str = "dropped or renamed") -> NotF
     return NotFoundError(f"collection {name!r} was {how}", code="collection_dropped")
 
 
+def lease_lost(queue: str, id: str) -> ConflictError:
+    return ConflictError(
+        f"job {id!r} in {queue!r} is no longer held: its lease has ended, or it is settled. "
+        "Nothing was written",
+        code="lease_lost",
+        remedy="Do not retry the transaction",
+    )
+
+
 def document_not_found(collection: str, id: str) -> NotFoundError:
     return NotFoundError(
         f"collection {collection!r} has no document {id!r}", code="document_not_found"

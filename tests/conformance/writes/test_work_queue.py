@@ -14,7 +14,7 @@ from datetime import datetime, timedelta, timezone
 import pytest
 
 import velocity
-from support.queues import BRIEF, HOUR, abandon, counted, is_readable, outlives_lease
+from support.queues import BRIEF, HOUR, abandon, bodies, counted, is_readable, outlives_lease
 from support.waiting import DEADLINE, eventually
 
 pytestmark = pytest.mark.needs("atomic")
@@ -28,10 +28,6 @@ def db(scratch):
 @pytest.fixture
 def queue(db):
     return db.queue("jobs", lease=HOUR, max_attempts=2)
-
-
-def bodies(queue, topics=None):
-    return [job.body for job in queue.claim_many(100, topics)]
 
 
 def test_jobs_are_claimed_by_priority_and_then_in_order(store):
@@ -100,6 +96,43 @@ def test_an_ended_lease_returns_the_job_until_its_attempts_are_used(queue):
     assert counted(queue) == {"dead": 1} and queue.claim() is None
     assert queue.get(id).state == queue.jobs[id]["state"] == "dead"
     assert queue.revive(id) and not queue.revive(id) and queue.claim().attempts == 1
+
+
+def test_a_job_keeps_its_position_after_its_lease_or_a_shutdown(queue):
+    queue.put_many(["a", "b", "c", "d"])
+    _, returned, released = jobs = queue.claim_many(3, renew=False)
+    assert released.release() and returned.extend() and returned.release(keep_position=True)
+    assert jobs[0].extend(BRIEF)
+    eventually(lambda: counted(queue) == {"ready": 4})
+    with pytest.raises(KeyboardInterrupt), queue.claim():
+        raise KeyboardInterrupt
+    assert bodies(queue) == ["a", "b", "d", "c"]
+
+
+def test_closing_the_database_releases_its_jobs_and_locks(durable):
+    db = durable.open()
+    queue, lock = db.queue("jobs", lease=HOUR), db.lock("lock", lease=HOUR)
+    queue.put_many(["held", "dropped", "handed over", "not renewed", "ready"])
+    held, _, receipt = queue.claim(), queue.claim().id, queue.claim().receipt
+    assert queue.claim(renew=False) and lock.acquire(0)
+    gc.collect()
+    db = durable.reopen()
+    queue = db.queue("jobs")
+    assert held.lost and lock.lost and db.lock("lock").acquire(0)
+    found = [(job.body, job.attempts) for job in queue.claim_many(5)]
+    assert found == [("held", 1), ("dropped", 2), ("ready", 1)] and queue.job(receipt).done()
+
+
+def test_done_many_reports_each_job(db):
+    queue = db.queue("jobs", lease=HOUR, keep=None)
+    ids = queue.put_many(range(4))
+    a, b, c, d = queue.claim_many(4)
+    assert queue.job(b.receipt).release() and c.fail() and queue.done_many([]) == []
+    for other, arguments in [(db.queue("other"), [[a]]), (queue, [[a], []]), (queue, [[a, b.id]])]:
+        with pytest.raises(velocity.QueryError):
+            other.done_many(*arguments)
+    assert queue.done_many([a, b, c, d, a], range(5)) == [True, False, False, True, False]
+    assert [queue.get(id).result for id in ids] == [0, None, None, 3] and b.lost and not a.lost
 
 
 def test_a_stale_holder_cannot_settle_the_next_claim(queue):
@@ -263,6 +296,28 @@ def test_a_job_and_its_effects_commit_together(db, queue):
         ["next"],
         1,
     )
+
+
+@pytest.mark.parametrize("keep", [0, None])
+def test_a_transaction_reuses_the_id_of_the_job_that_it_completes(db, keep):
+    queue = db.queue("jobs", lease=HOUR, keep=keep)
+    queue.put(1, id="a")
+    job = queue.claim()
+    with db.transaction() as tx:
+        tx.done(job)
+        assert tx.enqueue(queue, 2, id="a") == "a" and tx.enqueue(queue, 3, id="a") is None
+        assert job.extend()
+    assert [(each.body, each.attempts) for each in queue.claim_many(2)] == [(2, 1)]
+
+
+def test_a_failed_commit_marks_only_the_job_that_was_lost(db, queue):
+    queue.put_many([1, 2])
+    kept, lost = queue.claim_many(2)
+    assert queue.job(lost.receipt).release()
+    with pytest.raises(velocity.ConflictError, match="no longer held"), db.transaction() as tx:
+        tx.done(kept)
+        tx.done(lost)
+    assert lost.lost and kept.done()
 
 
 def test_a_transaction_with_a_lost_lease_writes_nothing(db, queue):

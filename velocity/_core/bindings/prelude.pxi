@@ -36,7 +36,7 @@ from velocity._core.errors import (
     NOTHING_CHANGED, BackupError, ConfigError, ConflictError, CorruptionError, DatabaseLockedError,
     HistoryLostError, MemoryLimitError, NotFoundError, SchemaError, StorageError, QueryError,
     ReadOnlyError, UnavailableError, UniqueError, collection_dropped_error, collection_not_found,
-    database_closed, document_exists, document_not_found,
+    database_closed, document_exists, document_not_found, lease_lost,
 )
 
 cdef extern from "keydir/read.h" nogil:

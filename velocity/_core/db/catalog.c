@@ -20,6 +20,7 @@ void collection_free(vel_engine *e, vel_collection *c) {
     free(c->name);
     free(c->metadata);
     rules_free(c->rules);
+    queue_state_free(c->queue);
     free(c);
 }
 
@@ -229,6 +230,8 @@ void collection_release(vel_collection *c) {
     if (!names) return;
     rules_free(c->rules);
     c->rules = NULL;
+    queue_state_free(c->queue);
+    c->queue = NULL;
     free(c->metadata);
     c->metadata = NULL;
     c->metadata_size = 0;

@@ -10,6 +10,7 @@
 #include "base/base.h"
 #include "base/latch.h"
 #include "db/expiry.h"
+#include "db/queue_state.h"
 #include "db/waiters.h"
 #include "heap/btree.h"
 #include "heap/table.h"
@@ -76,6 +77,7 @@ typedef struct vel_collection {
     uint64_t changed_mask;
     vel_expiry *expiry;       /* commit_lock; owned until expiry_close */
     int64_t next_expiry;      /* atomic: no document expires earlier (expiry.h) */
+    queue_state *queue;       /* commit_lock; owned; NULL until a call uses it as a queue */
     vel_waiters waiters;      /* for the jobs of a queue; commit_lock */
     struct scan_marks *marks;  /* atomic: a list with those of each running scan (scan_marks.h) */
 } vel_collection;

@@ -47,16 +47,19 @@ void waiters_wake_all(vel_engine *e, vel_collection *c) {
     while (c->waiters.first) waiters_wake(e, c->waiters.first, WAIT_READY);
 }
 
-void waiters_notify(vel_engine *e, vel_collection *c, const uint8_t *body, size_t size) {
-    job_body job = {c->names, body, size};
+void waiters_lower_due(vel_engine *e, vel_collection *c, int64_t due) {
+    if (!c->waiters.first) return;
+    if (due < c->waiters.due) c->waiters.due = due;
+    advance_timer(e, &e->job_timer.due, due);
+}
+
+void waiters_notify(vel_engine *e, vel_collection *c, const job_view *job) {
     if (job_state_is(job, "ready")) {
-        value_parts topic = job_field(job, "topic");
+        value_parts topic = job_value(job, JOB_TOPIC);
         vel_waiter *w = c->waiters.first;
         while (w && !topics_include(w->topics, topic)) w = w->after;
         if (w) waiters_wake(e, w, WAIT_READY);
     } else if (job_state_is(job, "delayed") || job_state_is(job, "held")) {
-        int64_t due = job_int(job, "due");
-        if (due < c->waiters.due) c->waiters.due = due;
-        advance_timer(e, &e->job_timer.due, due);
+        waiters_lower_due(e, c, job_int(job, JOB_DUE));
     }
 }

@@ -18,7 +18,7 @@ struct vel_collection;
 typedef enum {
     WAIT_NOTHING = 0,
     WAIT_READY = 1,  /* a claim may succeed, or will report an error */
-    WAIT_DUE = 2     /* jobs of any topic are due, and a claim must make them ready */
+    WAIT_DUE = 2     /* a job or a schedule is due, which a claim must handle */
 } wait_outcome;
 
 typedef struct vel_waiter {
@@ -49,9 +49,10 @@ void waiters_add(struct vel_engine *e, struct vel_collection *c, vel_waiter *w, 
 /* Remove a waiter and call its `wake`. Does nothing unless it is waiting. */
 void waiters_wake(struct vel_engine *e, vel_waiter *w, wait_outcome outcome);
 void waiters_wake_all(struct vel_engine *e, struct vel_collection *c);
-/* React to a document that has been written to a collection with waiters. */
-void waiters_notify(struct vel_engine *e, struct vel_collection *c, const uint8_t *body,
-                    size_t size);
+/* React to a job that has been written. */
+void waiters_notify(struct vel_engine *e, struct vel_collection *c, const job_view *job);
+/* Have the timer examine the collection at this time at the latest, if it has waiters. */
+void waiters_lower_due(struct vel_engine *e, struct vel_collection *c, int64_t due);
 /* Have the timer examine the collection again soon. */
 void waiters_recheck(struct vel_engine *e, struct vel_collection *c);
 

@@ -11,7 +11,10 @@ typedef enum {
     WRITE_PUT = 1, WRITE_MERGE, WRITE_DELETE, WRITE_CHECK, WRITE_UNCHANGED,
     WRITE_FILL,  /* make a document conform to its schema; no-op if it does or is absent */
     WRITE_RECORD,  /* store `body`, a complete record, unchanged, including version and times */
-    WRITE_EDIT   /* apply `body`, an edit program that edits_covered accepts (value/edit.h) */
+    WRITE_EDIT,  /* apply `body`, an edit program that edits_covered accepts (value/edit.h) */
+    /* Only for jobs_commit (queue/events.h): complete a job that is held with the token
+     * expected_stamp, merge `body`, and keep it for expected_version ns. */
+    WRITE_DONE
 } vel_write_kind;
 typedef enum {
     REQUIRE_NONE, REQUIRE_ABSENT, REQUIRE_PRESENT,

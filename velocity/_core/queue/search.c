@@ -1,139 +1,50 @@
 /* search.c: see search.h. */
 #include "queue/search.h"
 
-#include "keydir/read.h"
-#include "value/value_key.h"
+#define DUE_SEEKS_MAX 1024  /* of queue_find_due_in */
 
-#define ENTRIES_SHORT 1024u  /* of expired jobs, which a call that must not block may skip */
+static bool is_due(const found_job *job, const void *now) {
+    return (job_state_is(&job->view, "held") || job_state_is(&job->view, "delayed")) &&
+           job_int(&job->view, JOB_DUE) <= *(const int64_t *)now;
+}
 
-/* A scan of the entries that begin with a prefix, or of those between two due times. */
+/* --- the first job of several topics ---------------------------------------------------------- */
+
 typedef struct {
-    index_cursor cursor;
-    vel_buffer key;  /* of the current entry: u32 size and bytes */
+    vel_queue *q;
+    const char *state;
+    job_topics topics;
+    bool is_timed;   /* the job must be due */
+    int64_t seeks;   /* that are left */
+    found_job *job;  /* NULL: any entry will do */
+    /* The best entry so far, without its state and topic. */
+    size_t size;     /* 0: none */
     uint64_t hash;
-    uint32_t prefix_size, examined;
-    uint8_t from[INDEX_KEY_MAX], to[INDEX_KEY_MAX + INDEX_AFTER], key_bytes[4 + INDEX_KEY_MAX];
-} entries;
-
-static vel_index *index_named(const vel_collection *c, const char *name) {
-    for (uint32_t i = 0; c->indexes && i < c->indexes->count; i++) {
-        vel_index *ix = c->indexes->at[i];
-        if (!strcmp(ix->name, name)) return index_state_of(ix) == INDEX_READY ? ix : NULL;
-    }
-    return NULL;
-}
-
-vel_status queue_find_indexes(vel_queue *q) {
-    engine_requires_lock(q->e);
-    if (collection_dropped(q->c)) return VEL_MISMATCH;
-    q->ready = index_named(q->c, "queue_ready");
-    q->topics = index_named(q->c, "queue_topics");
-    q->timers = index_named(q->c, "queue_timers");
-    return q->ready && q->topics && q->timers ? VEL_OK : VEL_MISMATCH;
-}
-
-/* --- entries ---------------------------------------------------------------------------------- */
-
-/* Scan from the key s->from to the last entry that begins with the key s->to. */
-static void entries_open(entries *s, vel_index *ix, size_t from_size, size_t to_size) {
-    memset(s->to + to_size, 0xFF, INDEX_AFTER);
-    index_cursor_open(&s->cursor, ix, s->from, (uint32_t)from_size, s->to,
-                      (uint32_t)to_size + INDEX_AFTER, false);
-    buffer_borrow(&s->key, s->key_bytes, sizeof s->key_bytes);
-    s->prefix_size = (uint32_t)from_size;
-    s->examined = 0;
-}
-
-/* Scan the ready jobs of a topic, or all if `topic` is NULL. */
-static vel_status open_ready(entries *s, vel_queue *q, const value_parts *topic) {
-    vel_buffer prefix;
-    buffer_borrow(&prefix, s->from, sizeof s->from);
-    /* With this limit the prefix fits even if every byte is escaped. */
-    if (topic && (topic->size > INDEX_KEY_MAX / 4 ||
-                  value_key_text(KEY_STRING, (const uint8_t *)"ready", 5, INDEX_KEY_MAX, &prefix) ||
-                  value_key_text(KEY_STRING, topic->data, topic->size, INDEX_KEY_MAX, &prefix)))
-        return VEL_MISMATCH;
-    memcpy(s->to, s->from, prefix.size);
-    entries_open(s, topic ? q->topics : q->ready, prefix.size, prefix.size);
-    return VEL_OK;
-}
-
-static void open_timers(entries *s, vel_queue *q, int64_t until) {
-    vel_buffer from, to;
-    buffer_borrow(&from, s->from, sizeof s->from);
-    buffer_borrow(&to, s->to, sizeof s->to);
-    (void)value_key_int(0, INDEX_KEY_MAX, &from);  /* cannot fail: both fit */
-    (void)value_key_int(until, INDEX_KEY_MAX, &to);
-    entries_open(s, q->timers, from.size, to.size);
-}
-
-static vel_status entries_next(entries *s, vel_queue *q) {
-    size_t count;
-    if (q->mode != MODE_BLOCKING && ++s->examined > ENTRIES_SHORT) return VEL_BUSY;
-    s->key.size = 0;
-    vel_status status = index_scan(&s->cursor, &s->hash, 1, &count, &s->key);
-    if (status == VEL_BUSY && q->mode == MODE_BLOCKING) {
-        status = index_fault_in_next(q->e, &s->cursor, q->error);
-        if (!status) status = index_scan(&s->cursor, &s->hash, 1, &count, &s->key);
-    }
-    return status ? status : count ? VEL_OK : VEL_NOT_FOUND;
-}
-
-/* --- documents -------------------------------------------------------------------------------- */
-
-typedef bool (*job_test)(const found_job *job, const void *context);
-
-/* Read the document that has this hash and passes a test. */
-static vel_status read_job(vel_queue *q, uint64_t hash, job_test test, const void *context,
-                           found_job *out) {
-    index_read read = {.hash = hash};
-    out->bytes.size = 0;
-    vel_status status =
-        engine_read_hashes(q->e, q->c, &read, 1, q->mode, true, &out->bytes, q->error);
-    for (size_t at = read.at; !status && read.count--; at += vel_align8(out->record.size)) {
-        record_read(out->bytes.data + at, &out->record);
-        out->body = (job_body){q->c->names, out->record.body, out->record.body_size};
-        if (test(out, context)) return VEL_OK;
-    }
-    return status ? status : VEL_NOT_FOUND;
-}
-
-static bool has_id(const found_job *job, const void *context) {
-    const vel_key *key = context;
-    return job->record.id_size == key->id_size && !memcmp(job->record.id, key->id, key->id_size);
-}
-
-vel_status queue_find_id(vel_queue *q, const uint8_t *id, uint32_t id_size, found_job *out) {
-    vel_key key = {.id = id, .id_size = id_size};
-    return read_job(q, engine_hash(q->e, id, id_size), has_id, &key, out);
-}
-
-static bool is_ready(const found_job *job, const void *topics) {
-    return job_state_is(job->body, "ready") &&
-           topics_include(*(const job_topics *)topics, job_field(job->body, "topic"));
-}
-
-/* The best entry so far, without its prefix. */
-typedef struct {
-    size_t size;  /* 0: none */
-    uint64_t hash;
-    bool is_read;  /* it is the document that was read last */
+    bool is_read;    /* it is in *job */
     uint8_t key[INDEX_KEY_MAX];
-} best_entry;
+} search;
 
-/* Replace *best with the first job of one scan, if that precedes it. */
-static vel_status improve(vel_queue *q, const value_parts *topic, job_topics topics,
-                          best_entry *best, found_job *job) {
-    entries s;
-    vel_status status = open_ready(&s, q, topic);
-    while (!status && !(status = entries_next(&s, q))) {
-        const uint8_t *key = s.key.data + 4 + s.prefix_size;
-        size_t size = s.key.size - 4 - s.prefix_size;
-        if (best->size && bytes_order(key, size, best->key, best->size) >= 0) break;
-        status = read_job(q, s.hash, is_ready, &topics, job);
-        if ((best->is_read = !status)) {
-            memcpy(best->key, key, best->size = size);
-            best->hash = s.hash;
+static bool is_wanted(const found_job *job, const void *context) {
+    const search *x = context;
+    return job_state_is(&job->view, x->state) && (!x->is_timed || is_due(job, &x->q->now)) &&
+           topics_include(x->topics, job_value(&job->view, JOB_TOPIC));
+}
+
+/* Make the first job of a scan the best one, if it precedes that. */
+static vel_status improve(search *x, entries *s) {
+    vel_status status = VEL_OK;
+    while (!status && x->seeks-- > 0 && !(status = entries_next(s, x->q))) {
+        job_bytes order = {s->key.at + s->prefix_size, s->key.size - s->prefix_size};
+        if (x->size && bytes_order(order.at, order.size, x->key, x->size) >= 0) break;
+        if (x->is_timed && entries_time(s, PART_DUE) > x->q->now) {
+            entries_skip(s, entries_through(s, PART_PRIORITY));
+            continue;
+        }
+        if (x->job) status = queue_read(x->q, s->hash, is_wanted, x, x->job);
+        else x->seeks = 0;
+        if ((x->is_read = !status)) {
+            memcpy(x->key, order.at, x->size = order.size);
+            x->hash = s->hash;
             break;
         }
         if (status == VEL_NOT_FOUND) status = VEL_OK;  /* it has expired */
@@ -141,54 +52,141 @@ static vel_status improve(vel_queue *q, const value_parts *topic, job_topics top
     return status == VEL_NOT_FOUND ? VEL_OK : status;
 }
 
+static vel_status find_pause(vel_queue *q, job_bytes topic) {
+    entries s;
+    if (!q->c->queue->rules.any_paused) return VEL_NOT_FOUND;
+    entries_open_state(&s, q, "paused", topic);
+    return entries_next(&s, q);
+}
+
+static vel_status search_topic(search *x, job_bytes topic) {
+    entries s;
+    vel_status status = topic.size > PART_SIZE_MAX ? VEL_OK : find_pause(x->q, topic);
+    if (status != VEL_NOT_FOUND) return status;
+    entries_open_state(&s, x->q, x->state, topic);
+    return improve(x, &s);
+}
+
+static vel_status search_each_topic(search *x) {
+    entries s;
+    vel_status status = VEL_OK;
+    entries_open_state(&s, x->q, x->state, NO_PREFIX);
+    while (!status && x->seeks > 0 && !(status = entries_next(&s, x->q))) {
+        status = search_topic(x, entries_part(&s, PART_TOPIC));
+        entries_skip(&s, entries_through(&s, PART_TOPIC));
+    }
+    return status == VEL_NOT_FOUND ? VEL_OK : status;
+}
+
+/* One index has the ready jobs of all topics. It serves unless its first job is paused. */
+static vel_status search_all_topics(search *x) {
+    entries s;
+    text_part topic;
+    bool any_paused = x->q->c->queue->rules.any_paused;
+    if (x->is_timed || (any_paused && !x->job)) return search_each_topic(x);
+    entries_open(&s, x->q->ready, NO_PREFIX);
+    vel_status status = improve(x, &s);
+    if (status || !x->size || !any_paused ||
+        !text_part_open(&topic, job_value(&x->job->view, JOB_TOPIC)))
+        return status;
+    if ((status = find_pause(x->q, topic.key))) return status == VEL_NOT_FOUND ? VEL_OK : status;
+    x->size = 0;
+    return search_each_topic(x);
+}
+
+static vel_status find_first(vel_queue *q, const char *state, bool is_timed, job_topics topics,
+                             found_job *out) {
+    search x;  /* too large to clear */
+    text_part topic;
+    if (q->c->queue->rules.all_paused) return VEL_NOT_FOUND;
+    x.q = q;
+    x.state = state;
+    x.topics = topics;
+    x.is_timed = is_timed;
+    x.seeks = is_timed ? DUE_SEEKS_MAX : INT64_MAX;
+    x.job = out;
+    x.size = 0;
+    vel_status status = topics.at == topics.end ? search_all_topics(&x) : VEL_OK;
+    for (value_parts name; !status && x.seeks > 0 && topics_next(&topics, &name);)
+        if (text_part_open(&topic, name)) status = search_topic(&x, topic.key);
+    if (status || !x.size) return status ? status : VEL_NOT_FOUND;
+    return x.is_read ? VEL_OK : queue_read(q, x.hash, is_wanted, &x, out);
+}
+
 vel_status queue_find_ready(vel_queue *q, job_topics topics, found_job *out) {
-    best_entry best;
-    value_parts topic;
-    best.size = 0;
-    vel_status status = topics.at == topics.end ? improve(q, NULL, topics, &best, out) : VEL_OK;
-    for (job_topics rest = topics; !status && topics_next(&rest, &topic);)
-        status = improve(q, &topic, topics, &best, out);
-    if (status || !best.size) return status ? status : VEL_NOT_FOUND;
-    return best.is_read ? VEL_OK : read_job(q, best.hash, is_ready, &topics, out);
-}
-
-static bool is_due(const found_job *job, const void *now) {
-    return (job_state_is(job->body, "held") || job_state_is(job->body, "delayed")) &&
-           job_int(job->body, "due") <= *(const int64_t *)now;
-}
-
-vel_status queue_find_due(vel_queue *q, int64_t now, found_job *out) {
-    entries s;
-    vel_status status;
-    open_timers(&s, q, now);
-    while (!(status = entries_next(&s, q)))
-        if ((status = read_job(q, s.hash, is_due, &now, out)) != VEL_NOT_FOUND) break;
-    return status;
-}
-
-/* --- without documents ------------------------------------------------------------------------ */
-
-static vel_status has_entry(vel_queue *q, const value_parts *topic) {
-    entries s;
-    vel_status status = open_ready(&s, q, topic);
-    return status ? status : entries_next(&s, q);
+    return find_first(q, "ready", false, topics, out);
 }
 
 vel_status queue_has_ready(vel_queue *q, job_topics topics) {
-    value_parts topic;
-    vel_status status = topics.at == topics.end ? has_entry(q, NULL) : VEL_NOT_FOUND;
-    while (status == VEL_NOT_FOUND && topics_next(&topics, &topic)) status = has_entry(q, &topic);
-    return status;
+    return find_first(q, "ready", false, topics, NULL);
+}
+
+vel_status queue_find_due_in(vel_queue *q, const char *state, job_topics topics, found_job *out) {
+    return find_first(q, state, true, topics, out);
+}
+
+/* --- timers ----------------------------------------------------------------------------------- */
+
+vel_status queue_find_due(vel_queue *q, found_job *out) {
+    entries s;
+    entries_open_range(&s, q->timers, NO_PREFIX, 0, q->now);
+    return entries_read(&s, q, is_due, &q->now, out);
+}
+
+static bool is_due_lease(const found_job *lease, const void *now) {
+    return job_state_is(&lease->view, "lease") &&
+           job_int(&lease->view, JOB_DUE) <= *(const int64_t *)now;
+}
+
+vel_status queue_find_due_lease(vel_queue *q, found_job *out) {
+    entries s;
+    if (q->c->queue->rules.lease_due > q->now) return VEL_NOT_FOUND;
+    entries_open_state(&s, q, "lease", NO_PREFIX);
+    return entries_read(&s, q, is_due_lease, &q->now, out);
 }
 
 vel_status queue_next_due(vel_queue *q, int64_t *due) {
     entries s;
-    uint64_t doubled = 0;
-    open_timers(&s, q, INT64_MAX);
+    *due = q->c->queue->rules.lease_due;
+    entries_open_range(&s, q->timers, NO_PREFIX, 0, *due);
     vel_status status = entries_next(&s, q);
-    if (status) return status;
-    const uint8_t *key = s.key.data + 4;  /* of a number that is not negative (value_key.h) */
-    for (int i = 1; i <= *key - KEY_NUMBER; i++) doubled = doubled << 8 | key[i];
-    *due = (int64_t)(doubled >> 1);
-    return VEL_OK;
+    if (!status) *due = entries_time(&s, 0);
+    return status == VEL_NOT_FOUND ? VEL_OK : status;
+}
+
+/* --- keys. An entry of queue_keys has the key, the attempts and the sequence. ----------------- */
+
+vel_status queue_has_key(vel_queue *q, job_bytes key) {
+    entries s;
+    entries_open(&s, q->keys, key);
+    return entries_next(&s, q);
+}
+
+/* Count the jobs of a key that have started. The count may stop at `most`. */
+static vel_status count_started(vel_queue *q, job_bytes key, uint64_t most, uint64_t *count) {
+    entries s;
+    const index_cursor *c = &s.cursor;
+    entries_open_range(&s, q->keys, key, 1, INT64_MAX);
+    vel_status status = index_count_range(q->keys, c->from, c->from_size, c->to, c->to_size, count);
+    if (status != VEL_BUSY) return status;
+    for (*count = 0, status = VEL_OK; *count < most && !(status = entries_next(&s, q));) ++*count;
+    return status == VEL_NOT_FOUND ? VEL_OK : status;
+}
+
+static bool awaits_turn(const found_job *job, const void *context) {
+    const job_bytes *key = context;
+    text_part own;
+    return !job_int(&job->view, JOB_ATTEMPTS) &&
+           text_part_open(&own, job_value(&job->view, JOB_KEY)) &&
+           !bytes_order(own.key.at, own.key.size, key->at, key->size);
+}
+
+vel_status queue_find_turn(vel_queue *q, job_bytes key, found_job *out) {
+    entries s;
+    uint64_t started, most = (uint64_t)q->c->queue->rules.key_limit;
+    if (key.size > PART_SIZE_MAX) return VEL_NOT_FOUND;
+    vel_status status = count_started(q, key, most, &started);
+    if (status || started >= most) return status ? status : VEL_NOT_FOUND;
+    entries_open_range(&s, q->keys, key, 0, 0);
+    return entries_read(&s, q, awaits_turn, &key, out);
 }

@@ -2,38 +2,56 @@
 #include "queue/timer.h"
 
 #include "base/thread.h"
-#include "queue/jobs.h"
+#include "queue/upkeep.h"
 #include "write/apply.h"
 
 #define DEADLINE_SLACK ((int64_t)5000000)  /* ns: deadlines this close share one pass */
+#define UPKEEP_PAUSE ((int64_t)500000)     /* ns for other writers, between two runs of upkeep */
 #define SLEEP_MAX ((int64_t)3600000000000) /* ns */
 
 static int64_t earlier(int64_t a, int64_t b) { return a < b ? a : b; }
 
+static bool does_upkeep(const vel_engine *e) {
+    return !e->options.deterministic && !e->options.read_only;
+}
+
+/* The time at which the queue needs its upkeep. */
+static vel_status upkeep_due(vel_queue *q, int64_t *due) {
+    const queue_state *state = q->c->queue;
+    *due = 0;
+    return does_upkeep(q->e) && (state->has_notes || state->sweeps) ? VEL_OK
+                                                                    : queue_next_due(q, due);
+}
+
+static int64_t schedule_due(const vel_queue *q) {
+    return does_upkeep(q->e) ? q->c->queue->rules.schedule_due : INT64_MAX;
+}
+
 /* Returns VEL_NOT_FOUND, with the next due time in *due, if no job of these topics is ready. */
 static vel_status outlook(vel_queue *q, job_topics topics, int64_t *due) {
-    vel_status status = queue_find_indexes(q);
+    vel_status status = queue_open(q);
     if (!status) status = queue_has_ready(q, topics);
     if (status != VEL_NOT_FOUND) return status;
-    status = queue_next_due(q, due);
+    status = upkeep_due(q, due);
+    *due = earlier(*due, schedule_due(q));
     return status ? status : VEL_NOT_FOUND;
 }
 
 /* --- the thread. It holds commit_lock, except while it sleeps or writes. ---------------------- */
 
-static void promote_due(vel_queue *q) {
+/* Returns false if a waiter's claim must do it, or report the error. */
+static bool run_upkeep(vel_queue *q) {
     vel_engine *e = q->e;
-    vel_buffer none = {0};
-    uint32_t claimed;
-    if (e->options.deterministic || e->options.read_only) return;
+    if (!does_upkeep(e)) return false;
     pthread_mutex_unlock(&e->commit_lock);
-    if (!engine_enter(e)) {
-        /* After a failure the jobs stay due, and a waiter's claim reports the error. */
-        if (!jobs_claim(q, &(claim_options){0}, &none, &claimed))
-            (void)engine_wait_synced(e, q->seq, q->error);
+    vel_status status = engine_enter(e);
+    if (!status) {
+        status = upkeep_run(q, UPKEEP_ALL);
+        (void)engine_wait_synced(e, q->seq, q->error);
         engine_leave(e);
     }
     pthread_mutex_lock(&e->commit_lock);
+    return !status || status == VEL_END;
 }
 
 /* Wake a waiter for each ready job that one of them accepts. */
@@ -49,13 +67,13 @@ static void offer_again(vel_queue *q) {
 
 static void examine(vel_engine *e, vel_collection *c, int64_t now) {
     vel_error error;
-    vel_queue q = {.e = e, .c = c, .error = &error};
+    vel_queue q = {.e = e, .c = c, .now = engine_now(e), .error = &error};
     vel_waiters *all = &c->waiters;
     bool rechecks = all->recheck_at <= now;
-    if (!rechecks && all->due > engine_now(e)) return;
+    if (!rechecks && all->due > q.now) return;
     error_begin(&error);
-    if (all->due <= engine_now(e)) promote_due(&q);
-    if (queue_find_indexes(&q)) {
+    bool advances = all->due <= q.now ? run_upkeep(&q) : does_upkeep(e);
+    if (queue_open(&q)) {
         waiters_wake_all(e, c);
         return;
     }
@@ -63,12 +81,12 @@ static void examine(vel_engine *e, vel_collection *c, int64_t now) {
         all->recheck_at = INT64_MAX;
         offer_again(&q);
     }
-    all->due = INT64_MAX;
-    vel_status status = queue_next_due(&q, &all->due);
-    if ((status && status != VEL_NOT_FOUND) || all->due <= engine_now(e)) {
-        all->due = INT64_MAX;  /* until the recheck that follows the wake-up */
-        if (all->first) waiters_wake(e, all->first, WAIT_DUE);
-    }
+    /* After a wake-up, the recheck that follows it examines the collection again. */
+    bool is_stuck = upkeep_due(&q, &all->due) || (all->due <= q.now && !advances);
+    if (is_stuck) all->due = INT64_MAX;
+    else if (all->due <= q.now) all->due = engine_now(e) + UPKEEP_PAUSE;
+    if (schedule_due(&q) > q.now) all->due = earlier(all->due, schedule_due(&q));
+    if (all->first && (is_stuck || schedule_due(&q) <= q.now)) waiters_wake(e, all->first, WAIT_DUE);
 }
 
 /* End the waits whose deadline has passed, and lower the timer's times to the collection's. */
@@ -126,11 +144,12 @@ bool job_wait_begin(vel_engine *e, vel_collection *c, vel_waiter *w, call_mode m
     error_begin(&error);
     if (mutex_acquire(&e->commit_lock, mode != MODE_BLOCKING)) return false;
     w->collection = NULL;
+    bool is_over = w->deadline <= clock_monotonic_ns();
     vel_status status = e->job_timer.stopped ? VEL_E_CLOSED : outlook(&q, w->topics, &due);
     if (status == VEL_BUSY && mode != MODE_BLOCKING) begun = false;
     else if (status != VEL_NOT_FOUND) w->wake(w, WAIT_READY);
-    else if (due <= engine_now(e)) w->wake(w, WAIT_DUE);
-    else if (w->deadline <= clock_monotonic_ns()) w->wake(w, WAIT_NOTHING);
+    else if (due <= engine_now(e) && (is_over || !does_upkeep(e))) w->wake(w, WAIT_DUE);
+    else if (is_over) w->wake(w, WAIT_NOTHING);
     else if (timer_runs(e)) waiters_add(e, c, w, due);
     else w->wake(w, WAIT_READY);  /* without a timer, the consumer polls */
     pthread_mutex_unlock(&e->commit_lock);

@@ -1,5 +1,4 @@
-/* queue_handler.h: executes the calls on a job queue without the GIL, for clients and for this
- * process.
+/* queue_handler.h: executes a client's calls on a job queue without the GIL.
  *
  * Threads: as in handler.h.
  */
@@ -14,12 +13,9 @@
 #define RESULT_HEAD_SIZE (sizeof RESULT_HEAD - 1)
 
 /* Execute a call and append the payload of its FRAME_RESULT to *out. Returns VEL_OK; VEL_BUSY as
- * the queue's mode specifies; VEL_END for a wait, which the caller begins (queue/timer.h);
+ * the mode specifies; VEL_END for a wait, which the caller begins (queue/timer.h);
  * VEL_MISMATCH if Python must execute it. Unless it returns VEL_OK, *out is unchanged, and the call
- * has had no effect unless *applied is set. Requires: engine_enter. */
-vel_status queue_execute(vel_queue *q, const queue_request *request, vel_buffer *out,
-                         bool *applied);
-/* queue_execute for a client that may make this call. */
+ * has had no effect. */
 vel_status handle_queue(vel_handler *a, const vel_roles *roles, const queue_request *request,
                         call_mode mode, vel_buffer *out, handler_result *result, vel_error *error);
 

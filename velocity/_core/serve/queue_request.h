@@ -9,32 +9,32 @@
 #ifndef VEL_QUEUE_REQUEST_H
 #define VEL_QUEUE_REQUEST_H
 
-#include "queue/jobs.h"
+#include "queue/claim.h"
+#include "queue/events.h"
 #include "serve/message.h"
 
 typedef enum {
-    QUEUE_TIME, QUEUE_WAIT, QUEUE_PUT, QUEUE_CLAIM, QUEUE_CHANGE, QUEUE_RENEW, QUEUE_VERBS
+    QUEUE_TIME, QUEUE_WAIT, QUEUE_PUT, QUEUE_CLAIM, QUEUE_TAKE, QUEUE_CHANGE, QUEUE_RENEW,
+    QUEUE_APPLY, QUEUE_VERBS
 } queue_verb;
 
-/* All pointers are into the payload. Durations are in ns, and adding one to a time cannot overflow.
- */
+/* All pointers are into the payload. */
 typedef struct {
     queue_verb verb;
     size_t size;  /* of the payload */
     named_collection collection;
-    message_list jobs;    /* QUEUE_PUT: at least one */
-    put_options put;      /* QUEUE_PUT; QUEUE_CHANGE has only a `delay` and a `ttl` */
-    claim_options claim;  /* QUEUE_CLAIM; QUEUE_WAIT has only `topics` */
-    job_input job;        /* QUEUE_CHANGE, QUEUE_RENEW */
-    int64_t token;        /* likewise */
-    int64_t duration;     /* of QUEUE_WAIT, or the lease of QUEUE_RENEW */
+    claim_options claim;  /* QUEUE_CLAIM and QUEUE_TAKE; QUEUE_WAIT has only `topics` */
+    int64_t duration;     /* of QUEUE_WAIT, in ns; adding it to a time cannot overflow */
+    job_event event;      /* of the other writes */
+    message_list jobs;    /* of that event: at least one, for queue_job_read */
 } queue_request;
 
 VEL_INLINE bool queue_request_writes(const queue_request *r) { return r->verb >= QUEUE_PUT; }
 
 /* Both return false to decline. */
 bool queue_request_read(const uint8_t *data, size_t size, queue_request *out);
-/* Read the next job of a put. Requires: jobs->left is not 0. */
-bool queue_job_read(message_list *jobs, job_input *out);
+/* Read the next job. Its `fields` are a value of the message, which need not be valid. Requires:
+ * jobs->left is not 0. */
+bool queue_job_read(queue_verb verb, message_list *jobs, job_target *out);
 
 #endif

@@ -66,11 +66,13 @@ vel_status renewer_add(vel_renewer *r, vel_lease *lease, int64_t granted) {
     return status;
 }
 
-void renewer_remove(vel_renewer *r, vel_lease *lease) {
+bool renewer_remove(vel_renewer *r, vel_lease *lease) {
     pthread_mutex_lock(&r->lock);
-    if (lease->position) take_out(r, lease);
+    bool was_renewed = lease->position;
+    if (was_renewed) take_out(r, lease);
     if (r->current == lease) r->current = NULL;
     pthread_mutex_unlock(&r->lock);
+    return was_renewed;
 }
 
 void renewer_wait_running(vel_renewer *r) {
@@ -96,6 +98,26 @@ void renewer_stop(vel_renewer *r) {
 
 /* --- the thread ------------------------------------------------------------------------------- */
 
+static void copy_lease(vel_renewer *r, const vel_lease *lease) {
+    memcpy(r->copy.id, lease->id, r->copy.id_size = lease->id_size);
+    r->copy.token = lease->token;
+    r->copy.length = lease->length;
+}
+
+bool renewer_give_up(vel_renewer *r) {
+    bool found = false;
+    pthread_mutex_lock(&r->lock);
+    while (r->count && !found) {
+        vel_lease *lease = r->heap[0];
+        take_out(r, lease);
+        if (!(found = !atomic_get_relaxed(&lease->is_shared))) continue;
+        atomic_set_relaxed(&lease->valid_until, 0);
+        copy_lease(r, lease);
+    }
+    pthread_mutex_unlock(&r->lock);
+    return found;
+}
+
 /* Wait until a lease must be renewed, and copy it. Returns false if the renewer is stopped. */
 static bool take_next(vel_renewer *r) {
     pthread_mutex_lock(&r->lock);
@@ -109,10 +131,7 @@ static bool take_next(vel_renewer *r) {
         } else if (r->wake_at > now) {
             cond_wait_ns(&r->wake, &r->lock, r->wake_at - now);
         } else {
-            const vel_lease *lease = r->current = r->heap[0];
-            memcpy(r->copy.id, lease->id, r->copy.id_size = lease->id_size);
-            r->copy.token = lease->token;
-            r->copy.length = lease->length;
+            copy_lease(r, r->current = r->heap[0]);
             r->copy.begun = now;
         }
     }
@@ -140,15 +159,16 @@ void renewer_finish(vel_renewer *r, renewal_outcome outcome) {
 
 static renewal_outcome renew_here(const renewal_target *t, const lease_copy *lease) {
     vel_error error;
-    vel_queue q = {.e = t->e, .c = t->c, .name = t->name, .error = &error};
-    job_input job = {.id = lease->id, .id_size = lease->id_size};
-    bool held;
+    vel_queue q = {.e = t->e, .c = t->c, .name = t->name, .now = engine_now(t->e), .error = &error};
+    job_event renewal = {.kind = EVENT_RENEW, .duration = lease->length};
+    job_target job = {.id = {lease->id, lease->id_size}, .token = lease->token};
     error_begin(&error);
     if (engine_enter(t->e)) return RENEWAL_FAILED;
-    vel_status status = jobs_renew(&q, job, lease->token, lease->length, &held);
+    vel_status status = jobs_apply(&q, &renewal, &job, 1);
+    if (status == VEL_E_UNIQUE) index_conflict_free(error.conflict);
     if (!status) status = engine_wait_synced(t->e, q.seq, &error);
     engine_leave(t->e);
-    return status ? RENEWAL_FAILED : held ? RENEWAL_DONE : RENEWAL_LOST;
+    return status ? RENEWAL_FAILED : job.applied ? RENEWAL_DONE : RENEWAL_LOST;
 }
 
 static renewal_outcome renew_remotely(renewal_target *t, const lease_copy *lease) {

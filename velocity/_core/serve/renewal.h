@@ -18,6 +18,7 @@ typedef struct {
     uint32_t id_size;
     int64_t token, length;
     int64_t valid_until;  /* atomic: it lasts at least this long; 0: it is lost */
+    int64_t is_shared;    /* atomic: another process may settle its job */
     int64_t renew_at;
     size_t position;      /* in the heap, plus 1; 0: not in it */
 } vel_lease;
@@ -67,13 +68,16 @@ void renewer_advance(vel_renewer *r, int64_t ns);
 
 /* Begin to renew a lease that was granted at or after `granted`. VEL_OK or VEL_E_NOMEM. */
 vel_status renewer_add(vel_renewer *r, vel_lease *lease, int64_t granted);
-/* Idempotent. */
-void renewer_remove(vel_renewer *r, vel_lease *lease);
+/* Idempotent. Returns whether the lease was being renewed. */
+bool renewer_remove(vel_renewer *r, vel_lease *lease);
 
 /* Renew leases. Returns false once the renewer is stopped. Returns true if the caller must renew
  * r->copy, close the socket, and call renewer_finish. Without the GIL. */
 bool renewer_run(vel_renewer *r, renewal_target *target);
 void renewer_finish(vel_renewer *r, renewal_outcome outcome);
+/* Mark the next lease that is not shared as lost, and copy it to r->copy. Returns false if none is
+ * left. Only for the thread, after renewer_run. */
+bool renewer_give_up(vel_renewer *r);
 /* Wait until renewer_run has been called, or the renewer is stopped. Without the GIL. */
 void renewer_wait_running(vel_renewer *r);
 void renewer_stop(vel_renewer *r);

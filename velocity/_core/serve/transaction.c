@@ -3,9 +3,9 @@
 
 #include "db/calls.h"
 #include "db/rules.h"
+#include "queue/events.h"
 #include "value/value_inline.h"
 #include "value/value_write.h"
-#include "write/apply.h"
 
 #define STACK_WRITES 32u
 #define STACK_BYTES 4096u
@@ -110,7 +110,7 @@ static vel_status read_writes(request_state *q, message_list operations, vel_wri
     vel_write *w = writes;
     for (transaction_operation op; operations.left; w++) {
         if (!transaction_operation_read(&operations, &op)) return DECLINED;
-        bool modifies = op.write.kind == WRITE_PUT || op.write.kind == WRITE_DELETE;
+        bool modifies = op.write.kind != WRITE_CHECK && op.write.kind != WRITE_UNCHANGED;
         if (enter_collection(q, &op, modifies)) return DECLINED;
         *w = op.write;
         w->collection = q->collection;
@@ -138,7 +138,7 @@ static vel_status apply(request_state *q, message_list operations, vel_write *wr
         status = buffer_reserve(q->out, REPLY_SLACK + INT_SIZE_MAX * (size_t)operations.left);
     if (status) return status;
     status =
-        engine_apply(e, writes, operations.left, now, apply_flags(q->mode), &outcome, q->error);
+        jobs_commit(e, writes, operations.left, now, apply_flags(q->mode), &outcome, q->error);
     if (status == VEL_OK) put_results(q->out, writes, operations.left);
     else if (status == VEL_MISMATCH && q->returns_unmet) put_unmet(q->out, &outcome);
     else return status == VEL_E_INVALID ? DECLINED : status;

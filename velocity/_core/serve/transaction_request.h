@@ -18,7 +18,7 @@ typedef enum { TRANSACTION_COMMIT, TRANSACTION_VALIDATE, TRANSACTION_COUNT } tra
 typedef struct {
     named_collection collection;
     /* Lacks `collection` and `hash`. `expiry` is a time to live in ns. `body` is the unvalidated
-     * value of the fields, with inline names (value/value_inline.h); NULL unless it is a put. */
+     * value of the fields, with inline names (value/value_inline.h); NULL if it has none. */
     vel_write write;
 } transaction_operation;
 

@@ -15,6 +15,7 @@
 #include "write/disk_full.h"
 #include "write/headroom.h"
 #include "write/ids.h"
+#include "write/queue_notes.h"
 #include "write/request_mark.h"
 #include "write/slots.h"
 #include "write/soft_limit.h"
@@ -36,7 +37,7 @@ typedef struct {
     uint64_t frame_size;   /* bytes, header included; 0: nothing to log */
     uint32_t op_count;
     bool indexed;          /* the batch changes an index */
-    bool headroom;         /* this attempt may use the headroom */
+    int headroom;          /* APPLY_HEADROOM or APPLY_DRAINS, if this attempt may use it */
 } batch;
 
 /* Whether `defines` already has an entry for the collection. The list is short. */
@@ -46,8 +47,13 @@ static bool is_defined(const vel_buffer *defines, const vel_collection *c) {
     return false;
 }
 
-static vel_status charge_names_to_headroom(vel_engine *e, vel_collection *c) {
-    e->slab.overdraws = headroom_allows(e, (int64_t)(names_memory(c->names) - c->names_charged));
+static bool may_overdraw(const vel_engine *e, int headroom, int64_t growth) {
+    return headroom & APPLY_DRAINS || headroom_allows(e, growth);
+}
+
+static vel_status charge_names_to_headroom(vel_engine *e, vel_collection *c, int headroom) {
+    e->slab.overdraws =
+        may_overdraw(e, headroom, (int64_t)(names_memory(c->names) - c->names_charged));
     vel_status status = catalog_charge_names(e, c);
     e->slab.overdraws = false;
     return status;
@@ -65,7 +71,7 @@ VEL_INLINE vel_status size_defines(batch *b, size_t count, vel_buffer *defines) 
         if (vel_likely(names == c->names_logged) || is_defined(defines, c)) continue;
         vel_status status = catalog_charge_names(b->e, c);
         if (status && !plan_has_new_names(b->e, &b->plans[i], c)) continue;  /* from other writes */
-        if (status && b->headroom) status = charge_names_to_headroom(b->e, c);
+        if (status && b->headroom) status = charge_names_to_headroom(b->e, c, b->headroom);
         if (status) return status;
         if (!b->e->directory) { c->names_logged = names; continue; }
         /* An entry has the collection's index, the payload size, the name count and the payload.
@@ -353,18 +359,14 @@ static void fill_ring(const batch *b, size_t count) {
     }
 }
 
-/* Wake the consumers of the jobs that the batch has written. A queue always has indexes. */
-static void notify_waiters(vel_engine *e, const vel_write *writes, const write_plan *plans,
-                           size_t count) {
-    for (size_t i = 0; i < count; i++) {
-        const write_plan *p = &plans[i];
-        if (writes[i].collection->waiters.first && p->writes && !p->deletes)
-            waiters_notify(e, writes[i].collection, p->record.body, p->record.body_size);
-    }
+VEL_INLINE bool writes_to_queue(const vel_write *writes, const write_plan *plans, size_t count) {
+    bool any = false;
+    for (size_t i = 0; i < count && !any; i++) any = plans[i].writes && writes[i].collection->queue;
+    return vel_unlikely(any);
 }
 
 VEL_INLINE vel_status apply_locked(vel_engine *e, vel_write *writes, write_plan *plans,
-                                   size_t count, int64_t now, int flags, bool headroom,
+                                   size_t count, int64_t now, int flags, int headroom,
                                    vel_outcome *outcome, vel_error *error) {
     vel_status status = plan_batch(e, writes, plans, count, now, flags, outcome, error);
     if (status) return status;
@@ -377,7 +379,7 @@ VEL_INLINE vel_status apply_locked(vel_engine *e, vel_write *writes, write_plan 
     uint8_t *frame = NULL;
     status = size_defines(&b, count, &defines);
     if (vel_unlikely(headroom))
-        e->slab.overdraws = headroom_allows(e, block_growth(e, plans, count));
+        e->slab.overdraws = may_overdraw(e, headroom, block_growth(e, plans, count));
     if (!status) status = reserve(&b, count);
     if (vel_unlikely(headroom)) e->slab.overdraws = false;
     if (!status && e->directory) {
@@ -396,7 +398,7 @@ VEL_INLINE vel_status apply_locked(vel_engine *e, vel_write *writes, write_plan 
         outcome->seq = frame ? e->log.seq : 0;
         if (!frame) atomic_set_release(&e->log.seq, e->log.seq + 1);
         if (vel_unlikely(e->ring.data)) fill_ring(&b, count);
-        if (vel_unlikely(b.indexed)) notify_waiters(e, writes, plans, count);
+        if (writes_to_queue(writes, plans, count)) queues_note_batch(e, writes, plans, count);
         e->write_count += b.op_count;
         if (e->options.bounded && frame) cache_evict(e, 0);
     }
@@ -407,7 +409,7 @@ VEL_INLINE vel_status apply_locked(vel_engine *e, vel_write *writes, write_plan 
 /* What has been done so that a batch can be retried. */
 typedef struct {
     bool rebuilt;            /* its last attempt rebuilt the trees (keyspaces_repair) */
-    bool headroom;           /* no more memory can be freed, so it uses the headroom */
+    uint8_t headroom;        /* as in `batch`, once no more memory can be freed */
     bool defragmented;       /* see defragment_once */
     uint8_t memory_rounds;
     uint64_t reclaims_seen;  /* see disk_full_retry */
@@ -430,8 +432,7 @@ static VEL_ONE_COPY vel_status prepare_retry(vel_engine *e, vel_status status, i
             engine_collect(e);
         } else if (r->memory_rounds > MEMORY_ROUNDS_MAX || !column_cache_trim(e, INT64_MAX)) {
             if (defragment_once(e, &r->defragmented)) return VEL_OK;
-            if (r->headroom || !(flags & APPLY_HEADROOM)) break;
-            r->headroom = true;
+            if (r->headroom || !(r->headroom = flags & (APPLY_HEADROOM | APPLY_DRAINS))) break;
         }
         return VEL_OK;
     case VEL_E_IO:
@@ -508,9 +509,9 @@ static vel_status apply_in_turn(vel_engine *e, vel_write *writes, size_t count, 
 }
 
 /* Dispatch on the kind of engine. */
-static vel_status apply_any(vel_engine *e, vel_write *w, size_t count, vel_choose choose,
-                            void *context, int64_t now, int flags, vel_outcome *outcome,
-                            vel_error *error) {
+vel_status engine_apply_resolved(vel_engine *e, vel_write *w, size_t count, vel_choose choose,
+                                 void *context, int64_t now, int flags, vel_outcome *outcome,
+                                 vel_error *error) {
     if (e->options.soft_limit && soft_limit_defragment(e, flags)) return VEL_BUSY;
     if (e->options.deterministic)
         return apply_deterministic(e, w, count, choose, context, now, flags, outcome, error);
@@ -523,12 +524,12 @@ static vel_status apply_any(vel_engine *e, vel_write *w, size_t count, vel_choos
 vel_status engine_apply(vel_engine *e, vel_write *writes, size_t count, int64_t now, int flags,
                         vel_outcome *outcome, vel_error *error) {
     if (vel_unlikely(e->options.deterministic || e->options.soft_limit || engine_is_cache(e)))
-        return apply_any(e, writes, count, NULL, NULL, now, flags, outcome, error);
+        return engine_apply_resolved(e, writes, count, NULL, NULL, now, flags, outcome, error);
     return apply_chosen(e, writes, count, NULL, NULL, now, flags, outcome, error);
 }
 
 vel_status engine_apply_chosen(vel_engine *e, vel_write *write, vel_choose choose, void *context,
                                int64_t now, int flags, vel_outcome *outcome, vel_error *error) {
     write->id = NULL;
-    return apply_any(e, write, 1, choose, context, now, flags, outcome, error);
+    return engine_apply_resolved(e, write, 1, choose, context, now, flags, outcome, error);
 }

@@ -16,6 +16,7 @@ enum {
     APPLY_HAS_GIL = 16,
     APPLY_HEADROOM = 32,     /* at max_memory, use the headroom (headroom.h) instead of failing */
     APPLY_NO_QUEUE = 64,     /* return VEL_BUSY instead of waiting for a write lock */
+    APPLY_DRAINS = 128,      /* it drains a queue, so it may exceed even the headroom */
     APPLY_ATTACHED = APPLY_NONBLOCK | APPLY_HAS_GIL
 };
 VEL_INLINE int apply_flags(call_mode mode) {
@@ -30,7 +31,8 @@ typedef enum {
     UNMET_SAME = 3,       /* the document differs from the expected one */
     UNMET_DROPPED = 4,    /* the collection was dropped or renamed */
     UNMET_UNCHANGED = 5,  /* the collection was changed */
-    UNMET_EDIT = 6        /* WRITE_EDIT is declined for this document: use the general path */
+    UNMET_EDIT = 6,       /* WRITE_EDIT is declined for this document: use the general path */
+    UNMET_LEASE = 7       /* the job of a WRITE_DONE is not held with its token */
 } vel_unmet;
 
 /* The result of a batch. */
@@ -57,6 +59,10 @@ typedef vel_status (*vel_choose)(void *context, vel_write *write, vel_error *err
 /* engine_apply for one operation whose document is selected by `choose`. */
 vel_status engine_apply_chosen(vel_engine *e, vel_write *write, vel_choose choose, void *context,
                                int64_t now, int flags, vel_outcome *outcome, vel_error *error);
+/* Likewise for a batch. `choose` may change any operation, and must set the id of the first. */
+vel_status engine_apply_resolved(vel_engine *e, vel_write *writes, size_t count, vel_choose choose,
+                                 void *context, int64_t now, int flags, vel_outcome *outcome,
+                                 vel_error *error);
 /* In sync_writes mode, wait until seq is durable; on failure the write has been rolled back. In
  * other modes, return VEL_OK at once. Without the GIL. */
 vel_status engine_wait_synced(vel_engine *e, uint64_t seq, vel_error *error);

@@ -67,6 +67,10 @@ _NODE = "velocity.py.cluster.backend:NodeBackend"
 _OFFLINE_NODE = "velocity.py.cluster.offline:OfflineBackend"
 
 
+class NoQueueRulesError(Exception):
+    """The server's queues are not in its core, or it has an earlier release. Nothing was sent."""
+
+
 @dataclass(frozen=True, repr=False, eq=False)
 class Capabilities(ByFields):
     """The optional features that a database supports, as returned by `db.capabilities`.

@@ -36,6 +36,7 @@ from velocity.py.api.handles import CollectionEntries, ProxyCollection, Tracer
 from velocity.py.api.memoize import memoize
 from velocity.py.api.methods import METHODS, Call, Method, Timeout, intercepted
 from velocity.py.api.outcomes import finishing
+from velocity.py.api.queue import defaults as queue_defaults
 from velocity.py.api.signatures import Described, GetByName, NamedMethod, PopByName
 from velocity.py.config.settings import Config, consistency_setting, flag_setting, seconds_setting
 from velocity.py.records.enums import Consistency
@@ -593,16 +594,16 @@ class VelocityDB:
         self,
         name: str,
         *,
-        lease: float | timedelta = 30,
-        max_attempts: int | None = 5,
-        keep: float | timedelta | None = 0,
+        lease: float | timedelta = queue_defaults.LEASE,
+        max_attempts: int | None = queue_defaults.MAX_ATTEMPTS,
+        keep: float | timedelta | None = queue_defaults.KEEP,
         consistency: Consistency | str | None = None,
         create: bool = True,
     ) -> Queue:
         """Return a job queue, and create it if it does not exist.
 
-        `lease`, `max_attempts` and `keep` are not stored. They apply to the jobs that are claimed
-        through the returned object.
+        `lease`, `max_attempts` and `keep` apply to the jobs that are claimed through the returned
+        object. Without them, the settings of `Queue.configure` apply, or else 30, 5 and 0.
 
         Args:
             name: The name of the queue, and of the collection that stores its jobs.

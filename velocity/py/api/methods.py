@@ -230,7 +230,10 @@ _TABLE = (
     # Job queues, as in JobStore
     _queue("put", _WRITE),
     _queue("claim", _WRITE),
+    _queue("take", _WRITE),
     _queue("change", _WRITE),
+    _queue("apply", _WRITE),
+    _queue("enable", _WRITE),
     _queue("renew", _WRITE),
     _queue("wait", _READ, bounded=True, untimed=True),
     _queue("time", _READ),

@@ -56,7 +56,8 @@ class Retries:
 
     def delay(self, tx: Transaction) -> float | None:
         """Return the seconds to wait after a conflict, or None if it is final."""
-        if not self._is_repeatable or any(job.lost or job._is_settled for job in tx._completed):
+        jobs = tx._completed or ()
+        if not self._is_repeatable or any(job.lost or job._is_settled for job in jobs):
             return None
         return self.next_delay()
 

@@ -63,7 +63,9 @@ def revalidate(ops: Sequence[Op]) -> list[int]:
                 conditions = [each.condition(attempts.locked) for each in searched]
                 try:
                     return collections[0]._backend.apply([*conditions, *rest])
-                except ConflictError:
+                except ConflictError as error:
+                    if error.code == "lease_lost":
+                        raise
                     _check_documents(rest)
 
 

@@ -58,12 +58,14 @@ from velocity.py.values.ids import new_id
 if TYPE_CHECKING:
     from velocity.py.api import overlay
     from velocity.py.api.database import VelocityDB
+    from velocity.py.api.queue import transactional
     from velocity.py.api.queue.job import Job
     from velocity.py.api.queue.queue import Queue
     from velocity.py.api.searches import Searches
     from velocity.py.records.results import CASRequest
 else:
     overlay = Deferred(globals(), "velocity.py.api.overlay")
+    transactional = Deferred(globals(), "velocity.py.api.queue.transactional")
 
 T = TypeVar("T")
 
@@ -99,7 +101,8 @@ class Transaction:
     _search_check: OpKind = "unchanged"  # the condition on a collection that was searched
     _scope: str | None = None  # of the collections used so far
     _checked: Collection | None = None  # the last one whose scope was checked
-    _completed: Mapping[Job, Any] = {}  # the jobs that the commit completes, and their results
+    _completed: dict[Job, Any] | None = None  # the jobs that the commit completes, with results
+    _successors: Mapping[tuple[str, str], Op] = {}  # new jobs with their queues and ids
 
     def __init__(self, db: VelocityDB) -> None:
         self._db = db
@@ -128,6 +131,8 @@ class Transaction:
             self.commit()
         else:
             self.rollback()
+            if self._completed:
+                transactional.report_failure(self._completed, error)
 
     def commit(self) -> None:
         """Apply all writes atomically and end the transaction.
@@ -145,25 +150,29 @@ class Transaction:
         self._check_active()
         self._ended = "has already been committed"
         ops: list[Op] = []
-        for searches in self._searched.values():
-            ops += searches.expiry_check()
-        for (name, id), document in self._read.items():
-            stamp = 0 if document is None else document._stamp
-            ops.append(("check", self._db._handle(name), id, None, None, stamp))
         try:
+            for searches in self._searched.values():
+                ops += searches.expiry_check()
+            for (name, id), document in self._read.items():
+                stamp = 0 if document is None else document._stamp
+                ops.append(("check", self._db._handle(name), id, None, None, stamp))
             if self._completed:
-                from velocity.py.api.queue.transactional import commit
-
-                return commit(self, ops + self._ops)[len(ops) :]
+                return transactional.commit(self, ops + self._ops, self._completed)[len(ops) :]
             return self._apply_validated(ops + self._ops)[len(ops) :]
-        except WouldBlock:  # velocity.aio repeats the commit in a thread
-            self._ended = ""
+        except BaseException as error:
+            self._commit_failed(error)
             raise
+
+    def _commit_failed(self, error: BaseException) -> None:
+        if isinstance(error, WouldBlock):  # velocity.aio repeats the commit in a thread
+            self._ended = ""
+        elif self._completed:
+            transactional.report_failure(self._completed, error)
 
     def _validate_reads(self) -> None:
         """End the transaction without its writes. Raises ConflictError as a commit would."""
         self._ops.clear()
-        self._completed = {}
+        self._completed = None
         self._commit()
 
     def _apply_validated(self, ops: list[Op]) -> list[int]:
@@ -597,6 +606,7 @@ class Transaction:
         at: datetime | float | None = None,
         id: str | None = None,
         ttl: TimeToLive | None = None,
+        key: str | None = None,
     ) -> str | None:
         """Add a job to a queue when the transaction commits. See `Queue.put`.
 
@@ -609,13 +619,13 @@ class Transaction:
             at: The time at which it becomes ready, as a datetime or in seconds since 1970.
             id: The job's id, for deduplication. None generates one.
             ttl: Seconds after which the job is discarded, unless it has been claimed.
+            key: Jobs of one key start in order.
 
         Returns:
-            The id, or None if the queue already has a job with that id.
+            The id, or None if the queue already has a job with that id. The id of a job that has
+            been passed to this transaction's `done` is free.
         """
-        from velocity.py.api.queue.transactional import enqueue
-
-        return enqueue(self, queue, body, topic, priority, id, delay, at, ttl)
+        return transactional.enqueue(self, queue, body, topic, priority, key, id, delay, at, ttl)
 
     def done(self, job: Job, result: Any = None) -> None:
         """Complete a job when the transaction commits, so that its effects happen exactly once.
@@ -628,9 +638,7 @@ class Transaction:
             job: A job that was claimed through this transaction's database handle.
             result: A value to store with the job, if the queue keeps done jobs.
         """
-        from velocity.py.api.queue.transactional import complete
-
-        complete(self, job, result)
+        transactional.complete(self, job, result)
 
     def _object(self, what: str, fields: Any) -> Mapping[str, Any]:
         return checked_object(what, fields, self._db._backend.default)

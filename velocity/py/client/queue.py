@@ -7,10 +7,13 @@ from typing import TYPE_CHECKING, Any
 
 from velocity._core.engine import Renewer
 from velocity._core.errors import DatabaseClosedError
-from velocity.py.api.queue.store import NO_KEYWORDS, VERBS, EncodedJobStore, call_fields
+from velocity.py.api.backend import NoQueueRulesError
+from velocity.py.api.queue.events import Targets
+from velocity.py.api.queue.store import NO_KEYWORDS, VERBS, JobStore, call_fields
 from velocity.py.client.connection import SILENCE
 from velocity.py.client.fast_path import result_of
-from velocity.py.client.pool import silence_for
+from velocity.py.client.pool import Pool, silence_for
+from velocity.py.wire.features import QUEUE_EVENTS, Features
 from velocity.py.wire.frames import CALL, MESSAGE_MAX
 from velocity.py.wire.values import call_encoder, encode_value
 
@@ -21,7 +24,11 @@ if TYPE_CHECKING:
 SLICE_SHARE = 0.8  # of the time after which the client would probe a silent server
 
 
-class RemoteJobStore(EncodedJobStore):
+class RemoteJobStore(JobStore):
+    """For a server of 0.2.0, JobStore translates the calls that it lacks."""
+
+    has_rules = True
+
     def __init__(self, backend: RemoteBackend, jobs: Collection) -> None:
         super().__init__(jobs)
         self._backend, self._pool = backend, backend.pool
@@ -34,14 +41,51 @@ class RemoteJobStore(EncodedJobStore):
         # Renewals never wait for a connection, and under gevent share none with the greenlets.
         self._renewals = self._pool.separate()
 
-    def _call(self, verb: str, args: tuple[Any, ...]) -> Any:
-        payload = self._encode[verb](args, NO_KEYWORDS)
-        if verb == "renew":  # it may be sent twice
-            return result_of(self._renewals.exchange(CALL, payload, True))
+    def _write(self, verb: str, args: tuple[Any, ...]) -> Any:
         try:
+            payload = self._encode[verb](args, NO_KEYWORDS)
             return result_of(self._pool.exchange(CALL, payload, False))
         finally:
             self._backend.writes.count += 1
+
+    def _write_or_translate(self, pool: Pool, verb: str, args: tuple[Any, ...]) -> Any:
+        def payload(features: Features) -> bytes:
+            if QUEUE_EVENTS not in features:
+                raise NoQueueRulesError
+            return self._encode[verb](args, NO_KEYWORDS)
+
+        try:
+            return result_of(pool.exchange(CALL, payload, verb == "enable"))
+        except NoQueueRulesError:
+            pass
+        finally:
+            self._backend.writes.count += 1
+        return getattr(JobStore, verb)(self, *args)
+
+    def enable(self, *args: Any) -> None:
+        self._write_or_translate(self._pool, "enable", args)
+
+    def take(self, *args: Any) -> Any:
+        return self._write_or_translate(self._pool, "take", args)
+
+    def apply(self, *args: Any) -> Any:
+        return self._write_or_translate(self._pool, "apply", args)
+
+    def end_leases(self, event: int, jobs: Targets) -> None:
+        self._write_or_translate(self._renewals, "apply", (event, jobs, 0, 0))
+
+    def put(self, *args: Any) -> Any:
+        return self._write("put", args)
+
+    def claim(self, *args: Any) -> Any:
+        return self._write("claim", args[:6])  # without the worker
+
+    def change(self, *args: Any) -> Any:
+        return self._write("change", args)
+
+    def renew(self, *args: Any) -> Any:
+        payload = self._encode["renew"](args, NO_KEYWORDS)
+        return result_of(self._renewals.exchange(CALL, payload, True))  # it may be sent twice
 
     def _read(self, verb: str, *args: Any) -> int:
         payload = self._encode[verb](args, NO_KEYWORDS)
@@ -70,10 +114,12 @@ class RemoteJobStore(EncodedJobStore):
             self._renewals.keep(connection)
             return renewer.run()
         head = self._encode["renew"]((), NO_KEYWORDS).removesuffix(encode_value([]))
-        try:
-            return renewer.run(None, connection.native, head, max(connection.silence, SILENCE))
-        finally:
+        lease = renewer.run(None, connection.native, head, max(connection.silence, SILENCE))
+        if lease is None:
+            self._renewals.keep(connection)  # for end_leases
+        else:
             connection.close()
+        return lease
 
     def close(self) -> None:
         self._renewals.close()

@@ -23,7 +23,7 @@ from velocity._core.errors import (
 )
 from velocity._core.foreign import Default
 from velocity._core.limits import remaining, timeout_error
-from velocity.py.api.backend import Admin, Capabilities, Op
+from velocity.py.api.backend import Admin, Capabilities, NoQueueRulesError, Op
 from velocity.py.api.batched_writes import has_progress
 from velocity.py.api.cluster import Cluster
 from velocity.py.api.collection import Collection
@@ -48,6 +48,7 @@ from velocity.py.wire.features import (
     BATCHES,
     FIRST_MATCH,
     LIMITS,
+    QUEUE_RULES,
     REVALIDATION,
     REVISIONS,
     UNMET,
@@ -116,13 +117,14 @@ class RemoteBackend(RpcBackend):
                 _with_timeout, partial(self.message, method, collection, args), kwargs
             )
         elif method.name == "commit":
-            payload = partial(self._commit_message, args)
+            payload = _with_operations(args[0], partial(self._commit_message, args))
         else:
             payload = self.message(method, collection, args, kwargs)
         if expects_revision(method.name, args, kwargs):
             payload = partial(_with_feature, REVISIONS, revisions_unsupported, payload)
         elif method.name == "revalidate":
             payload = partial(_with_feature, REVALIDATION, _NoRevalidationError, payload)
+            payload = _with_operations(args[0], payload)
         elif method.name == "first_match":
             payload = partial(_with_feature, FIRST_MATCH, _NoFirstMatchError, payload)
         elif method.writes_documents and "batch_size" in kwargs:
@@ -232,6 +234,15 @@ def _with_feature(
     if feature not in features:
         raise error()
     return payload if isinstance(payload, bytes) else payload(features)
+
+
+def _with_operations(
+    ops: Sequence[Sequence[Any]], payload: Callable[[Features], bytes]
+) -> Callable[[Features], bytes]:
+    """Require the feature of a commit that completes jobs."""
+    if any(op[0] == "done" for op in ops):
+        return partial(_with_feature, QUEUE_RULES, NoQueueRulesError, payload)
+    return payload
 
 
 class RemoteConversation:

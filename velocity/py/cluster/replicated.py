@@ -18,7 +18,8 @@ from velocity._core.waiting import PendingRequest, TaskWait, steady_clock
 from velocity.py.api.backend import Admin, Capabilities
 from velocity.py.api.collection import Collection, Level
 from velocity.py.api.methods import METHODS, Access, Method
-from velocity.py.api.queue.store import ORDER, JobStore
+from velocity.py.api.queue.documents import ORDER
+from velocity.py.api.queue.store import JobStore
 from velocity.py.api.watch import Watch
 from velocity.py.cluster.node.admission import admit, headroom
 from velocity.py.cluster.node.node import Node

@@ -1,12 +1,15 @@
 """A collection's schema and index definitions, as the manifest stores them for the Python layer.
 
-The encoding is a format version (1), the size of the name dictionary (u32, little-endian), the
+The encoding is a format version (1 or 2), the size of the name dictionary (u32, little-endian), the
 dictionary, and a document body (docs/internals/formats.md), so it can hold any storable value:
 
     {"schema": {...}, "indexes": [{"name", "fields": [[path, 1 or -1], ...], "unique", "where"}]}
 
 A missing key means that there is no schema or index. Unknown keys are preserved. In a backup of a
 sharded database, and after its restore, a collection from a single shard has `"shard": False`.
+
+Version 2 differs only in `"queue_rules": True`. Release 0.2.0 rejects it, because it would ignore
+the rules of that queue.
 """
 
 from __future__ import annotations
@@ -19,7 +22,8 @@ from velocity._core.engine import CollectionBase
 from velocity._core.errors import CorruptionError
 from velocity.py.runtime.threads import native_lock
 
-FORMAT = 1
+FORMAT, FORMAT_WITH_RULES = 1, 2
+QUEUE_RULES = "queue_rules"
 _HEAD = 5  # bytes before the name dictionary
 
 Metadata = dict[str, Any]
@@ -34,14 +38,15 @@ def pack(metadata: Metadata) -> bytes:
     codec = Codec()
     body = codec.encode(metadata)
     names = codec.export_names()
-    return bytes([FORMAT]) + len(names).to_bytes(4, "little") + names + body
+    version = FORMAT_WITH_RULES if metadata.get(QUEUE_RULES) is True else FORMAT
+    return bytes([version]) + len(names).to_bytes(4, "little") + names + body
 
 
 def unpack(data: bytes) -> Metadata:
     """Decode metadata. Raises ValueError if it is malformed."""
     if not data:
         return {}
-    if data[0] != FORMAT:
+    if data[0] not in (FORMAT, FORMAT_WITH_RULES):
         raise ValueError(
             f"unknown format version {data[0]}, written by a newer version of VelocityDB"
         )

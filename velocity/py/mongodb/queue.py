@@ -11,7 +11,7 @@ from velocity._core.errors import UnavailableError
 from velocity.py.api.attempts import ATTEMPTS_MAX
 from velocity.py.api.collection import Collection
 from velocity.py.api.queue.arguments import SECOND
-from velocity.py.api.queue.store import JobStore, when_due
+from velocity.py.api.queue.store import JobStore
 from velocity.py.mongodb.client.connection import Connection
 
 SAMPLE_LIFETIME = 10 * SECOND
@@ -39,12 +39,12 @@ class MongoJobStore(JobStore):
         ):
             conflicts += 1
             delayed = [job for job in found if job["state"] != "held"]
-            if delayed and self._apply(*[self._update(job, when_due(job)) for job in delayed]):
+            if delayed and self._apply(*map(self._promotion, delayed)):
                 conflicts = 0
             for job in (job for job in found if job["state"] == "held"):
                 try:
                     with pymongo.timeout(self._connection.timeout * BLOCKED_SHARE):
-                        if self._apply(self._update(job, when_due(job))):
+                        if self._apply(self._promotion(job)):
                             conflicts = 0
                 except UnavailableError:
                     blocked[job.id] = self.time() + BLOCKED_PAUSE

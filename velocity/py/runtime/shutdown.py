@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import atexit
 import errno
+import functools
 import logging
 import os
 import sys
@@ -21,6 +22,7 @@ JOIN_TIMEOUT = 1.0  # seconds for the thread of a closed engine
 
 _open_engines: weakref.WeakKeyDictionary[Any, BackgroundThread | None] = weakref.WeakKeyDictionary()
 _open_servers: weakref.WeakSet[Any] = weakref.WeakSet()
+_lease_holders: weakref.WeakSet[Any] = weakref.WeakSet()
 
 
 def close_at_exit(engine: Any, thread: BackgroundThread | None = None) -> None:
@@ -37,6 +39,31 @@ def stop_at_exit(server: Any) -> None:
     _open_servers.add(server)
 
 
+def release_at_exit(holder: Any) -> None:
+    """Call `holder.release_leases` at exit, while servers and engines are still open."""
+    _lease_holders.add(holder)
+    _release_after_target(os.getpid())
+
+
+@functools.cache
+def _release_after_target(pid: int) -> None:
+    """A forked process of `multiprocessing` runs its own finalizers instead of `atexit`."""
+    util = sys.modules.get("multiprocessing.util")
+    if util is not None and util.process.parent_process() is not None:
+        util.Finalize(None, _release_if_alone, exitpriority=0)
+
+
+def _release_if_alone() -> None:
+    """Those finalizers run before the other threads are joined, which may still hold leases."""
+    if all(each.daemon or each is threading.current_thread() for each in threading.enumerate()):
+        _release_leases()
+
+
+def _release_leases() -> None:
+    for holder in list(_lease_holders):
+        holder.release_leases()
+
+
 @atexit.register
 def _close_all() -> None:
     end_daemons_quietly()  # only daemon threads are left
@@ -48,6 +75,7 @@ def _close_all() -> None:
                 closing.callback(_close, engine)
         for server in list(_open_servers):
             closing.callback(server.close)
+        _release_leases()
 
 
 def _close(engine: Any) -> None:

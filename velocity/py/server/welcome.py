@@ -10,7 +10,7 @@ from typing import Any
 
 from velocity.py.api.database import VelocityDB
 from velocity.py.embedded.backend import embedded_backend, engine_of
-from velocity.py.wire.features import MAILBOX_CALLS, OFFERED, UNMET
+from velocity.py.wire.features import MAILBOX_CALLS, OFFERED, QUEUE_RULES, UNMET
 from velocity.py.wire.frames import PROTOCOL
 from velocity.py.wire.handshake import WELCOME_HEAD
 from velocity.py.wire.values import encoded
@@ -28,6 +28,8 @@ def welcome(db: VelocityDB, features: Sequence[str] = (), **more: Any) -> bytes:
 
     `features` are those that this connection has in addition to the ones of every server.
     """
+    if embedded_backend(db).transaction_engine is not None:
+        features = [*features, QUEUE_RULES]
     server_info = {
         "instance": instance_of(db),
         "pid": os.getpid(),

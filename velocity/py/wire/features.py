@@ -17,6 +17,8 @@ EDITS = "edits"  # an APPLY may contain edit programs
 FIRST_MATCH = "first_match"  # the call `_first_match`
 LIMITS = "limits"  # the argument `timeout`, and the settings for the limits of queries
 MAILBOX_CALLS = "mailbox_calls"  # a mailbox accepts the CALL of a query
+QUEUE_EVENTS = "queue_events"  # the calls `_queue_take`, `_queue_apply` and `_queue_enable`
+QUEUE_RULES = "queue_rules"  # the rules of queues, and the operation "done" in a commit
 RENAMES = "renames"  # a READ or an APPLY may have the tag of the collection's name
 REVALIDATION = "revalidation"  # the call `_revalidate`
 REVISIONS = "revisions"  # the argument `expected_revision`, in a CALL and in an APPLY
@@ -27,7 +29,16 @@ UNMET = "unmet"  # a commit may request an unmet condition as its result
 _RETIRED = {"mailbox_queries": MAILBOX_CALLS}
 
 # The features that every server of this release offers.
-OFFERED: tuple[str, ...] = (BATCHES, EDITS, FIRST_MATCH, LIMITS, RENAMES, REVALIDATION, REVISIONS)
+OFFERED: tuple[str, ...] = (
+    BATCHES,
+    EDITS,
+    FIRST_MATCH,
+    LIMITS,
+    QUEUE_EVENTS,
+    RENAMES,
+    REVALIDATION,
+    REVISIONS,
+)
 
 
 def features_of(server_info: Mapping[str, Any]) -> Features:

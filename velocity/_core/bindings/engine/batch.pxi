@@ -4,6 +4,12 @@ cdef extern from "db/write.h" nogil:
     enum:
         REQUIRE_PRESENT_OR_SKIP, REQUIRE_UNWRITTEN
 
+cdef extern from "queue/events.h" nogil:
+    enum:
+        WRITE_DONE, UNMET_LEASE
+    vel_status jobs_commit(vel_engine *e, vel_write *writes, size_t count, int64_t now, int flags,
+                           vel_outcome *outcome, vel_error *error)
+
 cdef extern from "value/record.h" nogil:
     uint32_t record_measure(vel_record *r)
     void record_write(const vel_record *r, uint8_t *to)
@@ -49,7 +55,7 @@ cdef class _Batch:
     cdef vel_write *add(self, CollectionBase c, object id, int kind, int require, object fields,
                         object ttl) except NULL:
         cdef vel_write *w = self._begin(c, id, kind, require)
-        if kind == WRITE_PUT or kind == WRITE_MERGE:
+        if kind == WRITE_PUT or kind == WRITE_MERGE or kind == WRITE_DONE:
             self._add_fields(c, id, fields)
         elif kind == WRITE_EDIT:
             self._add_bytes(<const uint8_t *><const char *>fields, len(fields))
@@ -171,6 +177,9 @@ cdef class _Batch:
             w = self.add(c, id, WRITE_DELETE, REQUIRE_NONE, None, None)
         elif kind == "check":
             w = self.add(c, id, WRITE_CHECK, REQUIRE_NONE, None, None)
+        elif kind == "done" and not c.e.options.deterministic:
+            w = self.add(c, id, WRITE_DONE, REQUIRE_NONE, fields, None)
+            w.expected_stamp, w.expected_version = ttl
         elif kind in IF_PRESENT and expected:
             self.add_op(IF_PRESENT[kind], c, id, fields, ttl, expected)
             (<vel_write *>self.writes.data)[self.count() - 1].require = REQUIRE_PRESENT_OR_SKIP
@@ -206,7 +215,7 @@ cdef class _Batch:
         yield_gil()
         if (count <= APPLY_ATTACHED_MAX and self.bodies.size <= APPLY_ATTACHED_BYTES
                 and not e.options.sync_writes):
-            status = engine_apply(e, w, count, now, APPLY_ATTACHED | flags, outcome, error)
+            status = jobs_commit(e, w, count, now, APPLY_ATTACHED | flags, outcome, error)
         if status == VEL_BUSY and not self.is_inline and not declines_commit_wait:
             with nogil:
                 status = apply_waiting(e, w, count, now, flags, outcome, error)
@@ -274,6 +283,8 @@ cpdef int raise_unmet(str name, object id, int unmet) except -1:
         raise collection_dropped_error(name)
     if unmet == UNMET_EDIT:
         raise EditDeclinedError
+    if unmet == UNMET_LEASE:
+        raise lease_lost(name, id)
     part = "" if unmet == UNMET_UNCHANGED else f"document {id!r} of "
     raise ConflictError(f"{part}collection {name!r} was modified concurrently",
                         remedy="Retry the transaction")

@@ -114,6 +114,7 @@ cdef class TransactionBase:
 
     cdef readonly object _db
     cdef public str _ended
+    cdef public dict _completed
     cdef Engine _engine
     cdef dict _handles
     cdef _Step _first, _last
@@ -314,10 +315,17 @@ cdef class TransactionBase:
                 batch.add_op(step.kind, step.collection, step.id, step.document, step.ttl, None)
             step = step.next
         try:
+            if self._completed is not None:
+                for job, result in self._completed.items():
+                    kind, jobs, id, fields, terms, _ = (<JobBase?>job)._done_op(result)
+                    batch.add_op(kind, jobs, id, fields, terms, None)
             batch.run()
-        except WouldBlock:
-            self._ended = ""
+        except BaseException as error:
+            self._commit_failed(error)
             raise
+        if self._completed is not None:
+            for job in self._completed:
+                (<JobBase>job)._ended(True)
         return True
 
     def __enter__(self):
@@ -364,6 +372,13 @@ cdef class TransactionBase:
         version = self._update(collection, id, fields, ttl) if array_filters is None else None
         return version or super(TransactionBase, self).update(
             collection, id, fields, upsert=upsert, ttl=ttl, array_filters=array_filters)
+
+    def done(self, job, result=None):
+        if self._ended or not isinstance(job, JobBase) or not (<JobBase>job).is_in(self._handles):
+            return super(TransactionBase, self).done(job, result)
+        if self._completed is None:
+            self._completed = {}
+        (<JobBase>job)._is_enlisted, self._completed[job] = True, result
 
     def delete(self, collection, id):
         cdef CollectionBase c = self._collection(collection, id)

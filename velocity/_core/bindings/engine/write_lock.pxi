@@ -67,27 +67,25 @@ cdef vel_status wait_for_turn(vel_engine *e, vel_write_lock *request) noexcept n
     return status
 
 
-cdef vel_status apply_waiting(vel_engine *e, vel_write *w, size_t count, int64_t now, int flags,
-                              vel_outcome *outcome, vel_error *error,
-                              vel_query *first=NULL) noexcept nogil:
-    """Apply writes, blocking on locks and, with sync_writes, on the sync. With `first`, the one
-    write goes to the first document of that query.
-    """
+# Applies writes and sets their sequence number, or returns VEL_BUSY to wait for a write lock.
+ctypedef vel_status (*write_attempt)(void *context, uint64_t *seq) noexcept nogil
+
+
+cdef vel_status write_in_turn(vel_engine *e, const vel_write *w, size_t count,
+                              write_attempt attempt, void *context, vel_error *error) noexcept nogil:
+    """Write to the collections of `w`, blocking on locks and, with sync_writes, on the sync."""
     cdef vel_write_lock *turn = NULL
     cdef vel_status status
-    flags |= APPLY_NO_QUEUE
+    cdef uint64_t seq
     while True:
         status = engine_enter(e)
         if status:
             break
-        if first == NULL:
-            status = engine_apply(e, w, count, now, flags, outcome, error)
-        else:
-            status = engine_apply_chosen(e, w, query_choose, first, now, flags, outcome, error)
+        status = attempt(context, &seq)
         if turn != NULL and status != VEL_BUSY:
             write_lock_release(e, turn)  # before the sync
         if not status:
-            status = engine_wait_synced(e, outcome.seq, error)
+            status = engine_wait_synced(e, seq, error)
         engine_leave(e)
         if status != VEL_BUSY:
             break
@@ -103,6 +101,39 @@ cdef vel_status apply_waiting(vel_engine *e, vel_write *w, size_t count, int64_t
         write_lock_release(e, turn)
         free(turn)
     return status
+
+
+cdef struct waiting_batch:
+    vel_engine *e
+    vel_write *w
+    size_t count
+    int64_t now
+    int flags
+    vel_outcome *outcome
+    vel_error *error
+    vel_query *first
+
+
+cdef vel_status attempt_batch(void *context, uint64_t *seq) noexcept nogil:
+    cdef waiting_batch *b = <waiting_batch *>context
+    cdef vel_status status
+    if b.first == NULL:
+        status = jobs_commit(b.e, b.w, b.count, b.now, b.flags, b.outcome, b.error)
+    else:
+        status = engine_apply_chosen(b.e, b.w, query_choose, b.first, b.now, b.flags, b.outcome,
+                                     b.error)
+    seq[0] = b.outcome.seq
+    return status
+
+
+cdef vel_status apply_waiting(vel_engine *e, vel_write *w, size_t count, int64_t now, int flags,
+                              vel_outcome *outcome, vel_error *error,
+                              vel_query *first=NULL) noexcept nogil:
+    """Apply writes in turn. With `first`, the one write goes to the first document of that query."""
+    cdef waiting_batch b
+    b.e, b.w, b.count, b.now, b.flags = e, w, count, now, flags | APPLY_NO_QUEUE
+    b.outcome, b.error, b.first = outcome, error, first
+    return write_in_turn(e, w, count, attempt_batch, &b, error)
 
 
 @cython.final

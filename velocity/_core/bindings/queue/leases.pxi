@@ -1,4 +1,4 @@
-# Leases and their renewal (serve/renewal.h). Included by engine.pyx, after jobs.pxi.
+# Leases and their renewal (serve/renewal.h). Included by engine.pyx.
 #
 # A forked child leaves the inherited state untouched: it has no thread that renews, and the lock
 # may be held.
@@ -7,7 +7,7 @@ cdef extern from "serve/renewal.h" nogil:
     ctypedef struct vel_lease:
         const uint8_t *id
         uint32_t id_size
-        int64_t token, length, valid_until
+        int64_t token, length, valid_until, is_shared
     ctypedef struct lease_copy:
         uint8_t *id
         uint32_t id_size
@@ -28,16 +28,22 @@ cdef extern from "serve/renewal.h" nogil:
         RENEWAL_DONE, RENEWAL_LOST, RENEWAL_FAILED
     int64_t clock_steady_ns()
     int64_t time_get "atomic_get_relaxed"(int64_t *at)
+    void flag_set "atomic_set_relaxed"(int64_t *at, int64_t value)
     void renewer_open(vel_renewer *r)
     void renewer_close(vel_renewer *r)
     int64_t renewer_now(const vel_renewer *r)
     void renewer_advance(vel_renewer *r, int64_t ns)
     vel_status renewer_add(vel_renewer *r, vel_lease *lease, int64_t granted)
-    void renewer_remove(vel_renewer *r, vel_lease *lease)
+    bint renewer_remove(vel_renewer *r, vel_lease *lease)
+    bint renewer_give_up(vel_renewer *r)
     bint renewer_run(vel_renewer *r, renewal_target *target)
     void renewer_finish(vel_renewer *r, renewal_outcome outcome)
     void renewer_wait_running(vel_renewer *r)
     void renewer_stop(vel_renewer *r)
+
+from collections import deque
+
+DEF DROPPED_MAX = 256
 
 
 @cython.final
@@ -47,9 +53,10 @@ cdef class Renewer:
 
     cdef vel_renewer r
     cdef uint64_t generation
+    cdef object dropped  # the id, token and end of the last leases that were freed while they lasted
 
     def __cinit__(self):
-        self.generation = fork_generation
+        self.generation, self.dropped = fork_generation, deque(maxlen=DROPPED_MAX)
         renewer_open(&self.r)
 
     def __dealloc__(self):
@@ -76,10 +83,20 @@ cdef class Renewer:
         target.request = 1 << 31  # far from the ids that the connection has used
         with nogil:
             failed = renewer_run(&self.r, &target)
-        if not failed:
-            return None
-        id = PyUnicode_DecodeUTF8(<const char *>self.r.copy.id, self.r.copy.id_size, NULL)
-        return id, self.r.copy.token, self.r.copy.length
+        return (self.current_id(), self.r.copy.token, self.r.copy.length) if failed else None
+
+    cdef object current_id(self):
+        return PyUnicode_DecodeUTF8(<const char *>self.r.copy.id, self.r.copy.id_size, NULL)
+
+    def give_up(self):
+        """Mark the leases as lost, after `run`. Return the ids and tokens of those that were being
+        renewed, and of those whose jobs were freed unsettled. Shared leases are left out.
+        """
+        cdef int64_t now = renewer_now(&self.r)
+        held = []
+        while renewer_give_up(&self.r):
+            held.append((self.current_id(), self.r.copy.token))
+        return held, [(id, token) for id, token, end in self.dropped.copy() if end > now]
 
     def finish(self, held):
         """Report whether the lease was still held, or None to retry soon."""
@@ -102,43 +119,39 @@ cdef class Renewer:
 
 @cython.final
 @cython.no_gc
+@cython.freelist(8)
 cdef class Lease:
-    """A lease of `length` ns that was granted at or after `granted`, a time of steady_clock.
-
-    `renewer` renews it until this object is freed or stopped. It may be None.
-    """
+    """A lease that its renewer, if it has one, renews until this object is freed or stopped."""
 
     cdef vel_lease lease
     cdef Renewer renewer
     cdef str id
 
-    def __cinit__(self, Renewer renewer, str id not None, int64_t token, int64_t length,
-                  double granted):
+    def __dealloc__(self):
+        if self.stop() and not self.lease.is_shared:
+            self.renewer.dropped.append((self.id, self.lease.token, self.lease.valid_until))
+
+    cdef int begin(self, Renewer renewer, str id, int64_t token, int64_t length,
+                   int64_t granted) except -1:
+        """It lasts `length` ns, and was granted at or after a time of clock_steady_ns."""
         cdef Py_ssize_t size
-        cdef int64_t begun = <int64_t>(granted * 1e9)
         self.id, self.lease.id = id, <const uint8_t *>id_bytes(id, &size)
         self.lease.id_size, self.lease.token, self.lease.length = <uint32_t>size, token, length
-        self.lease.valid_until = begun + length
+        self.lease.valid_until = granted + length
         if renewer is not None and renewer.generation == fork_generation:
-            begun += time_get(&renewer.r.ahead)
-            self.lease.valid_until = begun + length
-            if renewer_add(&renewer.r, &self.lease, begun):
+            granted += time_get(&renewer.r.ahead)
+            self.lease.valid_until = granted + length
+            if renewer_add(&renewer.r, &self.lease, granted):
                 raise MemoryError
             self.renewer = renewer
+        return 0
 
-    def __dealloc__(self):
-        self._stop()
+    cdef bint stop(self) noexcept:
+        """Return whether it was being renewed."""
+        return (self.renewer is not None and self.renewer.generation == fork_generation
+                and renewer_remove(&self.renewer.r, &self.lease))
 
-    cdef void _stop(self) noexcept:
-        if self.renewer is not None and self.renewer.generation == fork_generation:
-            renewer_remove(&self.renewer.r, &self.lease)
-
-    def stop(self):
-        """Stop renewing it."""
-        self._stop()
-
-    @property
-    def expired(self):
+    cdef bint has_expired(self) noexcept:
         """Whether a renewal was refused, or none has succeeded within the lease's length."""
         cdef int64_t now = (clock_steady_ns() if self.renewer is None
                             else renewer_now(&self.renewer.r))

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import math
 import time
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from datetime import datetime, timedelta, timezone
 from typing import Any
 
 from velocity._core.errors import QueryError, VelocityError
 from velocity._core.foreign import plain
+from velocity.py.api.queue.documents import RESERVED
 
 Seconds = float | timedelta
 Topics = str | Iterable[str] | None
@@ -17,6 +18,7 @@ Topics = str | Iterable[str] | None
 SECOND = 10**9
 SECONDS_MAX = 100 * 31_557_600  # 100 years, as for a time to live
 SECONDS_MIN = 0.001  # of a lease or a time to live
+UNSET, FOREVER = -1, 2**63 - 1  # as in db/queue_state.h
 TOPIC_MAX = 255  # bytes
 EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
 _TIME_MAX = datetime(2200, 1, 1, tzinfo=timezone.utc)  # ns since 1970 fit in 64 bits
@@ -82,16 +84,32 @@ def checked_topics(topics: Topics) -> list[str]:
     return checked
 
 
+def listed(name: str, values: Any) -> list[Any]:
+    if isinstance(values, (str, bytes, Mapping)) or not isinstance(values, Iterable):
+        raise QueryError(f"{name} must be a list or another iterable, got {type(values).__name__}")
+    return list(values)
+
+
 def checked_id(id: Any) -> str:
     if not isinstance(id, str):
         raise QueryError(f"id must be a string, got {type(id).__name__}")
     return id
 
 
-def job_fields(body: Any, topic: Any, priority: Any) -> dict[str, Any]:
+def own_id(id: Any) -> Any:
+    """Return the id of a new job. Its write checks the rest."""
+    if isinstance(id, str) and id.startswith(RESERVED):
+        raise QueryError(f"id must not begin with {RESERVED!r}, got {id!r:.80}")
+    return id
+
+
+def job_fields(body: Any, topic: Any, priority: Any, key: Any = None) -> dict[str, Any]:
     """Return the fields of a new job that do not depend on the time."""
     topic, priority = checked_topic(topic), integer("priority", priority, -(2**63))
-    return {"topic": topic, "priority": priority, "attempts": 0, "body": body}
+    fields = {"topic": topic, "priority": priority, "attempts": 0, "body": body}
+    if key is not None:
+        fields["key"] = checked_topic(key, "key")
+    return fields
 
 
 def timing(delay: Any, at: Any, ttl: Any) -> tuple[int, int, int]:

@@ -1,16 +1,21 @@
-"""Opens and lists queues. A queue is a collection that has these indexes."""
+"""Opens and lists queues. A queue is a collection that has the indexes of one."""
 
 from __future__ import annotations
 
 import contextlib
-import math
 from typing import TYPE_CHECKING, Any
 
-from velocity._core.errors import ConfigError, ConsistencyError, NotFoundError
-from velocity.py.api.queue.arguments import SECONDS_MIN, duration, integer
+from velocity._core.errors import (
+    ConfigError,
+    ConsistencyError,
+    NotFoundError,
+    PermissionDeniedError,
+    ReadOnlyError,
+)
+from velocity.py.api.queue.documents import INDEXES, SETTINGS
 from velocity.py.api.queue.queue import Queue
+from velocity.py.api.queue.settings import checked_setting
 from velocity.py.api.queue.state import QueueState
-from velocity.py.api.queue.store import ORDER, TIMED
 from velocity.py.config.settings import consistency_setting, flag_setting
 from velocity.py.records.enums import Consistency
 
@@ -19,12 +24,6 @@ if TYPE_CHECKING:
     from velocity.py.api.database import VelocityDB
 
 LOCKS = "velocity_locks"  # the collection of all locks
-# The fields and the filter of each index. The core finds them by name (queue/search.c).
-INDEXES: dict[str, tuple[list[str], dict[str, Any] | None]] = {
-    "queue_ready": (ORDER, {"state": "ready"}),
-    "queue_topics": (["state", "topic", *ORDER], None),
-    "queue_timers": (["due"], TIMED),
-}
 
 
 def open_queue(
@@ -36,9 +35,8 @@ def open_queue(
     consistency: Any = None,
     create: bool = True,
 ) -> Queue:
-    lease = duration("lease", lease, SECONDS_MIN, ConfigError)
-    most = 0 if max_attempts is None else integer("max_attempts", max_attempts, 1, ConfigError)
-    keep = math.inf if keep is None else duration("keep", keep, 0, ConfigError)
+    lease, keep = checked_setting("lease", lease), checked_setting("keep", keep)
+    most = checked_setting("max_attempts", max_attempts)
     level = None if consistency is None else consistency_setting("consistency", consistency)
     state = _state(db, name, level, flag_setting("create", create))
     return Queue(state, db.collection(name), lease, most, keep)
@@ -74,11 +72,21 @@ def _state(db: VelocityDB, name: str, level: Consistency | None, create: bool) -
             if not create:
                 raise _not_found(name)
             _create_indexes(db, jobs)
-        entry.queues.append(QueueState(db, jobs))
+        state = QueueState(db, jobs)
+        if create and name != LOCKS:
+            _adopt_rules(state)
+        entry.queues.append(state)
     state = entry.queues[0]
     if create:  # already now, because a handshake needs the server's GIL
         state.prepare_renewals()
     return state
+
+
+def _adopt_rules(state: QueueState) -> None:
+    """A copy may have brought the rules of a queue to a backend that would ignore them."""
+    if state.jobs.get(SETTINGS) is not None:
+        with contextlib.suppress(PermissionDeniedError, ReadOnlyError):
+            state.require_rules(f"queue {state.jobs.name!r} has stored rules, so it")
 
 
 def _not_found(name: str) -> NotFoundError:

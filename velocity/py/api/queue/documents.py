@@ -7,14 +7,26 @@ from typing import Any
 
 from velocity._core.document import Document
 
-# These are also in queue/job.h.
+# The core has these in db/job_fields.h.
 RESERVED = "_velocity/"  # begins the id of each document that is not a job
 SETTINGS = f"{RESERVED}settings"
+PAUSED = f"{RESERVED}paused/"
 SCHEDULE = f"{RESERVED}schedule/"
 BLOCKED = 9 * 10**18  # the `due` of a job that waits for its key
 
 TIMED = {"state": {"$in": ["delayed", "held"]}}
 ORDER = ["-priority", "due", "sequence"]
+# The fields and the filter of each index. The core finds them by name (queue/queue.c).
+INDEXES: dict[str, tuple[list[str], dict[str, Any] | None]] = {
+    "queue_ready": (ORDER, {"state": "ready"}),
+    "queue_topics": (["state", "topic", *ORDER], None),
+    "queue_timers": (["due"], TIMED),
+}
+KEY_INDEX: dict[str, Any] = {  # the arguments of create_index, at the first use of a key
+    "fields": ["key", "attempts", "sequence"],
+    "where": {"key": {"$gte": ""}, "state": {"$in": ["delayed", "ready", "held"]}},
+    "name": "queue_keys",
+}
 DUE_FIELDS = [
     "state", "due", "sequence", "position", "attempts", "max_attempts", "deadline", "cancelled",
     "next.state", "next.due",

@@ -1,25 +1,41 @@
-"""Job: a claimed job. JobInfo: the state of any job."""
+"""Job: a claimed job."""
 
 from __future__ import annotations
 
-import math
+import contextlib
 import os
+from collections.abc import Sequence
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, NoReturn
 
-from velocity._core.engine import Lease, Renewer, WouldBlock
-from velocity._core.errors import QueryError
+from velocity._core.document import Document
+from velocity._core.engine import JobBase, WouldBlock, make_jobs
+from velocity._core.errors import (
+    MemoryLimitError,
+    QueryError,
+    QueryTimeoutError,
+    StorageError,
+    UnavailableError,
+)
 from velocity._core.waiting import steady_clock
-from velocity.py.api.queue.arguments import SECONDS_MIN, Seconds, duration
-from velocity.py.api.queue.store import Claimed, is_held
+from velocity.py.api.queue import defaults
+from velocity.py.api.queue.arguments import SECOND, SECONDS_MIN, UNSET, Seconds, duration
+from velocity.py.api.queue.documents import is_held
+from velocity.py.api.queue.events import DONE, EXTEND, FAIL, RELEASE, RETRY, RETURN
+from velocity.py.api.queue.info import lease_end
+from velocity.py.api.queue.settings import stored_settings
 
 if TYPE_CHECKING:
     from velocity.py.api.queue.queue import Queue
+    from velocity.py.api.queue.state import QueueState
 
-ERROR_MAX = 10_000  # characters of an exception's description
+ERROR_MAX = 10_000  # characters of an exception's description, and of its traceback
+SHORT_ERROR_MAX = 200  # bytes of an error that fits into a full database
+# After these, a job is no longer renewed: its worker may keep the object without settling it again.
+OUTAGES = UnavailableError, StorageError, MemoryLimitError, QueryTimeoutError
 
 
-class Job:
+class Job(JobBase):
     """A job that this process has claimed. `Queue.claim` returns it.
 
     Settle it with `done`, `retry`, `fail` or `release`. Until then its lease is renewed in the
@@ -27,7 +43,7 @@ class Job:
     nothing, if the lease was lost or the job is already settled.
 
     A `with` block calls `done` when it ends, or `retry` if it raises an exception, which
-    propagates. After a `KeyboardInterrupt` it calls `release`.
+    propagates. After a `KeyboardInterrupt` it calls `release(keep_position=True)`.
 
     Attributes:
         id: The job's id.
@@ -37,12 +53,10 @@ class Job:
         attempts: The number of this attempt, counting from 1.
         fence: The fencing token: a number that is greater than that of every earlier claim of this
             job.
+        key: Its key, or None.
     """
 
-    __slots__ = (
-        "__weakref__", "_is_enlisted", "_lease", "_length", "_lost", "_pid", "_queue", "_renewer",
-        "_token", "attempts", "body", "fence", "id", "priority", "topic",
-    )  # fmt: skip
+    __slots__ = ("__weakref__",)
 
     id: str
     topic: str
@@ -50,23 +64,9 @@ class Job:
     priority: int
     attempts: int
     fence: int
-
-    def __init__(
-        self,
-        queue: Queue,
-        claimed: Claimed,
-        token: int,
-        length: int,
-        granted: float,
-        renewer: Renewer | None,
-    ) -> None:
-        self.id, self.topic, self.body, self.priority, self.attempts, self.fence = claimed
-        self._queue, self._token, self._length, self._renewer = queue, token, length, renewer
-        self._pid = 0  # of the process that has entered its `with` block
-        self._lost: bool | None = None  # None until it is settled, or found to be lost
-        self._is_enlisted = False  # whether it has been passed to Transaction.done
-        # A job from a receipt has no known lease: its first holder may be renewing it.
-        self._lease = Lease(renewer, self.id, token, length, granted) if granted else None
+    key: str | None
+    _queue: Queue
+    _state: QueueState
 
     def __repr__(self) -> str:
         return f"<velocity.Job {self.id!r} of {self._queue.name!r}, attempt {self.attempts}>"
@@ -92,7 +92,7 @@ class Job:
             elif isinstance(error, (Exception, SystemExit)):
                 self.retry(error=error)
             else:
-                self.release()
+                self.release(keep_position=True)
         except WouldBlock:  # velocity.aio repeats this in a thread, and needs the lease until then
             raise
         except BaseException:
@@ -106,9 +106,18 @@ class Job:
         It is also True once no renewal has succeeded for the length of the lease. This makes no
         call to the database.
         """
-        if self._lost is None:
-            return self._lease is not None and self._lease.expired
-        return self._lost
+        return self._has_expired() if self._lost is None else self._lost
+
+    @property
+    def cancelled(self) -> bool:
+        """Whether the job was cancelled or deleted during this attempt. See `Queue.cancel`.
+
+        This reads the database. It is False while that is unavailable.
+        """
+        with contextlib.suppress(UnavailableError):
+            job = self._state.jobs.find_one({"_id": self.id}, fields=["cancelled"])
+            return not self._is_settled if job is None else bool(job.get("cancelled"))
+        return False
 
     @property
     def _is_settled(self) -> bool:
@@ -116,7 +125,11 @@ class Job:
 
     @property
     def receipt(self) -> str:
-        """A string with which another process can settle this claim. See `Queue.job`."""
+        """A string with which another process can settle this claim. See `Queue.job`.
+
+        Once it has been read, the job is not released when this process exits.
+        """
+        self._share_lease()
         return f"{self._token:x}.{self.fence:x}.{self.id}"
 
     def done(self, result: Any = None) -> bool:
@@ -125,24 +138,21 @@ class Job:
         Args:
             result: A value to store with the job, if the queue keeps done jobs.
         """
-        return self._settle(*self._completion(result))
+        return self._settle(DONE, {"result": result} if self._keep else None, self._keep, 0)
 
-    def _completion(self, result: Any) -> tuple[dict[str, Any] | None, int, int]:
-        if not (keep := self._queue._keep):
-            return None, 0, 0
-        return {"state": "done", "result": result}, 0, 0 if keep == math.inf else int(keep)
-
-    def retry(self, delay: Seconds = 0, error: Any = None) -> bool:
+    def retry(self, delay: Seconds = defaults.DELAY, error: Any = None) -> bool:
         """End this attempt as failed. The job is dead if it was the last one.
 
         Args:
-            delay: Seconds until the job is ready again.
+            delay: Seconds until the job is ready again. Without it, the queue's `backoff` applies.
             error: An exception, whose description is stored with the job, or any storable value.
         """
-        ns = duration("delay", delay)
-        if 0 < self._queue._max_attempts <= self.attempts:
-            return self.fail(error)
-        return self._settle({"state": "delayed" if ns else "ready", "error": _stored(error)}, ns, 0)
+        ns = UNSET if delay is defaults.DELAY else duration("delay", delay)
+        return self._end_with_error(RETRY, error, ns, 0)
+
+    def _retry_with_backoff(self, error: Any, backoff: Seconds) -> bool:
+        """`backoff` applies unless the queue has its own."""
+        return self._end_with_error(RETRY, error, UNSET, duration("backoff", backoff))
 
     def fail(self, error: Any = None) -> bool:
         """Make the job dead, without further attempts. `Queue.revive` makes it ready again.
@@ -150,11 +160,24 @@ class Job:
         Args:
             error: An exception, whose description is stored with the job, or any storable value.
         """
-        return self._settle({"state": "dead", "error": _stored(error)}, 0, 0)
+        return self._end_with_error(FAIL, error, 0, 0)
 
-    def release(self) -> bool:
-        """Make the job ready again, without counting this attempt."""
-        return self._settle({"state": "ready", "attempts": self.attempts - 1}, 0, 0)
+    def _end_with_error(self, event: int, error: Any, delay: int, backoff: int) -> bool:
+        fields = _error_fields(error)
+        try:
+            return self._settle(event, fields, delay, backoff)
+        except MemoryLimitError:
+            short = str(fields["error"]).encode()[:SHORT_ERROR_MAX].decode(errors="ignore")
+        return self._settle(event, _error_fields(short), delay, backoff)
+
+    def release(self, *, keep_position: bool = False) -> bool:
+        """Make the job ready again, without counting this attempt.
+
+        Args:
+            keep_position: Return it to its place in the queue, as a worker that shuts down should.
+                Otherwise it follows the other ready jobs of its priority.
+        """
+        return self._settle(RETURN if keep_position else RELEASE, None, 0, 0)
 
     def extend(self, lease: Seconds | None = None) -> bool:
         """Begin a new lease from now. Return False if the current one was lost.
@@ -166,26 +189,51 @@ class Job:
         if self._lost is not None:
             return False
         granted = steady_clock()
-        if not self._queue._state.change(self.id, self._token, {}, length, 0):
+        if not self._state.settle(EXTEND, [(self.id, self._token, None)], length, 0)[0]:
             return self._ended(False)
-        self._lease = Lease(self._renewer, self.id, self._token, length, granted)
-        self._length = length
+        self._begin_lease(length, granted)
         return True
 
-    def _settle(self, fields: dict[str, Any] | None, delay: int, ttl: int) -> bool:
+    def _settle(self, event: int, fields: dict[str, Any] | None, ns: int, backoff: int) -> bool:
         if self._lost is not None:
             return False
-        return self._ended(self._queue._state.change(self.id, self._token, fields, delay, ttl))
+        try:
+            [held] = self._state.settle(event, [(self.id, self._token, fields)], ns, backoff)
+        except OUTAGES:
+            self._stop_renewal()
+            raise
+        return self._ended(held)
 
-    def _ended(self, held: bool) -> bool:
-        if self._lost is None or held:  # of two threads that settle it, one succeeds
-            self._lost = not held
-        self._stop_renewal()
-        return held
 
-    def _stop_renewal(self) -> None:
-        if self._lease is not None:
-            self._lease.stop()
+def complete_all(state: QueueState, jobs: Sequence[Job], results: Sequence[Any]) -> list[bool]:
+    """Complete jobs in one write, or in one for each time for which they are kept."""
+    groups: dict[int, dict[tuple[str, int], int]] = {}  # the first position of each claim
+    for at, job in enumerate(jobs):
+        if job._lost is None:
+            groups.setdefault(job._keep, {}).setdefault((job.id, job._token), at)
+    done = [False] * len(jobs)
+    for keep, claims in groups.items():
+        targets = [
+            (*claim, {"result": results[at]} if keep else None) for claim, at in claims.items()
+        ]
+        try:
+            applied = state.settle(DONE, targets, keep, 0)
+        except OUTAGES:
+            for job in jobs:
+                job._stop_renewal()
+            raise
+        for at, held in zip(claims.values(), applied):
+            done[at] = jobs[at]._ended(held)
+    return done
+
+
+def is_still_held(job: Job) -> bool:
+    return _holds(job._state, job._state.jobs.get(job.id), job._token)
+
+
+def _holds(state: QueueState, job: Document | None, token: int) -> bool:
+    now = state.store.time()
+    return job is not None and is_held(job, token, now) and lease_end(state.jobs, job) > now
 
 
 def job_of_receipt(queue: Queue, receipt: str) -> Job:
@@ -196,20 +244,27 @@ def job_of_receipt(queue: Queue, receipt: str) -> Job:
             raise ValueError
     except (TypeError, ValueError):
         raise QueryError(f"receipt must be the receipt of a job, got {receipt!r:.80}") from None
-    store = queue._state.store
-    document = store.jobs.get(id)
-    held = document is not None and is_held(document, token, store.time())
+    jobs = queue._state.store.jobs
+    document, stored = jobs.get(id), stored_settings(jobs)
+    lease = stored.get("lease", defaults.LEASE * SECOND) if queue._lease == UNSET else queue._lease
     fields = {} if document is None else document.to_dict()
     known = [fields.get(name) for name in ("topic", "body", "priority")]
-    job = Job(queue, [id, *known, fields.get("attempts", 0), fence], token, queue._lease, 0, None)
-    job._lost = None if held else True
+    claimed = [id, *known, fields.get("attempts", 0), fence, fields.get("key")]
+    job: Job = make_jobs(queue, [lease, 0, stored.get("keep", 0), claimed], token, 0, None)[0]
+    job._lost = None if _holds(queue._state, document, token) else True
     return job
 
 
-def _stored(error: Any) -> Any:
+def _error_fields(error: Any) -> dict[str, Any]:
     if not isinstance(error, BaseException):
-        return error
-    from traceback import format_exception_only
+        return {"error": error, "traceback": None}
+    from traceback import format_exception, format_exception_only
 
-    text = "".join(format_exception_only(error)).strip()[:ERROR_MAX]
-    return text.encode(errors="backslashreplace").decode()  # without lone surrogates
+    return {
+        "error": _storable(format_exception_only(error))[:ERROR_MAX],
+        "traceback": error.__traceback__ and _storable(format_exception(error))[-ERROR_MAX:],
+    }
+
+
+def _storable(lines: list[str]) -> str:
+    return "".join(lines).strip().encode(errors="backslashreplace").decode()  # no lone surrogates

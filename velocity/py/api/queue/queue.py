@@ -8,10 +8,11 @@ from collections.abc import Iterable, Mapping
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, NoReturn
 
-from velocity._core.errors import QueryError
+from velocity._core.engine import make_jobs
+from velocity._core.errors import QueryError, SchemaError
 from velocity._core.limits import Limits
 from velocity._core.waiting import steady_clock
-from velocity.py.api.queue import inspection, listing
+from velocity.py.api.queue import events, inspection, listing, settings
 from velocity.py.api.queue.arguments import (
     SECONDS_MIN,
     Seconds,
@@ -23,10 +24,13 @@ from velocity.py.api.queue.arguments import (
     duration,
     integer,
     job_fields,
+    listed,
+    own_id,
     timing,
 )
+from velocity.py.api.queue.defaults import UNCHANGED
 from velocity.py.api.queue.info import JobInfo
-from velocity.py.api.queue.job import Job, job_of_receipt
+from velocity.py.api.queue.job import Job, complete_all, job_of_receipt
 from velocity.py.api.queue.listener import Listener
 from velocity.py.api.queue.state import Backoff, QueueState, new_job_id
 
@@ -51,9 +55,12 @@ class Queue:
         ada@example.com
     """
 
+    _job_class: type[Job] = Job
+
     def __init__(
-        self, state: QueueState, jobs: Collection, lease: int, max_attempts: int, keep: float
+        self, state: QueueState, jobs: Collection, lease: int, max_attempts: int, keep: int
     ) -> None:
+        """The settings are as in `checked_setting`."""
         self._state, self._jobs = state, jobs
         self._lease, self._max_attempts, self._keep = lease, max_attempts, keep
 
@@ -75,6 +82,9 @@ class Queue:
 
     # --- producers ---
 
+    def _stored_body(self, body: Any) -> Any:
+        return body
+
     def put(
         self,
         body: Any,
@@ -85,6 +95,8 @@ class Queue:
         at: datetime | float | None = None,
         id: str | None = None,
         ttl: Seconds | None = None,
+        key: str | None = None,
+        replace: bool = False,
     ) -> str | None:
         """Add a job, and return its id.
 
@@ -97,13 +109,26 @@ class Queue:
             at: The time at which it becomes ready, as a datetime or in seconds since 1970.
             id: The job's id, for deduplication. None generates one.
             ttl: Seconds from now after which the job is discarded, unless it has been claimed.
+            key: A string of up to 255 bytes. Jobs of one key start in the order of their puts, and
+                at most `key_limit` of them are in progress.
+            replace: Replace the job with this `id`, if there is one. If that is held, the new job
+                takes its place when the attempt ends.
 
         Returns:
-            The id, or None if the queue already has a job with that id, in any state.
+            The id, or None if the queue already has a job with that id, in any state, and has
+            not replaced it.
         """
-        id = new_job_id() if id is None else id
-        jobs = [[id, job_fields(body, topic, priority)]]
-        return id if self._state.store.put(jobs, *timing(delay, at, ttl)) else None
+        if replace and id is None:
+            raise QueryError("replace=True requires an id")
+        id = new_job_id() if id is None else own_id(id)
+        jobs = [(id, job_fields(body, topic, priority, key))]
+        times, state = timing(delay, at, ttl), self._state
+        if key is not None:
+            state.require_rules("key", keys=True)
+        if replace:
+            state.require_rules("replace")
+            return id if state.store.put(jobs, *times, True) else None
+        return id if state.store.put(jobs, *times) else None
 
     def put_many(
         self,
@@ -114,6 +139,7 @@ class Queue:
         delay: Seconds | None = None,
         at: datetime | float | None = None,
         ttl: Seconds | None = None,
+        key: str | None = None,
     ) -> list[str]:
         """Add several jobs atomically, in order, and return their ids.
 
@@ -124,14 +150,17 @@ class Queue:
             delay: Seconds until they become ready.
             at: The time at which they become ready.
             ttl: Seconds from now after which they are discarded, unless they have been claimed.
+            key: Their key.
         """
         if isinstance(bodies, (str, bytes, Mapping)) or not isinstance(bodies, Iterable):
             raise QueryError(
                 f"bodies must be an iterable of bodies, got {type(bodies).__name__}. Use put() for "
                 "one job"
             )
-        fields, times = job_fields(None, topic, priority), timing(delay, at, ttl)
+        fields, times = job_fields(None, topic, priority, key), timing(delay, at, ttl)
         jobs: list[list[Any]] = [[new_job_id(), {**fields, "body": body}] for body in bodies]
+        if key is not None:
+            self._state.require_rules("key", keys=True)
         if jobs:
             self._state.store.put(jobs, *times)
         return [id for id, _ in jobs]
@@ -196,13 +225,30 @@ class Queue:
         renewer = state.renewer() if renew else None
         while True:
             granted = steady_clock()
-            token, claimed = state.claim(names, count, length, self._max_attempts)
-            if claimed or time.monotonic() >= end:
-                return [Job(self, each, token, length, granted, renewer) for each in claimed]
+            token, taken = state.claim(names, count, length, self._max_attempts)
+            jobs: list[Job] = make_jobs(self, taken, token, granted, renewer)
+            if jobs or time.monotonic() >= end:
+                return jobs
             backoff, limits = backoff or Backoff(), limits or Limits()
             backoff.pause(end)
             if not state.wait(names, end, limits):
                 return []
+
+    def done_many(self, jobs: Iterable[Job], results: Iterable[Any] | None = None) -> list[bool]:
+        """Complete several jobs with one write, and return the result of `Job.done` for each.
+
+        Args:
+            jobs: Jobs that were claimed from this queue, through the same database handle.
+            results: The result of each, in the same order.
+        """
+        jobs = listed("jobs", jobs)
+        results = [None] * len(jobs) if results is None else listed("results", results)
+        for job in jobs:
+            if not isinstance(job, Job) or job._state is not self._state:
+                raise QueryError(f"jobs must be claimed from {self!r}, got {job!r:.80}")
+        if len(results) != len(jobs):
+            raise QueryError(f"results must have {len(jobs)} values, got {len(results)}")
+        return complete_all(self._state, jobs, results)
 
     def job(self, receipt: str) -> Job:
         """Return a claimed job by its receipt, for example to settle it in another process.
@@ -221,6 +267,96 @@ class Queue:
             topics: A topic or several. None means all.
         """
         return Listener(self._state, checked_topics(topics))
+
+    # --- rules, which are stored with the queue ---
+
+    def configure(
+        self,
+        *,
+        lease: Seconds = UNCHANGED,
+        max_attempts: int | None = UNCHANGED,
+        backoff: Seconds | None = UNCHANGED,
+        time_limit: Seconds | None = UNCHANGED,
+        keep: Seconds | None = UNCHANGED,
+        keep_dead: Seconds | None = UNCHANGED,
+        key_limit: int = UNCHANGED,
+    ) -> None:
+        """Store settings for the workers of all processes. Those that are omitted stay as they are.
+
+        Arguments of `VelocityDB.queue`, `claim` and `Job.retry` take precedence.
+
+        Args:
+            lease: Seconds after which the job of a dead worker is ready again.
+            max_attempts: The number of attempts after which a job is dead. None means no limit.
+            backoff: Seconds before the first retry. The delay doubles with each attempt up to an
+                hour, and up to a quarter is added as jitter. None removes the setting.
+            time_limit: Seconds after which an attempt loses its lease. None means no limit.
+            keep: Seconds for which a done job stays, with its result. None keeps it forever.
+            keep_dead: Seconds for which a dead job stays. None keeps it forever.
+            key_limit: The number of jobs of one key that may be in progress.
+
+        Raises:
+            ConfigError: A value is invalid, or the backend does not store settings.
+        """
+        given = {
+            "lease": lease,
+            "max_attempts": max_attempts,
+            "backoff": backoff,
+            "time_limit": time_limit,
+            "keep": keep,
+            "keep_dead": keep_dead,
+            "key_limit": key_limit,
+        }
+        changes = {
+            name: settings.checked_setting(name, value)
+            for name, value in given.items()
+            if value is not UNCHANGED
+        }
+        self._state.require_rules("configure()")
+        settings.store_settings(self._state.jobs, changes)
+
+    def settings(self) -> dict[str, float | None]:
+        """Return the settings that `configure` has stored, with durations in seconds."""
+        stored = settings.stored_settings(self._state.jobs)
+        return {name: settings.public_setting(name, value) for name, value in stored.items()}
+
+    def pause(self, topic: str | None = None) -> None:
+        """Stop all claims until `resume`. Jobs can still be added, and held ones continue.
+
+        Args:
+            topic: Pause only this topic. None pauses the entire queue.
+        """
+        topic = _optional(topic)
+        self._state.require_rules("pause()")
+        settings.pause(self._state.jobs, topic)
+
+    def resume(self, topic: str | None = None) -> None:
+        """End a pause.
+
+        Args:
+            topic: Resume only this topic. None resumes the queue and each of its topics.
+
+        Raises:
+            QueryError: A topic is given while the entire queue is paused.
+        """
+        if (topic := _optional(topic)) is not None and self.paused():
+            raise QueryError(
+                f"cannot resume topic {topic!r}, because all of queue {self.name!r} is paused. "
+                "Resume it without a topic"
+            )
+        settings.resume(self._state.jobs, topic)
+
+    def paused(self, topic: str | None = None) -> bool:
+        """Return whether the entire queue is paused, or a topic.
+
+        Args:
+            topic: Also return True if only this topic is paused.
+        """
+        return settings.is_paused(self._state.jobs, _optional(topic))
+
+    def paused_topics(self) -> list[str]:
+        """Return the topics that were paused by name, sorted."""
+        return settings.paused_topics(self._state.jobs)
 
     # --- inspection and administration ---
 
@@ -241,7 +377,7 @@ class Queue:
 
         Returns:
             The job, or None at the timeout or once the queue does not have it. A done job is
-            removed at once unless its worker has opened the queue with `keep`.
+            removed at once unless `keep` is set.
         """
         return self._wait(id, timeout, Limits())
 
@@ -268,15 +404,23 @@ class Queue:
         """
         return inspection.oldest_age(self._state.store, _in_topic(topic))
 
-    def cancel(self, id: str) -> bool:
+    def cancel(self, id: str, *, running: bool = False) -> bool:
         """Remove a delayed, ready or dead job. Return False if it is held, done or missing.
 
         Args:
             id: The job's id.
+            running: Also cancel a held job, and return True for it. Its worker sees
+                `Job.cancelled`. Unless that completes it, it is removed when the attempt ends.
         """
-        removable = {"_id": checked_id(id), "state": {"$in": ["delayed", "ready", "dead"]}}
-        self._state.promote()
-        return self._state.jobs.find_one_and_delete(removable) is not None
+        if running:
+            self._state.require_rules("cancel(running=True)")
+        return self._control(events.CANCEL_RUNNING if running else events.CANCEL, id)
+
+    def _control(self, event: int, id: str) -> bool:
+        try:
+            return self._state.store.apply(event, [(checked_id(id), 0, None)], 0, 0)[0]
+        except SchemaError:  # no job can have this id
+            return False
 
     def revive(self, id: str) -> bool:
         """Make a dead job ready, with all its attempts. Return False unless it was dead.
@@ -284,11 +428,7 @@ class Queue:
         Args:
             id: The job's id.
         """
-        dead = {"_id": checked_id(id), "state": "dead"}
-        self._state.promote()
-        now = self._state.store.time()
-        ready = {"state": "ready", "attempts": 0, "due": now, "sequence": now}
-        return self._state.jobs.find_one_and_update(dead, ready) is not None
+        return self._control(events.REVIVE, id)
 
     def purge(self, topic: str | None = None) -> int:
         """Remove the delayed and the ready jobs, and return their number.
@@ -296,11 +436,14 @@ class Queue:
         Args:
             topic: Remove only those of this topic. None removes all.
         """
-        pending = {"state": {"$in": ["delayed", "ready"]}, **_in_topic(topic)}
-        self._state.promote()
+        scope = _in_topic(topic)
+        pending = {"state": {"$in": ["delayed", "ready"]}, **scope}
         total, removed = 0, math.inf
         while removed >= PURGE_BATCH:
             total += (removed := self._state.jobs.delete_where(pending, limit=PURGE_BATCH))
+        for job, fields in inspection.expired(self._state.jobs, scope, self._state.store.time()):
+            if fields and fields["state"] != "dead" and inspection.is_in(scope, fields):
+                total += self.cancel(job.id)
         return total
 
     def topics(self) -> list[str]:
@@ -328,6 +471,10 @@ class Queue:
             after: The `cursor` of the last job of the previous page, which need not exist any more.
         """
         return listing.page(self._state.store, state, _in_topic(topic), limit, after)
+
+
+def _optional(topic: str | None) -> str | None:
+    return None if topic is None else checked_topic(topic)
 
 
 def _in_topic(topic: str | None) -> dict[str, str]:

@@ -2,29 +2,28 @@
 
 from __future__ import annotations
 
-import logging
+import os
 import random
-import threading
 import time
 import weakref
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from velocity._core.engine import Renewer, after_fork, detect_fork
+from velocity._core.engine import Renewer, after_fork, before_commit_wait, detect_fork, job_id
 from velocity._core.errors import (
-    DatabaseClosedError,
-    NotFoundError,
-    PermissionDeniedError,
     QueryTimeoutError,
     UnavailableError,
     database_closed,
 )
 from velocity._core.limits import Limits
+from velocity.py.api.queue import events
 from velocity.py.api.queue.arguments import SECOND
-from velocity.py.api.queue.store import DUE, READY, Claimed, JobStore
+from velocity.py.api.queue.renewal import Renewal
+from velocity.py.api.queue.schedules import enqueue_due
+from velocity.py.api.queue.store import DUE, READY, JobStore, Taken
 from velocity.py.runtime.forks import reset_on_fork
-from velocity.py.runtime.shutdown import check_main_thread
-from velocity.py.runtime.threads import BackgroundThread, native_lock
+from velocity.py.runtime.shutdown import check_main_thread, release_at_exit
+from velocity.py.runtime.threads import native_lock
 
 if TYPE_CHECKING:
     from velocity.py.api.collection import Collection
@@ -32,19 +31,23 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 RESENDS = 3  # of a call whose outcome is unknown
+_STATES_AFTER = {
+    events.DONE: ["done"],
+    events.RETRY: ["delayed", "ready", "dead"],
+    events.FAIL: ["dead"],
+    events.RELEASE: ["ready"],
+    events.RETURN: ["ready"],
+}
 
 _random = random.Random()  # unaffected by the program's seed
 after_fork(_random.seed)
 random_bits = _random.getrandbits
-logger = logging.getLogger("velocity")
-
-STOP_TIMEOUT = 1.0  # seconds to wait for a renewal in progress
 
 
 def new_job_id() -> str:
     """Return an id that sorts by the time of its creation. It is cheaper than a ULID."""
     detect_fork()
-    return f"{time.time_ns():016x}{random_bits(64):016x}"
+    return job_id(random_bits(64))
 
 
 class Backoff:
@@ -61,41 +64,6 @@ class Backoff:
         if (extra := min(self._rounds - self.FREE_ROUNDS, 10)) > 0:
             time.sleep(max(0, min(self.FIRST * 2**extra, self.LONGEST, end - now)))
         self._last = time.monotonic()
-
-
-class Renewal:
-    """The thread stays in the core, without the GIL, except for renewals that need Python."""
-
-    def __init__(self, store: JobStore) -> None:
-        self.renewer = Renewer()
-        self._inside = threading.local()
-        self._thread = BackgroundThread("velocity-leases", self._run, store)
-        self.renewer.wait_running()  # the caller may keep the GIL from now on
-
-    def stop(self) -> None:
-        """Also wait for the thread, which keeps the database open."""
-        self.renewer.stop()
-        if not hasattr(self._inside, "is_thread"):  # a finalizer may run in any thread
-            self._thread.join(STOP_TIMEOUT)
-
-    def _run(self, store: JobStore) -> None:
-        self._inside.is_thread, failing = True, False
-        try:
-            while (lease := store.run_renewer(self.renewer)) is not None:
-                held: bool | None = None
-                try:
-                    held = store.renew(*lease)
-                except (DatabaseClosedError, NotFoundError, PermissionDeniedError) as error:
-                    held = None if hasattr(error, "outcome") else False  # a node may resume
-                except Exception as error:
-                    if not failing:
-                        logger.warning(
-                            "cannot renew a lease in %r, retrying: %s", store.jobs.name, error
-                        )
-                failing = held is None
-                self.renewer.finish(held)
-        finally:
-            self.renewer.stop()
 
 
 class QueueState:
@@ -117,6 +85,10 @@ class QueueState:
             self._stop_renewal.detach()
         self._store = self._renewer = self._stop_renewal = None
         self._is_prepared = False
+        self._enabled: set[bool] = set()  # the arguments `keys` of require_rules so far
+        self._worker = f"{os.uname().nodename[:200]}:{os.getpid()}".encode(
+            "ascii", "replace"
+        ).decode()
         self._waits: set[Limits] = set()
         # Each is called after a claim, with its topics and whether it found all that were ready.
         self.listeners: set[Callable[[Sequence[str], bool], None]] = set()
@@ -149,7 +121,21 @@ class QueueState:
                 self._stop_renewal = weakref.finalize(self, renewal.stop)
                 self._stop_renewal.atexit = False
                 self._renewer = renewal.renewer
+                release_at_exit(self)
             return self._renewer
+
+    def release_leases(self) -> None:
+        """Stop the renewals, and give up their leases."""
+        detect_fork()
+        if self._stop_renewal is not None:
+            self._stop_renewal()
+
+    def require_rules(self, feature: str, keys: bool = False) -> None:
+        """Call it before a rule is stored. Raises ConfigError if the backend has none."""
+        if keys not in self._enabled:
+            before_commit_wait()
+            self.store.enable(feature, keys)
+            self._enabled |= {False, keys}
 
     def _reopen(self) -> None:
         """A handle can become valid again, if its collection gets its name back."""
@@ -170,8 +156,7 @@ class QueueState:
             self._store = self._renewer = None
         for limits in self._waits.copy():
             limits.cancel()
-        if self._stop_renewal is not None:
-            self._stop_renewal()
+        self.release_leases()
         if store is not None:
             store.close()
 
@@ -179,36 +164,46 @@ class QueueState:
 
     def claim(
         self, topics: Sequence[str], count: int, lease: int, max_attempts: int
-    ) -> tuple[int, list[Claimed]]:
+    ) -> tuple[int, Taken]:
         """Return the token and the jobs."""
-        store = self.store
-        arguments = topics, count, lease, max_attempts, (token := random_bits(63))
-        try:
-            claimed = store.claim(*arguments, False)
-        except UnavailableError as error:
-            claimed = _resend(error, lambda: store.claim(*arguments, True))
-        if self.listeners:
+        store, worker, checks = self.store, self._worker, True
+        terms = topics, count, lease, max_attempts, (token := random_bits(63))
+        while True:
+            try:
+                taken = store.take(*terms, False, worker, checks)
+            except UnavailableError as error:
+                taken = _resend(error, store.take, *terms, True, worker, checks)
+            if taken is not None:
+                break
+            before_commit_wait()
+            enqueue_due(store)
+            checks = False
+        if self.listeners and count:
             for listener in self.listeners.copy():
-                listener(topics, len(claimed) < count)
-        return token, claimed
+                listener(topics, len(taken[3:]) < count)
+        return token, taken
 
     def promote(self) -> None:
-        """Make the due jobs ready."""
-        self.store.claim([], 0, 0, 0, 0, False)
+        """Make due jobs ready, and enqueue those of due schedules."""
+        self.claim([], 0, 0, 0)
 
-    def change(
-        self, id: str, token: int, fields: Mapping[str, Any] | None, delay: int, ttl: int
-    ) -> bool:
+    def settle(self, event: int, jobs: events.Targets, duration: int, backoff: int) -> list[bool]:
+        """Apply an event to jobs that this process holds."""
         store = self.store
         try:
-            return store.change(id, token, fields, delay, ttl)
+            return store.apply(event, jobs, duration, backoff)
         except UnavailableError as error:
-            if _resend(error, lambda: store.change(id, token, fields, delay, ttl)):
-                return True
-        job = self.jobs.get(id)  # shows whether an earlier attempt has succeeded
-        if job is None or fields is None:
-            return job is fields
-        return bool(job.get("token") == token and job.get("state") == fields.get("state"))
+            applied = _resend(error, store.apply, event, jobs, duration, backoff)
+        return [
+            is_applied or self._was_applied(event, id, token, duration)
+            for is_applied, (id, token, _) in zip(applied, jobs)
+        ]
+
+    def _was_applied(self, event: int, id: str, token: int, duration: int) -> bool:
+        """Return whether the job shows that an earlier attempt has succeeded."""
+        if (job := self.jobs.get(id)) is None:
+            return event == events.DONE and not duration
+        return job.get("token") == token and job.get("state") in _STATES_AFTER.get(event, ())
 
     # --- waiting ---
 
@@ -244,11 +239,11 @@ class QueueState:
             self._waits.discard(limits)
 
 
-def _resend(error: UnavailableError, call: Callable[[], T]) -> T:
+def _resend(error: UnavailableError, call: Callable[..., T], *args: Any) -> T:
     """Repeat a call that has failed with this error, while its outcome is unknown."""
     for _ in range(RESENDS if error.outcome == "unknown" else 0):
         try:
-            return call()
+            return call(*args)
         except UnavailableError as next_error:
             if next_error.outcome != "unknown":
                 break

@@ -1,8 +1,8 @@
 """JobStore: the atomic operations of a queue, on the methods of any collection.
 
-This class defines their meaning. Subclasses run them in the core or send them to a server, with the
-same arguments: these are the calls of the wire protocol. Times and durations are in ns, and an
-empty list of topics stands for all.
+Subclasses run them in the core or send them to a server, with the same arguments: these are the
+calls of the wire protocol. Only the core has the rules: stored settings, keys, replacements, pauses
+and schedules. Times and durations are in ns, and an empty list of topics stands for all.
 """
 
 from __future__ import annotations
@@ -10,13 +10,13 @@ from __future__ import annotations
 import math
 import sys
 import time
-from abc import abstractmethod
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.document import Document
-from velocity._core.engine import Renewer
+from velocity._core.engine import Renewer, retry_delay
 from velocity._core.errors import (
+    ConfigError,
     ConflictError,
     DuplicateKeyError,
     HistoryLostError,
@@ -28,7 +28,18 @@ from velocity._core.foreign import plain
 from velocity._core.limits import check, on_cancel
 from velocity.py.api.attempts import ATTEMPTS_MAX, Attempts
 from velocity.py.api.methods import METHODS
-from velocity.py.api.queue.arguments import SECOND
+from velocity.py.api.queue import defaults, events
+from velocity.py.api.queue.arguments import FOREVER, SECOND, UNSET
+from velocity.py.api.queue.documents import (
+    BLOCKED,
+    DUE_FIELDS,
+    ORDER,
+    TIMED,
+    is_held,
+    position_of,
+    ready_in,
+    when_due,
+)
 from velocity.py.wire.values import encoded
 
 if TYPE_CHECKING:
@@ -37,10 +48,10 @@ if TYPE_CHECKING:
     from velocity.py.api.watch import Watch
 
 Claimed = list[Any]  # id, topic, body, priority, attempts, fence
+Taken = list[Any]  # the lease, the time limit and `keep`; then a Claimed with the key for each job
+Change = tuple[Mapping[str, Any] | None, int, int]  # the last arguments of JobStore.change
 
 NOTHING, READY, DUE = range(3)  # the outcomes of a wait, as in db/waiters.h
-TIMED = {"state": {"$in": ["delayed", "held"]}}
-ORDER = ["-priority", "due", "sequence"]
 JOB_SIZE_MAX = 15 << 20  # bytes: its document must have space for a claim and an error
 CLAIM_BYTES = 16 << 20  # a claim ends once its jobs exceed this size
 PROMOTIONS = 256  # due jobs in one batch
@@ -53,6 +64,7 @@ class JobStore:
     """Thread-safe."""
 
     wait_slice = 30.0  # the longest single wait, in seconds
+    has_rules = False  # a client learns only from each call whether its server has them
 
     def __init__(self, jobs: Collection) -> None:
         self.jobs = jobs
@@ -61,8 +73,19 @@ class JobStore:
         """Return the time that leases and delays refer to."""
         return time.time_ns()
 
-    def put(self, jobs: Sequence[Sequence[Any]], delay: int, at: int, ttl: int) -> bool:
+    def enable(self, feature: str, keys: bool) -> None:
+        """Prepare the queue for rules, and for `keys`. Idempotent."""
+        raise ConfigError(
+            f"{feature} requires an embedded, shared or served database of a release after 0.2.0. "
+            "Clusters, MongoDB and other storage backends do not support it"
+        )
+
+    def put(
+        self, jobs: Sequence[Sequence[Any]], delay: int, at: int, ttl: int, replace: bool = False
+    ) -> bool:
         """Insert (id, fields) pairs atomically. Return False if one of the ids exists."""
+        if replace:
+            self.enable("replace", False)
         now = self.time()
         new = [(id, self.new_job(each, now, delay, at, n)) for n, (id, each) in enumerate(jobs)]
         try:
@@ -75,18 +98,39 @@ class JobStore:
         return True
 
     def new_job(
-        self, fields: Mapping[str, Any], now: int, delay: int, at: int, position: int = 0
+        self, fields: Mapping[str, Any], now: int, delay: int, at: int, offset: int = 0
     ) -> dict[str, Any]:
-        """Return the document of a new job, which is at this position in its batch."""
+        """Return the document of a new job, which is at this offset in its batch."""
         fields = plain(fields, self.jobs._backend.default)
         if (size := len(encoded(dict(fields)))) > JOB_SIZE_MAX:
             raise SchemaError(
                 f"a job must be at most {JOB_SIZE_MAX:,} bytes, got {size:,}. Store the data "
                 "elsewhere, and put a reference to it"
             )
-        due = max(now + delay, at)
-        state = "delayed" if due > now else "ready"
-        return {**fields, "state": state, "due": due, "sequence": now + position}
+        position = max(now + delay, at)
+        due = BLOCKED if fields.get("key") else position  # the core unblocks it
+        times = {"due": due, "sequence": now + offset, "position": position}
+        return {**fields, "state": "delayed" if due > now else "ready", **times}
+
+    def take(
+        self,
+        topics: Sequence[str],
+        count: int,
+        lease: int,
+        max_attempts: int,
+        token: int,
+        resent: bool,
+        worker: str,
+        checks_schedules: bool,
+    ) -> Taken | None:
+        """Like `claim`, but `lease` and `max_attempts` may be UNSET.
+
+        With `checks_schedules`, it claims nothing and returns None if a schedule is due.
+        """
+        lease = defaults.LEASE * SECOND if lease == UNSET else lease
+        most = int(defaults.MAX_ATTEMPTS) if max_attempts == UNSET else max_attempts
+        claimed = self.claim(topics, count, lease, most, token, resent, worker)
+        return [lease, 0, 0, *([*each, None] for each in claimed)]
 
     def claim(
         self,
@@ -96,6 +140,7 @@ class JobStore:
         max_attempts: int,
         token: int,
         resent: bool,
+        worker: str | None = None,
     ) -> list[Claimed]:
         """Make the due jobs ready, and claim up to `count`. `max_attempts` is 0 for no limit.
 
@@ -104,12 +149,13 @@ class JobStore:
         if resent and (claimed := self._claimed_with(token, lease)):
             return claimed
         self._promote()
+        held = {"state": "held", "max_attempts": max_attempts, "token": token, "worker": worker}
         claimed, size = [], 0
         try:
             while len(claimed) < count and size <= CLAIM_BYTES:
-                if (job := self._claim_one(topics, lease, max_attempts, token)) is None:
+                if (job := self._claim_one(topics, lease, held)) is None:
                     break
-                claimed.append(_claimed(job))
+                claimed.append(claimed_of(job))
                 size += sys.getsizeof(job)
         except VelocityError:
             if not claimed:  # otherwise the caller gets those, and the error on its next claim
@@ -117,14 +163,13 @@ class JobStore:
         return claimed
 
     def _claim_one(
-        self, topics: Sequence[str], lease: int, max_attempts: int, token: int
+        self, topics: Sequence[str], lease: int, held: dict[str, Any]
     ) -> Document | None:
         attempts = Attempts("claim")
         while attempts.begin():
             now = self.time()
-            held = {"state": "held", "due": now + lease, "max_attempts": max_attempts}
             update = {
-                "$set": {**held, "token": token},
+                "$set": {**held, "due": now + lease},
                 "$inc": {"attempts": 1, "claims": 1},
                 "$max": {"claimed": now},
             }
@@ -142,7 +187,7 @@ class JobStore:
         now = self.time()
         found = self.jobs.find({"state": "held", "token": token, "due": {"$gt": now}}, "claimed")
         return [
-            _claimed(job)
+            claimed_of(job)
             for job in found
             if self._apply(self._without_expiry(job, due=now + lease))
         ]
@@ -151,13 +196,50 @@ class JobStore:
         """After a conflict another claim is promoting the same jobs, or a lease was renewed."""
         now, conflicts = self.time(), 0
         while conflicts < ATTEMPTS_MAX and (found := self._due(now, {})):
-            is_promoted = self._apply(*[self._update(job, when_due(job)) for job in found])
+            is_promoted = self._apply(*map(self._promotion, found))
             conflicts = 0 if is_promoted else conflicts + 1
+
+    def _promotion(self, job: Document) -> Op:
+        changes = when_due(job)
+        return self._removal(job) if changes is None else self._update(job, changes)
 
     def _due(self, now: int, filter: Mapping[str, Any]) -> list[Document]:
         """Return the next jobs that are due and match a filter, with the fields of `when_due`."""
-        due, fields = {**TIMED, "due": {"$lte": now}}, ["state", "attempts", "max_attempts"]
-        return self.jobs.find({**due, **filter}, "due", PROMOTIONS, fields=fields).documents
+        due = {**TIMED, "due": {"$lte": now}, **filter}
+        return self.jobs.find(due, "due", PROMOTIONS, fields=DUE_FIELDS).documents
+
+    def apply(self, event: int, jobs: events.Targets, duration: int, backoff: int) -> list[bool]:
+        """Return for each job whether the event has applied to it.
+
+        `duration` is the time to keep a done job, the length of a lease, or the delay of a retry.
+        If that is UNSET, `backoff` is the first delay, unless the queue has its own.
+        """
+        return [self._apply_event(event, duration, backoff, *job) for job in jobs]
+
+    def _apply_event(
+        self, event: int, duration: int, backoff: int, id: str, token: int, fields: Any
+    ) -> bool:
+        if event >= events.CANCEL:
+            return self._control(event, id)
+        if event == events.RENEW:
+            return self.renew(id, token, duration)
+        if event == events.EXTEND:
+            return self.change(id, token, {}, duration, 0)
+        if event == events.DONE:
+            return self.change(id, token, *completion(fields, duration))
+        job = self.jobs.get(id)
+        return job is not None and self.change(
+            id, token, *_return_of(job, event, fields or {}, duration, backoff)
+        )
+
+    def _control(self, event: int, id: str) -> bool:
+        self.claim([], 0, 0, 0, 0, False)
+        if event != events.REVIVE:
+            removable = {"_id": id, "state": {"$in": ["delayed", "ready", "dead"]}}
+            return self.jobs.find_one_and_delete(removable) is not None
+        now = self.time()
+        ready = {"state": "ready", "attempts": 0, "due": now, "sequence": now, "position": now}
+        return self.jobs.find_one_and_update({"_id": id, "state": "dead"}, ready) is not None
 
     def change(
         self, id: str, token: int, fields: Mapping[str, Any] | None, delay: int, ttl: int
@@ -184,8 +266,11 @@ class JobStore:
         if job is None or not is_held(job, token, now):
             return None
         if fields is None:
-            return "delete", self.jobs, job.id, None, None, job._stamp
-        return self._update(job, {**fields, "due": now + delay, "sequence": now}, ttl)
+            return self._removal(job)
+        due = fields.get("position", now + delay)
+        moves = fields.get("state") in ("delayed", "ready") and "position" not in fields
+        place = {"position": due, "sequence": now} if moves else {}
+        return self._update(job, {**fields, "due": due, **place}, ttl)
 
     def renew(self, id: str, token: int, lease: int) -> bool:
         """Like `change`, but only make the lease last at least `lease` from now."""
@@ -199,6 +284,9 @@ class JobStore:
 
     def _update(self, job: Document, fields: dict[str, Any], ttl: int = 0) -> Op:
         return "update", self.jobs, job.id, fields, ttl / SECOND or None, job._stamp
+
+    def _removal(self, job: Document) -> Op:
+        return "delete", self.jobs, job.id, None, None, job._stamp
 
     def _apply(self, *ops: Op) -> bool:
         """Return False if a job has changed since it was read."""
@@ -257,30 +345,34 @@ class JobStore:
         """Call Renewer.run, with the means to renew leases in the core if there are any."""
         return renewer.run()
 
+    def end_leases(self, event: int, jobs: events.Targets) -> None:
+        self.apply(event, jobs, 0, 0)
+
     def close(self) -> None:
         """Release what the renewals use."""
 
 
-def ready_in(topics: Sequence[str]) -> dict[str, Any]:
-    """Return the filter for the ready jobs of these topics."""
-    if not topics:
-        return {"state": "ready"}
-    return {"state": "ready", "topic": topics[0] if len(topics) == 1 else {"$in": list(topics)}}
+def completion(fields: Mapping[str, Any] | None, keep: int) -> Change:
+    done = {**(fields or {}), "state": "done"} if keep else None
+    return done, 0, 0 if keep == FOREVER else keep
 
 
-def is_held(job: Document, token: int, now: int) -> bool:
-    return bool(job.get("state") == "held" and job.get("token") == token and job["due"] > now)
+def _return_of(
+    job: Document, event: int, fields: Mapping[str, Any], delay: int, backoff: int
+) -> Change:
+    """Return the change that ends an attempt without completing the job."""
+    attempts = job.get("attempts", 0)
+    if event in (events.RELEASE, events.RETURN):
+        place = {"position": position_of(job)} if event == events.RETURN else {}
+        return {"state": "ready", "attempts": attempts - 1, **place}, 0, 0
+    if event == events.FAIL or 0 < job.get("max_attempts", 0) <= attempts:
+        return {**fields, "state": "dead"}, 0, 0
+    if delay == UNSET:
+        delay = retry_delay(backoff, attempts, job._stamp)
+    return {**fields, "state": "delayed" if delay else "ready"}, delay, 0
 
 
-def when_due(job: Document) -> dict[str, Any]:
-    """Return the changes of a delayed or held job that has fallen due."""
-    if job["state"] != "held":
-        return {"state": "ready"}
-    exhausted = 0 < job.get("max_attempts", 0) <= job.get("attempts", 0)
-    return {"state": "dead" if exhausted else "ready", "error": "the lease expired"}
-
-
-def _claimed(job: Document) -> Claimed:
+def claimed_of(job: Document) -> Claimed:
     fields = job.get("topic"), job.get("body"), job.get("priority"), job["attempts"]
     return [job.id, *fields, job["claimed"] + job["claims"]]
 
@@ -288,23 +380,3 @@ def _claimed(job: Document) -> Claimed:
 def call_fields(verb: str, jobs: Collection) -> dict[str, Any]:
     """Return the fields of a CALL that precede its arguments."""
     return {"method": VERBS[verb].wire, "collection": [jobs.name, jobs._number]}
-
-
-class EncodedJobStore(JobStore):
-    """Sends its writes as encoded calls, which the core or a server executes."""
-
-    @abstractmethod
-    def _call(self, verb: str, args: tuple[Any, ...]) -> Any:
-        """Return the result of the JobStore method of this name."""
-
-    def put(self, *args: Any) -> Any:
-        return self._call("put", args)
-
-    def claim(self, *args: Any) -> Any:
-        return self._call("claim", args)
-
-    def change(self, *args: Any) -> Any:
-        return self._call("change", args)
-
-    def renew(self, *args: Any) -> Any:
-        return self._call("renew", args)

@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import contextlib
 from typing import TYPE_CHECKING, Any
 
-from velocity._core.errors import ConflictError, QueryError
+from velocity._core.errors import ConflictError, QueryError, VelocityError, lease_lost
 from velocity.py.api.attempts import Attempts
-from velocity.py.api.queue.arguments import SECOND, job_fields, timing
-from velocity.py.api.queue.job import Job
+from velocity.py.api.backend import NoQueueRulesError
+from velocity.py.api.queue.arguments import SECOND, job_fields, own_id, timing
+from velocity.py.api.queue.job import OUTAGES, Job, is_still_held
 from velocity.py.api.queue.queue import Queue
 from velocity.py.api.queue.state import new_job_id
+from velocity.py.api.queue.store import completion
 
 if TYPE_CHECKING:
     from velocity.py.api.backend import Op
@@ -27,19 +30,43 @@ def _join(tx: Transaction, queue: Queue) -> None:
 
 
 def enqueue(
-    tx: Transaction, queue: Queue, body: Any, topic: Any, priority: Any, id: Any, *times: Any
+    tx: Transaction,
+    queue: Queue,
+    body: Any,
+    topic: Any,
+    priority: Any,
+    key: Any,
+    id: Any,
+    *times: Any,
 ) -> str | None:
     if not isinstance(queue, Queue):
         raise QueryError(f"queue must be a Queue, got {type(queue).__name__}. Use db.queue(name)")
     _join(tx, queue)
-    fields, (delay, at, ttl) = job_fields(body, topic, priority), timing(*times)
-    job_id: str = new_job_id() if id is None else id
-    if tx.contains(queue.name, job_id):
+    fields = job_fields(queue._stored_body(body), topic, priority, key)
+    delay, at, ttl = timing(*times)
+    job_id: str = new_job_id() if id is None else own_id(id)
+    succeeds = id is not None and any(
+        job.id == id and job._state is queue._state for job in tx._completed or ()
+    )
+    if (queue.name, job_id) in tx._successors if succeeds else tx.contains(queue.name, job_id):
         return None
+    if key is not None:
+        queue._state.require_rules("key", keys=True)
     store = queue._state.store
     fields = store.new_job(fields, store.time(), delay, at)
-    tx.insert(queue.name, job_id, fields, ttl=ttl / SECOND or None)
+    if succeeds:
+        _add_successor(tx, queue.name, job_id, fields, ttl / SECOND or None)
+    else:
+        tx.insert(queue.name, job_id, fields, ttl=ttl / SECOND or None)
     return job_id
+
+
+def _add_successor(tx: Transaction, queue: str, id: str, fields: Any, ttl: float | None) -> None:
+    """Put a job after the completion of the one with its id, without reading that."""
+    handle = tx._handle(queue)
+    stored = handle._backend.validate(("put", handle, id, fields, ttl, None))
+    tx._ops.extend(())  # after any use of the tables, the core leaves the commit to Python
+    tx._successors = {**tx._successors, (queue, id): ("put", handle, id, stored, ttl, None)}
 
 
 def complete(tx: Transaction, job: Job, result: Any) -> None:
@@ -47,8 +74,9 @@ def complete(tx: Transaction, job: Job, result: Any) -> None:
         raise QueryError(f"job must be a Job, got {type(job).__name__}")
     job._is_enlisted = True
     _join(tx, job._queue)
-    tx._ops.extend(())  # after any use of the tables, the core leaves the commit to Python
-    tx._completed = {**tx._completed, job: result}
+    if tx._completed is None:
+        tx._completed = {}
+    tx._completed[job] = result
 
 
 def is_enlisted(job: Job) -> bool:
@@ -61,47 +89,60 @@ def is_committed(job: Job) -> bool:
     return job._is_enlisted and job._is_settled
 
 
-def commit(tx: Transaction, ops: list[Op]) -> list[int]:
-    """Apply the operations together with the completion of the transaction's jobs.
+def commit(tx: Transaction, ops: list[Op], results: dict[Job, Any]) -> list[int]:
+    """Apply the operations together with the completion of jobs."""
+    versions = None
+    if all(job._state.store.has_rules for job in results):
+        done = [_in(tx, job._done_op(result)) for job, result in results.items()]
+        with contextlib.suppress(NoQueueRulesError):
+            versions = tx._apply_validated([*ops, *done, *tx._successors.values()])
+    if versions is None:
+        versions = _commit_conditionally(tx, ops, results)
+    for job in results:
+        job._ended(True)
+    return versions[: len(ops)]
 
-    The jobs are read only now, and again after a conflict, because each renewal changes them.
-    """
-    completions = _completions(tx)
+
+def report_failure(jobs: dict[Job, Any], error: BaseException | None) -> None:
+    """Update the jobs of a transaction that has ended with this error."""
+    is_lost = isinstance(error, ConflictError) and error.code == "lease_lost"
+    for job in jobs:
+        if isinstance(error, OUTAGES):
+            job._stop_renewal()
+        with contextlib.suppress(VelocityError):  # must not replace the error
+            if is_lost and (len(jobs) == 1 or not is_still_held(job)):
+                job._ended(False)
+
+
+def _in(tx: Transaction, op: Op) -> Op:
+    return op[0], tx._handle(op[1].name), *op[2:]
+
+
+def _commit_conditionally(tx: Transaction, ops: list[Op], results: dict[Job, Any]) -> list[int]:
+    """The jobs are read only now, and again after a conflict, because each renewal changes them."""
+    completions = _completions(tx, results)
     with Attempts("the commit", lambda: [op[1] for op in ops + completions]) as attempts:
         while attempts.begin():
             try:
-                results = tx._apply_validated(ops + completions)
-                break
+                return tx._apply_validated([*ops, *completions, *tx._successors.values()])
             except ConflictError:
-                before, completions = completions, _completions(tx)
+                before, completions = completions, _completions(tx, results)
                 if [op[-1] for op in before] == [op[-1] for op in completions]:
                     raise
-    for job in tx._completed:
-        job._ended(True)
-    return results[: len(ops)]
 
 
-def _completions(tx: Transaction) -> list[Op]:
+def _completions(tx: Transaction, results: dict[Job, Any]) -> list[Op]:
+    """Read the jobs of a queue in one call, so that the commit can fit between two renewals."""
     by_queue: dict[Queue, list[Job]] = {}
-    for job in tx._completed:
+    for job in results:
         by_queue.setdefault(job._queue, []).append(job)
-    return [op for queue, jobs in by_queue.items() for op in _completions_in(tx, queue, jobs)]
-
-
-def _completions_in(tx: Transaction, queue: Queue, jobs: list[Job]) -> list[Op]:
-    """Read all jobs in one call, so that the commit can fit between two renewals."""
-    store, handle = queue._state.store, tx._handle(queue.name)
-    documents, now = store.jobs.get_many([job.id for job in jobs]), store.time()
-    ops: list[Op] = []
-    for job, document in zip(jobs, documents):
-        completion = job._completion(tx._completed[job])
-        if (op := store.change_op(document, now, job._token, *completion)) is None:
-            job._ended(False)
-            raise ConflictError(
-                f"job {job.id!r} in {job._queue.name!r} is no longer held: its lease has ended, or "
-                "it is settled. Nothing was written",
-                code="lease_lost",
-                remedy="Do not retry the transaction",
-            )
-        ops.append((op[0], handle, *op[2:]))
+    ops = []
+    for queue, jobs in by_queue.items():
+        store = queue._state.store
+        documents, now = store.jobs.get_many([job.id for job in jobs]), store.time()
+        for job, document in zip(jobs, documents):
+            change = completion({"result": results[job]}, job._keep)
+            if (op := store.change_op(document, now, job._token, *change)) is None:
+                raise lease_lost(queue.name, job.id)
+            ops.append(_in(tx, op))
     return ops

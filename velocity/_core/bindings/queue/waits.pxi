@@ -1,4 +1,4 @@
-# The calls on a job queue of this process (serve/queue_handler.h). Included by engine.pyx.
+# Waits for the jobs of a queue in this process (queue/timer.h). Included by engine.pyx.
 
 cdef extern from "pythread.h" nogil:
     ctypedef void *PyThread_type_lock
@@ -12,35 +12,21 @@ cdef extern from "pythread.h" nogil:
 cdef extern from "queue/timer.h" nogil:
     ctypedef enum wait_outcome:
         WAIT_NOTHING
-    ctypedef struct job_topics:
-        pass
     ctypedef struct vel_waiter:
         job_topics topics
         int64_t deadline
         void (*wake)(vel_waiter *w, wait_outcome outcome) noexcept nogil
-    int64_t engine_now(const vel_engine *e)
     bint job_wait_begin(vel_engine *e, vel_collection *c, vel_waiter *w, call_mode mode)
     bint job_wait_end(vel_engine *e, vel_waiter *w, call_mode mode)
 
-cdef extern from "serve/queue_handler.h" nogil:
+cdef extern from "serve/queue_request.h" nogil:
     enum:
         QUEUE_WAIT
-    ctypedef struct vel_queue:
-        vel_engine *e
-        vel_collection *c
-        const char *name
-        call_mode mode
-        vel_error *error
-        uint64_t seq
-    ctypedef struct claim_options:
-        job_topics topics
     ctypedef struct queue_request:
         int verb
         claim_options claim
         int64_t duration
     bint queue_request_read(const uint8_t *data, size_t size, queue_request *out)
-    vel_status queue_execute(vel_queue *q, const queue_request *request, vel_buffer *out,
-                             c_bool *applied)
 
 
 def is_queue_call(bytes payload not None):
@@ -49,54 +35,6 @@ def is_queue_call(bytes payload not None):
     cdef size_t size = len(payload)
     return (size <= MAIL_REQUEST_MAX and queue_request_read(payload, size, &request)
             and request.verb != QUEUE_WAIT)
-
-
-def collection_time(CollectionBase c not None):
-    """Return the time of a collection's engine, in ns since 1970."""
-    return engine_now(c.e)
-
-
-def queue_call(CollectionBase c not None, bytes payload not None):
-    """Execute a CALL on a queue. Return the payload of its RESULT, or None if it is declined."""
-    cdef uint8_t stack[REPLY_STACK_BYTES]
-    cdef queue_request request
-    cdef vel_buffer out
-    cdef vel_error error
-    cdef vel_status status
-    cdef c_bool applied
-    cdef vel_queue q
-    if (c._engine._limits or c._is_gone()
-            or not queue_request_read(payload, <size_t>len(payload), &request)
-            or engine_enter(c.e)):
-        return None
-    error.path[0] = error.what[0] = 0
-    q.e, q.c, q.name, q.mode, q.error, q.seq = c.e, c.c, c._name, MODE_ATTACHED, &error, 0
-    buffer_borrow(&out, stack, sizeof(stack))
-    status = queue_execute(&q, &request, &out, &applied)
-    if status == VEL_BUSY and declines_commit_wait:
-        engine_leave(c.e)
-        buffer_free(&out)
-        raise WouldBlock()
-    if status == VEL_BUSY or (q.seq and c.e.options.sync_writes):
-        with nogil:
-            if status == VEL_BUSY:
-                q.mode = MODE_BLOCKING
-                write_locks_decline_waits(True)  # Python waits, so that signal handlers can run
-                status = queue_execute(&q, &request, &out, &applied)
-                write_locks_decline_waits(False)
-            if not status:
-                status = engine_wait_synced(c.e, q.seq, &error)
-            engine_leave(c.e)
-            gil_request()
-        gil_acquired()
-    else:
-        engine_leave(c.e)
-    try:
-        if status < 0 or (status and applied):
-            raise_status(c.e, status if status < 0 else VEL_E_NOMEM, &error)
-        return None if status else PyBytes_FromStringAndSize(<const char *>out.data, out.size)
-    finally:
-        buffer_free(&out)
 
 
 cdef struct thread_waiter:

@@ -1,0 +1,197 @@
+"""The rules that are stored with a queue: settings, pauses, replacements and cancellations."""
+
+from __future__ import annotations
+
+from concurrent.futures import ThreadPoolExecutor
+from datetime import timedelta
+
+import pytest
+
+import velocity
+from support.queues import BRIEF, HOUR, LARGE, abandon, bodies, counted, is_readable
+from support.waiting import DEADLINE, eventually
+
+pytestmark = pytest.mark.needs("queue_rules")
+
+
+@pytest.fixture
+def db(scratch):
+    return scratch.open()
+
+
+@pytest.fixture
+def queue(db):
+    queue = db.queue("jobs")
+    queue.configure(lease=HOUR)
+    return queue
+
+
+def seconds_from_start(job):
+    return (job.due - job.started).total_seconds()
+
+
+def test_settings_apply_to_every_handle_and_survive_a_restart(durable):
+    queue = durable.open().queue("jobs")
+    assert queue.settings() == {}
+    queue.configure(lease=timedelta(hours=2), max_attempts=1, keep=None, backoff=3)
+    queue.configure(keep_dead=HOUR, backoff=None)
+    queue = durable.reopen().queue("jobs")
+    assert queue.settings() == {"lease": 7200, "max_attempts": 1, "keep": None, "keep_dead": HOUR}
+    done, dead = queue.put_many([1, 2])
+    job = queue.claim()
+    assert seconds_from_start(queue.get(done)) == 2 * HOUR
+    assert queue.job(job.receipt).done("kept") and queue.claim().retry()
+    assert (queue.get(done).result, queue.jobs[done].expires) == ("kept", None)
+    assert counted(queue) == {"done": 1, "dead": 1} and queue.jobs[dead].expires is not None
+    assert queue.revive(dead) and queue.jobs[dead].expires is None
+
+
+def test_arguments_override_settings_even_if_they_equal_the_defaults(db, queue):
+    queue.configure(max_attempts=1, keep=None, backoff=HOUR)
+    own, id = db.queue("jobs", lease=30, max_attempts=5, keep=0), queue.put(1)
+    job = own.claim(renew=False)
+    assert seconds_from_start(queue.get(id)) == 30 and job.retry(0)
+    assert own.claim().done() and queue.get(id) is None
+
+
+def test_invalid_settings_change_nothing(queue):
+    for name, value in [
+        ("lease", 0), ("lease", None), ("max_attempts", 0), ("backoff", -1), ("time_limit", 0),
+        ("keep", "1"), ("keep_dead", float("nan")), ("key_limit", 0), ("key_limit", 1.5),
+    ]:  # fmt: skip
+        with pytest.raises(velocity.ConfigError, match=name):
+            queue.configure(**{"keep": 1, name: value})
+    for options in ({"replace": True}, {"key": ""}, {"key": 1}, {"id": "_velocity/settings"}):
+        with pytest.raises(velocity.QueryError, match=next(iter(options))):
+            queue.put(1, **options)
+    assert not queue.cancel("_velocity/settings") and queue.purge() == 0
+    assert queue.settings() == {"lease": HOUR} and counted(queue) == {}
+
+
+@pytest.mark.parametrize(("failures", "least"), [(1, 1000), (2, 2000), (4, HOUR)])
+def test_the_backoff_doubles_with_jitter_up_to_an_hour(queue, failures, least):
+    queue.configure(backoff=1000)
+    ids = queue.put_many(range(8))
+    for _ in range(failures - 1):
+        assert all(job.retry(0) for job in queue.claim_many(8))
+    for job in queue.claim_many(8):
+        with pytest.raises(KeyError), job:
+            raise KeyError
+    delays = [seconds_from_start(queue.get(id)) for id in ids]
+    assert least <= min(delays) < max(delays) - 10 < 1.25 * least + DEADLINE
+
+
+@pytest.mark.parametrize("body", ["small", LARGE], ids=["small", "large"])
+def test_a_job_past_its_time_limit_is_not_renewed(queue, body):
+    queue.configure(time_limit=0.2, max_attempts=1)
+    id = queue.put(body)
+    job = queue.claim()
+    job.extend(HOUR)
+    assert queue.wait(id, DEADLINE).error == "the time limit was exceeded"
+    assert job.lost and not job.done() and queue.claim() is None
+    assert queue.jobs[id]["error"] == "the time limit was exceeded"
+    queue.configure(time_limit=None)
+    assert queue.revive(id) and queue.claim().extend()
+    assert seconds_from_start(queue.get(id)) >= HOUR
+
+
+@pytest.mark.parametrize("keep_dead", [0, BRIEF])
+def test_dead_jobs_are_removed_after_keep_dead(queue, keep_dead):
+    queue.configure(keep_dead=keep_dead, max_attempts=1)
+    queue.put_many([1, 2])
+    assert queue.claim().fail() and queue.claim(lease=BRIEF, renew=False)
+    eventually(lambda: queue.claim() is None and counted(queue) == {})
+
+
+def test_a_pause_stops_the_claims_of_its_topic(durable):
+    queue = durable.open().queue("jobs", lease=HOUR)
+    for body in ["a1", "c1", "b1", "a2", "c2", "b2"]:
+        queue.put(body, topic=body[0])
+    queue.pause("a")
+    queue = durable.reopen().queue("jobs", lease=HOUR)
+    assert (queue.paused(), queue.paused("a"), queue.paused_topics()) == (False, True, ["a"])
+    assert queue.claim("a") is None and queue.claim(["a", "b"]).body == "b1"
+    assert bodies(queue) == ["c1", "c2", "b2"] and counted(queue, "a") == {"ready": 2}
+    with queue.listener() as listener:
+        assert not is_readable(listener)
+        queue.resume("a")
+        eventually(lambda: is_readable(listener))
+    assert bodies(queue) == ["a1", "a2"]
+
+
+def test_a_paused_queue_accepts_jobs_and_settlements_and_resumes_its_workers(queue):
+    queue.put(0)
+    held = queue.claim()
+    queue.pause()
+    queue.pause("other")
+    assert queue.put_many([1, 2]) and held.done() and queue.claim(wait=BRIEF) is None
+    with pytest.raises(velocity.QueryError, match="is paused"):
+        queue.resume("other")
+    with ThreadPoolExecutor() as pool:
+        waiting = [pool.submit(queue.claim, wait=DEADLINE) for _ in range(2)]
+        queue.resume()
+        assert {each.result(DEADLINE).body for each in waiting} == {1, 2}
+    assert not queue.paused("other")
+
+
+def test_a_replacement_reschedules_a_job_in_any_state(queue):
+    queue.configure(keep=None)
+    assert queue.put(1, id="a", replace=True, ttl=HOUR) == "a"
+    assert queue.put(2, id="a", replace=True, delay=HOUR) and counted(queue) == {"delayed": 1}
+    assert queue.jobs["a"].expires is None
+    for body, settle in enumerate(["fail", "done", "done"], 3):
+        assert queue.put(body, id="a", replace=True, topic="t", priority=body)
+        job = queue.claim("t")
+        assert (job.body, job.priority, job.attempts, queue.get("a").error) == (body, body, 1, None)
+        assert getattr(job, settle)("outcome")
+
+
+@pytest.mark.parametrize("end", ["done", "retry", "fail", "release", "expire", "transaction"])
+def test_the_replacement_of_a_held_job_runs_after_its_attempt(db, queue, end):
+    queue.put("first", id="a")
+    job = queue.claim(renew=False)
+    assert queue.put("second", id="a", replace=True) and queue.put("third", id="a", replace=True)
+    assert queue.claim() is None and queue.get("a").body == "first"
+    if end == "transaction":
+        with db.transaction() as tx:
+            tx.done(job)
+    else:
+        assert job.extend(BRIEF) if end == "expire" else getattr(job, end)()
+    again = queue.claim(wait=DEADLINE)
+    assert (again.body, again.attempts, again.fence > job.fence) == ("third", 1, True)
+    assert again.done() and counted(queue) == {}
+
+
+def test_a_job_whose_lease_has_ended_is_replaced_at_once(queue):
+    queue.put("first", id="a")
+    abandon(queue)
+    assert queue.put("second", id="a", replace=True) and queue.jobs["a"]["body"] == "second"
+
+
+@pytest.mark.parametrize("end", ["done", "retry", "release", "expire"])
+def test_a_running_job_sees_its_cancellation_and_does_not_run_again(queue, end):
+    queue.configure(keep=None)
+    id, _ = queue.put_many([1, 2], key="k")
+    job = queue.claim(renew=False)
+    assert not queue.cancel(id) and not job.cancelled
+    assert queue.cancel(id, running=True) and job.cancelled and queue.get(id).cancelled
+    assert queue.claim() is None  # it is still running
+    assert job.extend(BRIEF) if end == "expire" else getattr(job, end)()
+    assert queue.claim(wait=DEADLINE).body == 2
+    assert counted(queue) == {"held": 1, **({"done": 1} if end == "done" else {})}
+
+
+def test_the_lease_of_a_large_job_is_extended_without_a_write_of_the_job(db, queue):
+    id = queue.put(LARGE)
+    job = queue.claim(renew=False)
+    version = queue.jobs[id].version
+    assert job.extend(1.5 * HOUR) and queue.jobs[id].version == version
+    assert 1.5 * HOUR <= seconds_from_start(queue.get(id)) < 2 * HOUR
+    assert job.extend(9 * HOUR) and 9 * HOUR <= seconds_from_start(queue.get(id)) < 10 * HOUR
+    assert job.extend(BRIEF)
+    eventually(lambda: counted(queue) == {"ready": 1})
+    assert queue.job(job.receipt).lost
+    with pytest.raises(velocity.ConflictError), db.transaction() as tx:
+        tx.done(job)
+    assert queue.claim().done() and queue.claim() is None
+    assert queue.jobs.count({"state": {"$ne": "settings"}}) == 0

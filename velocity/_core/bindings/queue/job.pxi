@@ -1,0 +1,91 @@
+# The state of a claimed job, on every backend. py/api/queue/job.py has its methods. Included by
+# engine.pyx.
+
+cdef dict NO_JOB_FIELDS = {}
+
+
+cdef class JobBase:
+    cdef public object id, topic, body, priority, attempts, fence, key, _lost
+    cdef public bint _is_enlisted
+    cdef public long _pid
+    cdef readonly object _queue, _state, _token, _keep
+    cdef readonly Renewer _renewer
+    cdef readonly int64_t _length
+    cdef int64_t deadline  # of clock_steady_ns, for the time limit; 0: none
+    cdef Lease lease       # None for a job from a receipt, which its first holder may be renewing
+
+    @cython.final
+    cdef Lease current_lease(self):
+        with cython.critical_section(self):
+            return self.lease
+
+    @cython.final
+    cdef bint is_in(self, dict handles) except -1:
+        """Whether its collection is one of a database's cached handles."""
+        jobs = self._state.jobs
+        return handles.get(jobs.name) is jobs
+
+    cpdef _begin_lease(self, int64_t length, double granted):
+        cdef Lease before, lease = Lease.__new__(Lease)
+        lease.begin(self._renewer, self.id, self._token, length, <int64_t>(granted * 1e9))
+        with cython.critical_section(self):
+            before, self.lease, self._length = self.lease, lease, length
+        if before is not None:
+            before.stop()
+            flag_set(&lease.lease.is_shared, time_get(&before.lease.is_shared))
+
+    def _has_expired(self):
+        cdef Lease lease = self.current_lease()
+        return 0 < self.deadline <= clock_steady_ns() or (lease is not None and lease.has_expired())
+
+    def _share_lease(self):
+        cdef Lease lease = self.current_lease()
+        if lease is not None:
+            flag_set(&lease.lease.is_shared, True)
+
+    cpdef _stop_renewal(self):
+        cdef Lease lease = self.current_lease()
+        if lease is not None:
+            lease.stop()
+
+    cpdef bint _ended(self, bint held) except -1:
+        with cython.critical_section(self):
+            if self._lost is None or held:  # of two threads that settle it, one succeeds
+                self._lost = not held
+        JobBase._stop_renewal(self)
+        return held
+
+    cpdef tuple _done_op(self, result):
+        fields = {"result": result} if self._keep else NO_JOB_FIELDS
+        return "done", self._state.jobs, self.id, fields, (self._token, self._keep), None
+
+
+def make_jobs(queue, list taken not None, token, double granted, Renewer renewer):
+    cdef JobBase job
+    cdef list jobs = []
+    cdef Py_ssize_t i
+    if len(taken) <= 3:
+        return jobs
+    cdef int64_t length = taken[0], time_limit = taken[1]
+    cdef type kind = queue._job_class
+    state, keep = queue._state, queue._keep
+    for i in range(3, len(taken)):
+        job = (<constructible *>kind).tp_new(<constructible *>kind, (), NULL)
+        job.id, job.topic, job.body, job.priority, job.attempts, job.fence, job.key = taken[i]
+        job._queue, job._state, job._token, job._renewer = queue, state, token, renewer
+        job._length, job._keep = length, taken[2] if keep == UNSET else keep
+        if granted:
+            JobBase._begin_lease(job, length, granted)
+            job.deadline = time_limit and <int64_t>(granted * 1e9) + time_limit
+        jobs.append(job)
+    return jobs
+
+
+def job_id(uint64_t random):
+    cdef char text[32]
+    cdef const char *digits = b"0123456789abcdef"
+    cdef uint64_t now = <uint64_t>clock_wall_ns()
+    cdef int i
+    for i in range(16):
+        text[15 - i], text[31 - i] = digits[now >> 4 * i & 15], digits[random >> 4 * i & 15]
+    return text[:32].decode("ascii")

@@ -1,0 +1,193 @@
+/* claim.c: see claim.h. */
+#include "queue/claim.h"
+
+#include <stdio.h>
+
+#include "queue/upkeep.h"
+#include "value/value_inline.h"
+#include "value/value_write.h"
+
+#define CLAIM_BYTES ((size_t)16 << 20)  /* a claim ends once its jobs exceed this size */
+#define LARGE_JOB ((uint32_t)16 << 10)  /* bytes: a job of this size gets a lease document */
+#define SEARCH_STEPS 4096               /* after which a claim stops looking for a job */
+#define CLAIMS_PER_SWEEP 8u             /* of one key, while there are ready jobs */
+#define HEAD_MAX 48u                    /* bytes of a result before its first job */
+
+typedef struct {
+    queue_step s;  /* first, so that a pointer to it is one to the struct */
+    const claim_options *o;
+    job_claim claim;
+    int64_t time_limit, keep;
+    bool is_begun, schedule_is_due;
+    bool holds;           /* the current step claims a job */
+    int64_t upkeep_end;   /* the cost at which the upkeep stops */
+    unsigned due_states;  /* in which it has looked for a due job of its own topics */
+    vel_buffer *out;
+    size_t size;          /* of *out, up to the last job that is claimed */
+    char lease_id[64];
+} claiming;
+
+/* --- the result ------------------------------------------------------------------------------- */
+
+static bool reply_int(vel_buffer *out, int64_t value) {
+    if (buffer_reserve(out, 9)) return false;
+    out->size = (size_t)(int_write(out->data + out->size, value) - out->data);
+    return true;
+}
+
+static bool reply_field(claiming *x, job_field f) {
+    static const uint8_t null = TAG_NULL;
+    const job_view *job = &x->s.job.view;
+    if (!job_has(job, f)) return !buffer_append(x->out, &null, 1);
+    const uint8_t *value = job->body + job->at[f], *end = value_skip(value, job->end);
+    return x->o->for_message ? value_to_inline(value, end, x->s.q->c->names, x->out)
+                             : !buffer_append(x->out, value, (size_t)(end - value));
+}
+
+static bool reply_job(claiming *x, int64_t fence) {
+    const found_job *job = &x->s.job;
+    const vel_record *r = &job->record;
+    vel_buffer *out = x->out;
+    bool has_key = x->claim.worker.size;
+    uint64_t attempts = (uint64_t)job_int(&job->view, JOB_ATTEMPTS) + 1;
+    out->size = x->size;
+    if (!container_begin(out) || buffer_reserve(out, 1 + TEXT_HEAD_MAX + r->id_size)) return false;
+    out->data[out->size++] = 6 + has_key;
+    out->size = (size_t)(text_write(out->data + out->size, r->id, r->id_size) - out->data);
+    return reply_field(x, JOB_TOPIC) && reply_field(x, JOB_BODY) && reply_field(x, JOB_PRIORITY) &&
+           reply_int(out, (int64_t)attempts) && reply_int(out, fence) &&
+           (!has_key || reply_field(x, JOB_KEY)) && container_end(true, x->size, out);
+}
+
+/* Make a list of the jobs, which begin HEAD_MAX bytes after `at`. Nothing can fail. */
+static void reply_finish(claiming *x, size_t at, uint32_t count) {
+    vel_buffer *out = x->out;
+    size_t size = x->size - at - HEAD_MAX;
+    bool has_terms = x->o->claim.worker.size;
+    out->size = at;
+    (void)container_begin(out);
+    uint8_t *p = varint_write(out->data + out->size, count + 3 * has_terms);
+    if (has_terms) p = int_write(int_write(int_write(p, x->claim.lease), x->time_limit), x->keep);
+    memmove(p, out->data + at + HEAD_MAX, size);
+    out->size = (size_t)(p + size - out->data);
+    (void)container_end(true, at, out);
+}
+
+/* --- plans ------------------------------------------------------------------------------------ */
+
+/* Returns VEL_NOT_FOUND unless the ready job s->job may start. Any write may have made it ready. */
+static vel_status check_turn(queue_step *s) {
+    text_part key;
+    if (!s->q->keys || job_int(&s->job.view, JOB_ATTEMPTS) ||
+        !text_part_open(&key, job_value(&s->job.view, JOB_KEY)))
+        return VEL_OK;
+    vel_status status = queue_find_turn(s->q, key.key, &s->other);
+    if (status) return status;
+    job_bytes next = found_id(&s->other);
+    return bytes_order(next.at, next.size, s->id.at, s->id.size) ? VEL_NOT_FOUND : VEL_OK;
+}
+
+/* The id of the lease document of s->job. It is empty if the job needs none. A client of 0.2.0 gets
+ * none, because it reads the end of its lease from the job. */
+static job_bytes lease_id_for(claiming *x) {
+    int size = 0;
+    if (x->s.job.record.size >= LARGE_JOB && x->claim.worker.size)
+        size = snprintf(x->lease_id, sizeof x->lease_id, RESERVED_ID "lease/%016llx%016llx",
+                        (unsigned long long)x->claim.token,
+                        (unsigned long long)xxh3_64(x->s.id.at, x->s.id.size, 0));
+    return (job_bytes){(const uint8_t *)x->lease_id, (size_t)size};
+}
+
+static vel_status hold_plan(claiming *x) {
+    queue_step *s = &x->s;
+    s->id = found_id(&s->job);
+    vel_status status = check_turn(s);
+    if (status == VEL_NOT_FOUND) {
+        job_block(&s->change, &s->job.view);
+        return VEL_OK;
+    }
+    job_bytes lease_id = lease_id_for(x);
+    if (!status && lease_id.size) status = queue_read_id(s->q, lease_id, &s->other);
+    if (status == VEL_NOT_FOUND) {  /* if the next step does not get the job, this one expires */
+        lease_create(&s->change, s->id, &x->claim);
+        s->id = lease_id;
+        s->job.bytes.size = 0;  /* a lost race must not use up the search */
+        return VEL_OK;
+    }
+    if (status) return status;
+    x->holds = true;
+    if (reply_job(x, job_hold(&s->change, &s->job.view, &x->claim, lease_id))) return VEL_OK;
+    return x->o->for_message ? VEL_MISMATCH : VEL_E_NOMEM;
+}
+
+/* More jobs are due than the upkeep may promote, so promote those that the claim would take. */
+static vel_status own_topics_plan(claiming *x) {
+    static const char *const states[] = {"delayed", "held"};
+    vel_status status = VEL_NOT_FOUND;
+    while (status == VEL_NOT_FOUND && x->due_states < 2)
+        status = queue_find_due_in(x->s.q, states[x->due_states++], x->o->topics, &x->s.job);
+    return status ? status : promotion_plan(&x->s);
+}
+
+static vel_status begin(claiming *x) {
+    vel_queue *q = x->s.q;
+    const queue_rules *rules = &q->c->queue->rules;
+    x->is_begun = true;
+    x->time_limit = rules->time_limit;
+    x->keep = rules->keep;
+    if (!claim_complete(&x->claim, rules) && x->o->count)
+        return vel_fail(q->error, VEL_E_INVALID, 0, NULL, 0,
+                        "a worker of VelocityDB 0.2.0 cannot follow the keep or max_attempts that "
+                        "is stored with this queue. Upgrade the worker");
+    x->schedule_is_due = x->o->checks_schedules && rules->schedule_due <= q->now;
+    return x->schedule_is_due ? VEL_NOT_FOUND : VEL_OK;
+}
+
+static vel_status claim_plan(queue_step *s) {
+    claiming *x = (claiming *)s;
+    vel_status status;
+    bool sweeps = !x->is_begun && ++s->q->c->queue->claims % CLAIMS_PER_SWEEP == 0;
+    x->holds = false;
+    if (!x->is_begun && (status = begin(x))) return status;
+    s->duties = sweeps ? UPKEEP_ALL : UPKEEP_NOTES | UPKEEP_TIMERS;
+    status = s->cost < x->upkeep_end ? upkeep_plan(s) : own_topics_plan(x);
+    if (status != VEL_NOT_FOUND) return status;
+    if (x->o->count) status = queue_find_ready(s->q, x->o->topics, &s->job);
+    if (status != VEL_NOT_FOUND) return status ? status : hold_plan(x);
+    s->duties = UPKEEP_NOTES | UPKEEP_SWEEP;  /* a key may have a job */
+    return upkeep_plan(s);
+}
+
+vel_status jobs_claim(vel_queue *q, const claim_options *options, vel_buffer *out) {
+    claiming x;  /* too large to clear */
+    size_t at = out->size;
+    vel_status status;
+    uint32_t claimed = 0;
+    /* A later step could not be repeated. */
+    if (options->count > 1 && q->mode != MODE_BLOCKING) return VEL_BUSY;
+    if (buffer_reserve(out, HEAD_MAX)) return VEL_E_NOMEM;
+    step_open(&x.s, q, claim_plan);
+    x.o = options;
+    x.claim = options->claim;
+    x.is_begun = x.schedule_is_due = false;
+    x.upkeep_end = UPKEEP_STEPS;
+    x.due_states = 0;
+    x.out = out;
+    x.size = at + HEAD_MAX;
+    while (!(status = step_run(&x.s)) && (x.holds || x.s.cost < x.upkeep_end + SEARCH_STEPS)) {
+        if (!x.holds) continue;
+        x.size = out->size;
+        if (++claimed >= options->count || x.size - at > CLAIM_BYTES) break;
+        x.upkeep_end = x.s.cost + 3;  /* enough to unblock the next job of its key */
+        x.due_states = 0;
+        x.s.is_optional = true;
+    }
+    step_close(&x.s);
+    out->size = at;
+    if (x.schedule_is_due) return VEL_END;
+    if (!claimed && status && status != VEL_NOT_FOUND) return status;
+    if (status == VEL_E_UNIQUE) index_conflict_free(q->error->conflict);
+    reply_finish(&x, at, claimed);
+    if (claimed) upkeep_follow(q);
+    return VEL_OK;
+}

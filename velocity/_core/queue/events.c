@@ -1,0 +1,288 @@
+/* events.c: see events.h. A batch is resolved under commit_lock: each of its jobs is read there, and
+ * becomes one write. */
+#include "queue/events.h"
+
+#include "queue/upkeep.h"
+
+#define JOB_SIZE_MAX ((size_t)15 << 20)  /* bytes, as in store.py */
+#define SMALL_FIELDS 256u  /* bytes of a result or an error that max_memory never rejects */
+#define ROUNDS_MAX 8       /* an event needs two, unless other claims of its job intervene */
+
+typedef struct {
+    vel_queue *q;
+    found_job job, lease;
+    job_change change;
+    job_bytes id;      /* of the document to write */
+    bool repeats;      /* the write only prepares the event */
+    vel_buffer bytes;  /* the id and the body of each write */
+    vel_buffer scratch;
+    uint8_t few[1024];
+} resolver;
+
+static void resolver_open(resolver *r, vel_queue *q) {
+    r->q = q;
+    found_open(&r->job);
+    found_open(&r->lease);
+    buffer_borrow(&r->bytes, r->few, sizeof r->few);
+    r->scratch = (vel_buffer){0};
+}
+
+static void resolver_close(resolver *r) {
+    found_close(&r->job);
+    found_close(&r->lease);
+    buffer_free(&r->bytes);
+    buffer_free(&r->scratch);
+}
+
+/* Point a write at its part of r->bytes, which has stopped moving. Returns the next part. */
+static const uint8_t *bind_write(vel_write *w, const uint8_t *at) {
+    w->id = at;
+    w->body = at + w->id_size;
+    return w->body + w->body_size;
+}
+
+static const job_view *view_of(vel_queue *q, job_bytes fields, job_view *out) {
+    if (!fields.size) return NULL;
+    job_view_open(out, &q->c->queue->names, q->c->names, fields.at, fields.size);
+    return out;
+}
+
+/* --- one job ---------------------------------------------------------------------------------- */
+
+static vel_status check_size(vel_queue *q, size_t size) {
+    if (size <= JOB_SIZE_MAX) return VEL_OK;
+    return vel_fail(q->error, VEL_E_TOO_LARGE, 0, NULL, 0,
+                    "a job must be at most 15,728,640 bytes, got %zu. Store the data elsewhere, and "
+                    "put a reference to it", size);
+}
+
+/* A job with a key begins blocked, unless it is certainly the only one. */
+static vel_status create(resolver *r, const job_event *put, const job_target *t, size_t offset) {
+    vel_queue *q = r->q;
+    job_view fields;
+    text_part key;
+    vel_status status = check_size(q, t->fields.size);
+    if (status) return status;
+    bool blocked = q->keys && view_of(q, t->fields, &fields) &&
+                   text_part_open(&key, job_value(&fields, JOB_KEY));
+    if (blocked && !offset) blocked = !(status = queue_has_key(q, key.key));
+    job_create(&r->change, put, t->fields, offset, blocked);
+    return status == VEL_NOT_FOUND ? VEL_OK : status;
+}
+
+static vel_status replace_held(resolver *r, const job_event *put, const job_target *t) {
+    const job_view *job = &r->job.view;
+    size_t where;
+    const char *why;
+    if (!job_has(job, JOB_WORKER)) return VEL_OK;  /* a worker of 0.2.0 could delete both */
+    vel_status status =
+        check_size(r->q, r->job.record.body_size - job_value(job, JOB_NEXT).size + t->fields.size);
+    if (!status) status = create(r, put, t, 0);
+    if (!status) status = job_defer(&r->change, &r->scratch);
+    if (!status &&
+        body_validate(r->scratch.data, r->scratch.size, names_count(r->q->c->names), &where, &why))
+        return vel_fail(r->q->error, VEL_E_TOO_LARGE, 0, NULL, 0, "invalid replacement: %s", why);
+    return status;
+}
+
+/* A job's own `due` must not precede that of its lease document. */
+static void prolong(resolver *r, const job_event *event, int64_t end, bool has_lease) {
+    end = lease_prolonged(&r->job.view, event, end, r->q->now);
+    r->repeats = has_lease && end > job_int(&r->job.view, JOB_DUE);
+    lease_set(&r->change, end, r->repeats);
+    if (has_lease && !r->repeats) r->id = found_id(&r->lease);
+}
+
+static vel_status change_held(resolver *r, const job_event *event, const job_target *t) {
+    const job_view *job = &r->job.view;
+    vel_status status = queue_read_link(r->q, job, JOB_LEASE_ID, &r->lease);
+    if (status && status != VEL_NOT_FOUND) return status;
+    int64_t end = job_int(status ? job : &r->lease.view, JOB_DUE);
+    bool has_ended = end <= r->q->now;
+    if (event->kind < EVENT_CANCEL) {
+        if (has_ended || job_value(job, JOB_TOKEN).number != t->token) return VEL_OK;
+        if (event->kind >= EVENT_EXTEND) {
+            prolong(r, event, end, !status);
+            return VEL_OK;
+        }
+        job_settle(&r->change, job, event, t->fields);
+    } else if ((r->repeats = has_ended)) {
+        job_promote(&r->change, job, end);
+    } else if (event->kind == EVENT_REPLACE) {
+        return replace_held(r, event, t);
+    } else {
+        job_control(&r->change, job, event->kind);
+    }
+    queue_note_lease(r->q, job);
+    return VEL_OK;
+}
+
+static vel_status change(resolver *r, const job_event *event, const job_target *t) {
+    vel_status status = queue_read_id(r->q, t->id, &r->job);
+    if (status && status != VEL_NOT_FOUND) return status;
+    if (!status && job_state_is(&r->job.view, "held")) return change_held(r, event, t);
+    if (event->kind == EVENT_REPLACE) return create(r, event, t, 0);
+    if (!status && event->kind >= EVENT_CANCEL) job_control(&r->change, &r->job.view, event->kind);
+    return VEL_OK;
+}
+
+/* Make *w the write for an event, which is at position `offset` in its batch. */
+static vel_status resolve(resolver *r, job_event event, job_target *t, size_t offset, vel_write *w) {
+    job_view fields;
+    if (event.kind == EVENT_CHANGE)
+        event = event_of_change(event, view_of(r->q, t->fields, &fields));
+    queue_change_open(r->q, &r->change);
+    r->id = t->id;
+    r->repeats = false;
+    vel_status status = event.kind == EVENT_PUT ? create(r, &event, t, offset) : change(r, &event, t);
+    if (!status) status = queue_write(r->q, r->id, &r->change, &r->bytes, w);
+    if (event.kind == EVENT_PUT) w->require = REQUIRE_ABSENT;
+    t->applied = r->change.kind != CHANGE_NONE && !r->repeats;
+    return status;
+}
+
+/* --- events ----------------------------------------------------------------------------------- */
+
+typedef struct {
+    resolver r;
+    const job_event *event;
+    job_target *jobs;
+    size_t count;
+} applying;
+
+static vel_status resolve_events(void *context, vel_write *writes, vel_error *error) {
+    applying *x = context;
+    vel_status status = queue_open(x->r.q);
+    x->r.bytes.size = 0;
+    for (size_t i = 0; !status && i < x->count; i++)
+        status = resolve(&x->r, *x->event, &x->jobs[i], i, &writes[i]);
+    const uint8_t *at = x->r.bytes.data;
+    for (size_t i = 0; !status && i < x->count; i++) at = bind_write(&writes[i], at);
+    if (status) writes->id = NULL;  /* so that a retry does not preload them */
+    return status;
+}
+
+static int memory_flags(const job_event *event, const job_target *jobs, size_t count) {
+    if (event->kind == EVENT_PUT || event->kind == EVENT_REPLACE) return 0;
+    while (count--)
+        if (jobs[count].fields.size > SMALL_FIELDS) return APPLY_HEADROOM;
+    return APPLY_DRAINS;
+}
+
+static vel_status apply_round(applying *x, vel_write *writes) {
+    vel_queue *q = x->r.q;
+    vel_outcome outcome = {0};
+    for (size_t i = 0; i < x->count; i++) {
+        job_bytes id = x->jobs[i].id;
+        write_begin(&writes[i], q->c, q->name, engine_hash(q->e, id.at, id.size), id.at, id.size,
+                    WRITE_PUT, REQUIRE_NONE);
+    }
+    int flags = apply_flags(q->mode) | memory_flags(x->event, x->jobs, x->count);
+    vel_status status = engine_apply_resolved(q->e, writes, x->count, resolve_events, x, q->now,
+                                              flags, &outcome, q->error);
+    if (outcome.seq) q->seq = outcome.seq;
+    for (size_t i = 0; status && i < x->count; i++) x->jobs[i].applied = false;
+    return status == VEL_MISMATCH && outcome.unmet == UNMET_PRESENT ? VEL_OK : status;
+}
+
+vel_status jobs_apply(vel_queue *q, const job_event *event, job_target *jobs, size_t count) {
+    applying x;  /* too large to clear */
+    vel_write few[SHORT_STEPS], *writes = few;
+    vel_status status;
+    int rounds = 0;
+    if (count > 1 && event->kind >= EVENT_EXTEND && event->kind != EVENT_PUT)
+        return vel_fail(q->error, VEL_E_INVALID, 0, NULL, 0, "this event must have one job");
+    if (count > SHORT_STEPS && q->mode != MODE_BLOCKING) return VEL_BUSY;
+    if (count > SHORT_STEPS && !(writes = malloc(count * sizeof *writes))) return VEL_E_NOMEM;
+    resolver_open(&x.r, q);
+    x.event = event;
+    x.jobs = jobs;
+    x.count = count;
+    do status = apply_round(&x, writes);
+    while (!status && x.r.repeats && ++rounds < ROUNDS_MAX);
+    resolver_close(&x.r);
+    if (writes != few) free(writes);
+    if (!status) upkeep_follow(q);
+    return status;
+}
+
+/* --- transactions ----------------------------------------------------------------------------- */
+
+typedef struct {
+    resolver r;
+    const vel_write *given;
+    size_t count;
+    vel_outcome *outcome;
+} committing;
+
+static vel_status resolve_done(resolver *r, const vel_write *given, vel_write *w,
+                               vel_outcome *outcome) {
+    job_event event = {.kind = EVENT_DONE, .duration = (int64_t)given->expected_version};
+    job_target job = {{given->id, given->id_size}, {given->body, given->body_size},
+                      given->expected_stamp, false};
+    r->q->c = given->collection;
+    r->q->name = given->name;
+    vel_status status = queue_open(r->q);
+    if (!status) status = resolve(r, event, &job, 0, w);
+    if (status ? status != VEL_MISMATCH : job.applied) return status;
+    outcome->unmet = status ? UNMET_DROPPED : UNMET_LEASE;
+    return VEL_MISMATCH;
+}
+
+static vel_status resolve_commit(void *context, vel_write *writes, vel_error *error) {
+    committing *x = context;
+    vel_status status = VEL_OK;
+    writes->id = x->given->id;
+    x->r.bytes.size = 0;
+    for (size_t i = 0; !status && i < x->count; i++) {
+        if (x->given[i].kind != WRITE_DONE) continue;
+        x->outcome->failed = i;
+        status = resolve_done(&x->r, &x->given[i], &writes[i], x->outcome);
+    }
+    const uint8_t *at = x->r.bytes.data;
+    for (size_t i = 0; !status && i < x->count; i++)
+        if (x->given[i].kind == WRITE_DONE) at = bind_write(&writes[i], at);
+    if (status) writes->id = NULL;  /* as above */
+    return status;
+}
+
+static VEL_ONE_COPY vel_status commit(vel_queue *q, vel_write *given, size_t count, int flags,
+                                      vel_outcome *outcome) {
+    committing x;  /* too large to clear */
+    vel_write few[SHORT_STEPS], *writes = few;
+    int memory = APPLY_DRAINS;
+    if (count > SHORT_STEPS && !(writes = malloc(count * sizeof *writes))) return VEL_E_NOMEM;
+    for (size_t i = 0; i < count; i++) {
+        writes[i] = given[i];
+        if (given[i].body_size > (given[i].kind == WRITE_DONE ? SMALL_FIELDS : 0))
+            memory = APPLY_HEADROOM;
+    }
+    resolver_open(&x.r, q);
+    x.given = given;
+    x.count = count;
+    x.outcome = outcome;
+    vel_status status = engine_apply_resolved(q->e, writes, count, resolve_commit, &x, q->now,
+                                              flags | memory, outcome, q->error);
+    for (size_t i = 0; !status && i < count; i++) {
+        given[i].version = writes[i].version;
+        given[i].existed = writes[i].existed;
+    }
+    resolver_close(&x.r);
+    if (writes != few) free(writes);
+    if (status) return status;
+    upkeep_follow(q);
+    if (q->seq) outcome->seq = q->seq;
+    return VEL_OK;
+}
+
+vel_status jobs_commit(vel_engine *e, vel_write *writes, size_t count, int64_t now, int flags,
+                       vel_outcome *outcome, vel_error *error) {
+    size_t i = count;
+    while (i && writes[i - 1].kind != WRITE_DONE) i--;
+    if (!i) return engine_apply(e, writes, count, now, flags, outcome, error);
+    call_mode mode = flags & APPLY_HAS_GIL    ? MODE_ATTACHED
+                     : flags & APPLY_NONBLOCK ? MODE_NONBLOCK
+                                              : MODE_BLOCKING;
+    return commit(&(vel_queue){.e = e, .now = now, .mode = mode, .error = error}, writes, count,
+                  flags, outcome);
+}

@@ -1,0 +1,27 @@
+/* events.h: applies events (states.h) to jobs whose ids are known.
+ *
+ * Threads: any. Requires: engine_enter. Results: as in queue.h.
+ */
+#ifndef VEL_QUEUE_EVENTS_H
+#define VEL_QUEUE_EVENTS_H
+
+#include "queue/queue.h"
+#include "write/apply.h"
+
+/* The job of an event. */
+typedef struct {
+    job_bytes id;
+    job_bytes fields;  /* a valid body: of a new job, or to store with the event. May be empty */
+    int64_t token;
+    bool applied;      /* out */
+} job_target;
+
+/* Apply an event to each of at least one job, in one batch. A put applies to all or to none. Only a
+ * put and a settlement can have more than one job. */
+vel_status jobs_apply(vel_queue *q, const job_event *event, job_target *jobs, size_t count);
+
+/* engine_apply, for a batch that may have operations of the kind WRITE_DONE. */
+vel_status jobs_commit(vel_engine *e, vel_write *writes, size_t count, int64_t now, int flags,
+                       vel_outcome *outcome, vel_error *error);
+
+#endif

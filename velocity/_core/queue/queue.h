@@ -1,0 +1,63 @@
+/* queue.h: one call on a job queue, and its reads and writes of documents. See
+ * docs/internals/queue.md.
+ *
+ * The functions of this directory return VEL_OK; VEL_NOT_FOUND if they look something up; VEL_BUSY
+ * as the mode specifies; VEL_MISMATCH if the collection is gone or lacks an index; or VEL_E_*.
+ *
+ * Threads: these require commit_lock and, except for queue_open, that it has succeeded since the
+ * lock was taken.
+ */
+#ifndef VEL_QUEUE_QUEUE_H
+#define VEL_QUEUE_QUEUE_H
+
+#include "db/engine.h"
+#include "db/write.h"
+#include "index/index.h"
+#include "queue/states.h"
+
+typedef struct {
+    vel_engine *e;
+    vel_collection *c;
+    const char *name;  /* of the collection, as in vel_write */
+    int64_t now;       /* ns since 1970 */
+    call_mode mode;
+    vel_error *error;
+    uint64_t seq;      /* of its last write, for engine_wait_synced; 0: none */
+    vel_index *ready, *topics, *timers, *keys;  /* `keys` may be NULL */
+} vel_queue;
+
+/* A copy of a record. */
+typedef struct {
+    vel_buffer bytes;
+    vel_record record;
+    job_view view;
+    uint8_t few[1024];
+} found_job;
+
+VEL_INLINE void found_open(found_job *j) { buffer_borrow(&j->bytes, j->few, sizeof j->few); }
+VEL_INLINE void found_close(found_job *j) { buffer_free(&j->bytes); }
+VEL_INLINE job_bytes found_id(const found_job *j) {
+    return (job_bytes){j->record.id, j->record.id_size};
+}
+
+/* Look up the indexes, and bring q->c->queue up to date. */
+vel_status queue_open(vel_queue *q);
+
+typedef bool (*job_test)(const found_job *job, const void *context);
+/* Read the document that has this hash and passes a test. */
+vel_status queue_read(vel_queue *q, uint64_t hash, job_test test, const void *context,
+                      found_job *out);
+vel_status queue_read_id(vel_queue *q, job_bytes id, found_job *out);
+/* Follow the link between a job and its lease document, which must have the same token. */
+vel_status queue_read_link(vel_queue *q, const job_view *from, job_field link, found_job *out);
+
+VEL_INLINE void queue_change_open(const vel_queue *q, job_change *x) {
+    change_open(x, q->c->queue, q->c->names, q->now);
+}
+/* Make *w the write of a change. Its id and then its body are appended to *bytes. */
+vel_status queue_write(vel_queue *q, job_bytes id, const job_change *x, vel_buffer *bytes,
+                       vel_write *w);
+/* Have the upkeep remove the lease document of a job, if it has one, once its attempt has ended. */
+void queue_note_lease(vel_queue *q, const job_view *job);
+
+#endif

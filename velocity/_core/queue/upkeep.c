@@ -1,0 +1,147 @@
+/* upkeep.c: see upkeep.h. */
+#include "queue/upkeep.h"
+
+#include "write/apply.h"
+
+#define STEP_BYTES ((size_t)16 << 10)  /* of a document, which cost as much as one step */
+
+void step_open(queue_step *s, vel_queue *q, step_plan plan) {
+    s->q = q;
+    s->plan = plan;
+    s->is_optional = false;
+    s->cost = 0;
+    found_open(&s->job);
+    found_open(&s->other);
+    buffer_borrow(&s->bytes, s->few, sizeof s->few);
+}
+
+void step_close(queue_step *s) {
+    found_close(&s->job);
+    found_close(&s->other);
+    buffer_free(&s->bytes);
+}
+
+static vel_status choose(void *context, vel_write *w, vel_error *error) {
+    queue_step *s = context;
+    vel_status status = queue_open(s->q);
+    if (status) return status;
+    queue_change_open(s->q, &s->change);
+    s->bytes.size = s->job.bytes.size = 0;
+    status = s->plan(s);
+    return status ? status : queue_write(s->q, s->id, &s->change, &s->bytes, w);
+}
+
+vel_status step_run(queue_step *s) {
+    vel_queue *q = s->q;
+    vel_outcome outcome = {0};
+    vel_write w;
+    if (q->mode != MODE_BLOCKING && s->cost >= SHORT_STEPS) return VEL_BUSY;
+    write_begin(&w, q->c, q->name, 0, NULL, 0, WRITE_MERGE, REQUIRE_PRESENT);
+    int flags = apply_flags(q->mode) | (s->is_optional ? APPLY_HEADROOM : APPLY_DRAINS);
+    vel_status status = engine_apply_chosen(q->e, &w, choose, s, q->now, flags, &outcome, q->error);
+    if (!status) q->seq = outcome.seq;
+    s->cost += 1 + (int64_t)(s->job.bytes.size / STEP_BYTES);
+    return status == VEL_END ? VEL_OK : status;
+}
+
+/* --- plans ------------------------------------------------------------------------------------ */
+
+static vel_status promote_at(queue_step *s, int64_t due) {
+    s->id = found_id(&s->job);
+    job_promote(&s->change, &s->job.view, due);
+    queue_note_lease(s->q, &s->job.view);
+    return VEL_OK;
+}
+
+vel_status promotion_plan(queue_step *s) { return promote_at(s, job_int(&s->job.view, JOB_DUE)); }
+
+/* Examine the lease document s->other. */
+static vel_status lease_plan(queue_step *s) {
+    int64_t due = job_int(&s->other.view, JOB_DUE);
+    vel_status status = queue_read_link(s->q, &s->other.view, LEASE_JOB, &s->job);
+    if (!status && job_state_is(&s->job.view, "held"))
+        return due > s->q->now ? VEL_NOT_FOUND : promote_at(s, due);
+    s->id = found_id(&s->other);
+    s->change.kind = CHANGE_DELETE;
+    return status == VEL_NOT_FOUND ? VEL_OK : status;
+}
+
+static vel_status key_plan(queue_step *s, job_bytes key) {
+    vel_status status = s->q->keys ? queue_find_turn(s->q, key, &s->job) : VEL_NOT_FOUND;
+    if (status) return status;
+    if (job_int(&s->job.view, JOB_DUE) != DUE_BLOCKED) return VEL_NOT_FOUND;
+    s->id = found_id(&s->job);
+    job_unblock(&s->change, &s->job.view);
+    return VEL_OK;
+}
+
+static vel_status document_plan(queue_step *s, job_bytes id) {
+    const job_view *found = &s->other.view;
+    vel_status status = queue_read_id(s->q, id, &s->other);
+    if (status || job_state_is(found, "lease")) return status ? status : lease_plan(s);
+    if (!s->other.record.expiry || !job_state_is(found, "ready") || !job_has(found, JOB_CLAIMS))
+        return VEL_NOT_FOUND;
+    /* A client of 0.2.0 has revived it, and has left the expiry of keep_dead. */
+    s->id = found_id(&s->other);
+    s->change.kind = CHANGE_MERGE;
+    return VEL_OK;
+}
+
+/* A note stays until it needs no write, because the write may fail. */
+static vel_status note_plan(queue_step *s, queue_state *state) {
+    queue_note note = queue_note_top(state);
+    vel_status status =
+        (note.kind == NOTE_KEY ? key_plan : document_plan)(s, (job_bytes){note.bytes, note.size});
+    if (status != VEL_NOT_FOUND) return status;
+    queue_note_pop(state);
+    return VEL_END;
+}
+
+static vel_status timer_plan(queue_step *s) {
+    vel_status status = queue_find_due_lease(s->q, &s->other);
+    if (!status) return lease_plan(s);
+    if (status == VEL_NOT_FOUND) status = queue_find_due(s->q, &s->job);
+    return status ? status : promotion_plan(s);
+}
+
+static vel_status sweep_plan(queue_step *s, queue_state *state) {
+    entries keys;
+    entries_open(&keys, s->q->keys, NO_PREFIX);
+    if (state->swept.size) entries_skip(&keys, (job_bytes){state->swept.data, state->swept.size});
+    vel_status status = entries_next(&keys, s->q);
+    job_bytes key = status ? NO_PREFIX : entries_part(&keys, 0);
+    if (!status) status = key_plan(s, key);
+    if (status != VEL_NOT_FOUND) return status;
+    state->swept.size = 0;
+    if (key.size) return buffer_append(&state->swept, key.at, key.size) ? VEL_E_NOMEM : VEL_END;
+    state->sweeps--;
+    return VEL_END;
+}
+
+vel_status upkeep_plan(queue_step *s) {
+    queue_state *state = s->q->c->queue;
+    if (s->duties & UPKEEP_NOTES && state->has_notes) return note_plan(s, state);
+    vel_status status = s->duties & UPKEEP_TIMERS ? timer_plan(s) : VEL_NOT_FOUND;
+    bool sweeps = status == VEL_NOT_FOUND && s->duties & UPKEEP_SWEEP && state->sweeps;
+    return sweeps ? sweep_plan(s, state) : status;
+}
+
+vel_status upkeep_run(vel_queue *q, int duties) {
+    queue_step s;
+    vel_status status;
+    step_open(&s, q, upkeep_plan);
+    s.duties = duties;
+    do status = step_run(&s);
+    while (!status && s.cost < UPKEEP_STEPS);
+    step_close(&s);
+    if (status == VEL_E_UNIQUE) index_conflict_free(q->error->conflict);
+    return status == VEL_NOT_FOUND ? VEL_OK : status ? status : VEL_END;
+}
+
+void upkeep_follow(vel_queue *q) {
+    if (!atomic_get_relaxed(&q->c->queue->has_notes)) return;
+    bool may_wait = write_locks_may_wait();
+    write_locks_decline_waits(true);  /* the call has succeeded, so it must not wait for long */
+    (void)upkeep_run(q, UPKEEP_NOTES);
+    write_locks_decline_waits(!may_wait);
+}

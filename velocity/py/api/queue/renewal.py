@@ -1,0 +1,74 @@
+"""Renewal: the thread that renews the leases of one queue, and gives them up when it stops."""
+
+from __future__ import annotations
+
+import logging
+import sys
+import threading
+
+from velocity._core.engine import Renewer
+from velocity._core.errors import DatabaseClosedError, NotFoundError, PermissionDeniedError
+from velocity.py.api.queue.events import EXTEND, RETURN
+from velocity.py.api.queue.store import JobStore
+from velocity.py.runtime.shutdown import is_shutting_down
+from velocity.py.runtime.threads import BackgroundThread
+
+logger = logging.getLogger("velocity")
+
+STOP_TIMEOUT = 3.0  # seconds to wait for the thread's last calls
+
+
+class Renewal:
+    """The thread stays in the core, without the GIL, except for renewals that need Python."""
+
+    def __init__(self, store: JobStore) -> None:
+        self.renewer = Renewer()
+        self._inside = threading.local()
+        self._has_failed = False
+        self._thread = BackgroundThread("velocity-leases", self._run, store)
+        self.renewer.wait_running()  # the caller may keep the GIL from now on
+
+    def stop(self) -> None:
+        """Also wait for the thread, which keeps the database open."""
+        error = sys.exc_info()[1] or (is_shutting_down() and getattr(sys, "last_value", None))
+        self._has_failed = isinstance(error, Exception)
+        self.renewer.stop()
+        if not hasattr(self._inside, "is_thread"):  # a finalizer may run in any thread
+            self._thread.join(STOP_TIMEOUT)
+
+    def _run(self, store: JobStore) -> None:
+        self._inside.is_thread = True
+        try:
+            self._renew(store)
+        finally:
+            self.renewer.stop()
+        try:
+            self._give_up(store)
+        except Exception as error:  # they end by themselves
+            logger.info("cannot release the leases in %r: %s", store.jobs.name, error)
+
+    def _renew(self, store: JobStore) -> None:
+        failing = False
+        while (lease := store.run_renewer(self.renewer)) is not None:
+            held: bool | None = None
+            try:
+                held = store.renew(*lease)
+            except (DatabaseClosedError, NotFoundError, PermissionDeniedError) as error:
+                held = None if hasattr(error, "outcome") else False  # a node may resume
+            except Exception as error:
+                if not failing:
+                    logger.warning(
+                        "cannot renew a lease in %r, retrying: %s", store.jobs.name, error
+                    )
+            failing = held is None
+            self.renewer.finish(held)
+
+    def _give_up(self, store: JobStore) -> None:
+        """An attempt counts if it may have failed, so that such a job does not run forever."""
+        held, failed = self.renewer.give_up()
+        if self._has_failed:
+            failed += held
+        elif held:
+            store.end_leases(RETURN, [(id, token, None) for id, token in held])
+        for id, token in failed:
+            store.end_leases(EXTEND, [(id, token, None)])

@@ -1,0 +1,71 @@
+"""The settings and the pauses that are stored with a queue."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import TYPE_CHECKING, Any
+
+from velocity._core.errors import ConfigError
+from velocity.py.api.queue.arguments import FOREVER, SECOND, SECONDS_MIN, UNSET, duration, integer
+from velocity.py.api.queue.defaults import Default
+from velocity.py.api.queue.documents import PAUSED, SETTINGS
+
+if TYPE_CHECKING:
+    from velocity.py.api.collection import Collection
+
+# Of each setting: its check, its minimum, and the stored form of None if that is allowed.
+_SETTINGS: dict[str, tuple[Callable[..., int], float, int | None]] = {
+    "lease": (duration, SECONDS_MIN, None),
+    "max_attempts": (integer, 1, 0),
+    "backoff": (duration, 0, UNSET),
+    "time_limit": (duration, SECONDS_MIN, 0),
+    "keep": (duration, 0, FOREVER),
+    "keep_dead": (duration, 0, FOREVER),
+    "key_limit": (integer, 1, None),
+}
+_PAUSES = {"state": "paused"}
+
+
+def checked_setting(name: str, value: Any) -> int:
+    """Return a setting as it is stored, or UNSET if the caller has not passed it."""
+    check, least, for_none = _SETTINGS[name]
+    if type(value) is Default:
+        return UNSET
+    if value is None and for_none is not None:
+        return for_none
+    return check(name, value, least, ConfigError)
+
+
+def stored_settings(jobs: Collection) -> dict[str, int]:
+    stored: Mapping[str, Any] = jobs.get(SETTINGS) or {}
+    return {name: stored[name] for name in _SETTINGS if stored.get(name, UNSET) != UNSET}
+
+
+def public_setting(name: str, stored: int) -> float | None:
+    check, _, for_none = _SETTINGS[name]
+    if stored == for_none:
+        return None
+    return stored / SECOND if check is duration else stored
+
+
+def store_settings(jobs: Collection, settings: Mapping[str, int]) -> None:
+    """Write nothing if nothing changes, so that a process can also start on a full database."""
+    stored = jobs.get(SETTINGS)
+    if stored is None or not settings.items() <= stored.to_dict().items():
+        jobs.update(SETTINGS, {"$set": {"state": "settings", **settings}}, upsert=True)
+
+
+def pause(jobs: Collection, topic: str | None) -> None:
+    jobs.put(PAUSED + (topic or ""), {**_PAUSES, "topic": topic} if topic else _PAUSES)
+
+
+def resume(jobs: Collection, topic: str | None) -> None:
+    jobs.delete_where({**_PAUSES, "topic": topic} if topic else _PAUSES)
+
+
+def is_paused(jobs: Collection, topic: str | None) -> bool:
+    return any(each is not None for each in jobs.get_many([PAUSED, PAUSED + (topic or "")]))
+
+
+def paused_topics(jobs: Collection) -> list[str]:
+    return sorted(each["topic"] for each in jobs.find(_PAUSES) if "topic" in each)
