@@ -110,8 +110,8 @@ def compared(before: Version, now: Version, row: str, rounds: int) -> tuple[floa
 def compare(commit: str, rounds: int, parts: str) -> str:
     """Return the table and the regressions, for the rows whose name contains one of *parts*."""
     before, now = Version(built(commit)), Version(unpacked_wheel())
-    names = before.rows()
-    assert names == now.rows()
+    known = set(before.rows())
+    names = [name for name in now.rows() if name in known]
     names = [name for name in names if any(part in name for part in parts.split(","))]
     lines = [
         f"| CPU time in µs | {commit} | Working tree | Speedup |",

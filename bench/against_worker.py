@@ -3,7 +3,7 @@
     python bench/against_worker.py LIBRARY     (started by bench/against.py, once per version)
 
 The worker prints "ready" and the names of the rows. It replies to each line "ROW SECONDS" with
-the CPU nanoseconds per operation of that row. It may use only features of the oldest version.
+the CPU nanoseconds per operation of that row. Only the rows of both versions are compared.
 """
 
 from __future__ import annotations
@@ -156,6 +156,23 @@ def large_documents(documents: Any) -> Iterator[tuple[str, Operation]]:
         yield f"{name}: compare_and_swap", partial(swap, name)
 
 
+class Completion:
+    """Claims a job, and completes it in a transaction with one write."""
+
+    def __init__(self, db: Any) -> None:
+        self._db, self._queue = db, db.queue("jobs")
+        db.create_collection("results")
+
+    def prepare(self, numbers: list[int]) -> None:
+        self._queue.put_many(numbers)
+
+    def __call__(self, n: int) -> None:
+        job = self._queue.claim()
+        with self._db.transaction() as tx:
+            tx.put("results", f"r{n % 1000}", {"n": job.body})
+            tx.done(job)
+
+
 def rows(velocity: Any, folder: Path, opened: ExitStack) -> Iterator[tuple[str, Operation]]:
     """Yield each row's name and operation. All databases stay open, in both versions alike."""
     for mode in ("memory-only", "memory-first"):
@@ -173,6 +190,8 @@ def rows(velocity: Any, folder: Path, opened: ExitStack) -> Iterator[tuple[str, 
             *large_documents(db.create_collection("large")),
         ):
             yield f"{mode}: {title}", operation
+        if hasattr(db, "queue"):
+            yield f"{mode}: job with tx.done", Completion(db)
     for mode in ("memory-first", "hybrid", "persistent"):
         db = opened.enter_context(velocity.open(folder / f"bare-{mode}", storage_mode=mode))
         users = db.create_collection("users")
@@ -187,6 +206,8 @@ def run(operation: Operation, seconds: float, counter: Iterator[int]) -> float:
     operations, spent, block = 0, 0, 1
     while spent < seconds * 1e9:
         numbers = [next(counter) * 7919 for _ in range(block)]
+        if isinstance(operation, Completion):
+            operation.prepare(numbers)
         start = time.thread_time_ns()
         for n in numbers:
             operation(n)

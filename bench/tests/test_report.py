@@ -33,7 +33,6 @@ EXPECTED = {
     "filters": ["| `update_where`, one match by index |", "| `$in` of three by index |"],
     "calls": [
         "| Typed `put`, dataclass |",
-        "| Queue `claim`, `done` |",
         "| `$push`, 2.5 KB | Flat `update` |",
         "| A client's `await get`, 32 tasks |",
     ],
@@ -54,6 +53,9 @@ EXPECTED = {
         "| Embedded, with fsync | VelocityDB |",
         "| 1,000 delayed |",
         "| 1,000 leased |",
+        "| 1,000 blocked, of 10 keys |",
+        "| 1,000 blocked, each of its own key |",
+        "| Queue to plain | With asyncio to without |",
         "| Worker processes | Owner | Workers | Total |",
     ],
     "frameworks": [

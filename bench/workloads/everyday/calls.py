@@ -1,4 +1,4 @@
-"""Compare operators, transactions, models, queues and asyncio with the simplest equivalent call.
+"""Compare operators, transactions, models and asyncio with the simplest equivalent call.
 
     python -m bench.workloads.everyday.calls [--rounds N] [--dir DIRECTORY]
 
@@ -11,7 +11,6 @@ from collections.abc import Awaitable, Callable
 from contextlib import closing
 from dataclasses import dataclass
 from functools import partial
-from itertools import chain
 from pathlib import Path
 from typing import Any
 
@@ -21,7 +20,7 @@ from bench.harness.data import SEED
 from bench.harness.rounds import for_each, interleaved, verify
 from bench.harness.tables import counted, latency_cell, quotient, table
 from bench.workloads.everyday.orders import small_orders
-from bench.workloads.everyday.wrappers import Run, awaited_jobs, queue_calls, typed_calls
+from bench.workloads.everyday.wrappers import Run, typed_calls
 
 COUNT, CALLS, TASKS = 5_000, 500, 32
 EVENTS = [{"kind": "moved", "by": f"user{n}", "n": n, "text": "x" * 40} for n in range(36)]
@@ -173,11 +172,7 @@ def measure(rounds: int, parent: Path | None) -> list[Row]:
         measure_embedded_asyncio(work, loop, folder)
         measure_asyncio_client(work, loop)
         with velocity.open() as db:
-            for comparison in chain(
-                typed_calls(db, work.ids),
-                queue_calls(db, work.ids),
-                awaited_jobs(db, work.ids, loop),
-            ):
+            for comparison in typed_calls(db, work.ids):
                 work.compare(*comparison)
     return work.rows
 

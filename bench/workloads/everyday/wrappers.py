@@ -1,11 +1,9 @@
-"""Typed collections and job queues, each paired with the plain calls that do the same work.
+"""Calls of typed collections, each paired with the plain calls that do the same work.
 
-Each function yields a title and its run, then the baseline's title and run. A run makes one call
+`typed_calls` yields a title and its run, then the baseline's title and run. A run makes one call
 for each id.
 """
 
-import asyncio
-import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from datetime import datetime
@@ -13,8 +11,6 @@ from datetime import datetime
 import velocity
 from bench.harness.rounds import for_each, verify
 from bench.workloads.everyday.orders import START
-
-BODY = "x" * 100
 
 Run = Callable[[], object]
 Comparison = tuple[str, Run, str, Run]
@@ -53,41 +49,3 @@ def typed_calls(db: velocity.VelocityDB, ids: list[str]) -> Iterator[Comparison]
             for_each(by_hand, ids),
         )
         verify(name, typed.get(ids[-1]), Task(**plain[ids[-1]].to_dict()))
-
-
-def queue_calls(db: velocity.VelocityDB, ids: list[str]) -> Iterator[Comparison]:
-    """The baseline uses the collection of another queue, which has the same indexes."""
-    queue, jobs = db.queue("queue"), db.queue("by_hand").jobs
-    fields = {"topic": "default", "priority": 0, "attempts": 0, "body": BODY, "state": "ready"}
-
-    def insert(id: str) -> None:
-        now = time.time_ns()
-        jobs.insert(f"{now:x}{id}", {**fields, "due": now, "sequence": now})
-
-    def claim(_: str) -> None:
-        change = {"$set": {"state": "held", "due": time.time_ns()}, "$inc": {"attempts": 1}}
-        job = jobs.find_one_and_update({"state": "ready"}, change, ["-priority", "due", "sequence"])
-        jobs.delete(job.id)
-
-    yield "Queue `put`", for_each(lambda _: queue.put(BODY), ids), "`insert`", for_each(insert, ids)
-    finish = for_each(lambda _: queue.claim().done(), ids)
-    yield "Queue `claim`, `done`", finish, "`find_one_and_update`, `delete`", for_each(claim, ids)
-    verify("remaining jobs", (len(queue.jobs), len(jobs)), (0, 0))
-
-
-def awaited_jobs(
-    db: velocity.VelocityDB, ids: list[str], loop: asyncio.AbstractEventLoop
-) -> Iterator[Comparison]:
-    wait = loop.run_until_complete
-    other = wait(velocity.aio.open())
-    plain, awaited = db.queue("cycles"), wait(other.queue("cycles"))
-
-    async def cycles() -> None:
-        for _ in ids:
-            await awaited.put(BODY)
-            await (await awaited.claim()).done()
-
-    baseline = for_each(lambda _: (plain.put(BODY), plain.claim().done()), ids)
-    yield "Queue `put`, `claim`, `done` with asyncio", lambda: wait(cycles()), "Without", baseline
-    verify("remaining jobs", wait(awaited.counts()), plain.counts())
-    wait(other.close())

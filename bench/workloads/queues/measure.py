@@ -5,7 +5,7 @@ from pathlib import Path
 
 from bench.harness.command import progress, temporary_directory
 from bench.harness.rounds import Rounds
-from bench.workloads.queues import backlog, cycles, idle
+from bench.workloads.queues import backlog, cycles, idle, overhead
 
 BACKLOG_MAX = 100_000  # jobs. A smaller backlog also reduces the batches and the idle workers.
 
@@ -24,6 +24,7 @@ class Sizes:
 class Results:
     sizes: Sizes
     cycles: cycles.Results
+    overhead: overhead.Results
     backlog: Rounds
     idle: dict[str, float]
 
@@ -38,10 +39,12 @@ def measure(sizes: Sizes, parent: Path | None) -> Results:
     with temporary_directory(parent) as folder:
         progress("queue: put, claim and done")
         calls = cycles.measure(folder, sizes.batch, sizes.rounds, 5 * sizes.block_s)
+        costs = overhead.measure(folder, sizes.rounds, 5 * sizes.block_s)
         progress(f"queue: claims with a backlog of {sizes.backlog:,} jobs")
         claims = backlog.measure(folder, sizes.backlog, sizes.rounds, sizes.block_s)
         progress(f"queue: {sizes.workers} idle workers")
-        return Results(sizes, calls, claims, idle.measure(folder, sizes.workers, sizes.idle_s))
+        shares = idle.measure(folder, sizes.workers, sizes.idle_s)
+        return Results(sizes, calls, costs, claims, shares)
 
 
 def queue_tables(results: Results) -> str:
@@ -49,6 +52,7 @@ def queue_tables(results: Results) -> str:
     return "\n\n".join(
         [
             cycles.cycles_table(results.cycles, sizes.batch, sizes.rounds),
+            overhead.overhead_table(results.overhead, sizes.rounds),
             backlog.backlog_table(results.backlog, sizes.backlog),
             idle.idle_table(results.idle, sizes.workers, sizes.idle_s),
         ]
