@@ -285,6 +285,21 @@ def test_a_run_that_the_executor_rejects_is_retried(start, fired, caplog):
     assert fired(start(1, executor=Failing())) == {}
 
 
+@pytest.mark.slow
+def test_a_full_database_is_drained(start, tmp_path):
+    url = f"velocity://{tmp_path}/full?storage_mode=memory-first&max_memory=4MB"
+    with database(url):
+        (scheduler := leading(start(url=url))).pause()
+        for size in (10_000, 10):
+            with pytest.raises(velocity.MemoryLimitError):
+                for _ in attempts():
+                    scheduler.add_job(record, args=(tmp_path, "a"), name="x" * size)
+        count = len(scheduler.get_jobs())
+        scheduler.resume()
+        eventually(lambda: events(tmp_path)["a"] == count)
+        scheduler.shutdown()
+
+
 def test_a_job_without_its_executor_is_kept(start, add, fired):
     add(leader := start(), "a", executor="other")
     assert (fired(leader), [job.id for job in leader.get_jobs()]) == ({}, ["a"])

@@ -60,6 +60,19 @@ class JobRecords:
         """Return the fields of a write."""
         return {**fields, "revision": new_revision(), "writer": self._writer}
 
+    def swap(
+        self, tx: velocity.Transaction, read: velocity.Document, fields: dict[str, Any] | None
+    ) -> bool:
+        """Update a job, or delete it if `fields` is None, unless it has changed."""
+        stored = tx.get(self.jobs.name, read.id)
+        if stored is None or stored["revision"] != read["revision"]:
+            return False
+        if fields is None:
+            tx.delete(self.jobs.name, read.id)
+        else:
+            tx.update(self.jobs.name, read.id, fields)
+        return True
+
     def replace(self, job: Any) -> None:
         """Store a new definition of a job, even if its last run has just removed it."""
 

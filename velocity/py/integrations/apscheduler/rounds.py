@@ -39,13 +39,16 @@ class Rounds:
                 return
             self._submit_queued()
             for document, job in self._records.loaded(self._records.due(now)):
-                if self.leadership.renew() is None:
+                if (term := self.leadership.renew()) is None:
                     return
-                self._fire(document, job, now)
+                try:
+                    self._fire(document, job, now, term)
+                except velocity.MemoryLimitError as error:  # a later job may free memory
+                    self._failed(error)
         except velocity.VelocityError as error:
             self._failed(error)
 
-    def _fire(self, document: velocity.Document, job: Any, now: datetime) -> None:
+    def _fire(self, document: velocity.Document, job: Any, now: datetime, term: Term) -> None:
         records = self._records
         try:
             executor_of(job)
@@ -55,26 +58,25 @@ class Rounds:
             records.skip(document)
             return
 
+        fired = seconds(times[-1]) if times else document.get("fired")
+        fields = None
+        if following is not None:
+            fields = records.stamped(state=state, next=seconds(following), fired=fired)
+
         def advance(tx: velocity.Transaction) -> tuple[bool, str | None]:
-            name = records.jobs.name
-            stored = tx.get(name, job.id)
-            if stored is None or stored["revision"] != document["revision"]:
+            if not records.swap(tx, document, fields):
                 return False, None
-            if following is None:
-                tx.delete(name, job.id)
-            else:
-                fired = seconds(times[-1]) if times else stored["fired"]
-                fields = records.stamped(state=state, next=seconds(following), fired=fired)
-                tx.update(name, job.id, fields)
-            return following is None, self.runs.add(tx, job.id, state, times) if times else None
+            return True, self.runs.add(tx, job.id, state, times) if times else None
 
         try:
-            is_removed, run_id = records.db.run_transaction(advance)
-        except ValueError:  # such as a job that is too large for the queue
-            records.skip(document)
-            return
-        self._submit_queued(run_id, job)
-        if is_removed:
+            is_ours, run_id = records.db.run_transaction(advance)
+        except (velocity.MemoryLimitError, ValueError):  # the run does not fit into the queue
+            is_ours = records.db.run_transaction(lambda tx: records.swap(tx, document, fields))
+            if is_ours and times:
+                self._submit(job, times, term, None)
+        else:
+            self._submit_queued(run_id, job)
+        if is_ours and following is None:
             dispatch(job, events.JobEvent, events.EVENT_JOB_REMOVED)
 
     def _submit_queued(self, new_id: str | None = None, new_job: Any = None) -> None:
@@ -83,37 +85,50 @@ class Rounds:
             is_new = run.id == new_id
             try:
                 job = new_job if is_new else self._records.restore(run.body["state"])
-                self._submit(run, job, term, is_new)
-            except velocity.VelocityError:
-                raise
             except Exception as error:
-                if is_executor_closed(error):
-                    run.release()
-                    self._logger.info("This scheduler can start no more runs: %s", error)
-                    self.leadership.stop()
-                else:
-                    self._logger.exception("Cannot submit job %r, retrying", run.body["job"])
-                    run.retry(self.runs.lease, error)
+                self._rejected(run.body["job"], run, error)
+            else:
+                times = [datetime.fromtimestamp(each, zone_of(job)) for each in run.body["times"]]
+                self._submit(job, times, term, run, is_new)
             if is_new:
                 return
 
-    def _submit(self, run: velocity.Job, job: Any, term: Term, is_new: bool) -> None:
+    def _submit(
+        self,
+        job: Any,
+        times: list[datetime],
+        term: Term,
+        run: velocity.Job | None,
+        is_new: bool = True,
+    ) -> None:
         """A run that a failover has delayed is neither a misfire nor one instance too many."""
-        times = [datetime.fromtimestamp(each, zone_of(job)) for each in run.body["times"]]
         is_delayed = not is_new or times[0].timestamp() < term.began
         if is_delayed and job.misfire_grace_time is not None:
             job.misfire_grace_time += term.vacancy + (0 if is_new else time.time() - term.began)
         try:
-            executor_of(job).submit_job(job, self.runs.guarded(run, job, times))
+            executor_of(job).submit_job(job, self.runs.guarded(run, job, times) if run else times)
         except MaxInstancesReachedError as error:
-            if is_delayed:
+            if run and is_delayed:
                 self.runs.postpone(run)
                 return
-            run.done()
+            if run:
+                run.done()
             self._logger.warning("A run is skipped: %s", error)
             dispatch(job, events.JobSubmissionEvent, events.EVENT_JOB_MAX_INSTANCES, times)
+        except Exception as error:
+            self._rejected(job.id, run, error)
         else:
             dispatch(job, events.JobSubmissionEvent, events.EVENT_JOB_SUBMITTED, times)
+
+    def _rejected(self, job_id: str, run: velocity.Job | None, error: Exception) -> None:
+        if run and is_executor_closed(error):
+            self._logger.info("This scheduler can start no more runs: %s", error)
+            run.release()
+            self.leadership.stop()
+        else:
+            self._logger.error("Cannot submit job %r", job_id, exc_info=error)
+            if run:
+                run.retry(self.runs.lease, error)
 
     def next_time(self) -> float | None:
         """Return when the next round is due. A scheduler that does not lead needs none."""
