@@ -107,6 +107,17 @@ def test_a_leader_that_exits_is_replaced_while_its_last_job_runs(tmp_path, kind)
     assert set(events(tmp_path).values()) == {1}
 
 
+@pytest.mark.parametrize("kind", KINDS)
+def test_an_exit_releases_the_lock(tmp_path, kind):
+    url = f"velocity://{tmp_path}/db"
+    with contextlib.ExitStack() as stack:
+        leader = start(stack, tmp_path, url, kind, lease=3600)
+        run_jobs(stack.enter_context(client_of(url)), tmp_path, [0])
+        leader.terminate()
+        assert leader.wait(DEADLINE) == 0
+        assert not database(url).lock("apscheduler:apscheduler_jobs").locked()
+
+
 def test_schedulers_on_a_cluster(tmp_path):
     with Deployment(tmp_path) as cluster, contextlib.ExitStack() as stack:
         cluster.start()

@@ -274,6 +274,16 @@ def test_an_interrupted_task_returns_once(huey, enqueued_by_handler):
     assert counted(huey.storage.queue) == {"ready": 1}
 
 
+def test_an_interrupted_task_keeps_its_position(huey):
+    @huey.task()
+    def interrupted():
+        raise KeyboardInterrupt
+
+    ids = [interrupted().id for _ in range(3)]
+    huey.execute(huey.dequeue())
+    assert [task.id for task in huey.pending()] == ids
+
+
 @pytest.mark.parametrize(("max_attempts", "state"), [(2, "delayed"), (1, "dead")])
 def test_an_unknown_task_is_kept(new_huey, max_attempts, state):
     new_huey().task()(echo)()

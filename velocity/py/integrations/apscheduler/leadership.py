@@ -15,7 +15,7 @@ from apscheduler.events import EVENT_SCHEDULER_PAUSED
 from apscheduler.schedulers.base import STATE_RUNNING
 
 import velocity
-from velocity.py.runtime.shutdown import is_shutting_down
+from velocity.py.runtime.shutdown import is_shutting_down, release_at_exit
 
 RETRY = 1.0  # seconds after a database error
 # Seconds. A shutdown and an exit first wait for the running jobs, and no event announces them.
@@ -54,6 +54,8 @@ class Leadership:
         self._responded = threading.Event()  # a round has begun since the last wakeup
         self._stopped = threading.Event()
         self._ends_at_exit = False  # False if the interpreter waits for the thread of the rounds
+        self._resigning = threading.RLock()  # an exit waits for a release that has begun
+        release_at_exit(self)
         scheduler.add_listener(self._resign, EVENT_SCHEDULER_PAUSED)
         threading.Thread(target=self._run, name="velocity-apscheduler", daemon=True).start()
 
@@ -84,12 +86,20 @@ class Leadership:
         self._responded.set()
         self._resign()
 
+    def release_leases(self) -> None:
+        """Called at exit, which otherwise releases only the locks that renew themselves."""
+        if os.getpid() == self._pid:
+            self.stop()
+
     def _resign(self, _event: object = None) -> None:
-        term, self._term = self._term, None
-        if term is not None and os.getpid() == self._pid:  # a fork's copy is the parent's lock
-            term.changes.close()
-            with contextlib.suppress(velocity.VelocityError):  # then its lease ends
-                term.lock.release()
+        if os.getpid() != self._pid:  # a fork's copy is the parent's lock
+            return
+        with self._resigning:
+            term, self._term = self._term, None
+            if term is not None:
+                term.changes.close()
+                with contextlib.suppress(velocity.VelocityError):  # then its lease ends
+                    term.lock.release()
 
     def _is_running(self) -> bool:
         if self._ends_at_exit and is_shutting_down():

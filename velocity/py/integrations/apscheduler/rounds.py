@@ -123,7 +123,7 @@ class Rounds:
     def _rejected(self, job_id: str, run: velocity.Job | None, error: Exception) -> None:
         if run and is_executor_closed(error):
             self._logger.info("This scheduler can start no more runs: %s", error)
-            run.release()
+            run.release(keep_position=True)
             self.leadership.stop()
         else:
             self._logger.error("Cannot submit job %r", job_id, exc_info=error)

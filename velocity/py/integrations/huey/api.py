@@ -154,7 +154,7 @@ class VelocityHuey(framework.HookedHuey):
         finally:
             executing.reset(token)
         if job is not None and task.receipt is None:
-            job.release()  # does nothing if the job was replaced
+            job.release(keep_position=True)  # does nothing if the job was replaced
         return value
 
     def _around_execution(self, task: Any, proceed: Callable[[], Any]) -> Any:
@@ -217,7 +217,9 @@ def _abandon(job: velocity.Job, error: BaseException) -> None:
     """Settle a job after an error outside its task, as in enqueuing the next task."""
     transient = isinstance(error, (velocity.UnavailableError, velocity.StorageError))
     with contextlib.suppress(velocity.VelocityError):  # then its lease ends
-        if transient or not isinstance(error, Exception):
+        if isinstance(error, KeyboardInterrupt):
+            job.release(keep_position=True)
+        elif transient or not isinstance(error, Exception):
             job.retry(error=error)
         else:
             job.fail(error)
