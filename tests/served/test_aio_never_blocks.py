@@ -85,6 +85,7 @@ def is_round_trip(way, name):
         "schema",
         "change_count",
         "owner",
+        "cancelled",
         "__getitem__",
         *["config"] * (way.name != "shared"),
     ]

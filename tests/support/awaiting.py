@@ -64,11 +64,17 @@ class Awaiting(Layer):
         is_nested = threading.current_thread() is self._thread
         if twin is None or is_protocol or is_nested or name in DIFFERENT:
             return super().call(proxy, name, args, kwargs)
-        args = [self.wrap(each)._twin if isinstance(each, ARGUMENTS) else each for each in args]
-        return self.run(getattr(twin, method), *args, **kwargs)
+        return self.run(getattr(twin, method), *map(self._twin_of, args), **kwargs)
+
+    def _twin_of(self, value):
+        if type(value) is list and value and isinstance(value[0], velocity.Job):
+            return [*map(self._twin_of, value)]
+        return self.wrap(value)._twin if isinstance(value, ARGUMENTS) else value
 
     def read(self, proxy, name):
         twin = vars(proxy).get("_twin")
+        if twin is not None and name == "cancelled":
+            return self.run(twin.fetch_cancelled)
         if twin is None or name not in METHODS or name == "cluster":
             return super().read(proxy, name)
         value = getattr(twin, name)

@@ -107,4 +107,6 @@ class Layer:
         self.proxies[id(target)] = proxy
 
     def unwrap(self, value):
+        if type(value) is list and value and isinstance(value[0], velocity.Job):
+            return [*map(self.unwrap, value)]
         return value._target if issubclass(type(value), Proxy) and value._layer is self else value

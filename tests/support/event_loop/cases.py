@@ -157,6 +157,8 @@ async def _arguments(scene: Scene, subject: Any, name: str) -> tuple[Any, ...]:
             return ("a",)
         case aio.AsyncQueue(), "put_many":
             return (["body"],)
+        case aio.AsyncQueue(), "done_many":
+            return (await subject.claim_many(2),)
         case _, "claim_many" | "fetchmany":
             return (2,)
         case aio.AsyncLock(), _ if name not in ("acquire", "__aenter__"):

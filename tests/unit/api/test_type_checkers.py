@@ -16,7 +16,7 @@ PROGRAM = """
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Optional, TypedDict
+from typing import Any, Optional, TypedDict
 from typing_extensions import assert_type
 
 import velocity
@@ -70,6 +70,17 @@ db["users"].update_where({}, stages, array_filters=low)
 db.batch([velocity.BatchOperation("update", "users", "a", stages, array_filters=low)])
 assert_type(users.find_one_and_update({}, stages, [("age", -1)], ttl=60), Optional[User])
 
+queue = db.queue("users", type=User)
+bare: velocity.Queue = queue
+untyped = db.queue("any")
+untyped.put(5)
+assert_type(untyped.claim(wait=None).body, Any)
+assert_type(queue.claim(wait=5), Optional[velocity.Job[User]])
+assert_type(queue.list()[0].body, User)
+assert_type(queue.wait("a"), Optional[velocity.JobInfo[User]])
+with queue.claim(wait=None) as claimed:
+    assert_type(claimed.body, User)
+
 
 @db.memoize(ttl=60)
 def double(x: int) -> int:
@@ -110,6 +121,14 @@ async def main() -> None:
         assert_type(await plain.get("a", 5), Document | int)
         assert_type(await db.get(collection="users", id="a"), Optional[Document])
         assert_type((await db.find(collection="users"))[0], Document)
+        queue = await db.queue("users", type=User)
+        assert_type(await queue.put(User("Ann"), key="a"), Optional[str])
+        assert_type(await queue.get("a"), Optional[velocity.JobInfo[User]])
+        assert_type((await queue.list())[0].body, User)
+        assert_type((await queue.claim_many(2))[0].body, User)
+        async with await queue.claim(wait=None) as claimed:
+            assert_type(claimed.body, User)
+        await (await db.queue("any")).put(5)
         async with db.transaction() as tx:
             assert_type(await tx.get("users", "a"), Optional[Document])
             assert_type(await users.in_transaction(tx).find_one(), Optional[User])
@@ -118,6 +137,9 @@ async def main() -> None:
 WRONG = {
     'await users.put("c", {"name": "Cy"})': "User",
     "        await plain.find_one_and_update({}, {}, upsret=True)": "upsret",
+    "        await queue.put(5)": "User",
+    "        await queue.put_many([5])": "User",
+    "queue.put(5)": "User",
     'users.put("c", {"name": "Cy"})': "User",
     'db["users"].find({}, sort=5)': '"sort"',
     'velocity.open("data", storage_mode="fast")': "storage_mode",

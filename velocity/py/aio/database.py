@@ -48,6 +48,7 @@ from velocity.py.api.from_url import from_url as sync_from_url
 from velocity.py.api.memoize import memoize as _memoize
 from velocity.py.api.methods import METHODS, Timeout
 from velocity.py.api.open import open as sync_open
+from velocity.py.api.queue.defaults import KEEP, LEASE, MAX_ATTEMPTS, Body
 from velocity.py.api.retries import Retries
 from velocity.py.api.transaction import Transaction
 from velocity.py.api.typed.collection import TypedCollection
@@ -272,8 +273,8 @@ class AsyncTransaction(AsyncWrapper[Transaction]):
 
     async def enqueue(
         self,
-        queue: AsyncQueue,
-        body: Any,
+        queue: AsyncQueue[T],
+        body: T,
         *,
         topic: str = "default",
         priority: int = 0,
@@ -281,16 +282,19 @@ class AsyncTransaction(AsyncWrapper[Transaction]):
         at: datetime | float | None = None,
         id: str | None = None,
         ttl: float | timedelta | None = None,
+        key: str | None = None,
     ) -> str | None:
         """Add a job to a queue when the transaction commits. See `Transaction.enqueue`."""
         target = queue._sync if isinstance(queue, AsyncQueue) else queue
-        enqueue = functools.partial(self._sync.enqueue, target, body, topic=topic, id=id)
+        enqueue = functools.partial(self._sync.enqueue, target, body, topic=topic, id=id, key=key)
         return await self._runner.wait(enqueue, priority=priority, delay=delay, at=at, ttl=ttl)
 
     async def done(self, job: AsyncJob, result: Any = None) -> None:
         """Complete a job when the transaction commits. See `Transaction.done`."""
         target = job._sync if isinstance(job, AsyncJob) else job
-        await self._runner.wait(self._sync.done, target, result)
+        await self._done(target, result)
+
+    _done = reads(Transaction.done)
 
 
 class ReplicatedRunner(Runner):
@@ -560,16 +564,18 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
         self,
         name: str,
         *,
-        lease: float | timedelta = 30,
-        max_attempts: int | None = 5,
-        keep: float | timedelta | None = 0,
+        type: type[Body] | None = None,
+        lease: float | timedelta = LEASE,
+        max_attempts: int | None = MAX_ATTEMPTS,
+        keep: float | timedelta | None = KEEP,
         consistency: Consistency | str | None = None,
         create: bool = True,
-    ) -> AsyncQueue:
+    ) -> AsyncQueue[Body]:
         """Return a job queue, and create it if it does not exist. See `VelocityDB.queue`."""
         queue = await self._runner.wait(
             self._sync.queue,
             name,
+            type=type,
             lease=lease,
             max_attempts=max_attempts,
             keep=keep,

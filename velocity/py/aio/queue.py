@@ -8,15 +8,25 @@ from __future__ import annotations
 
 import time
 from asyncio import sleep
+from collections.abc import Iterable
 from functools import partial
-from typing import TYPE_CHECKING, Any, TypeVar
+from operator import attrgetter
+from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
 
 from velocity._core.engine import WouldBlock, without_commit_wait
 from velocity.py.aio.arguments import ITEMS_MAX
 from velocity.py.aio.claims import revocable_claim
 from velocity.py.aio.waiting import waiters_of
 from velocity.py.aio.wrappers import AsyncWrapper, exit_inline, never_inline, writes
-from velocity.py.api.queue.arguments import Seconds, Topics, checked_topics, deadline, integer
+from velocity.py.api.queue.arguments import (
+    Seconds,
+    Topics,
+    checked_topics,
+    deadline,
+    integer,
+    listed,
+)
+from velocity.py.api.queue.defaults import Body
 from velocity.py.api.queue.info import JobInfo
 from velocity.py.api.queue.job import Job
 from velocity.py.api.queue.lock import Lock
@@ -48,11 +58,11 @@ async def _claim(
 
 def _release(jobs: list[Job]) -> None:
     for job in jobs:
-        job.release()
+        job.release(keep_position=True)
 
 
 def _field(name: str) -> Any:
-    return property(lambda self: getattr(self._sync, name), doc=f"See `Job.{name}`.")
+    return property(attrgetter(f"_sync.{name}"), doc=f"See `Job.{name}`.")
 
 
 class _Leased(AsyncWrapper[L]):
@@ -64,7 +74,7 @@ class _Leased(AsyncWrapper[L]):
             await revocable_claim(partial(self._runner.wait, self._sync.__exit__, *error))
 
 
-class AsyncJob(_Leased[Job]):
+class AsyncJob(_Leased[Job], Generic[Body]):
     """The asyncio version of `Job`, with the same attributes.
 
     An `async with` block settles it as a `with` block does, and releases it if the task is
@@ -75,22 +85,39 @@ class AsyncJob(_Leased[Job]):
 
     id: str = _field("id")
     topic: str = _field("topic")
-    body: Any = _field("body")
+    body: Body = _field("body")
     priority: int = _field("priority")
     attempts: int = _field("attempts")
     fence: int = _field("fence")
+    key: str | None = _field("key")
     lost: bool = _field("lost")
+    cancelled: bool = _field("cancelled")
     receipt: str = _field("receipt")
 
     def __repr__(self) -> str:
         return f"<velocity.aio.AsyncJob of {self._sync!r}>"
 
-    async def __aenter__(self) -> AsyncJob:
+    async def __aenter__(self) -> AsyncJob[Body]:
         self._sync.__enter__()
         return self
 
-    done = writes(Job.done)
-    """Complete the job. See `Job.done`."""
+    async def fetch_cancelled(self) -> bool:
+        """Return `cancelled` without blocking the event loop."""
+        return await self._runner.wait(lambda: self._sync.cancelled)
+
+    async def done(self, result: Any = None) -> bool:
+        """Complete the job. See `Job.done`."""
+        runner = self._runner
+        if not (runner.writes_may_wait or runner.barriers):
+            runner.calls_left -= 1
+            if runner.calls_left <= 0 and runner.must_yield():
+                await sleep(0)
+            try:
+                return without_commit_wait(self._sync.done, result)
+            except WouldBlock:
+                pass
+        return await runner.wait(self._sync.done, result)
+
     retry = writes(Job.retry)
     """End this attempt as failed. See `Job.retry`."""
     fail = writes(Job.fail)
@@ -101,7 +128,7 @@ class AsyncJob(_Leased[Job]):
     """Begin a new lease from now. See `Job.extend`."""
 
 
-class AsyncQueue(AsyncWrapper[Queue]):
+class AsyncQueue(AsyncWrapper[Queue], Generic[Body]):
     """The asyncio version of `Queue`, as returned by `await db.queue(name)`.
 
     A claim that is cancelled releases any job that it got.
@@ -109,7 +136,7 @@ class AsyncQueue(AsyncWrapper[Queue]):
 
     __slots__ = ("_jobs",)
 
-    def __init__(self, queue: Queue, runner: Runner, jobs: AsyncCollection) -> None:
+    def __init__(self, queue: Queue[Body], runner: Runner, jobs: AsyncCollection) -> None:
         super().__init__(queue, runner)
         self._jobs = jobs
 
@@ -126,6 +153,11 @@ class AsyncQueue(AsyncWrapper[Queue]):
         """The collection that stores the jobs, for queries."""
         return self._jobs
 
+    @overload
+    async def claim(
+        self, topics: Topics = None, *, wait: None, lease: Seconds | None = None, renew: bool = True
+    ) -> AsyncJob[Body]: ...
+    @overload
     async def claim(
         self,
         topics: Topics = None,
@@ -133,8 +165,30 @@ class AsyncQueue(AsyncWrapper[Queue]):
         wait: Seconds | None = 0,
         lease: Seconds | None = None,
         renew: bool = True,
-    ) -> AsyncJob | None:
+    ) -> AsyncJob[Body] | None: ...
+    async def claim(
+        self,
+        topics: Topics = None,
+        *,
+        wait: Seconds | None = 0,
+        lease: Seconds | None = None,
+        renew: bool = True,
+    ) -> AsyncJob[Body] | None:
         """Claim the next ready job. See `Queue.claim`."""
+        runner = self._runner
+        if (
+            (topics is None or type(topics) is str)
+            and (wait is None or ((type(wait) is int or type(wait) is float) and wait >= 0))
+            and not (runner.writes_may_wait or runner.barriers)
+        ):  # the most frequent claims, without the layers below
+            runner.calls_left -= 1
+            if runner.calls_left <= 0 and runner.must_yield():
+                await sleep(0)
+            try:
+                if ready := without_commit_wait(self._sync._claim, 1, topics, 0, lease, renew):
+                    return AsyncJob(ready[0], runner)
+            except WouldBlock:
+                pass
         jobs = await self.claim_many(1, topics, wait=wait, lease=lease, renew=renew)
         return jobs[0] if jobs else None
 
@@ -146,7 +200,7 @@ class AsyncQueue(AsyncWrapper[Queue]):
         wait: Seconds | None = 0,
         lease: Seconds | None = None,
         renew: bool = True,
-    ) -> list[AsyncJob]:
+    ) -> list[AsyncJob[Body]]:
         """Claim the next ready jobs. See `Queue.claim_many`."""
         queue, runner, names = self._sync, self._runner, checked_topics(topics)
         count, end = integer("count", count, 1), deadline("wait", wait)
@@ -156,14 +210,25 @@ class AsyncQueue(AsyncWrapper[Queue]):
             jobs = await waiters.until(claim, names or [ANY_TOPIC], end)
         return [AsyncJob(job, runner) for job in jobs]
 
-    async def job(self, receipt: str) -> AsyncJob:
+    async def done_many(
+        self, jobs: Iterable[AsyncJob[Body]], results: Iterable[Any] | None = None
+    ) -> list[bool]:
+        """Complete several jobs with one write. See `Queue.done_many`."""
+        held = [job._sync if isinstance(job, AsyncJob) else job for job in listed("jobs", jobs)]
+        return await self._runner.wait(self._sync.done_many, held, results)
+
+    async def get(self, id: str) -> JobInfo[Body] | None:
+        """Return the state of a job. See `Queue.get`."""
+        return await self._runner.wait(self._sync.get, id)
+
+    async def job(self, receipt: str) -> AsyncJob[Body]:
         """Return a claimed job by its receipt. See `Queue.job`."""
         return AsyncJob(await self._runner.wait(self._sync.job, receipt), self._runner)
 
-    async def wait(self, id: str, timeout: Seconds | None = None) -> JobInfo | None:
+    async def wait(self, id: str, timeout: Seconds | None = None) -> JobInfo[Body] | None:
         """Wait until a job is done or dead. See `Queue.wait`."""
 
-        async def outcome() -> list[JobInfo | None]:
+        async def outcome() -> list[JobInfo[Body] | None]:
             job = await self.get(id)
             return [job] if job is None or job.state in FINAL else []
 
@@ -173,14 +238,24 @@ class AsyncQueue(AsyncWrapper[Queue]):
             found = await waiters.until(outcome, [id], end) or await outcome()
         return found[0] if found else None
 
-    put = writes(Queue.put)
+    put = writes(Queue[Body].put)
     """Add a job. See `Queue.put`."""
-    put_many = never_inline(Queue.put_many)
+    put_many = never_inline(Queue[Body].put_many)
     """Add several jobs atomically. See `Queue.put_many`."""
     listener = never_inline(Queue.listener)
     """Return a file descriptor for an event loop. See `Queue.listener`."""
-    get = never_inline(Queue.get)
-    """Return the state of a job. See `Queue.get`."""
+    configure = never_inline(Queue.configure)
+    """Store settings for all workers. See `Queue.configure`."""
+    settings = never_inline(Queue.settings)
+    """Return the stored settings. See `Queue.settings`."""
+    pause = never_inline(Queue.pause)
+    """Stop the claims of a topic, or all. See `Queue.pause`."""
+    resume = never_inline(Queue.resume)
+    """End a pause. See `Queue.resume`."""
+    paused = never_inline(Queue.paused)
+    """Return whether the queue or a topic is paused. See `Queue.paused`."""
+    paused_topics = never_inline(Queue.paused_topics)
+    """Return the topics that were paused by name. See `Queue.paused_topics`."""
     counts = never_inline(Queue.counts)
     """Return the number of jobs in each state. See `Queue.counts`."""
     oldest_age = never_inline(Queue.oldest_age)
@@ -193,8 +268,17 @@ class AsyncQueue(AsyncWrapper[Queue]):
     """Remove the delayed and the ready jobs. See `Queue.purge`."""
     topics = never_inline(Queue.topics)
     """Return the topics that have jobs. See `Queue.topics`."""
-    list = never_inline(Queue.list)
-    """Return a page of jobs. See `Queue.list`."""
+
+    async def list(
+        self,
+        state: str | None = None,
+        topic: str | None = None,
+        limit: int = 100,
+        *,
+        after: str | None = None,
+    ) -> list[JobInfo[Body]]:
+        """Return a page of jobs. See `Queue.list`."""
+        return await self._runner.wait(self._sync.list, state, topic, limit, after=after)
 
 
 class AsyncLock(_Leased[Lock]):
@@ -237,7 +321,7 @@ class AsyncLock(_Leased[Lock]):
         jobs = [] if may_wait and name in waiters else await claim()
         if may_wait and not jobs:
             jobs = await waiters.until(claim, [name], end)
-        return bool(self._sync._hold(jobs))
+        return self._sync._hold(jobs)
 
     release = writes(Lock.release)
     """Release the lock. See `Lock.release`."""

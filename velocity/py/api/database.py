@@ -37,6 +37,7 @@ from velocity.py.api.memoize import memoize
 from velocity.py.api.methods import METHODS, Call, Method, Timeout, intercepted
 from velocity.py.api.outcomes import finishing
 from velocity.py.api.queue import defaults as queue_defaults
+from velocity.py.api.queue.defaults import Body
 from velocity.py.api.signatures import Described, GetByName, NamedMethod, PopByName
 from velocity.py.config.settings import Config, consistency_setting, flag_setting, seconds_setting
 from velocity.py.records.enums import Consistency
@@ -594,12 +595,13 @@ class VelocityDB:
         self,
         name: str,
         *,
+        type: type[Body] | None = None,
         lease: float | timedelta = queue_defaults.LEASE,
         max_attempts: int | None = queue_defaults.MAX_ATTEMPTS,
         keep: float | timedelta | None = queue_defaults.KEEP,
         consistency: Consistency | str | None = None,
         create: bool = True,
-    ) -> Queue:
+    ) -> Queue[Body]:
         """Return a job queue, and create it if it does not exist.
 
         `lease`, `max_attempts` and `keep` apply to the jobs that are claimed through the returned
@@ -607,6 +609,7 @@ class VelocityDB:
 
         Args:
             name: The name of the queue, and of the collection that stores its jobs.
+            type: The class of the bodies, as for a typed collection. None stores them as they are.
             lease: Seconds after which the job of a dead worker is ready again.
             max_attempts: The number of attempts after which a job is dead. None means no limit.
             keep: Seconds for which a done job stays, with its result. None keeps it forever.
@@ -621,7 +624,7 @@ class VelocityDB:
         """
         from velocity.py.api.queue.catalog import open_queue
 
-        return open_queue(self, name, lease, max_attempts, keep, consistency, create)
+        return open_queue(self, name, lease, max_attempts, keep, consistency, create, type)
 
     def list_queues(self) -> list[str]:
         """Return the names of all queues, sorted."""

@@ -597,8 +597,8 @@ class Transaction:
 
     def enqueue(
         self,
-        queue: Queue,
-        body: Any,
+        queue: Queue[T],
+        body: T,
         *,
         topic: str = "default",
         priority: int = 0,

@@ -103,6 +103,15 @@ def own_id(id: Any) -> Any:
     return id
 
 
+def checked_bodies(bodies: Any) -> Iterable[Any]:
+    if isinstance(bodies, (str, bytes, Mapping)) or not isinstance(bodies, Iterable):
+        raise QueryError(
+            f"bodies must be an iterable of bodies, got {type(bodies).__name__}. Use put() for "
+            "one job"
+        )
+    return bodies
+
+
 def job_fields(body: Any, topic: Any, priority: Any, key: Any = None) -> dict[str, Any]:
     """Return the fields of a new job that do not depend on the time."""
     topic, priority = checked_topic(topic), integer("priority", priority, -(2**63))

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import contextlib
+from collections.abc import Callable
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.errors import (
@@ -34,12 +36,18 @@ def open_queue(
     keep: Any = 0,
     consistency: Any = None,
     create: bool = True,
+    model: Any = None,
 ) -> Queue:
+    make: Callable[..., Queue] = Queue
+    if model is not None:
+        from velocity.py.api.queue.typed import TypedQueue, body_binding
+
+        make = partial(TypedQueue, body_binding(model, db._backend.default))
     lease, keep = checked_setting("lease", lease), checked_setting("keep", keep)
     most = checked_setting("max_attempts", max_attempts)
     level = None if consistency is None else consistency_setting("consistency", consistency)
     state = _state(db, name, level, flag_setting("create", create))
-    return Queue(state, db.collection(name), lease, most, keep)
+    return make(state, db.collection(name), lease, most, keep)
 
 
 def list_queues(db: VelocityDB) -> list[str]:

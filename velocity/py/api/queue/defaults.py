@@ -2,7 +2,14 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import TYPE_CHECKING, Any, TypeVar
+
+if TYPE_CHECKING:  # the default keeps a bare `Queue` valid, but `typing` has it only from 3.13
+    import typing_extensions
+
+    Body = typing_extensions.TypeVar("Body", default=Any)
+else:
+    Body = TypeVar("Body")
 
 
 class Default(int):

@@ -7,11 +7,12 @@ import json
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
-from typing import TYPE_CHECKING, Any, Literal, NamedTuple
+from typing import TYPE_CHECKING, Any, Generic, Literal, NamedTuple
 
 from velocity._core.document import Document
 from velocity._core.errors import QueryError
 from velocity.py.api.queue.arguments import EPOCH
+from velocity.py.api.queue.defaults import Body
 from velocity.py.api.queue.documents import BLOCKED, when_due
 
 if TYPE_CHECKING:
@@ -22,7 +23,7 @@ STATES: tuple[State, ...] = "delayed", "ready", "held", "done", "dead"
 
 
 @dataclass(frozen=True)
-class JobInfo:
+class JobInfo(Generic[Body]):
     """The state of a job at one moment, as returned by `Queue.get`, `Queue.wait` and `Queue.list`.
 
     Attributes:
@@ -50,7 +51,7 @@ class JobInfo:
 
     id: str
     topic: str
-    body: Any
+    body: Body
     priority: int
     state: State
     attempts: int
@@ -103,7 +104,7 @@ class Place(NamedTuple):
 
 def lease_end(jobs: Collection, job: Document) -> int:
     """Return when the lease of a held job ends. A large job has a separate document for it."""
-    lease = jobs.get(id) if (id := job.get("lease_id")) else None
+    lease = jobs.get(lease_id) if (lease_id := job.get("lease_id")) else None
     is_current = lease is not None and lease.get("token") == job.get("token")
     end: int = (lease if lease is not None and is_current else job)["due"]
     return end

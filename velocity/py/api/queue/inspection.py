@@ -2,18 +2,14 @@
 
 from __future__ import annotations
 
-import contextlib
-import time
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.document import Document
-from velocity._core.errors import HistoryLostError, MemoryLimitError
-from velocity._core.limits import check, on_cancel
-from velocity.py.api.queue.arguments import EPOCH, SECOND
+from velocity.py.api.queue.arguments import SECOND
 from velocity.py.api.queue.documents import DUE_FIELDS, ORDER, TIMED
 from velocity.py.api.queue.info import STATES, JobInfo, info_of, promoted
-from velocity.py.api.queue.store import POLL, JobStore
+from velocity.py.api.queue.store import JobStore
 
 if TYPE_CHECKING:
     from velocity.py.api.collection import Collection
@@ -29,34 +25,6 @@ def current_info(store: JobStore, id: str) -> JobInfo | None:
     now = store.time()  # before the read, so that a lease that is renewed cannot seem to have ended
     job = store.jobs.get(id)
     return None if job is None else info_of(store.jobs, job, now)
-
-
-def final_info(store: JobStore, id: str, end: float) -> JobInfo | None:
-    """Wait until a job is done, dead or missing, or until `end` on the monotonic clock."""
-    changes, can_watch = None, store.jobs._backend.capabilities.watch
-    with contextlib.ExitStack() as stack:
-        while (job := current_info(store, id)) is not None and job.state not in ("done", "dead"):
-            if (left := end - time.monotonic()) <= 0:
-                return None
-            if job.state == "held":  # the end of its last lease is not a change
-                left = min(
-                    left, max(POLL, (job.due - EPOCH).total_seconds() - store.time() / SECOND)
-                )
-            if not can_watch:
-                time.sleep(min(left, POLL))
-            elif changes is None:
-                try:
-                    changes = stack.enter_context(store.jobs.watch({"_id": id}))
-                    stack.enter_context(on_cancel(changes.close))
-                except MemoryLimitError:  # the change buffer does not fit
-                    can_watch = False
-            else:
-                try:
-                    changes.next(min(left, store.wait_slice))
-                except HistoryLostError:
-                    changes = None
-            check()
-    return job
 
 
 def is_in(topic: Mapping[str, str], job: Mapping[str, Any]) -> bool:

@@ -6,7 +6,7 @@ import contextlib
 import os
 from collections.abc import Sequence
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, NoReturn
+from typing import TYPE_CHECKING, Any, Generic, NoReturn
 
 from velocity._core.document import Document
 from velocity._core.engine import JobBase, WouldBlock, make_jobs
@@ -20,6 +20,7 @@ from velocity._core.errors import (
 from velocity._core.waiting import steady_clock
 from velocity.py.api.queue import defaults
 from velocity.py.api.queue.arguments import SECOND, SECONDS_MIN, UNSET, Seconds, duration
+from velocity.py.api.queue.defaults import Body
 from velocity.py.api.queue.documents import is_held
 from velocity.py.api.queue.events import DONE, EXTEND, FAIL, RELEASE, RETRY, RETURN
 from velocity.py.api.queue.info import lease_end
@@ -35,7 +36,7 @@ SHORT_ERROR_MAX = 200  # bytes of an error that fits into a full database
 OUTAGES = UnavailableError, StorageError, MemoryLimitError, QueryTimeoutError
 
 
-class Job(JobBase):
+class Job(JobBase, Generic[Body]):
     """A job that this process has claimed. `Queue.claim` returns it.
 
     Settle it with `done`, `retry`, `fail` or `release`. Until then its lease is renewed in the
@@ -60,7 +61,7 @@ class Job(JobBase):
 
     id: str
     topic: str
-    body: Any
+    body: Body
     priority: int
     attempts: int
     fence: int
@@ -74,7 +75,7 @@ class Job(JobBase):
     def __reduce__(self) -> NoReturn:
         raise TypeError("a job cannot be pickled. Send its receipt, and pass that to Queue.job")
 
-    def __enter__(self) -> Job:
+    def __enter__(self) -> Job[Body]:
         self._pid = os.getpid()
         return self
 

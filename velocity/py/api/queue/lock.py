@@ -6,7 +6,6 @@ import os
 from typing import TYPE_CHECKING
 
 from velocity._core.errors import ConfigError, NotFoundError
-from velocity._core.limits import Limits
 from velocity.py.api.queue.arguments import SECONDS_MIN, Seconds, checked_topic, duration
 from velocity.py.api.queue.catalog import LOCKS, open_queue
 from velocity.py.api.queue.job import Job
@@ -80,15 +79,10 @@ class Lock:
             renew: Renew the lease in the background, until the lock is released or this object is
                 freed.
         """
-        return bool(self._acquire(wait, renew))
+        return self._hold(self._queue()._claim(1, self._name, wait, None, renew))
 
     def _locks(self, create: bool = True) -> Queue:
         return open_queue(self._db, LOCKS, self._lease, create=create)
-
-    def _acquire(
-        self, wait: Seconds | None, renew: bool, limits: Limits | None = None
-    ) -> list[Job]:
-        return self._hold(self._queue()._claim(1, self._name, wait, None, renew, limits))
 
     def _queue(self) -> Queue:
         """Return the queue of all locks, with this lock's job in it."""
@@ -97,10 +91,10 @@ class Lock:
             queue.put(None, topic=name, id=name)
         return queue
 
-    def _hold(self, jobs: list[Job]) -> list[Job]:
+    def _hold(self, jobs: list[Job]) -> bool:
         if jobs:
             self._job, self._pid = jobs[0], os.getpid()
-        return jobs
+        return bool(jobs)
 
     def release(self) -> bool:
         """Release the lock. Return False if this object did not hold it."""

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import math
 import time
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, NoReturn
+from typing import TYPE_CHECKING, Any, Generic, NoReturn, overload
 
 from velocity._core.engine import make_jobs
 from velocity._core.errors import QueryError, SchemaError
@@ -17,6 +17,7 @@ from velocity.py.api.queue.arguments import (
     SECONDS_MIN,
     Seconds,
     Topics,
+    checked_bodies,
     checked_id,
     checked_topic,
     checked_topics,
@@ -28,11 +29,12 @@ from velocity.py.api.queue.arguments import (
     own_id,
     timing,
 )
-from velocity.py.api.queue.defaults import UNCHANGED
+from velocity.py.api.queue.defaults import UNCHANGED, Body
 from velocity.py.api.queue.info import JobInfo
 from velocity.py.api.queue.job import Job, complete_all, job_of_receipt
 from velocity.py.api.queue.listener import Listener
 from velocity.py.api.queue.state import Backoff, QueueState, new_job_id
+from velocity.py.api.queue.waits import FINAL, finished_jobs
 
 if TYPE_CHECKING:
     from velocity.py.api.collection import Collection
@@ -40,7 +42,7 @@ if TYPE_CHECKING:
 PURGE_BATCH = 10_000  # jobs
 
 
-class Queue:
+class Queue(Generic[Body]):
     """A job queue, as returned by `VelocityDB.queue`. All methods are thread-safe.
 
     Delivery is at least once: a job returns to the queue if its worker dies or loses its lease. For
@@ -87,7 +89,7 @@ class Queue:
 
     def put(
         self,
-        body: Any,
+        body: Body,
         *,
         topic: str = "default",
         priority: int = 0,
@@ -132,7 +134,7 @@ class Queue:
 
     def put_many(
         self,
-        bodies: Iterable[Any],
+        bodies: Iterable[Body],
         *,
         topic: str = "default",
         priority: int = 0,
@@ -152,11 +154,7 @@ class Queue:
             ttl: Seconds from now after which they are discarded, unless they have been claimed.
             key: Their key.
         """
-        if isinstance(bodies, (str, bytes, Mapping)) or not isinstance(bodies, Iterable):
-            raise QueryError(
-                f"bodies must be an iterable of bodies, got {type(bodies).__name__}. Use put() for "
-                "one job"
-            )
+        bodies = checked_bodies(bodies)
         fields, times = job_fields(None, topic, priority, key), timing(delay, at, ttl)
         jobs: list[list[Any]] = [[new_job_id(), {**fields, "body": body}] for body in bodies]
         if key is not None:
@@ -167,6 +165,11 @@ class Queue:
 
     # --- workers ---
 
+    @overload
+    def claim(
+        self, topics: Topics = None, *, wait: None, lease: Seconds | None = None, renew: bool = True
+    ) -> Job[Body]: ...
+    @overload
     def claim(
         self,
         topics: Topics = None,
@@ -174,7 +177,15 @@ class Queue:
         wait: Seconds | None = 0,
         lease: Seconds | None = None,
         renew: bool = True,
-    ) -> Job | None:
+    ) -> Job[Body] | None: ...
+    def claim(
+        self,
+        topics: Topics = None,
+        *,
+        wait: Seconds | None = 0,
+        lease: Seconds | None = None,
+        renew: bool = True,
+    ) -> Job[Body] | None:
         """Claim the next ready job. No other worker gets it while its lease lasts.
 
         Args:
@@ -197,7 +208,7 @@ class Queue:
         wait: Seconds | None = 0,
         lease: Seconds | None = None,
         renew: bool = True,
-    ) -> list[Job]:
+    ) -> list[Job[Body]]:
         """Claim the next ready jobs, each with its own lease.
 
         Args:
@@ -217,7 +228,7 @@ class Queue:
         lease: Seconds | None,
         renew: bool,
         limits: Limits | None = None,
-    ) -> list[Job]:
+    ) -> list[Job[Body]]:
         """Cancelling `limits` ends a wait, but never a claim, whose jobs would be left held."""
         state, names, backoff = self._state, checked_topics(topics), None
         length = self._lease if lease is None else duration("lease", lease, SECONDS_MIN)
@@ -234,7 +245,9 @@ class Queue:
             if not state.wait(names, end, limits):
                 return []
 
-    def done_many(self, jobs: Iterable[Job], results: Iterable[Any] | None = None) -> list[bool]:
+    def done_many(
+        self, jobs: Iterable[Job[Body]], results: Iterable[Any] | None = None
+    ) -> list[bool]:
         """Complete several jobs with one write, and return the result of `Job.done` for each.
 
         Args:
@@ -250,7 +263,7 @@ class Queue:
             raise QueryError(f"results must have {len(jobs)} values, got {len(results)}")
         return complete_all(self._state, jobs, results)
 
-    def job(self, receipt: str) -> Job:
+    def job(self, receipt: str) -> Job[Body]:
         """Return a claimed job by its receipt, for example to settle it in another process.
 
         The result does not renew the lease. If the lease has ended, its `lost` is True.
@@ -360,7 +373,7 @@ class Queue:
 
     # --- inspection and administration ---
 
-    def get(self, id: str) -> JobInfo | None:
+    def get(self, id: str) -> JobInfo[Body] | None:
         """Return the state of a job, or None if the queue does not have it.
 
         Args:
@@ -368,7 +381,7 @@ class Queue:
         """
         return inspection.current_info(self._state.store, id)
 
-    def wait(self, id: str, timeout: Seconds | None = None) -> JobInfo | None:
+    def wait(self, id: str, timeout: Seconds | None = None) -> JobInfo[Body] | None:
         """Wait until a job is done or dead, and return its state.
 
         Args:
@@ -379,11 +392,11 @@ class Queue:
             The job, or None at the timeout or once the queue does not have it. A done job is
             removed at once unless `keep` is set.
         """
-        return self._wait(id, timeout, Limits())
-
-    def _wait(self, id: str, timeout: Seconds | None, limits: Limits) -> JobInfo | None:
-        state, end = self._state, deadline("timeout", timeout)
-        return state.interruptibly(limits, inspection.final_info, state.store, id, end)
+        end = deadline("timeout", timeout)
+        while (job := self.get(id)) is not None and job.state not in FINAL:
+            if not finished_jobs(self._state, [[id]], end, Limits()):
+                return None
+        return job
 
     def counts(self, topic: str | None = None) -> dict[str, int]:
         """Return the number of jobs that are `delayed`, `ready`, `held`, `done` and `dead`.
@@ -457,7 +470,7 @@ class Queue:
         limit: int = 100,
         *,
         after: str | None = None,
-    ) -> list[JobInfo]:
+    ) -> list[JobInfo[Body]]:
         """Return a page of jobs, ordered by state, by descending priority and by due time.
 
         Ready jobs are thus in the order of claims. The pages are not a snapshot: a job that changes
