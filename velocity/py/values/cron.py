@@ -224,7 +224,7 @@ def _spans(day: date, zone: tzinfo) -> Iterator[tuple[datetime, datetime]]:
     next_midnight = midnight + _DAY
     first = min(midnight.replace(fold=fold).astimezone(timezone.utc) for fold in (0, 1))
     end = max(next_midnight.replace(fold=fold).astimezone(timezone.utc) for fold in (0, 1))
-    if end - first == _DAY and _offset(first, zone) == _offset(end - _SECOND, zone):
+    if end - first == _DAY and _offset(first, zone) == _offset(end, zone):
         yield first, end - _SECOND
         return
     while first < end:
