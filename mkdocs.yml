@@ -108,6 +108,8 @@ nav:
           - guides/change-streams.md
       - Applications:
           - guides/job-queue.md
+          - guides/workers.md
+          - guides/recurring-jobs.md
           - guides/locks.md
           - guides/caching.md
           - guides/colonyos.md

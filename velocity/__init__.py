@@ -88,6 +88,7 @@ if TYPE_CHECKING:
     from velocity.py.api.queue.listener import Listener
     from velocity.py.api.queue.lock import Lock
     from velocity.py.api.queue.queue import Queue
+    from velocity.py.api.queue.schedules import ScheduleInfo
     from velocity.py.api.transaction import Transaction
     from velocity.py.api.typed.collection import TypedCollection
     from velocity.py.api.typed.documents import TypedTransaction
@@ -175,6 +176,7 @@ __all__ = [
     "ReadOnlyError",
     "RepairReport",
     "ReplicaCheck",
+    "ScheduleInfo",
     "Schema",
     "SchemaError",
     "SearchHit",
@@ -235,6 +237,7 @@ _MODULE_OF = {
     "Queue": "api.queue.queue",
     "RepairReport": "records.results",
     "ReplicaCheck": "records.replica_check",
+    "ScheduleInfo": "api.queue.schedules",
     "Schema": "schema.definition",
     "SearchHit": "records.search_hit",
     "Stats": "records.results",

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import inspect
+import threading
 
 import pytest
 
@@ -44,7 +45,7 @@ def methods_of(kind):
     return [name for name, _ in inspect.getmembers(kind, callable) if not name.startswith("_")]
 
 
-def test_queues(db):
+def test_queues(db, backend):
     queue = db.queue("jobs", lease=HOUR, keep=HOUR)
 
     def claim():
@@ -58,6 +59,15 @@ def test_queues(db):
     first, *_ = queue.put_many(range(4))
     assert queue.cancel(first) and [job.body for job in queue.claim_many(2, renew=False)] == [1, 2]
     assert queue.purge() == 1 and counted(queue) == {"held": 2, "done": 1}
+    stop, id = threading.Event(), queue.put("worked")
+    queue.work(lambda job: stop.set() or job.body, stop=stop)
+    assert queue.get(id).result == "worked"
+    if has_rules := "queue_rules" not in backend.lacks:
+        queue.schedule("tick", "body", every=HOUR)
+    else:
+        with pytest.raises(velocity.ConfigError):
+            queue.schedule("tick", "body", every=HOUR)
+    assert len(queue.schedules()) == queue.unschedule("tick") == has_rules
     with queue.listener() as listener:
         queue.put("last")
         eventually(lambda: is_readable(listener))

@@ -14,7 +14,7 @@ from velocity.py.aio.wrappers import AsyncWrapper
 from velocity.py.api.methods import METHODS
 
 # These have another form in velocity.aio: they take coroutine functions, or return lists.
-DIFFERENT = {"memoize", "run_transaction", "keys", "values", "items"}
+DIFFERENT = {"memoize", "run_transaction", "work", "keys", "values", "items"}
 RENAMED = {"__enter__": "__aenter__", "__exit__": "__aexit__", "__iter__": "__aiter__"}
 ARGUMENTS = (velocity.Job, velocity.Queue, velocity.Transaction)
 END = object()

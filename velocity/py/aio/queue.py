@@ -6,9 +6,10 @@ the database's executor: waiting tasks share the threads of waiting.py.
 
 from __future__ import annotations
 
+import threading
 import time
-from asyncio import sleep
-from collections.abc import Iterable
+from asyncio import Event, sleep
+from collections.abc import Awaitable, Callable, Iterable
 from functools import partial
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
@@ -17,6 +18,7 @@ from velocity._core.engine import WouldBlock, without_commit_wait
 from velocity.py.aio.arguments import ITEMS_MAX
 from velocity.py.aio.claims import revocable_claim
 from velocity.py.aio.waiting import waiters_of
+from velocity.py.aio.worker import TaskWorker
 from velocity.py.aio.wrappers import AsyncWrapper, exit_inline, never_inline, writes
 from velocity.py.api.queue.arguments import (
     Seconds,
@@ -210,6 +212,22 @@ class AsyncQueue(AsyncWrapper[Queue], Generic[Body]):
             jobs = await waiters.until(claim, names or [ANY_TOPIC], end)
         return [AsyncJob(job, runner) for job in jobs]
 
+    async def work(
+        self,
+        handler: Callable[[AsyncJob[Body]], Awaitable[object]],
+        *,
+        topics: Topics = None,
+        concurrency: int = 1,
+        stop: Event | threading.Event | None = None,
+        grace: Seconds | None = None,
+        signals: bool = True,
+    ) -> None:
+        """Run a coroutine function for each job, in a task. See `Queue.work`.
+
+        Cancelling this call cancels the running handlers, and releases their jobs.
+        """
+        await TaskWorker(self, handler, topics, concurrency, stop, grace).run(signals)
+
     async def done_many(
         self, jobs: Iterable[AsyncJob[Body]], results: Iterable[Any] | None = None
     ) -> list[bool]:
@@ -242,6 +260,12 @@ class AsyncQueue(AsyncWrapper[Queue], Generic[Body]):
     """Add a job. See `Queue.put`."""
     put_many = never_inline(Queue[Body].put_many)
     """Add several jobs atomically. See `Queue.put_many`."""
+    schedule = never_inline(Queue[Body].schedule)
+    """Store a recurring job. See `Queue.schedule`."""
+    unschedule = never_inline(Queue.unschedule)
+    """Remove a schedule. See `Queue.unschedule`."""
+    schedules = never_inline(Queue.schedules)
+    """Return all schedules. See `Queue.schedules`."""
     listener = never_inline(Queue.listener)
     """Return a file descriptor for an event loop. See `Queue.listener`."""
     configure = never_inline(Queue.configure)

@@ -41,7 +41,7 @@ from velocity.py.cli.data import (
     update,
     watch,
 )
-from velocity.py.cli.serving import serve, token, ui
+from velocity.py.cli.serving import serve, token, ui, worker
 from velocity.py.cli.tools import bench, completion, demo, shell, simulate
 from velocity.py.cli.transfer import copying, exporting, importing
 from velocity.py.console.attachment import MANIFEST
@@ -92,7 +92,7 @@ def make_parser() -> Parser:
     for module in (
         maintenance, collections, documents, queries, backup, importing, exporting, copying, serve,
         bench, demo, cluster, simulate, top, token, ui, colonyos, queues,
-        statistics, indexes, update, search, watch,
+        statistics, indexes, update, search, watch, worker,
     ):  # fmt: skip
         module.add_commands(commands)
     completion.add_commands(commands, parser)

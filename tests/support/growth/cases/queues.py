@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import select
+import threading
 from functools import partial
 
 import velocity
@@ -31,6 +32,17 @@ def listen(d: Dataset) -> list:
     return select.select([d.cleanup.enter_context(d.queue.listener())], [], [], DEADLINE)[0]
 
 
+def work_once(d: Dataset) -> bool:
+    stop = threading.Event()
+    d.queue.work(lambda job: stop.set(), stop=stop)
+    return stop.is_set()
+
+
+def schedule(d: Dataset) -> bool:
+    d.cleanup.callback(d.queue.unschedule, d.new)
+    return d.queue.schedule(d.new, "body", every=DAY) is None
+
+
 def held_lock(d: Dataset) -> velocity.Lock:
     lock = d.db.lock(d.new, lease=DAY)
     assert lock.acquire(0, renew=False)
@@ -38,6 +50,7 @@ def held_lock(d: Dataset) -> velocity.Lock:
 
 
 Searching = partial(Atomic, indexed=True)
+OfSchedule = partial(Atomic, before=schedule, needs=("atomic", "queue_rules"))
 OfJob = partial(Atomic, before=claim)
 OfLock = partial(Atomic, before=held_lock)
 
@@ -55,6 +68,10 @@ CASES = {
     "Queue.claim two topics": Searching(lambda d: d.queue.claim([d.new, "default"], renew=False)),
     "Queue.claim nothing": Searching(lambda d: d.queue.claim([d.new]) is None),
     "Queue.claim_many": Searching(lambda d: len(d.queue.claim_many(3, renew=False)) == 3),
+    "Queue.work": Searching(work_once),
+    "Queue.schedule": OfSchedule(schedule),
+    "Queue.schedules": OfSchedule(lambda d: d.queue.schedules(), indexed=True),
+    "Queue.unschedule": OfSchedule(lambda d: d.queue.unschedule(d.new)),
     "Queue.job": OfJob(lambda d: d.queue.job(d.prepared.receipt)),
     "Queue.listener": Searching(listen),
     "Queue.get": Atomic(lambda d: d.queue.get("held")),

@@ -4,15 +4,16 @@ from __future__ import annotations
 
 import math
 import time
-from collections.abc import Iterable
-from datetime import datetime
+from collections.abc import Callable, Iterable
+from datetime import datetime, tzinfo
+from threading import Event
 from typing import TYPE_CHECKING, Any, Generic, NoReturn, overload
 
 from velocity._core.engine import make_jobs
 from velocity._core.errors import QueryError, SchemaError
 from velocity._core.limits import Limits
 from velocity._core.waiting import steady_clock
-from velocity.py.api.queue import events, inspection, listing, settings
+from velocity.py.api.queue import events, inspection, listing, schedules, settings
 from velocity.py.api.queue.arguments import (
     SECONDS_MIN,
     Seconds,
@@ -33,8 +34,11 @@ from velocity.py.api.queue.defaults import UNCHANGED, Body
 from velocity.py.api.queue.info import JobInfo
 from velocity.py.api.queue.job import Job, complete_all, job_of_receipt
 from velocity.py.api.queue.listener import Listener
+from velocity.py.api.queue.schedules import ScheduleInfo
 from velocity.py.api.queue.state import Backoff, QueueState, new_job_id
+from velocity.py.api.queue.timer import keep_timer
 from velocity.py.api.queue.waits import FINAL, finished_jobs
+from velocity.py.api.queue.worker import ThreadWorker
 
 if TYPE_CHECKING:
     from velocity.py.api.collection import Collection
@@ -163,7 +167,84 @@ class Queue(Generic[Body]):
             self._state.store.put(jobs, *times)
         return [id for id, _ in jobs]
 
+    # --- recurring jobs ---
+
+    def schedule(
+        self,
+        name: str,
+        body: Body,
+        *,
+        every: Seconds | None = None,
+        cron: str | None = None,
+        timezone: str | tzinfo | None = None,
+        topic: str = "default",
+        priority: int = 0,
+        key: str | None = None,
+    ) -> None:
+        """Store a recurring job, or replace the one of this name.
+
+        Every process may call this at startup: the next occurrence moves only if the timing
+        changes. Each occurrence is enqueued once, with the id `NAME@TIME`. Missed occurrences are
+        combined into one job.
+
+        Args:
+            name: The schedule's name, of up to 255 bytes.
+            body: The body of each job.
+            every: Seconds between two occurrences, and until the first.
+            cron: A cron expression of five fields, instead of `every`.
+            timezone: The expression's time zone, as a name or a `ZoneInfo`. None means UTC.
+            topic: The topic of each job.
+            priority: Its priority.
+            key: Its key, which keeps a run from starting before the previous one has ended.
+
+        Raises:
+            ConfigError: The database does not support schedules.
+        """
+        name, times = schedules.checked_name(name), schedules.checked_timing(every, cron, timezone)
+        fields = job_fields(self._stored_body(body), topic, priority, key)
+        self._state.require_rules("schedule", keys=key is not None)
+        schedules.define(self._state.store, name, fields, times)
+        keep_timer(self._state)
+
+    def unschedule(self, name: str) -> bool:
+        """Remove a schedule, but not the jobs that it has enqueued. Return whether it existed.
+
+        Args:
+            name: The schedule's name.
+        """
+        return schedules.remove(self._state.store, schedules.checked_name(name))
+
+    def schedules(self) -> list[ScheduleInfo]:
+        """Return all schedules, sorted by name."""
+        return schedules.listed(self._state.store)
+
     # --- workers ---
+
+    def work(
+        self,
+        handler: Callable[[Job[Body]], object],
+        *,
+        topics: Topics = None,
+        concurrency: int = 1,
+        stop: Event | None = None,
+        grace: Seconds | None = None,
+        signals: bool = True,
+    ) -> None:
+        """Run a function for each job, until `stop` is set or SIGTERM or SIGINT arrives.
+
+        The running jobs then finish, unless a second signal releases them. The worker outlasts
+        outages of the database, and raises permanent errors such as `DatabaseClosedError`.
+
+        Args:
+            handler: Takes the job, in another thread. Its return value is the job's result, and an
+                exception retries the job with backoff. It may also settle the job itself.
+            topics: A topic or several. None means all.
+            concurrency: The number of jobs that may run at a time, up to 10,000.
+            stop: An event that stops the worker.
+            grace: Seconds after the stop at which running jobs are released. None means no limit.
+            signals: Handle the two signals during the call, if this is the main thread.
+        """
+        ThreadWorker(self, handler, topics, concurrency, stop, grace).run(signals)
 
     @overload
     def claim(

@@ -16,7 +16,7 @@ GROUPS = {
     "Administration": (
         "status", "stats", "top", "ui", "queue", "compact", "verify", "backup", "restore", "repair",
     ),
-    "Server and cluster": ("serve", "cluster", "token", "colonyos"),
+    "Server and cluster": ("serve", "worker", "cluster", "token", "colonyos"),
     "Tools": ("shell", "completion", "bench", "demo", "simulate"),
 }  # fmt: skip
 

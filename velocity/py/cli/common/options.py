@@ -79,10 +79,10 @@ def add_data_dir(
     parser.add_argument("-d", "--data-dir", metavar="DIR", default=argparse.SUPPRESS, help=help)
 
 
-def add_database(parser: Parser) -> None:
+def add_database(parser: Parser, default_mode: str = DEFAULT_MODE) -> None:
     """Add the options that select a data directory or a server."""
     add_data_dir(parser)
-    add_mode(parser, "--storage-mode")
+    add_mode(parser, "--storage-mode", default_mode)
     add_connection(parser, "server to use instead of a data directory: HOST:PORT, unix:PATH or URL")
 
 
@@ -209,12 +209,12 @@ def token_of(options: argparse.Namespace) -> str | None:
     return token
 
 
-def add_mode(parser: Parser, option: str) -> None:
+def add_mode(parser: Parser, option: str, default: str = DEFAULT_MODE) -> None:
     parser.add_argument(
         option,
         dest="storage_mode",
         metavar="MODE",
-        help=f"storage mode: {', '.join(_DURABLE_MODES)} (default: {DEFAULT_MODE})",
+        help=f"storage mode: {', '.join(_DURABLE_MODES)} (default: {default})",
         **one_of(_DURABLE_MODES),
     )
 

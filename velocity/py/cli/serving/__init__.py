@@ -1,1 +1,1 @@
-"""The serve command, for a single database or a cluster node."""
+"""The commands that run as services: a server, a cluster node, the web console and a worker."""

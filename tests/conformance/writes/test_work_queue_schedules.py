@@ -1,0 +1,174 @@
+"""Recurring jobs. Instead of waiting, most tests move a schedule into the past."""
+
+from __future__ import annotations
+
+import threading
+from datetime import datetime, timedelta, timezone
+from zoneinfo import ZoneInfo
+
+import pytest
+
+import velocity
+from support.queues import BRIEF, HOUR, counted
+from support.threads import run_threads
+from support.waiting import DEADLINE, eventually
+from velocity.py.api.queue.documents import SCHEDULE
+from velocity.py.api.queue.schedules import STEP
+
+pytestmark = pytest.mark.needs("atomic", "queue_rules")
+
+YEAR = 366 * 24  # hours
+
+
+@pytest.fixture
+def queue(scratch):
+    return scratch.open().queue("jobs", lease=HOUR)
+
+
+def rewind(queue, name, hours):
+    ns = -hours * HOUR * 10**9
+    queue.jobs.update(SCHEDULE + name, {"$inc": {"due": ns, "schedule.next": ns}})
+
+
+def due(queue):
+    return queue.schedules()[0].due
+
+
+def time_of(job):
+    return datetime.fromisoformat(job.id.rpartition("@")[2])
+
+
+def test_a_waiting_claim_gets_occurrences_that_do_not_drift(queue):
+    queue.schedule("a@b", {"n": 1}, every=0.05, topic="t", priority=3)
+    first, second = (queue.claim("t", wait=DEADLINE) for _ in range(2))
+    assert (first.body, first.priority, first.id[:4]) == ({"n": 1}, 3, "a@b@")
+    intervals, drift = divmod(time_of(second) - time_of(first), timedelta(seconds=0.05))
+    assert intervals >= 1 and not drift
+    assert queue.unschedule("a@b") and not queue.unschedule("a@b")
+    queue.purge()
+    assert queue.schedules() == [] and queue.claim(wait=0.1) is None and first.done()
+
+
+def test_schedules_are_listed_and_are_not_jobs(queue):
+    tokyo = ZoneInfo("Asia/Tokyo")
+    queue.schedule("b", None, every=timedelta(hours=1))
+    queue.schedule("a", [1], cron="30  9 29 feb *", timezone=tokyo, key="k")
+    assert (queue.purge(), counted(queue), queue.list(), queue.claim()) == (0, {}, [], None)
+    a, b = queue.schedules()
+    assert (a.body, a.key, a.cron, a.timezone) == ([1], "k", "30 9 29 feb *", "Asia/Tokyo")
+    assert f"{a.due.astimezone(tokyo):%m-%d %T}" == "02-29 09:30:00"
+    assert b == velocity.ScheduleInfo("b", None, "default", 0, None, HOUR, None, None, b.due, None)
+
+
+def test_only_another_timing_moves_the_next_occurrence(queue):
+    queue.schedule("a", "old", every=HOUR)
+    first = due(queue)
+    queue.schedule("a", "old", every=HOUR)
+    queue.schedule("a", "new", every=timedelta(hours=1))
+    assert due(queue) == first
+    rewind(queue, "a", 1)
+    queue.schedule("a", "new", every=2 * HOUR)
+    job = queue.claim(wait=DEADLINE)
+    assert (job.body, time_of(job)) == ("new", first - timedelta(hours=1))
+    queue.schedule("a", "new", every=5 * HOUR)
+    assert due(queue) >= first + timedelta(hours=4)
+
+
+@pytest.mark.parametrize("timing", [{"every": HOUR}, {"cron": "7 7 29 2 *"}])
+def test_missed_occurrences_become_one_job_whoever_starts(durable, timing):
+    queue = durable.open().queue("jobs")
+    queue.schedule("a", 0, **timing)
+    first = due(queue)
+    queue = durable.reopen().queue("jobs", lease=HOUR)
+    rewind(queue, "a", 20 * YEAR)
+
+    def start(number):
+        if number % 2:
+            queue.schedule("a", 0, **timing)
+        return [time_of(job) for job in queue.claim_many(9) if job.done()]
+
+    times = [time for each in [*run_threads(start, 4), start(0)] for time in each]
+    assert times == [first - timedelta(hours=20 * YEAR)] and due(queue) == first
+
+
+def test_an_existing_job_with_the_id_stands_for_the_occurrence(queue):
+    queue.schedule("a", "scheduled", every=HOUR)
+    first = due(queue)
+    queue.put("by hand", id=f"a@{(first - timedelta(hours=1)).isoformat()}")
+    rewind(queue, "a", 1)
+    assert [job.body for job in queue.claim_many(2)] == ["by hand"] and due(queue) == first
+
+
+def test_a_key_keeps_runs_from_overlapping(queue):
+    queue.schedule("a", 0, every=BRIEF, key="a")
+    first = queue.claim(wait=DEADLINE)
+    eventually(lambda: queue.counts()["delayed"] >= 2)
+    assert queue.unschedule("a") and queue.claim() is None and first.done()
+    assert time_of(queue.claim(wait=DEADLINE)) > time_of(first)
+
+
+def test_a_busy_worker_enqueues_occurrences(persistent):
+    def handler(job):
+        stop.set()
+        ready = queue.counts()["ready"]
+        return eventually(lambda: queue.counts()["ready"] >= ready + 2)
+
+    persistent.open().queue("jobs").schedule("a", 0, every=BRIEF)
+    queue, stop = persistent.reopen().queue("jobs", lease=HOUR, keep=HOUR), threading.Event()
+    queue.work(handler, stop=stop)
+    assert queue.unschedule("a") and queue.counts()["done"] == 1
+
+
+@pytest.mark.parametrize(
+    "field, value",
+    [
+        ("schedule", 5),
+        ("schedule.job", None),
+        ("schedule.next", "soon"),
+        ("schedule.timing", {"every": 0}),
+        ("schedule.timing", {"cron": "@daily", "timezone": "Not/Installed"}),
+    ],
+)
+def test_a_broken_schedule_stops_nothing_and_can_be_repaired(queue, field, value):
+    for name in "ab":
+        queue.schedule(name, name, every=HOUR)
+    queue.jobs.update(SCHEDULE + "a", {"$set": {field: value, "due": 1}})
+    rewind(queue, "b", 1)
+    assert [job.body for job in queue.claim_many(2, wait=DEADLINE)] == ["b"]
+    assert [bool(each.error) for each in queue.schedules()] == [True, False]
+    queue.schedule("a", "a", every=HOUR)
+    rewind(queue, "a", 1)
+    assert queue.claim(wait=DEADLINE).body == "a" and queue.schedules()[0].error is None
+
+
+def test_more_schedules_than_one_step_fall_due_together(queue):
+    for n in range(STEP + 5):
+        queue.schedule(f"s{n}", n, every=HOUR)
+    queue.jobs.update_where({"state": "schedule"}, {"$set": {"due": 1}})
+    bodies = [queue.claim(wait=DEADLINE).body for _ in range(STEP + 5)]
+    assert sorted(bodies) == list(range(STEP + 5)) and queue.claim() is None
+
+
+def test_an_invalid_definition_leaves_the_stored_one(queue):
+    queue.schedule("a", 0, every=HOUR)
+    stored = queue.schedules()
+    for message, arguments in {
+        "either every": {},
+        "every or cron": {"every": 1, "cron": "@daily"},
+        "every must": {"every": 0},
+        "requires cron": {"every": 1, "timezone": "UTC"},
+        "cron must": {"cron": 5},
+        "5 fields": {"cron": "* * * * * *"},
+        "some date": {"cron": "0 0 30 2 *"},
+        "unknown time zone": {"cron": "@daily", "timezone": "Mars/Olympus"},
+        "timezone must": {"cron": "@daily", "timezone": timezone(timedelta(hours=1))},
+        "name must be": {"every": 1, "name": ""},
+        "name must not": {"every": 1, "name": SCHEDULE},
+        "topic must": {"every": 1, "topic": ""},
+        "key must": {"every": 1, "key": 5},
+        "object": {"every": 1, "body": object()},
+        "at most": {"every": 1, "body": bytes(15 << 20)},
+    }.items():
+        with pytest.raises((velocity.QueryError, velocity.SchemaError), match=message):
+            queue.schedule(**{"name": "a", "body": 1} | arguments)
+    assert queue.schedules() == stored

@@ -1,0 +1,297 @@
+"""Queue.work and AsyncQueue.work, on every backend."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import signal
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import asynccontextmanager
+from datetime import timedelta
+
+import pytest
+
+import velocity
+from support.queues import BRIEF, HOUR, counted
+from support.waiting import DEADLINE, attempts, run_async, wait_until_set
+
+pytestmark = pytest.mark.needs("atomic")
+
+
+async def awaited(result):
+    return await result if inspect.isawaitable(result) else result
+
+
+async def until(condition):
+    for _ in attempts():
+        if await asyncio.to_thread(condition):
+            return
+        await asyncio.sleep(0.005)
+
+
+class Scene:
+    """Runs the same coroutine function as a handler of either kind. `queue` is synchronous."""
+
+    def __init__(self, db, queue):
+        self.db, self.worked, self.queue = db, queue, getattr(queue, "_sync", queue)
+        self.stop = threading.Event()
+
+    def work(self, handler, **options):
+        options["stop"] = self.stop
+        if self.worked is not self.queue:
+            return self.worked.work(handler, **options)
+
+        def in_thread(job):
+            async def caught():  # SystemExit would stop the loop
+                try:
+                    return await handler(job), None
+                except BaseException as error:
+                    return None, error
+
+            result, error = run_async(caught())
+            if error is not None:
+                raise error
+            return result
+
+        return asyncio.to_thread(self.queue.work, in_thread, **options)
+
+    async def work_until(self, condition, handler, **options):
+        worker = asyncio.create_task(self.work(handler, **options))
+        try:
+            await until(lambda: worker.done() or condition())
+        finally:
+            self.stop.set()
+            await worker
+
+    def has(self, **counts):
+        return lambda: counted(self.queue) == counts
+
+
+@pytest.fixture(params=["threads", "tasks"])
+def run(request, scratch):
+    @asynccontextmanager
+    async def opened():
+        yield await asyncio.to_thread(scratch.open)
+
+    async def main(test, settings):
+        async with opened() if request.param == "threads" else scratch.open_async() as db:
+            await test(
+                Scene(db, await awaited(db.queue("jobs", lease=HOUR, keep=HOUR, **settings)))
+            )
+
+    return lambda test, **settings: run_async(main(test, settings))
+
+
+def test_each_job_of_the_topics_runs_once_and_has_its_result(run):
+    async def test(scene):
+        async def square(job):
+            seen.append(job.body)
+            return job.body**2
+
+        seen, ids = [], scene.queue.put_many(range(20), topic="a")
+        scene.queue.put(0, topic="b")
+        ids.append(scene.queue.put(20, topic="a", delay=BRIEF))
+        await scene.work_until(scene.has(done=21, ready=1), square, concurrency=3, topics="a")
+        assert [scene.queue.get(id).result for id in ids] == [n**2 for n in sorted(seen)]
+
+    run(test)
+
+
+def test_a_stop_finishes_the_running_jobs_and_starts_no_others(run):
+    async def test(scene):
+        scene.queue.put_many(range(5))
+        started = []
+
+        async def handler(job):
+            started.append(job.body)
+            await until(scene.stop.is_set)
+
+        await scene.work_until(lambda: len(started) == 3, handler, concurrency=3)
+        await scene.work(handler)
+        assert counted(scene.queue) == {"done": 3, "ready": 2}
+
+    run(test)
+
+
+def test_the_end_of_the_grace_period_returns_a_job_to_its_position(run):
+    async def test(scene):
+        async def handler(job):
+            scene.stop.set()
+            await until(ended.is_set)
+
+        ended = threading.Event()
+        scene.queue.put_many(["first", "second"])
+        await scene.work(handler, grace=BRIEF)
+        ended.set()
+        job = scene.queue.claim()
+        assert (job.body, job.attempts) == ("first", 1) and job.done()
+
+    run(test)
+
+
+@pytest.mark.parametrize("kind", [ValueError, SystemExit, asyncio.CancelledError])
+def test_an_exception_retries_the_job_after_a_delay(run, kind, caplog):
+    async def test(scene):
+        async def handler(job):
+            scene.stop.set()
+            raise kind("no route")
+
+        id = scene.queue.put(0)
+        await scene.work(handler)
+        info = scene.queue.get(id)
+        assert info.attempts == 1 and "no route" in info.error and "in handler" in info.traceback
+        assert info.due - info.started >= timedelta(seconds=0.5)
+        assert f"job {id!r} of 'jobs' failed in attempt 1" in caplog.text
+
+    run(test)
+
+
+@pytest.mark.needs("queue_rules")
+def test_a_stored_backoff_replaces_the_default(run):
+    async def test(scene):
+        async def handler(job):
+            raise ValueError
+
+        scene.queue.configure(backoff=0)
+        id = scene.queue.put(0)
+        await scene.work_until(scene.has(dead=1), handler)
+        assert scene.queue.get(id).attempts == 15
+
+    run(test, max_attempts=15)
+
+
+def test_a_result_that_cannot_be_stored_makes_only_its_job_dead(run):
+    async def test(scene):
+        async def handler(job):
+            return results[job.body]
+
+        results = [object(), 2**70, "\ud800", bytes(17 << 20), "fine"]
+        ids = scene.queue.put_many(range(5))
+        await scene.work_until(scene.has(dead=4, done=1), handler)
+        assert {scene.queue.get(id).attempts for id in ids} == {1}
+        assert "object" in scene.queue.get(ids[0]).error
+
+    run(test)
+
+
+def test_a_handler_may_settle_its_job(run, caplog):
+    async def test(scene):
+        async def handler(job):
+            await awaited(getattr(job, job.id)(job.body))
+            return object()
+
+        for method in ("done", "fail", "retry"):
+            scene.queue.put(HOUR, id=method)
+        await scene.work_until(scene.has(done=1, dead=1, delayed=1), handler)
+        assert scene.queue.get("done").result == HOUR and "of 'jobs'" not in caplog.text
+
+    run(test)
+
+
+def test_a_permanent_error_ends_the_worker(run):
+    async def test(scene):
+        async def handler(job):
+            await awaited(scene.db.drop_collection("jobs"))
+
+        scene.queue.put(0)
+        with pytest.raises(velocity.NotFoundError):
+            await scene.work(handler, concurrency=2)
+        assert not scene.stop.is_set()
+
+    run(test)
+
+
+def test_an_exception_after_the_commit_does_not_repeat_the_job(scratch):
+    def handler(job):
+        db.run_transaction(lambda tx: tx.done(job, tx.enqueue(queue, 1, id="next")))
+        stop.set()
+        raise ValueError
+
+    db, stop = scratch.open(), threading.Event()
+    queue = db.queue("jobs", lease=HOUR, keep=HOUR)
+    id = queue.put(0)
+    queue.work(handler, stop=stop)
+    assert queue.get(id).result == "next" and counted(queue) == {"done": 1, "ready": 1}
+
+
+def test_closing_the_database_ends_the_worker(scratch):
+    db, started = scratch.open(), threading.Event()
+    queue = db.queue("jobs", lease=HOUR)
+    queue.put(0)
+    with ThreadPoolExecutor(1) as thread:
+        worker = thread.submit(queue.work, lambda job: job.done() and started.set(), concurrency=2)
+        wait_until_set(started)
+        db.close()
+        assert isinstance(worker.exception(DEADLINE), velocity.DatabaseClosedError)
+
+
+def test_a_coroutine_that_never_ran_does_not_complete_its_job(scratch):
+    queue, stop = scratch.open().queue("jobs", lease=HOUR, max_attempts=1), threading.Event()
+    id = queue.put(0)
+    queue.work(lambda job: awaited(stop.set()), stop=stop)
+    assert "async def" in queue.get(id).error
+
+
+def test_invalid_arguments_claim_nothing(scratch):
+    queue = scratch.open().queue("jobs")
+    id = queue.put(0)
+    for name, values in {
+        "handler": [None, awaited, attempts],
+        "concurrency": [0, True, 10**6],
+        "stop": [True, asyncio.Event()],
+        "grace": [-1],
+        "topics": [[]],
+    }.items():
+        for value in values:
+            with pytest.raises(velocity.QueryError):
+                queue.work(**{"handler": print, name: value})
+    assert queue.get(id).attempts == 0
+
+
+@pytest.mark.parametrize("everything", [False, True])
+def test_cancellation_ends_the_handlers_and_releases_their_jobs(scratch, everything):
+    async def main():
+        async def handler(job):
+            try:
+                tasks.append(asyncio.current_task())
+                await asyncio.sleep(HOUR)
+            finally:
+                cleaned.append(job.body)
+
+        async with scratch.open_async() as db:
+            queue, tasks, cleaned = await db.queue("jobs", lease=HOUR), [], []
+            await queue.put_many(range(3))
+            worker = asyncio.create_task(queue.work(handler, concurrency=2))
+            await until(lambda: len(tasks) == 2)
+            for task in [*tasks * everything, worker]:
+                task.cancel()
+            await asyncio.wait([worker])
+            assert worker.cancelled() and sorted(cleaned) == [0, 1]
+            jobs = await queue.claim_many(3)
+            assert [(job.body, job.attempts) for job in jobs] == [(0, 1), (1, 1), (2, 1)]
+
+    run_async(main())
+
+
+def test_one_signal_stops_all_workers_and_reaches_the_handler_of_the_program(scratch):
+    async def main():
+        async def handler(job):
+            signal.raise_signal(signal.SIGTERM)
+
+        async with scratch.open_async() as db:
+            queue, stop = await db.queue("jobs", lease=HOUR), asyncio.Event()
+            await queue.put(0)
+            deaf = asyncio.create_task(queue.work(handler, stop=stop, signals=False))
+            await asyncio.gather(queue.work(handler), queue.work(handler))
+            assert not deaf.done()
+            stop.set()
+            await deaf
+
+    received = []
+    previous = signal.signal(signal.SIGTERM, own := lambda number, _: received.append(number))
+    try:
+        run_async(main())
+    finally:
+        assert signal.signal(signal.SIGTERM, previous) is own
+    assert received == [signal.SIGTERM]

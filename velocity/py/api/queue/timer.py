@@ -1,0 +1,61 @@
+"""The thread that enqueues the occurrences of schedules while no claim does."""
+
+from __future__ import annotations
+
+import logging
+import threading
+import time
+import weakref
+from collections.abc import Callable
+
+from velocity._core.errors import DatabaseClosedError, NotFoundError, VelocityError
+from velocity._core.limits import Limits
+from velocity.py.api.queue.documents import RESERVED
+from velocity.py.api.queue.outages import Outage
+from velocity.py.api.queue.state import QueueState, new_job_id
+from velocity.py.runtime.threads import released_on_fork
+
+logger = logging.getLogger("velocity")
+
+WAIT = 60.0  # seconds without an error, after which an outage counts as over
+
+_kept: weakref.WeakKeyDictionary[QueueState, Timer] = weakref.WeakKeyDictionary()
+_lock = released_on_fork(threading.Lock())
+
+
+class Timer:
+    """Waits for a topic that has no jobs. Such a wait handles everything that falls due."""
+
+    def __init__(self, state: QueueState) -> None:
+        limits = Limits()
+        self.stop: Callable[[], None] = limits.cancel
+        # Under gevent this is a greenlet, which may use the program's connections.
+        self.thread = threading.Thread(
+            target=_run, args=(state, limits), name="velocity-schedules", daemon=True
+        )
+        self.thread.start()
+
+
+def keep_timer(state: QueueState) -> None:
+    """Run one timer for a queue, until its database handle is closed or garbage collected."""
+    with _lock:
+        if state not in _kept or not _kept[state].thread.is_alive():
+            _kept[state] = timer = Timer(state)
+            weakref.finalize(state.db(), timer.stop)
+
+
+def _run(state: QueueState, limits: Limits) -> None:
+    action = f"run the schedules of {state.jobs.name!r}"
+    outage, unused = Outage(action), [RESERVED + new_job_id()]
+    try:
+        while not limits.cancelled:
+            try:
+                state.wait(unused, time.monotonic() + WAIT, limits)
+                outage.end()
+            except VelocityError as error:
+                if not limits.cancelled:
+                    time.sleep(outage.delay_after(error))
+    except (DatabaseClosedError, NotFoundError):
+        pass
+    except VelocityError as error:
+        logger.error("cannot %s in this process: %s", action, error)
