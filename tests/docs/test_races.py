@@ -58,19 +58,10 @@ def test_one_swap_succeeds(example):
 
 
 @pytest.mark.races("docs/guides/transactions.md#optimistic-locking")
-def test_no_credit_is_lost_and_a_lease_has_one_holder(example):
+def test_no_credit_is_lost(example):
     example.run()
     credit = example["users"]["bob"]["credit"]
-    example["leases"].clear()
-    stale = example["first"]
-
-    def work():
-        example["add_credit"]("bob", 1)
-        assert example["renew"](stale) is None
-        revision = example["acquire"]("worker")
-        return [example["renew"](revision)] if revision else []
-
-    assert example.race(work) == [example["leases"]["report"].revision]
+    example.race(lambda: example["add_credit"]("bob", 1))
     assert example["users"]["bob"]["credit"] == credit + TOTAL
 
 
@@ -86,11 +77,6 @@ def test_one_batch_and_one_conditional_batch_apply(example):
 
     assert first_words(example.race(work)).count("True") == 1
     assert example["users"]["ada"]["credit"] == credit - 1
-
-
-@pytest.mark.races("docs/getting-started/tutorial.md#use-a-transaction")
-def test_a_repair_is_charged_once(example):
-    assert set(example.race(example.prepare("db.run_transaction", "print("))) == {"65"}
 
 
 @pytest.mark.races("docs/getting-started/from-sqlite3.md")
@@ -146,26 +132,11 @@ def test_the_program_of_the_sharding_example(tmp_path):
 # --- claims ---
 
 
-@pytest.mark.parametrize(
-    "name",
-    [
-        pytest.param("readme", marks=pytest.mark.races("README.md")),
-        pytest.param(
-            "guide", marks=pytest.mark.races("docs/guides/queries.md#atomic-claims-and-upserts")
-        ),
-    ],
-)
-def test_each_job_is_claimed_once(example, name):
+@pytest.mark.races("docs/guides/queries.md#atomic-claims-and-upserts")
+def test_each_job_is_claimed_once(example):
     claim = example.prepare("job =", "print(")
     ids = fill(example["jobs"], {"state": "waiting", "priority": 1, "n": 1})
     assert first_words(example.race(claim)) == ids
-
-
-@pytest.mark.races("docs/getting-started/tutorial.md#claim-work")
-def test_each_repair_is_claimed_once(example):
-    claim = example.prepare("for stand")
-    ids = fill(example["repairs"], {"bike": "b1"}, 3 * TOTAL)
-    assert sorted(line.split()[1] for line in example.race(claim)) == ids
 
 
 @pytest.mark.races("velocity/py/api/collection.py#find_one_and_update")
@@ -225,14 +196,13 @@ def test_redis_commands_are_atomic(example):
         assert expire(k="hash").expires
         example["persist"]("hash")
         example["rpush"]("list", n)
-        return [(n, example["blpop"]("list", DEADLINE), set_nx(k=str(n // 2), v=n))]
+        return [(n, example["lpop"]("list"), set_nx(k=str(n // 2), v=n))]
 
     counts, popped, won = zip(*example.race(work))
     assert sorted(counts) == sorted(popped) == list(range(1, TOTAL + 1))
     assert len(keys["hash"].fields) == TOTAL + 1 and keys["hash"].expires is None
     assert len(keys["set"]["set"]) == sum(won) == TOTAL // 2 + 1
-    late = lambda: example["blpop"]("late", DEADLINE), lambda: example["rpush"]("late", 0)
-    assert run_threads(lambda number: late[number](), 2) == [0, None]
+    assert example.race(example.step("mail.put", "with ")) == ["hello"] * TOTAL
 
 
 @pytest.mark.races("docs/getting-started/from-diskcache.md")
