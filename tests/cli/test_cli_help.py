@@ -25,7 +25,7 @@ COMMANDS = {
 }
 EXAMPLES = list(dict.fromkeys(each for parser in COMMANDS.values() for each in parser.examples))
 LOCAL_EXAMPLES = [
-    e for e in EXAMPLES if not re.search("--connect|velocity (ui|(colonyos )?serve)|://", e)
+    e for e in EXAMPLES if not re.search("--connect|velocity (ui|worker|(colonyos )?serve)|://", e)
 ]
 
 UNUSED_WITH_FILES = {"--connect", "--tls-ca", "--tls-cert", "--tls-key", "--storage-mode"}

@@ -57,6 +57,14 @@ def test_the_threads_end_with_the_handle(tmp_path, closes):
     velocity.open(tmp_path, lock_timeout=DEADLINE).close()
 
 
+def test_a_queue_whose_handle_has_no_variable_keeps_its_timer():
+    queue = velocity.open().queue("jobs")
+    queue.schedule("tick", 0, every=BRIEF)
+    gc.collect()
+    queue.purge()
+    eventually(lambda: queue.counts()["ready"] > 2)
+
+
 def test_a_fork_starts_its_own_timer(tmp_path):
     def child():
         queue.schedule("tick", 0, every=HOUR)

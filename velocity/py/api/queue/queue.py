@@ -68,6 +68,7 @@ class Queue(Generic[Body]):
     ) -> None:
         """The settings are as in `checked_setting`."""
         self._state, self._jobs = state, jobs
+        self._db: Any = state.db()  # kept alive, because the timer of schedules ends with it
         self._lease, self._max_attempts, self._keep = lease, max_attempts, keep
 
     def __repr__(self) -> str:

@@ -202,6 +202,5 @@ async def _work_in_loop(
     if isinstance(source, AsyncQueue):
         await work(source)
         return
-    handle: Any = _checked_queue(options, source)._state.db()
-    async with AsyncVelocityDB(handle, Runner()) as db:
+    async with AsyncVelocityDB(_checked_queue(options, source)._db, Runner()) as db:
         await work(AsyncQueue(source, db._queue_runner, db._handle(source.jobs)))
