@@ -69,6 +69,10 @@ scheduler = BlockingScheduler(jobstores={"default": JobStore(URL)})
 scheduler.add_job(hold_gil, misfire_grace_time=None)
 def enqueue(): pass
 """
+QUEUE = """
+queue = velocity.from_url(URL).queue("jobs")
+def enqueue(): queue.put(0)
+"""
 OWN_HANDLE = "db = velocity.from_url(URL)\n"
 
 
@@ -88,6 +92,8 @@ WORKERS = {
     "huey-call": (HUEY, program("huey.create_consumer().run()")),
     "celery": (CELERY + OWN_HANDLE, ["-m", "celery", "-A", "app", "worker", "-P", "threads"]),
     "celery-prefork": (CELERY, ["-m", "celery", "-A", "app", "worker", "-c", "1"]),
+    "celery-call": (CELERY, program("app.worker_main(['worker', '-P', 'solo'])")),
+    "velocity": (QUEUE, ["-m", "velocity", "worker", "app:hold_gil"]),
     "apscheduler": (APSCHEDULER, program("scheduler.start()")),
 }
 REQUESTS = f"""
