@@ -79,12 +79,12 @@ def test_sigterm_stops_a_worker_after_its_current_task(url, log):
 @pytest.mark.slow
 def test_a_second_signal_interrupts_the_task_and_releases_it(url, log):
     with using(url), worker(url, max_attempts=1) as process:
-        result = tasks.gated.enqueue(log)
+        result, _ = tasks.gated.enqueue(log), tasks.echo.enqueue()
         eventually(lambda: tasks.lines_of(log))
         process.send_signal(signal.SIGINT)
         process.send_signal(signal.SIGTERM)
         assert process.wait(DEADLINE) == 130
-        assert backend.queue.get(result.id).state == "ready"
+        assert backend.queue.claim().id == result.id
 
 
 @pytest.mark.slow

@@ -42,7 +42,7 @@ class Attempt:
             if (body := self._register()) is not None:
                 self._execute(body)
         except KeyboardInterrupt:
-            self._job.release()
+            self._job.release(keep_position=True)
             raise
         finally:
             _close_stale_connections()
