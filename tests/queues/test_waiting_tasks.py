@@ -12,7 +12,7 @@ import pytest
 
 import velocity
 from support.queues import BRIEF, HOUR
-from support.waiting import eventually, run_async
+from support.waiting import attempts, eventually, run_async
 from velocity import aio
 from velocity.py.aio.waiting import WAITS_MAX, waiters_of
 from velocity.py.api.queue.waits import finished_jobs, ready_topics
@@ -157,5 +157,17 @@ def test_a_task_that_acquires_a_lock_again_follows_those_that_wait(run):
         [task] = await waiting(await db.queue("velocity_locks"), [second.acquire()])
         await first.release()
         assert not await first.acquire(wait=BRIEF) and await task
+
+    run(main)
+
+
+def test_a_task_that_polls_lets_others_run(run):
+    async def main(db):
+        queue = await db.queue("jobs")
+        putting = asyncio.create_task(queue.put("a"))
+        for _ in attempts():
+            if job := await queue.claim():
+                break
+        assert job.id == await putting
 
     run(main)

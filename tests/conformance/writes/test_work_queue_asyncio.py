@@ -46,13 +46,16 @@ def test_a_cancelled_claim_keeps_no_job(scratch):
             assert idle.cancelled()
             await asyncio.to_thread(eventually, lambda: not waits)
             id = await queue.put("a")
-            claiming = asyncio.create_task(queue.claim_many(ITEMS_MAX + 1))  # in a thread
+            await queue.put("b", topic="other")
+            claiming = asyncio.create_task(
+                queue.claim_many(ITEMS_MAX + 1, "default")
+            )  # in a thread
             await asyncio.sleep(0)
             claiming.cancel()
             await asyncio.wait([claiming])
             info = await queue.get(id)
             assert claiming.cancelled() and (await queue.jobs.get(id))["claims"] == 1
-            assert (info.state, info.attempts) == ("ready", 0)
+            assert (info.state, info.attempts) == ("ready", 0) and (await queue.claim()).id == id
 
     run_async(main())
 
@@ -94,5 +97,28 @@ def test_a_lock_excludes_other_tasks(scratch):
             acquiring.cancel()
             await asyncio.wait([acquiring])
             assert acquiring.cancelled() and not await db.lock("a").locked()
+
+    run_async(main())
+
+
+@pytest.mark.needs("queue_rules")
+def test_waiting_tasks_follow_pauses_keys_and_stored_settings(scratch):
+    async def main():
+        async with scratch.open_async() as db:
+            queue = await db.queue("jobs")
+            await queue.configure(lease=HOUR, keep=HOUR)
+            await queue.pause("t")
+            claiming = asyncio.create_task(queue.claim("t", wait=None))
+            async with db.transaction() as tx:
+                ids = [await tx.enqueue(queue, n, topic="t", key="k") for n in range(2)]
+            assert await queue.claim(wait=0.01) is None and not claiming.done()
+            await queue.resume()
+            first, claiming = await claiming, asyncio.create_task(queue.claim("t", wait=None))
+            assert first.key == "k" and not await first.fetch_cancelled()
+            assert await queue.cancel(ids[0], running=True) and await first.fetch_cancelled()
+            assert not claiming.done() and await first.release()
+            assert await queue.done_many([await claiming], ["result"]) == [True]
+            assert await queue.wait(ids[0]) is None
+            assert (await queue.wait(ids[1])).result == "result"
 
     run_async(main())

@@ -2,6 +2,9 @@
 
 A claim is first tried on the event loop, like the calls of wrappers.py. It never waits for a job on
 the database's executor: waiting tasks share the threads of waiting.py.
+
+`put`, `claim` and `done` each spell out that attempt: a shared wrapper would cost half as much as
+the call itself.
 """
 
 from __future__ import annotations
@@ -12,14 +15,22 @@ from asyncio import Event, sleep
 from collections.abc import Awaitable, Callable, Iterable
 from functools import partial
 from operator import attrgetter
-from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, TypeVar, cast, overload
 
 from velocity._core.engine import WouldBlock, without_commit_wait
+from velocity._core.usage import forwarder
 from velocity.py.aio.arguments import ITEMS_MAX
 from velocity.py.aio.claims import revocable_claim
 from velocity.py.aio.waiting import waiters_of
 from velocity.py.aio.worker import TaskWorker
-from velocity.py.aio.wrappers import AsyncWrapper, exit_inline, never_inline, writes
+from velocity.py.aio.wrappers import (
+    Async,
+    AsyncWrapper,
+    copy_metadata,
+    exit_inline,
+    never_inline,
+    writes,
+)
 from velocity.py.api.queue.arguments import (
     Seconds,
     Topics,
@@ -40,6 +51,11 @@ if TYPE_CHECKING:
     from velocity.py.aio.database import AsyncCollection
 
 L = TypeVar("L", Job, Lock)
+P = ParamSpec("P")
+S = TypeVar("S")
+T = TypeVar("T")
+
+_allocate = object.__new__
 
 
 async def _claim(
@@ -61,6 +77,27 @@ async def _claim(
 def _release(jobs: list[Job]) -> None:
     for job in jobs:
         job.release(keep_position=True)
+
+
+def _puts(method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
+    """Like `writes`, for `Queue.put`."""
+
+    @forwarder
+    async def put(self: Any, body: Any, **options: Any) -> Any:
+        runner = self._runner
+        if not (runner.writes_may_wait or runner.barriers):
+            runner.calls_left -= 1
+            if runner.calls_left <= 0 and runner.must_yield():
+                await sleep(0)
+            try:
+                if options:
+                    return without_commit_wait(self._sync.put, body, **options)
+                return without_commit_wait(self._sync.put, body)
+            except WouldBlock:
+                pass
+        return await runner.wait(self._sync.put, body, **options)
+
+    return cast("Async[S, P, T]", copy_metadata(put, method))
 
 
 def _field(name: str) -> Any:
@@ -182,13 +219,15 @@ class AsyncQueue(AsyncWrapper[Queue], Generic[Body]):
             (topics is None or type(topics) is str)
             and (wait is None or ((type(wait) is int or type(wait) is float) and wait >= 0))
             and not (runner.writes_may_wait or runner.barriers)
-        ):  # the most frequent claims, without the layers below
+        ):
             runner.calls_left -= 1
             if runner.calls_left <= 0 and runner.must_yield():
                 await sleep(0)
             try:
                 if ready := without_commit_wait(self._sync._claim, 1, topics, 0, lease, renew):
-                    return AsyncJob(ready[0], runner)
+                    job = _allocate(AsyncJob)
+                    job._sync, job._runner = ready[0], runner
+                    return job
             except WouldBlock:
                 pass
         jobs = await self.claim_many(1, topics, wait=wait, lease=lease, renew=renew)
@@ -256,7 +295,7 @@ class AsyncQueue(AsyncWrapper[Queue], Generic[Body]):
             found = await waiters.until(outcome, [id], end) or await outcome()
         return found[0] if found else None
 
-    put = writes(Queue[Body].put)
+    put = _puts(Queue[Body].put)
     """Add a job. See `Queue.put`."""
     put_many = never_inline(Queue[Body].put_many)
     """Add several jobs atomically. See `Queue.put_many`."""
