@@ -11,6 +11,7 @@ import pytest
 
 import velocity
 from support.queues import HOUR, counted
+from support.waiting import DEADLINE
 
 pytestmark = pytest.mark.needs("atomic")
 
@@ -47,6 +48,17 @@ def test_every_call_converts_bodies(db, model):
     with db.transaction() as tx:
         tx.done(first)
     assert queue.wait(first.id).body == body and queue.get("missing") is None
+
+
+@pytest.mark.needs("queue_rules")
+def test_schedules_and_replacements_convert_bodies(db):
+    queue, body = db.queue("jobs", type=Invoice), Invoice(**FIELDS)
+    queue.put(body, id="a", replace=True, key="k")
+    assert queue.claim().body == body
+    with pytest.raises(velocity.SchemaError):
+        queue.schedule("bad", {}, every=1)
+    queue.schedule("often", body, every=0.05)
+    assert queue.claim(wait=DEADLINE).body == body
 
 
 def test_an_invalid_body_is_not_put(db, model):

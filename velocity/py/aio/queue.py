@@ -62,7 +62,9 @@ async def _claim(
     runner: Runner, queue: Queue, count: int, topics: Topics, lease: Seconds | None, renew: bool
 ) -> list[Job]:
     """Claim jobs that are ready now. If the task is cancelled, release them."""
-    if not (runner.writes_may_wait or runner.barriers) and count <= ITEMS_MAX:
+    # Updating a listener may block, when it is too late to decline the claim.
+    may_block = runner.writes_may_wait or runner.barriers or queue._state.listeners
+    if not may_block and count <= ITEMS_MAX:
         runner.calls_left -= 1
         if runner.calls_left <= 0 and runner.must_yield():
             await sleep(0)
@@ -218,7 +220,7 @@ class AsyncQueue(AsyncWrapper[Queue], Generic[Body]):
         if (
             (topics is None or type(topics) is str)
             and (wait is None or ((type(wait) is int or type(wait) is float) and wait >= 0))
-            and not (runner.writes_may_wait or runner.barriers)
+            and not (runner.writes_may_wait or runner.barriers or self._sync._state.listeners)
         ):
             runner.calls_left -= 1
             if runner.calls_left <= 0 and runner.must_yield():
