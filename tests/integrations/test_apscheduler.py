@@ -21,6 +21,7 @@ from apscheduler.schedulers.background import BackgroundScheduler
 from apscheduler.triggers.interval import IntervalTrigger
 
 import velocity
+from support.processes.children import run_in_fork
 from support.queues import HOUR
 from support.schedulers import events, hold, open_gate, record
 from support.waiting import attempts, eventually, join, run_async
@@ -298,6 +299,14 @@ def test_a_full_database_is_drained(start, tmp_path):
         scheduler.resume()
         eventually(lambda: events(tmp_path)["a"] == count)
         scheduler.shutdown()
+
+
+def test_a_child_that_is_forked_during_a_round_can_add_jobs(start, add, fired, tmp_path):
+    add(leader := start(), "a", function=hold)
+    eventually(lambda: events(tmp_path)["a"])
+    assert run_in_fork(lambda: add(leader, "b")) == ""
+    open_gate(tmp_path)
+    assert fired(leader) == {"a": 1, "b": 1}
 
 
 def test_a_job_without_its_executor_is_kept(start, add, fired):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import itertools
+import signal
 import subprocess
 import sys
 from datetime import datetime, timezone
@@ -17,6 +18,7 @@ from apscheduler.schedulers.background import BackgroundScheduler
 from support.apscheduler_process import KINDS
 from support.cluster.deployment import ROOT, Deployment, environment_for, retried
 from support.processes.children import parent_of
+from support.processes.serve import ServeProcess
 from support.schedulers import events, hold, kill_group, open_gate, record, running
 from support.waiting import DEADLINE, eventually
 from velocity.apscheduler import JobStore
@@ -116,6 +118,20 @@ def test_an_exit_releases_the_lock(tmp_path, kind):
         leader.terminate()
         assert leader.wait(DEADLINE) == 0
         assert not database(url).lock("apscheduler:apscheduler_jobs").locked()
+
+
+def test_kills_of_the_server_neither_lose_nor_repeat_a_run(tmp_path):
+    names = [f"job {number}" for number in range(2000)]
+    with ServeProcess(tmp_path, "tcp") as server, contextlib.ExitStack() as stack:
+        with client_of(server.url) as client:
+            for name in names:
+                client.add_job(record, args=(tmp_path, name))
+        start(stack, tmp_path, server.url, "background", lease=3)
+        for count in range(100, len(names), 250):
+            eventually(lambda count=count: len(events(tmp_path)) > count)
+            server.restart(signal.SIGKILL)
+        eventually(lambda: len(events(tmp_path)) > len(names))
+    assert events(tmp_path) == dict.fromkeys(["background", *names], 1)
 
 
 def test_schedulers_on_a_cluster(tmp_path):

@@ -2,11 +2,32 @@
 
 from __future__ import annotations
 
+import os
+import threading
+import weakref
 from collections.abc import Callable, Iterator
 from datetime import datetime
 from typing import Any
 
 from apscheduler.job import Job
+
+_schedulers: weakref.WeakSet[Any] = weakref.WeakSet()
+
+
+def unlock_after_forks(scheduler: Any) -> None:
+    """A child that is forked during a round would otherwise wait forever to add a job."""
+    _schedulers.add(scheduler)
+
+
+def _replace_locks() -> None:
+    for scheduler in _schedulers:
+        scheduler._jobstores_lock = scheduler._create_lock()
+        scheduler._listeners_lock = scheduler._create_lock()
+        if isinstance(getattr(scheduler, "_event", None), threading.Event):
+            scheduler._event = threading.Event()
+
+
+os.register_at_fork(after_in_child=_replace_locks)
 
 
 def restore_job(state: dict[str, Any], scheduler: Any, alias: str) -> Any:

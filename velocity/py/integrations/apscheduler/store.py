@@ -12,7 +12,7 @@ from apscheduler.jobstores.base import BaseJobStore, ConflictingIdError, JobLook
 from apscheduler.util import asbool
 
 import velocity
-from velocity.py.integrations.apscheduler.framework import scheduler_and_alias
+from velocity.py.integrations.apscheduler.framework import scheduler_and_alias, unlock_after_forks
 from velocity.py.integrations.apscheduler.leadership import Leadership
 from velocity.py.integrations.apscheduler.records import JobRecords, pickled, seconds
 from velocity.py.integrations.apscheduler.rounds import Rounds
@@ -79,6 +79,7 @@ class JobStore(BaseJobStore):  # type: ignore[misc]
         self._opened = None
         records, lease = self._records, self._lease
         if scheduler is not None:
+            unlock_after_forks(scheduler)
             runs = Runs(records, lease, self._rerun)
             new_lock = partial(database(self._url).lock, f"apscheduler:{self._name}", lease=lease)
             leadership = Leadership(scheduler, new_lock, records.watch, lease, records.logger)
