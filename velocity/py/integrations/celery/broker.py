@@ -87,7 +87,7 @@ class Broker:
         if not self.inherited:
             with contextlib.suppress(velocity.UnavailableError, velocity.DatabaseClosedError):
                 for job in jobs:
-                    job.release()
+                    job.release(keep_position=True)
 
     def declare(self, queue: str, exclusive: bool, auto_delete: bool, arguments: Any) -> None:
         topic = queue

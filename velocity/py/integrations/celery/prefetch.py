@@ -72,7 +72,7 @@ class Prefetch:
         self._admit(qos.prefetch_count or CLAIM_MAX)
         if self._waiting and self._waiting[0].provisional and not self.blocked:
             job = self._waiting.popleft().job
-            job.release()
+            job.release(keep_position=True)
             self._add(self._broker.messages.claim(job.topic), limited=True)
             self._admit(qos.prefetch_count or CLAIM_MAX)
 
