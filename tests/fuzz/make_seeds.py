@@ -151,6 +151,8 @@ def seed_queues():
         "put": [[["b", fields], ["é", fields]], 10**9, 0, 10**10],
         "claim": [["default", "é"], 2, 10**9, 5, 2**62, False],
         "change": ["a", 7, {"state": "done", "result": fields}, 0, 10**9],
+        "take": [["default"], 2, -1, -1, 2**62, False, "host:1", True],
+        "apply": [1, [["a", 7, {"error": fields}], ["é", 7, None]], -1, 10**9],
         "renew": ["a", 7, 10**9],
         "wait": [[], 10**9],
         "time": [],

@@ -4,14 +4,19 @@ from __future__ import annotations
 
 import cProfile
 
+import pytest
+
 import velocity
 from support.waiting import DEADLINE
 from velocity.py.client.queue import RemoteJobStore
 from velocity.py.rpc.backend import RpcCollection
 
 
-def test_a_commit_reads_its_jobs_together():
+@pytest.mark.parametrize("has_rules", [False, True])
+def test_a_commit_reads_its_jobs_together_or_not_at_all(monkeypatch, has_rules):
     """Reading them one by one can take longer than the time between renewals, which restart it."""
+    if not has_rules:
+        monkeypatch.setattr("velocity.py.server.welcome.QUEUE_RULES", "unknown")
     with (
         velocity.open() as owner,
         velocity.serve(owner, "127.0.0.1:0") as server,
@@ -26,5 +31,6 @@ def test_a_commit_reads_its_jobs_together():
         with cProfile.Profile() as profile:
             tx.commit()
         calls = {each.code: each.callcount for each in profile.getstats()}
-        assert calls[RemoteJobStore.time.__code__] == 2 and RpcCollection.get.__code__ not in calls
+        assert calls.get(RemoteJobStore.time.__code__, 0) == (0 if has_rules else 2)
+        assert RpcCollection.get.__code__ not in calls
         assert [len(queue.jobs) for queue in queues] == [0, 0]

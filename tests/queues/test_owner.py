@@ -108,13 +108,20 @@ import os, sys, velocity
 from support.clocks import await_renewal
 from velocity.py.client import connection
 connection.SILENCE = 180  # a probe would wait for the GIL
-queue = velocity.from_url(sys.argv[1], timeout=180).queue("jobs", lease=3600)
+db = velocity.from_url(sys.argv[1], timeout=180)
+queue = db.queue("jobs", lease=3600)
+queue.put_many([], key="k")
 print("ready", flush=True)
 sys.stdin.readline()
 queue.put("a", delay=0.01)
 job = queue.claim(wait=None)
 await_renewal(job)
-assert job.done()
+assert job.extend() and job.done()
+*_, last = queue.put_many(range(3), key="k")
+assert queue.claim().retry(error=KeyError()) and queue.done_many(queue.claim_many(2)) == [True]
+assert queue.put(3, id=last, replace=True) and queue.cancel(last)
+job = queue.claim()
+db.close()
 os.write(int(sys.argv[2]), b"!")
 """
 
@@ -258,11 +265,11 @@ def test_a_claim_or_completion_whose_reply_is_lost_is_resent(owner, address):
         with velocity.connect(
             "{}:{}".format(*proxy.listener.getsockname()), timeout=DEADLINE
         ) as db:
-            queue, proxy.method = db.queue("jobs", lease=HOUR), b"_queue_claim"
+            queue, proxy.method = db.queue("jobs", lease=HOUR), b"_queue_take"
             jobs = queue.claim_many(2)
             assert [(job.body, job.attempts) for job in jobs] == [("abcd", 1), ("e", 1)]
             assert proxy.method is None and counted(queue) == {"held": 2, "ready": 1}
-            proxy.method = b"_queue_change"
+            proxy.method = b"_queue_apply"
             assert jobs[0].done() and proxy.method is None
         serving.result(DEADLINE)
 

@@ -1454,6 +1454,8 @@ class JobBase:
     def _stop_renewal(self) -> None: ...
     def _ended(self, held: bool) -> bool:
         """Record whether it was still held at its settlement, and return that."""
+    def _settle(self, event: int, fields: Any, duration: int, backoff: int) -> bool:
+        """Apply an event that ends the attempt. Calls `_settlement_failed` with any error."""
     def _done_op(self, result: Any) -> Any:
         """Return the operation of a commit that completes it."""
 
@@ -1462,5 +1464,11 @@ def make_jobs(
 ) -> list[Any]:
     """Return the jobs in the result of `JobStore.take`. They have no lease if `granted` is 0."""
 
-def job_id(random: int) -> str:
-    """Return the time and a number of 64 bits as hexadecimal digits."""
+def new_token() -> int:
+    """Return a random number of 63 bits, which the program's seed does not affect."""
+
+def new_job_id() -> str:
+    """Return an id that sorts by the time of its creation. It is cheaper than a ULID."""
+
+class QueueBase:
+    """The frequent calls of a Queue on an embedded database."""

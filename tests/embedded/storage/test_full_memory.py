@@ -9,10 +9,12 @@ import threading
 import pytest
 
 import velocity
+from support.clocks import engines_ahead
 from support.processes.children import run_in_fork
 from support.queues import HOUR
 from support.store import Store, contents
 from support.threads import run_threads, running
+from support.waiting import eventually
 from velocity import MemoryLimitError
 
 LIMIT = 2 << 20
@@ -106,6 +108,35 @@ def test_producers_do_not_take_the_headroom_of_workers(size):
             fill_queue(queue, bytes(size))
             assert job.extend() and job.done()
         assert db.stats().memory_usage < LIMIT * 17 / 16 + 2 * size
+
+
+@pytest.mark.parametrize("size", [0, 6, 12, 300, 20_000])
+@pytest.mark.parametrize("end", ["retry", "expire", "release"])
+def test_a_full_queue_is_drained_after_each_of_its_jobs_has_failed(tmp_path, size, end):
+    with velocity.open(tmp_path, max_memory=LIMIT) as db:
+        queue = db.queue("jobs", lease=HOUR)
+        fill_queue(queue, bytes(size))
+        count = len(queue.jobs)
+        for _ in range(count):
+            if end == "expire":
+                eventually(lambda: claim_briefly(queue), every=0.001)
+            elif end == "retry":
+                assert queue.claim().retry(HOUR, "e" * 1000)
+            else:
+                assert queue.claim().release()
+    with engines_ahead(HOUR), velocity.open(tmp_path, max_memory=LIMIT) as db:
+        queue = db.queue("jobs", lease=HOUR)
+        while job := queue.claim():
+            assert job.body == bytes(size)
+            with db.transaction() as tx:
+                tx.done(job)
+            count -= 1
+        assert count == queue.counts()["dead"] and queue.put("again")
+
+
+def claim_briefly(queue):
+    with contextlib.suppress(MemoryLimitError):  # until other leases end
+        return queue.claim(lease=0.001, renew=False)
 
 
 def test_a_lock_is_renewed_and_released_when_no_block_is_free():

@@ -5,7 +5,6 @@
 #include "queue/upkeep.h"
 
 #define JOB_SIZE_MAX ((size_t)15 << 20)  /* bytes, as in store.py */
-#define SMALL_FIELDS 256u  /* bytes of a result or an error that max_memory never rejects */
 #define ROUNDS_MAX 8       /* an event needs two, unless other claims of its job intervene */
 
 typedef struct {
@@ -131,7 +130,7 @@ static vel_status resolve(resolver *r, job_event event, job_target *t, size_t of
     job_view fields;
     if (event.kind == EVENT_CHANGE)
         event = event_of_change(event, view_of(r->q, t->fields, &fields));
-    queue_change_open(r->q, &r->change);
+    queue_change_open(r->q, &r->change, t->fields.size);
     r->id = t->id;
     r->repeats = false;
     vel_status status = event.kind == EVENT_PUT ? create(r, &event, t, offset) : change(r, &event, t);
@@ -162,11 +161,10 @@ static vel_status resolve_events(void *context, vel_write *writes, vel_error *er
     return status;
 }
 
-static int memory_flags(const job_event *event, const job_target *jobs, size_t count) {
-    if (event->kind == EVENT_PUT || event->kind == EVENT_REPLACE) return 0;
-    while (count--)
-        if (jobs[count].fields.size > SMALL_FIELDS) return APPLY_HEADROOM;
-    return APPLY_DRAINS;
+/* An error is left out if it does not fit, but a result is not. */
+static int memory_flags(job_event_kind kind) {
+    if (kind == EVENT_PUT || kind == EVENT_REPLACE) return 0;
+    return kind == EVENT_DONE ? APPLY_HEADROOM : APPLY_DRAINS;
 }
 
 static vel_status apply_round(applying *x, vel_write *writes) {
@@ -177,7 +175,7 @@ static vel_status apply_round(applying *x, vel_write *writes) {
         write_begin(&writes[i], q->c, q->name, engine_hash(q->e, id.at, id.size), id.at, id.size,
                     WRITE_PUT, REQUIRE_NONE);
     }
-    int flags = apply_flags(q->mode) | memory_flags(x->event, x->jobs, x->count);
+    int flags = apply_flags(q->mode) | memory_flags(x->event->kind);
     vel_status status = engine_apply_resolved(q->e, writes, x->count, resolve_events, x, q->now,
                                               flags, &outcome, q->error);
     if (outcome.seq) q->seq = outcome.seq;
@@ -250,19 +248,14 @@ static VEL_ONE_COPY vel_status commit(vel_queue *q, vel_write *given, size_t cou
                                       vel_outcome *outcome) {
     committing x;  /* too large to clear */
     vel_write few[SHORT_STEPS], *writes = few;
-    int memory = APPLY_DRAINS;
     if (count > SHORT_STEPS && !(writes = malloc(count * sizeof *writes))) return VEL_E_NOMEM;
-    for (size_t i = 0; i < count; i++) {
-        writes[i] = given[i];
-        if (given[i].body_size > (given[i].kind == WRITE_DONE ? SMALL_FIELDS : 0))
-            memory = APPLY_HEADROOM;
-    }
+    memcpy(writes, given, count * sizeof *writes);
     resolver_open(&x.r, q);
     x.given = given;
     x.count = count;
     x.outcome = outcome;
     vel_status status = engine_apply_resolved(q->e, writes, count, resolve_commit, &x, q->now,
-                                              flags | memory, outcome, q->error);
+                                              flags | APPLY_HEADROOM, outcome, q->error);
     for (size_t i = 0; !status && i < count; i++) {
         given[i].version = writes[i].version;
         given[i].existed = writes[i].existed;

@@ -3,6 +3,7 @@
 
 #include "keydir/read.h"
 #include "queue/entries.h"
+#include "write/headroom.h"
 
 static vel_status find_indexes(vel_queue *q) {
     const index_list *all = q->c->indexes;
@@ -111,6 +112,13 @@ vel_status queue_read_link(vel_queue *q, const job_view *from, job_field link, f
     vel_status status = queue_read_id(q, (job_bytes){id.data, id.size}, out);
     return status || job_int(from, JOB_TOKEN) == job_int(&out->view, JOB_TOKEN) ? status
                                                                                 : VEL_NOT_FOUND;
+}
+
+void queue_change_open(const vel_queue *q, job_change *x, size_t added) {
+    const vel_engine *e = q->e;
+    change_open(x, q->c->queue, q->c->names, q->now);
+    x->is_tight =
+        e->slab.budget && !e->options.soft_limit && !headroom_allows(e, false, (int64_t)added + 1);
 }
 
 vel_status queue_write(vel_queue *q, job_bytes id, const job_change *x, vel_buffer *bytes,

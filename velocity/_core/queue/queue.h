@@ -51,9 +51,8 @@ vel_status queue_read_id(vel_queue *q, job_bytes id, found_job *out);
 /* Follow the link between a job and its lease document, which must have the same token. */
 vel_status queue_read_link(vel_queue *q, const job_view *from, job_field link, found_job *out);
 
-VEL_INLINE void queue_change_open(const vel_queue *q, job_change *x) {
-    change_open(x, q->c->queue, q->c->names, q->now);
-}
+/* `added` is the size of the caller's fields. */
+void queue_change_open(const vel_queue *q, job_change *x, size_t added);
 /* Make *w the write of a change. Its id and then its body are appended to *bytes. */
 vel_status queue_write(vel_queue *q, job_bytes id, const job_change *x, vel_buffer *bytes,
                        vel_write *w);

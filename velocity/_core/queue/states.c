@@ -18,17 +18,47 @@ void change_open(job_change *x, queue_state *state, vel_names *names, int64_t no
     x->names = names;
     x->now = now;
     x->kind = CHANGE_NONE;
-    x->keeps_expiry = x->failed = false;
+    x->stripped = NULL;
+    x->is_tight = x->keeps_expiry = x->failed = false;
     x->expiry = 0;
     x->base.size = 0;
     x->size = 1;
     x->fields[0] = 0;  /* the count */
 }
 
-vel_status change_body(const job_change *x, vel_buffer *out) {
-    if (x->failed) return VEL_E_NOMEM;
+static vel_status changed_fields(const job_change *x, vel_buffer *out) {
     return x->base.size ? body_merge(x->base.at, x->base.size, x->fields, x->size, out)
                         : buffer_append(out, x->fields, x->size);
+}
+
+/* Append a body with those fields of a job that its put has. */
+static vel_status put_fields(const job_view *job, vel_buffer *out) {
+    static const job_field kept[] = {JOB_TOPIC, JOB_PRIORITY, JOB_ATTEMPTS, JOB_BODY, JOB_KEY,
+                                     JOB_SEQUENCE};
+    vel_fields it;
+    vel_field f;
+    size_t count_at = out->size;
+    vel_status status = buffer_append(out, "", 1);
+    if (!status) status = fields_begin(&it, job->body, (size_t)(job->end - job->body));
+    for (const uint8_t *at; !status && (at = it.at, !fields_next(&it, &f));)
+        for (size_t i = 0; i < sizeof kept / sizeof *kept; i++) {
+            if (!job_has(job, kept[i]) || job->body + job->at[kept[i]] != f.value) continue;
+            out->data[count_at]++;
+            status = buffer_append(out, at, (size_t)(f.next - at));
+        }
+    return status;
+}
+
+vel_status change_body(const job_change *x, vel_buffer *out) {
+    if (x->failed) return VEL_E_NOMEM;
+    if (!x->stripped) return changed_fields(x, out);
+    vel_buffer both = {0};
+    vel_status status = put_fields(x->stripped, &both);
+    size_t at = both.size;
+    if (!status) status = changed_fields(x, &both);
+    if (!status) status = body_merge(both.data, at, both.data + at, both.size - at, out);
+    buffer_free(&both);
+    return status;
 }
 
 /* Begin a field, and return the address of its value. */
@@ -223,6 +253,13 @@ static bool supersede(job_change *x, const job_view *job, bool is_done) {
     return x->kind != CHANGE_NONE;
 }
 
+/* Give back the memory that the first claim has taken, if it is needed for other claims. */
+static void strip_if_tight(job_change *x, const job_view *job) {
+    if (!x->is_tight || job_int(job, JOB_CLAIMS) > 1) return;
+    x->kind = CHANGE_PUT;
+    x->stripped = job;
+}
+
 void job_promote(job_change *x, const job_view *job, int64_t due) {
     if (!job_state_is(job, "held")) {
         set_word(x, JOB_STATE, "ready");
@@ -231,8 +268,11 @@ void job_promote(job_change *x, const job_view *job, int64_t due) {
     }
     if (supersede(x, job, false)) return;
     bool is_late = due >= job_int_or(job, JOB_DEADLINE, INT64_MAX);
-    set_word(x, JOB_ERROR, is_late ? "the time limit was exceeded" : "the lease expired");
-    unset(x, job, JOB_TRACEBACK);
+    strip_if_tight(x, job);
+    if (!x->is_tight) {
+        set_word(x, JOB_ERROR, is_late ? "the time limit was exceeded" : "the lease expired");
+        unset(x, job, JOB_TRACEBACK);
+    }
     if (is_exhausted(job)) finish(x, "dead", due, x->state->rules.keep_dead);
     else return_to_position(x, job);
 }
@@ -246,7 +286,8 @@ static int64_t retry_delay(const job_change *x, const job_view *job, const job_e
 
 void job_settle(job_change *x, const job_view *job, const job_event *event, job_bytes fields) {
     if (supersede(x, job, event->kind == EVENT_DONE)) return;
-    x->base = fields;
+    strip_if_tight(x, job);
+    if (event->kind == EVENT_DONE || !x->is_tight) x->base = fields;
     if (event->kind == EVENT_DONE) {
         finish(x, "done", x->now, event->duration);
     } else if (event->kind == EVENT_RELEASE || event->kind == EVENT_RETURN) {

@@ -42,6 +42,8 @@ typedef struct {
     vel_names *names;
     int64_t now;
     enum { CHANGE_NONE, CHANGE_MERGE, CHANGE_PUT, CHANGE_DELETE } kind;
+    bool is_tight;   /* memory is full: the end of an attempt must not leave the job larger */
+    const job_view *stripped;  /* replace this job, and keep only the fields of its put; or NULL */
     bool keeps_expiry, failed;
     int64_t expiry;
     job_bytes base;  /* a body; may be empty */

@@ -25,7 +25,7 @@ static vel_status choose(void *context, vel_write *w, vel_error *error) {
     queue_step *s = context;
     vel_status status = queue_open(s->q);
     if (status) return status;
-    queue_change_open(s->q, &s->change);
+    queue_change_open(s->q, &s->change, 0);
     s->bytes.size = s->job.bytes.size = 0;
     status = s->plan(s);
     return status ? status : queue_write(s->q, s->id, &s->change, &s->bytes, w);

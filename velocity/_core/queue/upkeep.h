@@ -25,7 +25,7 @@ struct queue_step {
     vel_queue *q;
     step_plan plan;
     int duties;       /* for upkeep_plan */
-    bool is_optional; /* it fails instead of exceeding the headroom of max_memory */
+    bool is_optional; /* the queue can be drained without it (write/headroom.h) */
     int64_t cost;     /* of all steps so far */
     found_job job, other;
     job_bytes id;

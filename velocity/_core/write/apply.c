@@ -37,7 +37,7 @@ typedef struct {
     uint64_t frame_size;   /* bytes, header included; 0: nothing to log */
     uint32_t op_count;
     bool indexed;          /* the batch changes an index */
-    int headroom;          /* APPLY_HEADROOM or APPLY_DRAINS, if this attempt may use it */
+    bool headroom;         /* this attempt may use the headroom */
 } batch;
 
 /* Whether `defines` already has an entry for the collection. The list is short. */
@@ -47,13 +47,9 @@ static bool is_defined(const vel_buffer *defines, const vel_collection *c) {
     return false;
 }
 
-static bool may_overdraw(const vel_engine *e, int headroom, int64_t growth) {
-    return headroom & APPLY_DRAINS || headroom_allows(e, growth);
-}
-
-static vel_status charge_names_to_headroom(vel_engine *e, vel_collection *c, int headroom) {
+static vel_status charge_names_to_headroom(vel_engine *e, vel_collection *c) {
     e->slab.overdraws =
-        may_overdraw(e, headroom, (int64_t)(names_memory(c->names) - c->names_charged));
+        headroom_allows(e, true, (int64_t)(names_memory(c->names) - c->names_charged));
     vel_status status = catalog_charge_names(e, c);
     e->slab.overdraws = false;
     return status;
@@ -71,7 +67,7 @@ VEL_INLINE vel_status size_defines(batch *b, size_t count, vel_buffer *defines) 
         if (vel_likely(names == c->names_logged) || is_defined(defines, c)) continue;
         vel_status status = catalog_charge_names(b->e, c);
         if (status && !plan_has_new_names(b->e, &b->plans[i], c)) continue;  /* from other writes */
-        if (status && b->headroom) status = charge_names_to_headroom(b->e, c, b->headroom);
+        if (status && b->headroom) status = charge_names_to_headroom(b->e, c);
         if (status) return status;
         if (!b->e->directory) { c->names_logged = names; continue; }
         /* An entry has the collection's index, the payload size, the name count and the payload.
@@ -379,7 +375,7 @@ VEL_INLINE vel_status apply_locked(vel_engine *e, vel_write *writes, write_plan 
     uint8_t *frame = NULL;
     status = size_defines(&b, count, &defines);
     if (vel_unlikely(headroom))
-        e->slab.overdraws = may_overdraw(e, headroom, block_growth(e, plans, count));
+        e->slab.overdraws = headroom_allows(e, headroom & APPLY_DRAINS, block_growth(e, plans, count));
     if (!status) status = reserve(&b, count);
     if (vel_unlikely(headroom)) e->slab.overdraws = false;
     if (!status && e->directory) {
@@ -409,7 +405,7 @@ VEL_INLINE vel_status apply_locked(vel_engine *e, vel_write *writes, write_plan 
 /* What has been done so that a batch can be retried. */
 typedef struct {
     bool rebuilt;            /* its last attempt rebuilt the trees (keyspaces_repair) */
-    uint8_t headroom;        /* as in `batch`, once no more memory can be freed */
+    uint8_t headroom;        /* its flags for the headroom, once no more memory can be freed */
     bool defragmented;       /* see defragment_once */
     uint8_t memory_rounds;
     uint64_t reclaims_seen;  /* see disk_full_retry */

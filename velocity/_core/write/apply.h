@@ -14,9 +14,9 @@ enum {
     APPLY_NO_WAIT = 4,       /* fail at once on a full disk instead of waiting for compaction */
     APPLY_SEQUENTIAL = 8,    /* deterministic engines: operation i happens at now + i */
     APPLY_HAS_GIL = 16,
-    APPLY_HEADROOM = 32,     /* at max_memory, use the headroom (headroom.h) instead of failing */
+    APPLY_HEADROOM = 32,     /* at max_memory, use half of the headroom (headroom.h) */
     APPLY_NO_QUEUE = 64,     /* return VEL_BUSY instead of waiting for a write lock */
-    APPLY_DRAINS = 128,      /* it drains a queue, so it may exceed even the headroom */
+    APPLY_DRAINS = 128,      /* likewise, all of it */
     APPLY_ATTACHED = APPLY_NONBLOCK | APPLY_HAS_GIL
 };
 VEL_INLINE int apply_flags(call_mode mode) {

@@ -17,10 +17,11 @@ VEL_INLINE uint64_t headroom_size(const vel_engine *e) {
     return part < HEADROOM_BYTES_MAX ? part : HEADROOM_BYTES_MAX;
 }
 
-/* Whether the bytes in use may grow by `growth`. */
-VEL_INLINE bool headroom_allows(const vel_engine *e, int64_t growth) {
-    return growth <= 0 ||
-           slab_in_use(&e->slab) + (uint64_t)growth <= e->slab.budget + headroom_size(e);
+/* Whether the bytes in use may grow by `growth`. The second half is only for writes without which
+ * a queue cannot be drained. */
+VEL_INLINE bool headroom_allows(const vel_engine *e, bool drains, int64_t growth) {
+    uint64_t limit = e->slab.budget + headroom_size(e) / (drains ? 1 : 2);
+    return growth <= 0 || slab_in_use(&e->slab) + (uint64_t)growth <= limit;
 }
 
 #endif

@@ -95,7 +95,7 @@ class DirectJobStore(QueueCalls, EngineJobStore):
         return jobs and terms + jobs
 
     def renew(self, id: str, token: int, lease: int) -> bool:
-        return self.apply(events.RENEW, [(id, token, None)], lease, 0)[0]
+        return self.apply(events.RENEW, [[id, token, None]], lease, 0)[0]
 
     def run_renewer(self, renewer: Renewer) -> tuple[str, int, int] | None:
         return renewer.run(self.jobs)

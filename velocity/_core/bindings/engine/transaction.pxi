@@ -317,7 +317,7 @@ cdef class TransactionBase:
         try:
             if self._completed is not None:
                 for job, result in self._completed.items():
-                    kind, jobs, id, fields, terms, _ = (<JobBase?>job)._done_op(result)
+                    kind, jobs, id, fields, terms, _ = JobBase._done_op(job, result)
                     batch.add_op(kind, jobs, id, fields, terms, None)
             batch.run()
         except BaseException as error:
@@ -325,7 +325,7 @@ cdef class TransactionBase:
             raise
         if self._completed is not None:
             for job in self._completed:
-                (<JobBase>job)._ended(True)
+                JobBase._ended(job, True)
         return True
 
     def __enter__(self):

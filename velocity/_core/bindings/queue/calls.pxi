@@ -137,7 +137,7 @@ cdef class QueueCalls:
     cdef public CollectionBase jobs
 
     @cython.final
-    cdef object _apply_event(self, job_event event, object targets):
+    cdef object apply_event(self, job_event event, object targets):
         """Return a bool for each job, or one for all if they are put."""
         cdef uint8_t stack[BODY_STACK_BYTES]
         cdef job_target one
@@ -187,18 +187,25 @@ cdef class QueueCalls:
 
     def put(self, jobs, int64_t delay, int64_t at, int64_t ttl, bint replace=False):
         cdef job_event_kind kind = EVENT_REPLACE if replace else EVENT_PUT
-        return self._apply_event(job_event(kind, delay, 0, at, ttl), jobs)
+        return self.apply_event(job_event(kind, delay, 0, at, ttl), jobs)
 
     def apply(self, int event, jobs, int64_t duration, int64_t backoff):
         if not 0 <= event <= EVENT_REVIVE:
             raise QueryError(f"malformed request: unknown event {event}")
-        return self._apply_event(job_event(<job_event_kind>event, duration, backoff, 0, 0), jobs)
+        return self.apply_event(job_event(<job_event_kind>event, duration, backoff, 0, 0), jobs)
 
     def change(self, id, token, fields, int64_t delay, int64_t ttl):
-        return self._apply_event(job_event(EVENT_CHANGE, delay, 0, 0, ttl), [(id, token, fields)])[0]
+        return self.apply_event(job_event(EVENT_CHANGE, delay, 0, 0, ttl), [(id, token, fields)])[0]
 
     def take(self, topics, int64_t count, int64_t lease, int64_t max_attempts, int64_t token,
              bint resent, str worker not None, bint checks_schedules):
+        if resent and (taken := self._taken_with(token, lease, worker)):
+            return taken
+        return self.take_new(topics, count, lease, max_attempts, token, worker, checks_schedules)
+
+    @cython.final
+    cdef list take_new(self, topics, int64_t count, int64_t lease, int64_t max_attempts,
+                       int64_t token, str worker, bint checks_schedules):
         cdef uint8_t names_stack[256]
         cdef uint8_t stack[REPLY_STACK_BYTES]
         cdef vel_buffer names, out
@@ -206,8 +213,6 @@ cdef class QueueCalls:
         cdef queue_call x
         cdef Py_ssize_t size = 0
         cdef CollectionBase c = self.jobs
-        if resent and (taken := self._taken_with(token, lease, worker)):
-            return taken
         c._check_nowait(True)
         memset(&o, 0, sizeof(o))
         if worker:
@@ -231,3 +236,10 @@ cdef class QueueCalls:
         finally:
             buffer_free(&names)
             buffer_free(&out)
+
+
+cdef QueueCalls calls_of(object state):
+    """Return the store of a QueueState if it is open and in this process, or else None."""
+    handle_fork()
+    store = state._store
+    return store if isinstance(store, QueueCalls) else None

@@ -55,12 +55,28 @@ cdef class JobBase:
         JobBase._stop_renewal(self)
         return held
 
+    def _settle(self, int event, fields, int64_t duration, int64_t backoff):
+        if self._lost is not None:
+            return False
+        cdef QueueCalls calls = calls_of(self._state)
+        target = [self.id, self._token, fields]
+        try:
+            if calls is None:
+                applied = self._state.settle(event, [target], duration, backoff)
+            else:
+                applied = calls.apply_event(
+                    job_event(<job_event_kind>event, duration, backoff, 0, 0), (target,))
+        except BaseException as error:
+            self._settlement_failed(error)
+            raise
+        return JobBase._ended(self, applied[0])
+
     cpdef tuple _done_op(self, result):
         fields = {"result": result} if self._keep else NO_JOB_FIELDS
-        return "done", self._state.jobs, self.id, fields, (self._token, self._keep), None
+        return "done", self._state.jobs, self.id, fields, [self._token, self._keep], None
 
 
-def make_jobs(queue, list taken not None, token, double granted, Renewer renewer):
+cpdef list make_jobs(queue, list taken, token, double granted, Renewer renewer):
     cdef JobBase job
     cdef list jobs = []
     cdef Py_ssize_t i
@@ -79,13 +95,3 @@ def make_jobs(queue, list taken not None, token, double granted, Renewer renewer
             job.deadline = time_limit and <int64_t>(granted * 1e9) + time_limit
         jobs.append(job)
     return jobs
-
-
-def job_id(uint64_t random):
-    cdef char text[32]
-    cdef const char *digits = b"0123456789abcdef"
-    cdef uint64_t now = <uint64_t>clock_wall_ns()
-    cdef int i
-    for i in range(16):
-        text[15 - i], text[31 - i] = digits[now >> 4 * i & 15], digits[random >> 4 * i & 15]
-    return text[:32].decode("ascii")

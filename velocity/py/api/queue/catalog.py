@@ -7,6 +7,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from velocity._core.engine import QueueCalls
 from velocity._core.errors import (
     ConfigError,
     ConsistencyError,
@@ -15,7 +16,7 @@ from velocity._core.errors import (
     ReadOnlyError,
 )
 from velocity.py.api.queue.documents import INDEXES, SETTINGS
-from velocity.py.api.queue.queue import Queue
+from velocity.py.api.queue.queue import DirectQueue, Queue
 from velocity.py.api.queue.settings import checked_setting
 from velocity.py.api.queue.state import QueueState
 from velocity.py.config.settings import consistency_setting, flag_setting
@@ -47,6 +48,8 @@ def open_queue(
     most = checked_setting("max_attempts", max_attempts)
     level = None if consistency is None else consistency_setting("consistency", consistency)
     state = _state(db, name, level, flag_setting("create", create))
+    if model is None and isinstance(state.store, QueueCalls):
+        make = DirectQueue
     return make(state, db.collection(name), lease, most, keep)
 
 

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from typing import Any
 
 # RETURN is a release that keeps the job's position. Those before CANCEL require the claim's token.
 DONE, RETRY, FAIL, RELEASE, RETURN, EXTEND, RENEW, CANCEL, CANCEL_RUNNING, REVIVE = range(10)
 
-Targets = Sequence[Sequence[Any]]  # of each job: its id, the token, and fields to store or None
+# Of each job: its id, the token, and fields to store or None. A server's core declines tuples.
+Targets = list[list[Any]]

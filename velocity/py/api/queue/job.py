@@ -31,9 +31,6 @@ if TYPE_CHECKING:
     from velocity.py.api.queue.state import QueueState
 
 ERROR_MAX = 10_000  # characters of an exception's description, and of its traceback
-SHORT_ERROR_MAX = 200  # bytes of an error that fits into a full database
-# After these, a job is no longer renewed: its worker may keep the object without settling it again.
-OUTAGES = UnavailableError, StorageError, MemoryLimitError, QueryTimeoutError
 
 
 class Job(JobBase, Generic[Body]):
@@ -149,11 +146,11 @@ class Job(JobBase, Generic[Body]):
             error: An exception, whose description is stored with the job, or any storable value.
         """
         ns = UNSET if delay is defaults.DELAY else duration("delay", delay)
-        return self._end_with_error(RETRY, error, ns, 0)
+        return self._settle(RETRY, _error_fields(error), ns, 0)
 
     def _retry_with_backoff(self, error: Any, backoff: Seconds) -> bool:
         """`backoff` applies unless the queue has its own."""
-        return self._end_with_error(RETRY, error, UNSET, duration("backoff", backoff))
+        return self._settle(RETRY, _error_fields(error), UNSET, duration("backoff", backoff))
 
     def fail(self, error: Any = None) -> bool:
         """Make the job dead, without further attempts. `Queue.revive` makes it ready again.
@@ -161,15 +158,7 @@ class Job(JobBase, Generic[Body]):
         Args:
             error: An exception, whose description is stored with the job, or any storable value.
         """
-        return self._end_with_error(FAIL, error, 0, 0)
-
-    def _end_with_error(self, event: int, error: Any, delay: int, backoff: int) -> bool:
-        fields = _error_fields(error)
-        try:
-            return self._settle(event, fields, delay, backoff)
-        except MemoryLimitError:
-            short = str(fields["error"]).encode()[:SHORT_ERROR_MAX].decode(errors="ignore")
-        return self._settle(event, _error_fields(short), delay, backoff)
+        return self._settle(FAIL, _error_fields(error), 0, 0)
 
     def release(self, *, keep_position: bool = False) -> bool:
         """Make the job ready again, without counting this attempt.
@@ -190,20 +179,15 @@ class Job(JobBase, Generic[Body]):
         if self._lost is not None:
             return False
         granted = steady_clock()
-        if not self._state.settle(EXTEND, [(self.id, self._token, None)], length, 0)[0]:
+        if not self._state.settle(EXTEND, [[self.id, self._token, None]], length, 0)[0]:
             return self._ended(False)
         self._begin_lease(length, granted)
         return True
 
-    def _settle(self, event: int, fields: dict[str, Any] | None, ns: int, backoff: int) -> bool:
-        if self._lost is not None:
-            return False
-        try:
-            [held] = self._state.settle(event, [(self.id, self._token, fields)], ns, backoff)
-        except OUTAGES:
+    def _settlement_failed(self, error: BaseException | None) -> None:
+        """After an outage, a worker may keep this object without settling it again."""
+        if isinstance(error, (UnavailableError, StorageError, MemoryLimitError, QueryTimeoutError)):
             self._stop_renewal()
-            raise
-        return self._ended(held)
 
 
 def complete_all(state: QueueState, jobs: Sequence[Job], results: Sequence[Any]) -> list[bool]:
@@ -215,13 +199,13 @@ def complete_all(state: QueueState, jobs: Sequence[Job], results: Sequence[Any])
     done = [False] * len(jobs)
     for keep, claims in groups.items():
         targets = [
-            (*claim, {"result": results[at]} if keep else None) for claim, at in claims.items()
+            [*claim, {"result": results[at]} if keep else None] for claim, at in claims.items()
         ]
         try:
             applied = state.settle(DONE, targets, keep, 0)
-        except OUTAGES:
+        except Exception as error:
             for job in jobs:
-                job._stop_renewal()
+                job._settlement_failed(error)
             raise
         for at, held in zip(claims.values(), applied):
             done[at] = jobs[at]._ended(held)

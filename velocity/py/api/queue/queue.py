@@ -9,7 +9,7 @@ from datetime import datetime, tzinfo
 from threading import Event
 from typing import TYPE_CHECKING, Any, Generic, NoReturn, overload
 
-from velocity._core.engine import make_jobs
+from velocity._core.engine import QueueBase, make_jobs, new_job_id
 from velocity._core.errors import QueryError, SchemaError
 from velocity._core.limits import Limits
 from velocity._core.waiting import steady_clock
@@ -35,7 +35,7 @@ from velocity.py.api.queue.info import JobInfo
 from velocity.py.api.queue.job import Job, complete_all, job_of_receipt
 from velocity.py.api.queue.listener import Listener
 from velocity.py.api.queue.schedules import ScheduleInfo
-from velocity.py.api.queue.state import Backoff, QueueState, new_job_id
+from velocity.py.api.queue.state import Backoff, QueueState
 from velocity.py.api.queue.timer import keep_timer
 from velocity.py.api.queue.waits import FINAL, finished_jobs
 from velocity.py.api.queue.worker import ThreadWorker
@@ -128,7 +128,7 @@ class Queue(Generic[Body]):
         if replace and id is None:
             raise QueryError("replace=True requires an id")
         id = new_job_id() if id is None else own_id(id)
-        jobs = [(id, job_fields(body, topic, priority, key))]
+        jobs = [[id, job_fields(body, topic, priority, key)]]
         times, state = timing(delay, at, ttl), self._state
         if key is not None:
             state.require_rules("key", keys=True)
@@ -513,7 +513,7 @@ class Queue(Generic[Body]):
 
     def _control(self, event: int, id: str) -> bool:
         try:
-            return self._state.store.apply(event, [(checked_id(id), 0, None)], 0, 0)[0]
+            return self._state.store.apply(event, [[checked_id(id), 0, None]], 0, 0)[0]
         except SchemaError:  # no job can have this id
             return False
 
@@ -566,6 +566,10 @@ class Queue(Generic[Body]):
             after: The `cursor` of the last job of the previous page, which need not exist any more.
         """
         return listing.page(self._state.store, state, _in_topic(topic), limit, after)
+
+
+class DirectQueue(QueueBase, Queue[Any]):
+    """A queue of an embedded database."""
 
 
 def _optional(topic: str | None) -> str | None:

@@ -69,6 +69,6 @@ class Renewal:
         if self._has_failed:
             failed += held
         elif held:
-            store.end_leases(RETURN, [(id, token, None) for id, token in held])
+            store.end_leases(RETURN, [[id, token, None] for id, token in held])
         for id, token in failed:
-            store.end_leases(EXTEND, [(id, token, None)])
+            store.end_leases(EXTEND, [[id, token, None]])

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import os
-import random
 import time
 import weakref
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from velocity._core.engine import Renewer, after_fork, before_commit_wait, detect_fork, job_id
+from velocity._core.engine import Renewer, before_commit_wait, detect_fork, new_token
 from velocity._core.errors import (
     QueryTimeoutError,
     UnavailableError,
@@ -38,16 +37,6 @@ _STATES_AFTER = {
     events.RELEASE: ["ready"],
     events.RETURN: ["ready"],
 }
-
-_random = random.Random()  # unaffected by the program's seed
-after_fork(_random.seed)
-random_bits = _random.getrandbits
-
-
-def new_job_id() -> str:
-    """Return an id that sorts by the time of its creation. It is cheaper than a ULID."""
-    detect_fork()
-    return job_id(random_bits(64))
 
 
 class Backoff:
@@ -167,7 +156,7 @@ class QueueState:
     ) -> tuple[int, Taken]:
         """Return the token and the jobs."""
         store, worker, checks = self.store, self._worker, True
-        terms = topics, count, lease, max_attempts, (token := random_bits(63))
+        terms = topics, count, lease, max_attempts, (token := new_token())
         while True:
             try:
                 taken = store.take(*terms, False, worker, checks)

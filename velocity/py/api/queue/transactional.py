@@ -5,13 +5,13 @@ from __future__ import annotations
 import contextlib
 from typing import TYPE_CHECKING, Any
 
+from velocity._core.engine import new_job_id
 from velocity._core.errors import ConflictError, QueryError, VelocityError, lease_lost
 from velocity.py.api.attempts import Attempts
 from velocity.py.api.backend import NoQueueRulesError
 from velocity.py.api.queue.arguments import SECOND, job_fields, own_id, timing
-from velocity.py.api.queue.job import OUTAGES, Job, is_still_held
+from velocity.py.api.queue.job import Job, is_still_held
 from velocity.py.api.queue.queue import Queue
-from velocity.py.api.queue.state import new_job_id
 from velocity.py.api.queue.store import completion
 
 if TYPE_CHECKING:
@@ -107,8 +107,7 @@ def report_failure(jobs: dict[Job, Any], error: BaseException | None) -> None:
     """Update the jobs of a transaction that has ended with this error."""
     is_lost = isinstance(error, ConflictError) and error.code == "lease_lost"
     for job in jobs:
-        if isinstance(error, OUTAGES):
-            job._stop_renewal()
+        job._settlement_failed(error)
         with contextlib.suppress(VelocityError):  # must not replace the error
             if is_lost and (len(jobs) == 1 or not is_still_held(job)):
                 job._ended(False)
