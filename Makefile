@@ -171,21 +171,23 @@ replacing: build $(VENV)/.test build/porcupine
 procedures: build $(VENV)/.test
 	$(PYTEST) tests/cluster tests/procedures -m slow $(ARGS)
 
-# Upgrades a cluster from release 0.1.0 under load. Requires the git history.
-OLD_COMMIT := da95c57
-OLD := build/release-0.1.0
-upgrade: build $(VENV)/.test $(OLD)/.built
-	VELOCITY_OLD_PYTHON=$(CURDIR)/$(OLD)/.venv/bin/python \
-		$(PYTEST) tests/procedures/test_rolling_upgrade.py $(ARGS)
+# Upgrades a cluster from release 0.1.0 under load, and shares queues with 0.2.0. Requires the git
+# history.
+COMMIT_0.1.0 := da95c57
+COMMIT_0.2.0 := e8932e9
+upgrade: build $(VENV)/.test build/release-0.1.0/.built build/release-0.2.0/.built
+	VELOCITY_OLD_PYTHON=$(CURDIR)/build/release-0.1.0/.venv/bin/python \
+	VELOCITY_0_2_PYTHON=$(CURDIR)/build/release-0.2.0/.venv/bin/python \
+		$(PYTEST) tests/procedures/test_rolling_upgrade.py tests/procedures/test_old_queue_clients.py $(ARGS)
 
 # A debug build, because it compiles faster.
-$(OLD)/.built:
-	rm -rf $(OLD) && mkdir -p $(OLD)
-	git archive -o $(OLD)/source.tar $(OLD_COMMIT)
-	tar -xf $(OLD)/source.tar -C $(OLD)
-	$(PYTHON) -m venv $(OLD)/.venv
-	@echo "Compiling release 0.1.0; this takes a few minutes."
-	@$(call quietly,VELOCITY_DEBUG=1 $(OLD)/.venv/bin/python -m pip install "./$(OLD)[cluster]")
+build/release-%/.built:
+	rm -rf $(@D) && mkdir -p $(@D)
+	git archive -o $(@D)/source.tar $(COMMIT_$*)
+	tar -xf $(@D)/source.tar -C $(@D)
+	$(PYTHON) -m venv $(@D)/.venv
+	@echo "Compiling release $*; this takes a few minutes."
+	@$(call quietly,VELOCITY_DEBUG=1 $(@D)/.venv/bin/python -m pip install "./$(@D)[cluster]")
 	@touch $@
 
 # Runs fault-injection simulations of a cluster on all CPUs. See docs/internals/replication.md.

@@ -18,7 +18,7 @@ ROUNDS = 5
 @pytest.mark.parametrize("share", [False, True], ids=["embedded", "shared"])
 def test_workers_that_own_the_directory(tmp_path, share):
     url = f"velocity://{tmp_path}/data?share={share}&storage_mode=persistent"
-    with Workers(url, tmp_path, 3 if share else 1) as workers:
+    with Workers(url, tmp_path, 3 if share else 1, rules=True) as workers:
         for _ in range(ROUNDS):
             workers.wait_for_progress()
             workers.kill_some()
@@ -39,7 +39,7 @@ def test_workers_and_their_server(tmp_path):
     servers = []
     start_server()
     try:
-        with Workers(f"velocity://?socket={tmp_path}/s", tmp_path, 2) as workers:
+        with Workers(f"velocity://?socket={tmp_path}/s", tmp_path, 2, rules=True) as workers:
             for _ in range(ROUNDS // 2):
                 workers.wait_for_progress()
                 kill_server()

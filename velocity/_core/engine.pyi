@@ -1397,6 +1397,9 @@ class QueueCalls:
         checks_schedules: bool,
     ) -> list[Any] | None: ...
 
+class QueueStateBase:
+    """The attributes of a QueueState that the frequent calls read."""
+
 @final
 class JobWaiter:
     """One thread's waits for the jobs of a queue."""
@@ -1456,8 +1459,8 @@ class JobBase:
         """Record whether it was still held at its settlement, and return that."""
     def _settle(self, event: int, fields: Any, duration: int, backoff: int) -> bool:
         """Apply an event that ends the attempt. Calls `_settlement_failed` with any error."""
-    def _done_op(self, result: Any) -> Any:
-        """Return the operation of a commit that completes it."""
+    def _result_fields(self, result: Any) -> dict[str, Any]:
+        """Return the fields that its completion stores."""
 
 def make_jobs(
     queue: Any, taken: list[Any], token: int, granted: float, renewer: Renewer | None

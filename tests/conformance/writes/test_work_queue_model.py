@@ -5,116 +5,153 @@ tests/queues/test_kills.py does the same with processes and signals.
 
 from __future__ import annotations
 
+import itertools
 import random
 from collections import Counter
 from dataclasses import dataclass
 
 import pytest
 
-from support.queues import HOUR, counted
+from support.queues import HOUR, LARGE, counted
 from support.waiting import eventually
 
 pytestmark = pytest.mark.needs("atomic")
 
-STEPS, ATTEMPTS, INSTANT = 160, 2, 0.001
+STEPS, ATTEMPTS, INSTANT = 200, 2, 0.001
 TOPICS = ["a", "b", "c"]
+WAITING = "ready", "delayed"
 
 
 @dataclass
 class Expected:
+    """`state` does not depend on the key. `position` and `sequence` are ticks of the model."""
+
+    body: list
     topic: str
     priority: int
+    key: str | None
     state: str
+    position: int
+    sequence: int
     attempts: int = 0
     receipt: str = ""
+    cancelled: bool = False
+    next: Expected | None = None
 
 
 class Run:
-    """`jobs` is the model. Its order is that in which the jobs last changed their state."""
+    """`jobs`, `paused` and `key_limit` are the model."""
 
-    def __init__(self, store, seed):
-        self.store, self.random = store, random.Random(seed)
+    def __init__(self, store, seed, rules):
+        self.store, self.random, self.rules = store, random.Random(seed), rules
         self.jobs, self.receipts, self.fences = {}, [], Counter()
+        self.paused, self.key_limit, self.ticks = set(), 1, itertools.count()
         self.attach(store.open())
 
     def attach(self, db):
         self.db, self.queue = db, db.queue("jobs", lease=HOUR, max_attempts=ATTEMPTS)
 
-    def move(self, id, state):
-        self.jobs[id] = job = self.jobs.pop(id)
-        job.state = state
-
     def some_id(self):
         return f"j{self.random.randrange(24)}"
 
+    def uses_rule(self, share):
+        return self.rules and self.random.random() < share
+
     def put(self):
         id, topic, priority = self.some_id(), self.random.choice(TOPICS), self.random.randrange(3)
-        delay = self.random.choice([None, None, None, INSTANT, HOUR])
-        options = {"id": id, "topic": topic, "priority": priority, "delay": delay}
-        if self.random.random() < 0.25:
+        key, replace = (
+            self.random.choice("xyz") if self.uses_rule(0.5) else None,
+            self.uses_rule(0.3),
+        )
+        delay = self.random.choice([None] * 5 + [HOUR, None if key or replace else INSTANT])
+        body = [tick := next(self.ticks), LARGE if self.uses_rule(0.1) else ""]
+        options = {"id": id, "topic": topic, "priority": priority, "delay": delay, "key": key}
+        if not replace and self.random.random() < 0.25:
             with self.db.transaction() as tx:
-                result = tx.enqueue(self.queue, id, **options)
+                result = tx.enqueue(self.queue, body, **options)
         else:
-            result = self.queue.put(id, **options)
-        assert result == (None if id in self.jobs else id)
-        if result:
-            self.jobs[id] = Expected(topic, priority, "delayed" if delay == HOUR else "ready")
-            eventually(lambda: self.queue.get(id).state == self.jobs[id].state, every=INSTANT)
+            result = self.queue.put(body, **options, replace=replace)
+        assert result == (None if id in self.jobs and not replace else id)
+        new = Expected(body, topic, priority, key, WAITING[delay == HOUR], tick, tick)
+        if result and id in self.jobs and self.jobs[id].state == "held":
+            self.jobs[id].next = new
+        elif result:
+            self.jobs[id] = new
+            if delay == INSTANT:
+                eventually(lambda: self.queue.get(id).state == "ready", every=INSTANT)
+
+    def may_start(self, job):
+        if job.state != "ready" or self.paused & {None, job.topic}:
+            return False
+        if job.key is None or job.attempts:
+            return True
+        same = [each for each in self.jobs.values() if each.key == job.key and each.state != "dead"]
+        line = [each.sequence for each in same if not each.attempts]
+        return len(same) - len(line) < self.key_limit and job.sequence == min(line)
+
+    def next_job(self, topics):
+        ready = [
+            job
+            for job in self.jobs.values()
+            if self.may_start(job) and job.topic in (topics or TOPICS)
+        ]
+        return min(ready, key=lambda job: (-job.priority, job.position), default=None)
 
     def claim(self):
-        count, topics = (
-            self.random.randint(1, 3),
-            self.random.sample(TOPICS, self.random.randrange(3)),
-        )
-        ready = [
-            id
-            for id, job in self.jobs.items()
-            if job.state == "ready" and (job.topic in topics or not topics)
-        ]
+        count = self.random.randint(1, 3)
+        topics = self.random.sample(TOPICS, self.random.randrange(3))
         claimed = self.queue.claim_many(count, topics or None)
-        assert [job.body for job in claimed] == sorted(
-            ready, key=lambda id: -self.jobs[id].priority
-        )[:count]
         for job in claimed:
-            expected = self.jobs[job.id]
+            expected = self.next_job(topics)
+            assert expected is self.jobs[job.id] and job.body == expected.body
             expected.state, expected.receipt = "held", job.receipt
             expected.attempts += 1
             assert job.attempts == expected.attempts and job.fence > self.fences[job.id]
             self.fences[job.id] = job.fence
             self.receipts.append(job.receipt)
+        assert len(claimed) == count or self.next_job(topics) is None
 
     def settle(self):
         if not self.receipts:
             return
-        receipt = self.random.choice(self.receipts[-5:])
-        job, verb = (
-            self.queue.job(receipt),
-            self.random.choice(["done", "retry", "fail", "release", "die"]),
-        )
-        expected = self.jobs.get(job.id)
-        held = expected is not None and (expected.state, expected.receipt) == ("held", receipt)
-        assert job.lost is not held
+        current = [job.receipt for job in self.jobs.values() if job.state == "held"]
+        job = self.queue.job(receipt := self.random.choice(self.receipts[-2:] + current))
+        assert job.lost is not (held := receipt in current)
         job._lost = None  # so that the database decides
-        assert (job.extend(INSTANT) if verb == "die" else getattr(job, verb)()) is held
-        if not held:
-            return
-        if verb == "done":
-            del self.jobs[job.id]
-            return
-        expected.attempts -= verb == "release"
-        self.move(job.id, "dead" if verb == "fail" or expected.attempts >= ATTEMPTS else "ready")
-        eventually(lambda: self.queue.get(job.id).state == expected.state, every=INSTANT)
+        ends = {
+            **{verb: getattr(job, verb) for verb in ("done", "retry", "fail", "release")},
+            "shut down": lambda: job.release(keep_position=True),
+            "die": lambda: job.extend(INSTANT),
+        }
+        assert ends[verb := self.random.choice(list(ends))]() is held
+        if held:
+            self.end_attempt(job.id, verb)
+            eventually(
+                lambda: getattr(self.queue.get(job.id), "state", "") != "held", every=INSTANT
+            )
+
+    def end_attempt(self, id, verb):
+        job = self.jobs.pop(id)
+        if job.next:
+            self.jobs[id] = job.next
+        elif verb != "done" and not job.cancelled:
+            self.jobs[id] = job
+            job.attempts -= verb in ("release", "shut down")
+            job.state = "dead" if verb == "fail" or job.attempts >= ATTEMPTS else "ready"
+            if verb in ("retry", "release"):
+                job.position = next(self.ticks)
 
     def administer(self):
         id, topic = self.some_id(), self.random.choice(TOPICS)
-        state = self.jobs[id].state if id in self.jobs else None
+        state = (job := self.jobs.get(id)) and job.state
         if (choice := self.random.random()) < 0.1:
             purged = [
-                id
-                for id, job in self.jobs.items()
-                if job.topic == topic and job.state in ("ready", "delayed")
+                id for id, job in self.jobs.items() if job.topic == topic and job.state in WAITING
             ]
             assert self.queue.purge(topic) == len([self.jobs.pop(id) for id in purged])
+        elif state == "held" and self.uses_rule(0.7):
+            assert self.queue.cancel(id, running=True)
+            job.cancelled, job.next = True, None
         elif choice < 0.5:
             assert self.queue.cancel(id) is (state not in (None, "held"))
             if state not in (None, "held"):
@@ -122,23 +159,39 @@ class Run:
         else:
             assert self.queue.revive(id) is (state == "dead")
             if state == "dead":
-                self.jobs[id].attempts = 0
-                self.move(id, "ready")
+                job.state, job.attempts = "ready", 0
+                job.position = job.sequence = next(self.ticks)
+
+    def change_rules(self):
+        if self.paused:
+            self.queue.resume(self.paused.pop())
+        elif self.random.random() < 0.5:
+            self.paused.add(topic := self.random.choice([None, *TOPICS]))
+            self.queue.pause(topic)
+        else:
+            self.key_limit = self.random.randint(1, 3)
+            self.queue.configure(key_limit=self.key_limit)
 
     def check_counts(self):
         topic = self.random.choice([None, *TOPICS])
-        states = (job.state for job in self.jobs.values() if topic in (None, job.topic))
-        assert counted(self.queue, topic) == Counter(states)
+        expected = Counter(job.state for job in self.jobs.values() if topic in (None, job.topic))
+        found = Counter(counted(self.queue, topic))
+        for counts in (expected, found) if self.rules else ():  # a blocked job counts as delayed
+            counts["ready"] += counts.pop("delayed", 0)
+        assert found == expected
 
 
 @pytest.mark.parametrize("seed", [1, 2], indirect=True)
+@pytest.mark.parametrize(
+    "rules", [False, pytest.param(True, marks=pytest.mark.needs("queue_rules"))]
+)
 @pytest.mark.needs("space")
-def test_random_calls_agree_with_the_model(store, seed):
-    run = Run(store, seed)
+def test_random_calls_agree_with_the_model(store, seed, rules):
+    run = Run(store, seed, rules)
     restart_at = run.random.randrange(STEPS // 4, STEPS)
-    steps = [run.put, run.claim, run.settle, run.administer, run.check_counts]
-    for number, step in enumerate(run.random.choices(steps, [5, 3, 6, 2, 1], k=STEPS)):
+    steps = [run.put, run.claim, run.settle, run.administer, run.check_counts, run.change_rules]
+    for number, step in enumerate(run.random.choices(steps, [5, 4, 5, 2, 1, rules], k=STEPS)):
         if number == restart_at and store.durable:
             run.attach(store.reopen())
         step()
-    assert sorted(run.queue.jobs) == sorted(run.jobs) and len(run.receipts) > 10
+    assert sorted(job.id for job in run.queue.list()) == sorted(run.jobs) and len(run.receipts) > 10

@@ -87,8 +87,10 @@ vel_status queue_read(vel_queue *q, uint64_t hash, job_test test, const void *co
     index_read read = {.hash = hash};
     const vel_record *r = &out->record;
     out->bytes.size = 0;
-    vel_status status =
-        engine_read_hashes(q->e, q->c, &read, 1, q->mode, true, &out->bytes, q->error);
+    call_mode cached = q->mode == MODE_BLOCKING ? MODE_NONBLOCK : q->mode;
+    vel_status status = engine_read_hashes(q->e, q->c, &read, 1, cached, true, &out->bytes, q->error);
+    if ((out->was_cold = status == VEL_BUSY && q->mode == MODE_BLOCKING))
+        status = engine_read_hashes(q->e, q->c, &read, 1, q->mode, true, &out->bytes, q->error);
     for (size_t at = read.at; !status && read.count--; at += vel_align8(r->size)) {
         record_read(out->bytes.data + at, &out->record);
         job_view_open(&out->view, &q->c->queue->names, q->c->names, r->body, r->body_size);

@@ -31,6 +31,7 @@ typedef struct {
     vel_buffer bytes;
     vel_record record;
     job_view view;
+    bool was_cold;
     uint8_t few[1024];
 } found_job;
 

@@ -31,10 +31,9 @@ static vel_status changed_fields(const job_change *x, vel_buffer *out) {
                         : buffer_append(out, x->fields, x->size);
 }
 
-/* Append a body with those fields of a job that its put has. */
+/* Append a body with the fields that the caller of a put has given. */
 static vel_status put_fields(const job_view *job, vel_buffer *out) {
-    static const job_field kept[] = {JOB_TOPIC, JOB_PRIORITY, JOB_ATTEMPTS, JOB_BODY, JOB_KEY,
-                                     JOB_SEQUENCE};
+    static const job_field kept[] = {JOB_TOPIC, JOB_PRIORITY, JOB_ATTEMPTS, JOB_BODY, JOB_KEY};
     vel_fields it;
     vel_field f;
     size_t count_at = out->size;
@@ -258,6 +257,8 @@ static void strip_if_tight(job_change *x, const job_view *job) {
     if (!x->is_tight || job_int(job, JOB_CLAIMS) > 1) return;
     x->kind = CHANGE_PUT;
     x->stripped = job;
+    /* Its offset in its batch is shorter, which pays for the longer header of a changed record. */
+    set_int(x, JOB_SEQUENCE, max_of(job_int(job, JOB_SEQUENCE) - position_of(job), 0));
 }
 
 void job_promote(job_change *x, const job_view *job, int64_t due) {

@@ -17,6 +17,7 @@ import resource
 import sys
 import threading
 import time
+from queue import SimpleQueue
 from typing import Any
 
 from velocity._core.errors import ConflictError
@@ -36,7 +37,7 @@ class Executor(threading.Thread):
     """Claims and finishes one job after another, until none is ready."""
 
     def __init__(
-        self, db: VelocityDB, queue: Queue, name: str, finishes: threading.Semaphore | None
+        self, db: VelocityDB, queue: Queue, name: str, finishes: SimpleQueue[None] | None
     ) -> None:
         # A daemon thread, so that a blocked executor cannot prevent exit if the parent is gone.
         super().__init__(name=name, daemon=True)
@@ -62,7 +63,7 @@ class Executor(threading.Thread):
     def finish(self, job: Job) -> None:
         """Record the job's run and complete the job, or do neither if its lease has expired."""
         if self._may_finish is not None:
-            self._may_finish.acquire()
+            self._may_finish.get()
         start = time.perf_counter_ns()
         try:
             with self._db.transaction() as tx:
@@ -72,11 +73,19 @@ class Executor(threading.Thread):
         except ConflictError:
             self.lost += 1
             if self._may_finish is not None:
-                self._may_finish.release()
+                self._may_finish.put(None)
             return
         self.finishes.add(time.perf_counter_ns() - start)
         self.done += 1
         self.requeued += job.attempts > 1
+
+
+def _permits(count: int) -> SimpleQueue[None]:
+    """A Semaphore is written in Python, and would cost as much as a claim."""
+    permits: SimpleQueue[None] = SimpleQueue()
+    for _ in range(count):
+        permits.put(None)
+    return permits
 
 
 class Worker:
@@ -86,7 +95,7 @@ class Worker:
         self._db = VelocityDB(Config(directory, storage_mode=StorageMode(mode)))
         self._queue = self._db.queue("jobs", lease=LEASE, max_attempts=None, keep=None)
         self._seconds = 0.0  # of work, without the wait for abandoned jobs
-        may_finish = None if finishes is None else threading.Semaphore(finishes)
+        may_finish = None if finishes is None else _permits(finishes)
         self._executors = [
             Executor(self._db, self._queue, f"worker{number}-{position}", may_finish)
             for position in range(1, threads + 1)

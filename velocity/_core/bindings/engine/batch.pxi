@@ -178,8 +178,8 @@ cdef class _Batch:
         elif kind == "check":
             w = self.add(c, id, WRITE_CHECK, REQUIRE_NONE, None, None)
         elif kind == "done" and not c.e.options.deterministic:
-            w = self.add(c, id, WRITE_DONE, REQUIRE_NONE, fields, None)
-            w.expected_stamp, w.expected_version = ttl
+            token, keep = ttl
+            return self.add_done(c, id, fields, token, keep)
         elif kind in IF_PRESENT and expected:
             self.add_op(IF_PRESENT[kind], c, id, fields, ttl, expected)
             (<vel_write *>self.writes.data)[self.count() - 1].require = REQUIRE_PRESENT_OR_SKIP
@@ -189,6 +189,12 @@ cdef class _Batch:
         if expected is not None:
             w.flags |= WRITE_IF_STAMP
             w.expected_stamp = expected
+        return 0
+
+    cdef int add_done(self, CollectionBase c, object id, object fields, int64_t token,
+                      int64_t keep) except -1:
+        cdef vel_write *w = self.add(c, id, WRITE_DONE, REQUIRE_NONE, fields, None)
+        w.expected_stamp, w.expected_version = token, keep
         return 0
 
     cdef int add_ops(self, ops) except -1:

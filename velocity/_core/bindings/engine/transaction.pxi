@@ -289,6 +289,7 @@ cdef class TransactionBase:
         cdef vel_write writes[TRANSACTION_STEPS_MAX]
         cdef uint8_t bodies[DRAFT_STACK_BYTES]
         cdef _Step first, step
+        cdef JobBase job
         cdef vel_write *w
         with cython.critical_section(self):
             if self._ended or self._tables is not None:
@@ -317,8 +318,8 @@ cdef class TransactionBase:
         try:
             if self._completed is not None:
                 for job, result in self._completed.items():
-                    kind, jobs, id, fields, terms, _ = JobBase._done_op(job, result)
-                    batch.add_op(kind, jobs, id, fields, terms, None)
+                    fields = JobBase._result_fields(job, result)
+                    batch.add_done(job._state.jobs, job.id, fields, job._token, job._keep)
             batch.run()
         except BaseException as error:
             self._commit_failed(error)

@@ -1,5 +1,7 @@
 # The writes of a job queue in this process (queue/events.h, queue/claim.h). Included by engine.pyx.
 
+from cpython.list cimport PyList_New, PyList_SET_ITEM
+
 cdef extern from "queue/events.h" nogil:
     enum:
         UNSET, WORKER_SIZE_MAX
@@ -38,7 +40,7 @@ cdef extern from "queue/claim.h" nogil:
         job_topics topics
         int64_t count
         job_claim claim
-        c_bool checks_schedules
+        c_bool checks_schedules, for_message
     vel_status jobs_claim(vel_queue *q, const claim_options *options, vel_buffer *out)
 
 cdef extern from "db/calls.h" nogil:
@@ -124,10 +126,13 @@ cdef object decode_lists(span value, vel_names *names, int levels):
     cdef span item
     if not levels or not read_list(value, &rest):
         return value_decode(value.at, value.end, names)
-    cdef list items = [None] * rest.left
+    cdef list items = PyList_New(rest.left)
+    cdef Py_ssize_t i
     for i in range(rest.left):
         read_element(&rest, &item)
-        items[i] = decode_lists(item, names, levels - 1)
+        decoded = decode_lists(item, names, levels - 1)
+        Py_INCREF(decoded)
+        PyList_SET_ITEM(items, i, decoded)
     return items
 
 
@@ -214,7 +219,7 @@ cdef class QueueCalls:
         cdef Py_ssize_t size = 0
         cdef CollectionBase c = self.jobs
         c._check_nowait(True)
-        memset(&o, 0, sizeof(o))
+        o.for_message = False
         if worker:
             o.claim.worker.at = <const uint8_t *>id_bytes(worker, &size)
         if size > WORKER_SIZE_MAX:
@@ -238,8 +243,17 @@ cdef class QueueCalls:
             buffer_free(&out)
 
 
-cdef QueueCalls calls_of(object state):
-    """Return the store of a QueueState if it is open and in this process, or else None."""
-    handle_fork()
-    store = state._store
-    return store if isinstance(store, QueueCalls) else None
+cdef class QueueStateBase:
+    """The attributes of a QueueState that the frequent calls read."""
+
+    cdef public object jobs, _store
+    cdef public Renewer _renewer
+    cdef public str _worker
+    cdef public set listeners
+
+    @cython.final
+    cdef QueueCalls calls(self):
+        """Return the store if it is open and in this process, or else None."""
+        handle_fork()
+        with cython.critical_section(self):
+            return self._store if isinstance(self._store, QueueCalls) else None

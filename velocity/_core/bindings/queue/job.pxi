@@ -8,7 +8,8 @@ cdef class JobBase:
     cdef public object id, topic, body, priority, attempts, fence, key, _lost
     cdef public bint _is_enlisted
     cdef public long _pid
-    cdef readonly object _queue, _state, _token, _keep
+    cdef readonly object _queue, _token, _keep
+    cdef readonly QueueStateBase _state
     cdef readonly Renewer _renewer
     cdef readonly int64_t _length
     cdef int64_t deadline  # of clock_steady_ns, for the time limit; 0: none
@@ -23,7 +24,7 @@ cdef class JobBase:
     cdef bint is_in(self, dict handles) except -1:
         """Whether its collection is one of a database's cached handles."""
         jobs = self._state.jobs
-        return handles.get(jobs.name) is jobs
+        return isinstance(jobs, CollectionBase) and handles.get((<CollectionBase>jobs).name) is jobs
 
     cpdef _begin_lease(self, int64_t length, double granted):
         cdef Lease before, lease = Lease.__new__(Lease)
@@ -58,7 +59,7 @@ cdef class JobBase:
     def _settle(self, int event, fields, int64_t duration, int64_t backoff):
         if self._lost is not None:
             return False
-        cdef QueueCalls calls = calls_of(self._state)
+        cdef QueueCalls calls = self._state.calls()
         target = [self.id, self._token, fields]
         try:
             if calls is None:
@@ -71,20 +72,23 @@ cdef class JobBase:
             raise
         return JobBase._ended(self, applied[0])
 
-    cpdef tuple _done_op(self, result):
-        fields = {"result": result} if self._keep else NO_JOB_FIELDS
-        return "done", self._state.jobs, self.id, fields, [self._token, self._keep], None
+    cpdef _result_fields(self, result):
+        return {"result": result} if self._keep else NO_JOB_FIELDS
 
 
-cpdef list make_jobs(queue, list taken, token, double granted, Renewer renewer):
+def make_jobs(queue, list taken not None, token, double granted, Renewer renewer):
+    return new_jobs(queue._job_class, queue, queue._state, queue._keep, taken, token, granted,
+                    renewer)
+
+
+cdef list new_jobs(type kind, queue, QueueStateBase state, keep, list taken, token, double granted,
+                   Renewer renewer):
     cdef JobBase job
     cdef list jobs = []
     cdef Py_ssize_t i
     if len(taken) <= 3:
         return jobs
     cdef int64_t length = taken[0], time_limit = taken[1]
-    cdef type kind = queue._job_class
-    state, keep = queue._state, queue._keep
     for i in range(3, len(taken)):
         job = (<constructible *>kind).tp_new(<constructible *>kind, (), NULL)
         job.id, job.topic, job.body, job.priority, job.attempts, job.fence, job.key = taken[i]

@@ -3,6 +3,8 @@
 # It is mixed into py/api/queue/queue.py's Queue. Each method passes arguments that need no
 # conversion straight to QueueCalls, and otherwise calls the inherited one.
 
+from cpython.long cimport PyLong_AsLongLongAndOverflow
+
 DEF TOPIC_SIZE_MAX = 255
 
 cdef extern from "Python.h":
@@ -48,32 +50,45 @@ cdef inline bint is_plain_topic(object topic) except -1:
     return type(topic) is str and is_compact_ascii(topic) and 0 < len(<str>topic) <= TOPIC_SIZE_MAX
 
 
+cdef inline bint fits_int64(object number) except -1:
+    cdef int overflow = True
+    if type(number) is int:
+        PyLong_AsLongLongAndOverflow(number, &overflow)
+    return not overflow
+
+
 cdef class QueueBase:
+    cdef public QueueStateBase _state
+    cdef public object _lease, _max_attempts, _keep
+
     def put(self, body, *, topic="default", priority=0, delay=None, at=None, id=None, ttl=None,
             key=None, replace=False):
-        cdef QueueCalls calls = calls_of(self._state)
-        if (calls is None or not (delay is at is id is ttl is key is None) or replace is not False
-                or not is_plain_topic(topic) or type(priority) is not int
-                or not -1000000 <= priority <= 1000000):
+        cdef QueueCalls calls = self._state.calls()
+        if not (calls is not None and delay is None and at is None and id is None and ttl is None
+                and key is None and replace is False and is_plain_topic(topic)
+                and fits_int64(priority)):
             return super(QueueBase, self).put(body, topic=topic, priority=priority, delay=delay,
                                               at=at, id=id, ttl=ttl, key=key, replace=replace)
-        id, fields = new_job_id(), {"topic": topic, "priority": priority, "attempts": 0, "body": body}
+        id = new_job_id()
+        fields = {"topic": topic, "priority": priority, "attempts": 0, "body": body}
         return id if calls.apply_event(job_event(EVENT_PUT, 0, 0, 0, 0), ((id, fields),)) else None
 
     def claim(self, topics=None, *, wait=0, lease=None, renew=True):
         cdef double granted
         cdef int64_t token
-        state = self._state
-        cdef QueueCalls calls = calls_of(state)
+        cdef QueueStateBase state = self._state
+        cdef QueueCalls calls = state.calls()
+        with cython.critical_section(state):
+            renewer = state._renewer
         if (calls is not None and lease is None and (topics is None or is_plain_topic(topics))
                 and (wait is None or (type(wait) is int or type(wait) is float) and wait >= 0)
-                and renew is True and (renewer := state._renewer) is not None
-                and not state.listeners):
+                and renew is True and renewer is not None and not state.listeners):
             granted, token = clock_steady_ns() / 1e9, new_token()
             taken = calls.take_new(() if topics is None else (topics,), 1, self._lease,
                                    self._max_attempts, token, state._worker, True)
-            if taken is not None and (jobs := make_jobs(self, taken, token, granted, renewer)):
-                return jobs[0]
+            if taken is not None and len(taken) > 3:
+                return new_jobs(self._job_class, self, state, self._keep, taken, token, granted,
+                                renewer)[0]
             if taken is not None and wait == 0:
                 return None
         return super(QueueBase, self).claim(topics, wait=wait, lease=lease, renew=renew)

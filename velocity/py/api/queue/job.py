@@ -198,9 +198,7 @@ def complete_all(state: QueueState, jobs: Sequence[Job], results: Sequence[Any])
             groups.setdefault(job._keep, {}).setdefault((job.id, job._token), at)
     done = [False] * len(jobs)
     for keep, claims in groups.items():
-        targets = [
-            [*claim, {"result": results[at]} if keep else None] for claim, at in claims.items()
-        ]
+        targets = [[*claim, jobs[at]._result_fields(results[at])] for claim, at in claims.items()]
         try:
             applied = state.settle(DONE, targets, keep, 0)
         except Exception as error:

@@ -8,7 +8,13 @@ import weakref
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from velocity._core.engine import Renewer, before_commit_wait, detect_fork, new_token
+from velocity._core.engine import (
+    QueueStateBase,
+    Renewer,
+    before_commit_wait,
+    detect_fork,
+    new_token,
+)
 from velocity._core.errors import (
     QueryTimeoutError,
     UnavailableError,
@@ -55,7 +61,7 @@ class Backoff:
         self._last = time.monotonic()
 
 
-class QueueState:
+class QueueState(QueueStateBase):
     """Thread-safe. It refers to its database weakly, and its threads end when it is freed."""
 
     def __init__(self, db: Any, jobs: Collection) -> None:

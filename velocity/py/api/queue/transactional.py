@@ -93,7 +93,7 @@ def commit(tx: Transaction, ops: list[Op], results: dict[Job, Any]) -> list[int]
     """Apply the operations together with the completion of jobs."""
     versions = None
     if all(job._state.store.has_rules for job in results):
-        done = [_in(tx, job._done_op(result)) for job, result in results.items()]
+        done = [_done_op(tx, job, result) for job, result in results.items()]
         with contextlib.suppress(NoQueueRulesError):
             versions = tx._apply_validated([*ops, *done, *tx._successors.values()])
     if versions is None:
@@ -113,8 +113,10 @@ def report_failure(jobs: dict[Job, Any], error: BaseException | None) -> None:
                 job._ended(False)
 
 
-def _in(tx: Transaction, op: Op) -> Op:
-    return op[0], tx._handle(op[1].name), *op[2:]
+def _done_op(tx: Transaction, job: Job, result: Any) -> Any:
+    """Return an operation that only the core knows, and so is not an Op of every backend."""
+    jobs, terms = tx._handle(job._queue.name), [job._token, job._keep]
+    return "done", jobs, job.id, job._result_fields(result), terms, None
 
 
 def _commit_conditionally(tx: Transaction, ops: list[Op], results: dict[Job, Any]) -> list[int]:
@@ -140,8 +142,8 @@ def _completions(tx: Transaction, results: dict[Job, Any]) -> list[Op]:
         store = queue._state.store
         documents, now = store.jobs.get_many([job.id for job in jobs]), store.time()
         for job, document in zip(jobs, documents):
-            change = completion({"result": results[job]}, job._keep)
+            change = completion(job._result_fields(results[job]), job._keep)
             if (op := store.change_op(document, now, job._token, *change)) is None:
                 raise lease_lost(queue.name, job.id)
-            ops.append(_in(tx, op))
+            ops.append((op[0], tx._handle(queue.name), *op[2:]))
     return ops

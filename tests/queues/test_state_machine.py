@@ -1,0 +1,137 @@
+"""The queue of the core: its results depend only on the calls and their times, and each call does a
+bounded amount of work."""
+
+from __future__ import annotations
+
+import random
+
+import pytest
+
+import velocity
+from support.clocks import await_renewal, engines_ahead
+from support.queues import HOUR, LARGE, bodies, counted
+from support.waiting import DEADLINE
+from velocity._core.engine import set_fixed_time
+from velocity.py.api.queue import events
+from velocity.py.api.queue.arguments import SECOND, UNSET, job_fields
+
+BACKLOG = 5000
+
+
+@pytest.fixture
+def queue():
+    with velocity.open() as db:
+        yield db.queue("jobs", lease=HOUR)
+
+
+def history(db, seed):
+    """The results of random calls at fixed times, and the documents afterwards."""
+    rng, queue, now, results, claims = (
+        random.Random(seed),
+        db.queue("jobs"),
+        4 * 10**18,
+        [],
+        [["", 0]],
+    )
+    queue.configure(lease=4, backoff=1, time_limit=6, max_attempts=3, key_limit=2)
+    queue.put_many([], key="k")
+    store = queue._state.store
+    try:
+        for token in range(1500):
+            set_fixed_time(now := now + rng.randrange(1, SECOND))
+            if (choice := rng.random()) < 0.3:
+                fields = job_fields(rng.choice([token, LARGE]), "t", 0, rng.choice([None, *"ab"]))
+                job = [str(rng.randrange(40)), fields]
+                results.append(store.put([job], rng.randrange(2) * SECOND, 0, 0, choice < 0.1))
+            elif choice < 0.6 or len(claims) < 4:
+                results.append(store.take([], 2, UNSET, UNSET, token, False, "worker", True))
+                claims += [[job[0], token] for job in results[-1][3:]]
+            else:
+                event, job = rng.randint(0, events.REVIVE), [*rng.choice(claims[-3:]), None]
+                duration = {events.RETRY: UNSET, events.DONE: 0}.get(event, 4 * SECOND)
+                results.append(store.apply(event, [job], duration, 0))
+        return results, {job.id: job.to_dict() for job in queue.jobs.scan()}
+    finally:
+        set_fixed_time(0)
+
+
+@pytest.mark.parametrize("seed", [1], indirect=True)
+def test_the_same_calls_at_the_same_times_have_the_same_results(seed):
+    with velocity.open() as one, velocity.open() as other:
+        results, documents = history(one, seed)
+        assert (results, documents) == history(other, seed) and results.count([True]) > 100
+
+
+@pytest.mark.parametrize("state", ["delayed", "held"])
+def test_a_claim_finds_its_job_without_promoting_all_that_are_due(queue, state):
+    delay = HOUR if state == "delayed" else 0
+    queue.put_many(range(BACKLOG), topic="mailing", delay=delay)
+    held = queue.claim_many(BACKLOG, renew=False)
+    for body, priority in ("own topic", -1), ("urgent", 1):
+        queue.put(body, topic="other", priority=priority, delay=delay)
+    held += queue.claim_many(2, renew=False)
+    queue.put("not due", topic="other", priority=2, delay=3 * HOUR)
+    with engines_ahead(2 * HOUR):
+        before = queue.jobs.change_count
+        assert (queue.claim().body, queue.claim("other").body) == ("urgent", "own topic")
+        assert queue.jobs.change_count - before < 600
+        assert [job.body for job in queue.claim_many(BACKLOG)] == list(range(BACKLOG))
+
+
+def test_purge_removes_all_jobs_whose_leases_have_ended(queue):
+    queue.put_many(range(600))
+    queue.claim_many(600, renew=False)
+    with engines_ahead(2 * HOUR):
+        assert queue.purge() == 600 and not len(queue.jobs)
+
+
+def test_every_key_continues_after_more_deletes_than_the_queue_has_notes_for(queue):
+    keys = [f"{n:0255}" for n in range(BACKLOG)]
+    queue.jobs.delete_many([queue.put_many([0, key], key=key)[0] for key in keys])
+    assert sorted(queue.claim(wait=DEADLINE).body for _ in keys) == keys
+
+
+def test_renewals_do_not_write_the_body(tmp_path):
+    with velocity.open(tmp_path, storage_mode="persistent") as db:
+        queue = db.queue("jobs", lease=HOUR)
+        id = queue.put(bytes(5 << 20))
+        job = queue.claim()
+        version, due = queue.jobs[id].version, queue.get(id).due
+        for _ in range(3):
+            await_renewal(job)
+        assert queue.get(id).due > due and queue.jobs[id].version == version
+        assert job.done() and not len(queue.jobs)
+
+
+def test_done_many_is_one_write(tmp_path):
+    with velocity.open(tmp_path, storage_mode="persistent", sync_writes=True) as db:
+        queue = db.queue("jobs", lease=HOUR)
+        queue.put_many(range(100))
+        jobs, before = queue.claim_many(100), db.stats().sequence
+        assert all(queue.done_many(jobs)) and db.stats().sequence == before + 1
+
+
+def test_a_queue_works_after_bodies_have_used_all_name_numbers(queue):
+    assert queue.cancel(queue.put(dict.fromkeys(map(str, range(70_000)))))
+    queue.configure(time_limit=HOUR, keep=None)
+    first, _ = queue.put_many([LARGE, 2], key="k")
+    assert queue.claim().retry(error="no") and queue.claim().done("yes") and bodies(queue) == [2]
+    assert (queue.get(first).attempts, queue.get(first).result) == (2, "yes")
+
+
+def test_the_deepest_body_is_claimed_but_cannot_wait_as_a_replacement(queue):
+    body = 0
+    for _ in range(128):
+        body = [body]
+    queue.put(body, id="a")
+    job = queue.claim()
+    with pytest.raises(velocity.SchemaError):
+        queue.put(body, id="a", replace=True)
+    assert job.body == body and job.done() and counted(queue) == {}
+
+
+def test_clearing_the_collection_removes_its_rules(queue):
+    queue.pause()
+    assert queue.claim() is None
+    queue.jobs.clear()
+    assert queue.put(1) and bodies(queue) == [1]
