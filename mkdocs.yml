@@ -109,6 +109,7 @@ nav:
       - Applications:
           - guides/job-queue.md
           - guides/workers.md
+          - guides/queue-control.md
           - guides/recurring-jobs.md
           - guides/locks.md
           - guides/caching.md

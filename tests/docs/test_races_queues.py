@@ -64,6 +64,17 @@ def test_each_payment_is_made_once(example):
     assert example["emails"].counts()["ready"] == TOTAL and not counted(payments)
 
 
+@pytest.mark.races("docs/guides/queue-control.md#order-per-key")
+def test_the_jobs_of_a_key_never_overlap(example):
+    loop, tasks = example.prepare("while jobs"), example["tasks"]
+    tasks.purge()
+    tasks.configure(keep=None)
+    ids = tasks.put_many(ADDRESSES, key="ada")
+    assert sorted(example.race(loop, rounds=1)) == ADDRESSES
+    finished = [tasks.get(id).finished for id in ids]
+    assert finished == sorted(finished)
+
+
 @pytest.mark.races("docs/guides/job-queue.md#event-loops")
 def test_event_loops_get_each_job_once(example):
     queue = velocity.open("data", share=True).queue("jobs")

@@ -31,14 +31,13 @@ Metadata = dict[str, Any]
 _metadata_lock = native_lock()  # held for each read-modify-write
 
 
-def pack(metadata: Metadata) -> bytes:
+def pack(metadata: Metadata, version: int = FORMAT) -> bytes:
     """Encode metadata. Empty metadata has no bytes."""
     if not metadata:
         return b""
     codec = Codec()
     body = codec.encode(metadata)
     names = codec.export_names()
-    version = FORMAT_WITH_RULES if metadata.get(QUEUE_RULES) is True else FORMAT
     return bytes([version]) + len(names).to_bytes(4, "little") + names + body
 
 
@@ -79,4 +78,5 @@ def change_metadata(collection: CollectionBase, change: Callable[[Metadata], obj
     with _metadata_lock:
         metadata = read_metadata(collection)
         change(metadata)
-        collection._engine.set_metadata(collection, pack(metadata))
+        version = FORMAT_WITH_RULES if QUEUE_RULES in metadata else FORMAT
+        collection._engine.set_metadata(collection, pack(metadata, version))

@@ -11,6 +11,7 @@ from support.growth.counts import STREAM
 from support.growth.dataset import DAY, Dataset
 from velocity.py.api.methods import METHODS
 from velocity.py.api.queue.arguments import SECOND, job_fields
+from velocity.py.api.queue.events import DONE
 from velocity.py.client.pool import DedicatedConnection
 
 LEASE = DAY * SECOND
@@ -68,6 +69,17 @@ CASES = {
     ),
     "queue_claim": Atomic(
         lambda d: send(d, "queue_claim", d.queue.jobs, [], 1, LEASE, 0, d.n, False)
+    ),
+    "queue_take": Atomic(
+        lambda d: send(d, "queue_take", d.queue.jobs, [], 1, LEASE, 0, d.n, False, "w", True)[3]
+    ),
+    "queue_apply": Atomic(
+        lambda d: send(d, "queue_apply", d.queue.jobs, DONE, [[*d.prepared, None]], 0, 0)[0],
+        before=claim,
+    ),
+    "queue_enable": Atomic(
+        lambda d: send(d, "queue_enable", d.queue.jobs, "rule", False) is None,
+        needs=("atomic", "queue_rules"),
     ),
     "queue_change": Atomic(
         lambda d: send(d, "queue_change", d.queue.jobs, *d.prepared, {}, LEASE, 0), before=claim

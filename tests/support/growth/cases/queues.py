@@ -43,6 +43,15 @@ def schedule(d: Dataset) -> bool:
     return d.queue.schedule(d.new, "body", every=DAY) is None
 
 
+def pause(d: Dataset) -> bool:
+    d.cleanup.callback(d.queue.resume)
+    return d.queue.pause("default") is None
+
+
+def put_in_key(d: Dataset) -> list[str]:
+    return d.queue.put_many([1, 2], topic=d.new, key=d.new)
+
+
 def held_lock(d: Dataset) -> velocity.Lock:
     lock = d.db.lock(d.new, lease=DAY)
     assert lock.acquire(0, renew=False)
@@ -51,6 +60,7 @@ def held_lock(d: Dataset) -> velocity.Lock:
 
 Searching = partial(Atomic, indexed=True)
 OfSchedule = partial(Atomic, before=schedule, needs=("atomic", "queue_rules"))
+WithRules = partial(Atomic, before=pause, needs=("atomic", "queue_rules"), indexed=True)
 OfJob = partial(Atomic, before=claim)
 OfLock = partial(Atomic, before=held_lock)
 
@@ -68,6 +78,17 @@ CASES = {
     "Queue.claim two topics": Searching(lambda d: d.queue.claim([d.new, "default"], renew=False)),
     "Queue.claim nothing": Searching(lambda d: d.queue.claim([d.new]) is None),
     "Queue.claim_many": Searching(lambda d: len(d.queue.claim_many(3, renew=False)) == 3),
+    "Queue.claim paused": WithRules(claim, before=lambda d: pause(d) and put_in_new_topic(d)),
+    "Queue.claim key": WithRules(lambda d: d.queue.claim(d.new).done(), before=put_in_key),
+    "Queue.put key": WithRules(put_in_key, before=put_in_key),
+    "Queue.put replace": WithRules(lambda d: d.queue.put(1, id=d.new, replace=True)),
+    "Queue.done_many": OfJob(lambda d: all(d.queue.done_many([d.prepared]))),
+    "Queue.configure": WithRules(lambda d: d.queue.configure(backoff=d.n) is None),
+    "Queue.settings": Atomic(lambda d: "lease" not in d.queue.settings()),
+    "Queue.pause": WithRules(pause),
+    "Queue.resume": WithRules(lambda d: d.queue.resume("default") is None),
+    "Queue.paused": WithRules(lambda d: d.queue.paused("default")),
+    "Queue.paused_topics": WithRules(lambda d: d.queue.paused_topics()),
     "Queue.work": Searching(work_once),
     "Queue.schedule": OfSchedule(schedule),
     "Queue.schedules": OfSchedule(lambda d: d.queue.schedules(), indexed=True),
@@ -93,6 +114,7 @@ CASES = {
     "Queue.purge": Searching(lambda d: d.queue.purge(), LINEAR, destructive=True),
     "Queue.purge rare topic": Searching(lambda d: d.queue.purge(d.new), before=put_in_new_topic),
     "Job.lost": OfJob(lambda d: not d.prepared.lost),
+    "Job.cancelled": OfJob(lambda d: not d.prepared.cancelled),
     "Job.receipt": OfJob(lambda d: d.prepared.receipt),
     "Job.done": OfJob(lambda d: d.prepared.done()),
     "Job.retry": OfJob(lambda d: d.prepared.retry(DAY)),
