@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 
+from velocity._core.engine import new_token
 from velocity._core.errors import (
     ConflictError,
     MemoryLimitError,
@@ -11,7 +12,6 @@ from velocity._core.errors import (
     StorageError,
     UnavailableError,
 )
-from velocity.py.api.queue.state import random_bits
 
 logger = logging.getLogger("velocity")
 
@@ -41,7 +41,7 @@ class Outage:
         is_first, self._delay = not self._delay, min(2 * self._delay or DELAY_MIN, DELAY_MAX)
         if is_first:
             logger.warning("cannot %s, retrying: %s", self._action, error)
-        return self._delay * (1 - random_bits(8) / 512)
+        return self._delay * (1 - new_token() % 256 / 512)
 
     def end(self) -> None:
         if self._delay:

@@ -122,8 +122,8 @@ class QueueState(QueueStateBase):
     def release_leases(self) -> None:
         """Stop the renewals, and give up their leases."""
         detect_fork()
-        if self._stop_renewal is not None:
-            self._stop_renewal()
+        if self._stop_renewal is not None and (pending := self._stop_renewal.detach()):
+            pending[1]()  # the finalizer itself does nothing once the interpreter exits
 
     def require_rules(self, feature: str, keys: bool = False) -> None:
         """Call it before a rule is stored. Raises ConfigError if the backend has none."""

@@ -8,11 +8,12 @@ import time
 import weakref
 from collections.abc import Callable
 
+from velocity._core.engine import new_job_id
 from velocity._core.errors import DatabaseClosedError, NotFoundError, VelocityError
 from velocity._core.limits import Limits
 from velocity.py.api.queue.documents import RESERVED
 from velocity.py.api.queue.outages import Outage
-from velocity.py.api.queue.state import QueueState, new_job_id
+from velocity.py.api.queue.state import QueueState
 from velocity.py.runtime.threads import released_on_fork
 
 logger = logging.getLogger("velocity")
