@@ -219,6 +219,8 @@ class AsyncQueue(AsyncWrapper[Queue], Generic[Body]):
         runner = self._runner
         if (
             (topics is None or type(topics) is str)
+            and lease is None
+            and renew
             and (wait is None or ((type(wait) is int or type(wait) is float) and wait >= 0))
             and not (runner.writes_may_wait or runner.barriers or self._sync._state.listeners)
         ):
@@ -226,9 +228,9 @@ class AsyncQueue(AsyncWrapper[Queue], Generic[Body]):
             if runner.calls_left <= 0 and runner.must_yield():
                 await sleep(0)
             try:
-                if ready := without_commit_wait(self._sync._claim, 1, topics, 0, lease, renew):
+                if ready := without_commit_wait(self._sync.claim, topics):
                     job = _allocate(AsyncJob)
-                    job._sync, job._runner = ready[0], runner
+                    job._sync, job._runner = ready, runner
                     return job
             except WouldBlock:
                 pass
