@@ -153,7 +153,7 @@ async def _arguments(scene: Scene, subject: Any, name: str) -> tuple[Any, ...]:
         case aio.AsyncQueue(), "wait" | "revive":
             await (await subject.claim()).fail()
             return ("a",)
-        case aio.AsyncQueue(), "put" | "get" | "cancel":
+        case aio.AsyncQueue(), "put" | "get" | "cancel" | "unschedule":
             return ("a",)
         case aio.AsyncQueue(), "put_many":
             return (["body"],)
@@ -202,6 +202,10 @@ async def prepare(scene: Scene, kind: type, name: str) -> Callable[[], Any]:
     subject = await SUBJECTS[kind](scene)
     if name == "memoize":
         return subject.memoize(_constant, collection=scene.name)
+    if name == "schedule":
+        return lambda: subject.schedule("hourly", "body", every=3600)
+    if name == "work":
+        return lambda: _work_once(subject)
     arguments = await _arguments(scene, subject, name)
     if name == "__aenter__":
         return lambda: _enter_and_exit(subject)
@@ -226,6 +230,14 @@ async def finish(result: Any) -> None:
 async def _enter_and_exit(subject: Any) -> None:
     async with subject:
         pass
+
+
+async def _work_once(queue: aio.AsyncQueue) -> None:
+    async def handle(job: aio.AsyncJob) -> None:
+        stop.set()
+
+    stop = asyncio.Event()
+    await queue.work(handle, stop=stop, signals=False)
 
 
 async def _constant() -> int:
