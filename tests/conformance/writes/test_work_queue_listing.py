@@ -9,7 +9,8 @@ from collections import Counter
 import pytest
 
 import velocity
-from support.queues import HOUR, abandon, counted
+from support.queues import BRIEF, HOUR, abandon, counted
+from support.waiting import eventually
 from velocity.py.api.queue.documents import BLOCKED, RESERVED
 from velocity.py.api.queue.info import STATES, Place
 
@@ -59,6 +60,22 @@ def test_a_job_whose_last_lease_ended_is_listed_as_dead(queue, size):
     abandon(queue)
     assert [(job.id, job.error) for job in queue.list("dead")] == [(id, "the lease expired")]
     assert queue.list("held") == [] and counted(queue) == {"dead": 1}
+
+
+@pytest.mark.needs("queue_rules")
+def test_blocked_and_replaced_jobs(queue):
+    queue.pause("idle")
+    first, second = queue.put_many([1, 2], key="k")
+    assert [(job.id, job.key, job.blocked) for job in queue.list("delayed")] == [
+        (second, "k", True)
+    ]
+    assert queue.topics() == ["default"]
+    job = queue.claim(renew=False)
+    queue.put(3, id=first, topic="new", replace=True)
+    job.extend(BRIEF)
+    [listed] = eventually(lambda: queue.list("ready", "new"))
+    assert (listed.body, listed.attempts, listed.worker, listed.started) == (3, 0, None, None)
+    assert counted(queue, "new") == {"ready": 1}
 
 
 def test_a_cursor_outlasts_its_job(queue):

@@ -120,7 +120,7 @@ def promoted(job: Document, due: int, now: int) -> dict[str, Any] | None:
         fields["due"] = due
         if (changes := when_due(fields)) is None:
             return None
-        fields.update(changes)
+        fields = changes if fields.get("next") else fields | changes
     if fields["state"] == "delayed" and fields["due"] <= now:
         fields["state"] = "ready"
     return dict(fields)

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import heapq
 from collections.abc import Iterator, Mapping
+from itertools import groupby
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.document import Document
@@ -19,15 +21,21 @@ if TYPE_CHECKING:
 Filter = dict[str, Any]
 
 MERGED_MAX = 64  # topics whose ranges one query can merge in order
+WITHOUT_BODIES = ["-body", "-result", "-next.body"]
+REVERSED = ["priority", "-due", "-sequence", "-_id"]
 
 
 def topics(jobs: Collection) -> list[str]:
-    return sorted({topic for state in STATES for topic in topics_in(jobs, state)})
+    return list(topics_after(jobs, ""))
 
 
-def topics_in(jobs: Collection, state: str) -> Iterator[str]:
-    """Yield the topics of the jobs that are stored in a state, in order."""
-    last = ""
+def topics_after(jobs: Collection, after: str) -> Iterator[str]:
+    """Yield the topics in order."""
+    merged = heapq.merge(*(_topics_in(jobs, state, after) for state in STATES))
+    return (topic for topic, _ in groupby(merged))
+
+
+def _topics_in(jobs: Collection, state: str, last: str = "") -> Iterator[str]:
     while True:
         job = jobs.find_one({"state": state, "topic": {"$gt": last}}, "topic", fields=["topic"])
         if job is None or not isinstance(last := job["topic"], str):
@@ -36,17 +44,25 @@ def topics_in(jobs: Collection, state: str) -> Iterator[str]:
 
 
 def page(
-    store: JobStore, state: str | None, topic: Mapping[str, str], limit: int, after: str | None
+    store: JobStore,
+    state: str | None,
+    topic: Mapping[str, str],
+    limit: int,
+    after: str | None,
+    bodies: bool = True,
+    newest_first: bool = False,
 ) -> list[JobInfo]:
+    """See `Queue.list`. `newest_first` reverses the order of the done and of the dead jobs."""
     if state is not None and state not in STATES:
         raise QueryError(f"state must be one of {', '.join(map(repr, STATES))}, got {state!r:.80}")
     limit = integer("limit", limit, 1)
     start = None if after is None else Place.of_cursor(after)
-    reader = _Reader(store, topic)
+    reader = _Reader(store, topic, bodies)
     found: dict[str, JobInfo] = {}  # a job that changes concurrently may be read twice
     for number, each in enumerate(STATES):
         if state in (None, each) and (start is None or start.state <= number):
-            for job in reader.read(each, start if start and start.state == number else None, limit):
+            place = start if start and start.state == number else None
+            for job in reader.read(each, place, limit, newest_first and each in ("done", "dead")):
                 found.setdefault(job.id, job)
                 if len(found) == limit:
                     return list(found.values())
@@ -56,11 +72,12 @@ def page(
 class _Reader:
     """Reads jobs by the state that they have now, which for a due job is not the stored one."""
 
-    def __init__(self, store: JobStore, topic: Mapping[str, str]) -> None:
+    def __init__(self, store: JobStore, topic: Mapping[str, str], bodies: bool) -> None:
+        self._fields = None if bodies else WITHOUT_BODIES
         self._jobs, self._topic, self._now = store.jobs, topic, store.time()
         self._expired = expired(self._jobs, topic, self._now)
 
-    def read(self, state: str, start: Place | None, limit: int) -> Iterator[JobInfo]:
+    def read(self, state: str, start: Place | None, limit: int, reverse: bool) -> Iterator[JobInfo]:
         """Yield the next jobs of a state in order: at least `limit`, if there are as many."""
         found: dict[Place, Document | None] = {
             Place.of(job.id, fields): None
@@ -70,11 +87,12 @@ class _Reader:
         if state == "held":  # a large job is in the range even if its lease has ended
             limit += sum(job["due"] > self._now for job, _ in self._expired)
         for source in self._sources(state):
-            for job in self._first(source, start, limit):
+            for job in self._first(source, start, limit, reverse):
                 found[Place.of(job.id, job)._replace(state=STATES.index(state))] = job
-        for place in sorted(place for place in found if start is None or place > start):
-            if (document := found[place] or self._jobs.get(place.id)) is not None:
-                info = info_of(self._jobs, document, self._now)
+        for place in sorted(found, reverse=reverse):
+            if start is None or (place < start if reverse else place > start):
+                stored = found[place] or self._jobs.find_one({"_id": place.id}, fields=self._fields)
+                info = None if stored is None else info_of(self._jobs, stored, self._now)
                 if info is not None and info.state == state:
                     yield info
 
@@ -91,27 +109,31 @@ class _Reader:
             yield from self._by_topics({"state": state})
 
     def _by_topics(self, filter: Filter) -> Iterator[Filter]:
-        names = list(self._topic.values() or topics_in(self._jobs, filter["state"]))
+        names = list(self._topic.values() or _topics_in(self._jobs, filter["state"]))
         for first in range(0, len(names), MERGED_MAX):
             yield {**filter, "topic": {"$in": names[first : first + MERGED_MAX]}}
 
-    def _first(self, source: Filter, start: Place | None, limit: int) -> list[Document]:
+    def _first(
+        self, source: Filter, start: Place | None, limit: int, reverse: bool
+    ) -> list[Document]:
         found: list[Document] = []
-        for filter in self._ranges(source, start):
-            found += self._jobs.find(filter, [*ORDER, "_id"], limit - len(found))
+        order = REVERSED if reverse else [*ORDER, "_id"]
+        for filter in self._ranges(source, start, reverse):
+            found += self._jobs.find(filter, order, limit - len(found), fields=self._fields)
             if len(found) == limit:
                 break
         return found
 
-    def _ranges(self, source: Filter, start: Place | None) -> Iterator[Filter]:
+    def _ranges(self, source: Filter, start: Place | None, reverse: bool) -> Iterator[Filter]:
         """Split the part of a source that follows `start` into ranges of the index, in order."""
         due = source.get("due", {})
         if start is not None:
+            later, lower = ("$lt", "$gt") if reverse else ("$gt", "$lt")
             same = {**source, "priority": -start.rank}
             if due.get("$gt", start.due - 1) < start.due <= due.get("$lte", start.due):
                 tied = {**same, "due": start.due}
-                yield {**tied, "sequence": start.sequence, "_id": {"$gt": start.id}}
-                yield {**tied, "sequence": {"$gt": start.sequence}}
-            yield {**same, "due": {**due, "$gt": max(start.due, due.get("$gt", start.due))}}
-            source = {**source, "priority": {"$lt": -start.rank}}
+                yield {**tied, "sequence": start.sequence, "_id": {later: start.id}}
+                yield {**tied, "sequence": {later: start.sequence}}
+            yield {**same, "due": {**due, later: max(start.due, due.get("$gt", start.due))}}
+            source = {**source, "priority": {lower: -start.rank}}
         yield from by_priority(self._jobs, source) if due else [source]
