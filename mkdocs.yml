@@ -146,6 +146,7 @@ nav:
       - reference/aggregation-operators.md
       - reference/errors.md
       - reference/cli.md
+      - reference/web-console.md
       - reference/shell.md
       - Python API:
           - reference/api/database.md

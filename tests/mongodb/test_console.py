@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from support.console import attached, fetch, request
 from support.mongodb import TIMEOUT
-from support.waiting import DEADLINE
+from support.waiting import DEADLINE, eventually
 from velocity.py.console import queries
 
 
@@ -24,8 +24,20 @@ def test_the_console_shows_the_data_but_not_its_own_activity(db, url, monkeypatc
         assert found["more"] and found["plan"]["index"] == ["n_1"]
         assert fetch(page, "count", **query) == {"count": 2}
         assert fetch(page, "queues")[0]["ready"] == 1
+        assert [job["body"] for job in fetch(page, "queue/jobs", queue="jobs")["jobs"]] == ["1"]
         assert fetch(page, "collections")[1]["indexes"][0]["entries"] is None
         stats = fetch(page, "stats")
         assert stats["documents"] == 6 and stats["uptime"] is None and stats["shard_documents"]
         assert fetch(page, "calls") == {} and fetch(page, "cluster") == []
         assert request(page, "metrics")[0] == 501
+
+
+def test_the_throughput_of_a_queue(db, url):
+    def is_measured():
+        queue.put(1)
+        queue.claim().done()
+        return fetch(page, "queue", queue="jobs").get("completed")
+
+    queue = db.queue("jobs")
+    with attached(url, f"--timeout={TIMEOUT}") as page:
+        eventually(is_measured)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 import velocity
+from support.browser import Browser
 from support.waiting import DEADLINE
 from velocity.py.client import connection
 from velocity.py.console import queries
@@ -30,3 +31,18 @@ def served(tmp_path):
 def late_probes(monkeypatch):
     """A client waits for a reply without probing the server."""
     monkeypatch.setattr(connection, "SILENCE", DEADLINE)
+
+
+@pytest.fixture(scope="module")
+def chromium(tmp_path_factory):
+    with Browser(tmp_path_factory.mktemp("chromium")) as browser:
+        yield browser
+
+
+@pytest.fixture
+def browser(chromium):
+    chromium.show(1200, 900)
+    yield chromium
+    chromium.open("about:blank")
+    problems, chromium.problems = chromium.problems, []
+    assert problems == []

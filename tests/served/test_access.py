@@ -329,7 +329,7 @@ def test_the_web_ui_applies_the_roles(db):
     db["secrets"].find({"of": "secrets"})
     with PageServer(db, address_of("127.0.0.1:0"), token="for the page") as page:
         for route in ROUTES:
-            path = f"{route}?collection=jobs"
+            path = f"{route}?collection=jobs&queue=jobs"
             assert get(path, None)[0] == get(path, "guess")[0] == 401
             assert get(path, READER)[0] == get(path, "for the page")[0] != 403
             status, body = get(path, "reporter")

@@ -11,7 +11,7 @@ import pytest
 
 import velocity
 from support.access import hashed
-from support.browser import CHROMIUM, Browser
+from support.browser import CHROMIUM
 from support.console import attached, console, fetch
 from support.queues import HOUR
 from support.waiting import DEADLINE, eventually
@@ -45,21 +45,6 @@ VALUES = {
 }  # fmt: skip
 IDS = ".grid tbody th"
 FOCUSED = "document.activeElement.querySelector('.name').textContent"
-
-
-@pytest.fixture(scope="module")
-def chromium(tmp_path_factory):
-    with Browser(tmp_path_factory.mktemp("chromium")) as browser:
-        yield browser
-
-
-@pytest.fixture
-def browser(chromium):
-    chromium.show(1200, 900)
-    yield chromium
-    chromium.open("about:blank")
-    problems, chromium.problems = chromium.problems, []
-    assert problems == []
 
 
 @pytest.fixture(scope="module")
@@ -355,6 +340,7 @@ def test_every_view_fits_a_phone_and_names_its_controls(browser, url):
     for address, selector, text in (
         (f"{url}#/overview", ".chart .axes", ":"),
         (f"{url}#/queues", "td", "broken"),
+        (f"{url}#/queue?queue=<i>jobs", "#jobs td", "default"),
         (data(url, "values"), ".grid", "big"),
         (data(url, ODD_NAME, view="tree"), ".tree", "nested"),
     ):

@@ -18,8 +18,8 @@ from velocity.py.console.sources import AttachedSource
 from velocity.py.wire.addresses import address_of
 
 
-def console(db):
-    return PageServer(db, address_of("127.0.0.1:0"))
+def console(db, **options):
+    return PageServer(db, address_of("127.0.0.1:0"), **options)
 
 
 @contextmanager
@@ -31,7 +31,7 @@ def attached(*arguments):
         with suppress(UnavailableError):  # a short --timeout
             source = AttachedSource(partial(attach, options), address_of_server(options))
             break
-    with closing(source), console(Config()) as page:
+    with closing(source), console(Config(), may_write=options.http_write) as page:
         page.attach(source)
         yield page.url
 
@@ -50,3 +50,14 @@ def fetch(url, path, token=None, **parameters):
     status, body = request(url, path, token, **parameters)
     assert status == 200, body
     return body
+
+
+def post(url, action, token=None, headers=(), body=None, **fields):
+    """Request an action on the queue `jobs`. Return the status and the JSON of the response."""
+    sent = {"Content-Type": "application/json", **dict(headers)}
+    sent |= {"Authorization": f"Bearer {token}"} if token else {}
+    body = json.dumps({"queue": "jobs", **fields}) if body is None else body
+    with closing(HTTPConnection(urlsplit(url).netloc, timeout=DEADLINE)) as connection:
+        connection.request("POST", f"/queue/{action}", body, sent)
+        response = connection.getresponse()
+        return response.status, json.load(response)

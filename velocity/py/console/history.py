@@ -53,15 +53,12 @@ class _Range:
         self.points: deque[Point] = deque(maxlen=POINTS_MAX)
         self.since: Sample | None = None  # the end of the last point
 
-    def unfinished(self, last: Sample | None) -> list[Point]:
-        """Return the point from the last complete one to the latest sample, if there is one."""
-        return [_point(self.since, last)] if self.since and last and self.since is not last else []
-
 
 class History:
-    """The samples of one database. Thread-safe."""
+    """The samples of one database, or of anything else with levels and counters. Thread-safe."""
 
-    def __init__(self) -> None:
+    def __init__(self, levels: Iterable[str] = LEVELS, rates: Mapping[str, str] = RATES) -> None:
+        self._level_names, self._rates = levels, rates
         self._lock = threading.Lock()
         self._ranges = {name: _Range(*lengths) for name, lengths in RANGES.items()}
         self._recent: deque[Sample] = deque()  # consecutive ones
@@ -80,11 +77,11 @@ class History:
                 recent.clear()
             for each in self._ranges.values():
                 if not recent or each.since is None:
-                    first = {**_levels(sample), "gap": True, "restart": restart}
-                    each.points.extend([*each.unfinished(last), first])
+                    first = {**self._levels(sample), "gap": True, "restart": restart}
+                    each.points.extend([*self._unfinished(each.since, last), first])
                     each.since = sample
                 elif sample.time - each.since.time >= each.step:
-                    each.points.append(_point(each.since, sample))
+                    each.points.append(self._point(each.since, sample))
                     each.since = sample
             recent.append(sample)
             while len(recent) > 2 and sample.time - recent[1].time >= RECENT:
@@ -95,7 +92,7 @@ class History:
         """Return a range that ends `now`. Its times are converted so that this is `wall_time`."""
         with self._lock:
             each = self._ranges[name]
-            points = [*each.points, *each.unfinished(self._last)]
+            points = [*each.points, *self._unfinished(each.since, self._last)]
             operations = _operations(self._recent[0], self._recent[-1]) if self._recent else []
         return {
             "start": wall_time - each.seconds,
@@ -108,6 +105,34 @@ class History:
             ],
             "operations": operations,
         }
+
+    def recent(self) -> Point:
+        """Return one point for the last RECENT seconds. It is empty before the second sample."""
+        with self._lock:
+            return self._point(self._recent[0], self._recent[-1]) if len(self._recent) > 1 else {}
+
+    def _unfinished(self, since: Sample | None, last: Sample | None) -> list[Point]:
+        """Return the point from the last complete one to the latest sample, if there is one."""
+        return [self._point(since, last)] if since and last and since is not last else []
+
+    def _levels(self, sample: Sample) -> Point:
+        return _known(
+            {"time": sample.time, **{name: sample.figures.get(name) for name in self._level_names}}
+        )
+
+    def _point(self, before: Sample, after: Sample) -> Point:
+        point = self._levels(after)
+        for name, counter in self._rates.items():
+            if (increase := _increase(before, after, counter)) is not None:
+                point[name] = increase / (after.time - before.time)
+        hits, misses = (_increase(before, after, name) for name in ("cache_hits", "cache_misses"))
+        if hits or misses:
+            point["hit_ratio"] = hits / (hits + misses)
+        if after.calls:
+            for kind, names in KINDS.items():
+                calls = _calls(before, after, names)
+                point[kind], point[f"{kind}_p99"] = calls["rate"], calls["p99"]
+        return _known(point)
 
 
 def _increase(before: Sample, after: Sample, name: str) -> Any:
@@ -127,25 +152,6 @@ def _continues(before: Sample, after: Sample) -> bool:
         and all((_increase(before, after, name) or 0) >= 0 for name in _RISING)
         and all(call["count"] >= before.calls[name]["count"] for name, call in after.calls.items())
     )
-
-
-def _levels(sample: Sample) -> Point:
-    return _known({"time": sample.time, **{name: sample.figures.get(name) for name in LEVELS}})
-
-
-def _point(before: Sample, after: Sample) -> Point:
-    point = _levels(after)
-    for name, counter in RATES.items():
-        if (increase := _increase(before, after, counter)) is not None:
-            point[name] = increase / (after.time - before.time)
-    hits, misses = (_increase(before, after, name) for name in ("cache_hits", "cache_misses"))
-    if hits or misses:
-        point["hit_ratio"] = hits / (hits + misses)
-    if after.calls:
-        for kind, names in KINDS.items():
-            calls = _calls(before, after, names)
-            point[kind], point[f"{kind}_p99"] = calls["rate"], calls["p99"]
-    return _known(point)
 
 
 def _known(point: Point) -> Point:

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from velocity.py.api.database import VelocityDB
+from velocity.py.console.history import RANGES
 from velocity.py.console.redaction import redacted
 from velocity.py.console.sampler import Sampler
 from velocity.py.console.subject import Access, Subject
@@ -60,10 +61,20 @@ class Request:
     permissions: Permissions
     sampler: Sampler
     subject: Subject
+    may_write: bool  # whether the console has --http-write
+    body: bytes
 
     @property
     def db(self) -> VelocityDB:
         return self.subject.db
+
+    @property
+    def range(self) -> str:
+        """The requested range of a history. Raises InputError."""
+        name = self.parameters.get("range", "") or next(iter(RANGES))
+        if name not in RANGES:
+            raise InputError(f"range must be one of {', '.join(RANGES)}, got {name!r:.80}")
+        return name
 
     def integer(self, name: str, default: int) -> int:
         """Return a parameter that is a count. Raises InputError."""

@@ -1,4 +1,4 @@
-"""The HTTP endpoints. All of them are read-only."""
+"""The HTTP endpoints. Those in ROUTES only read, and those in ACTIONS require a POST."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import asdict
+from functools import partial
 from typing import Any
 
 from velocity import __version__
@@ -27,8 +28,8 @@ from velocity.py.api.collection import Collection
 from velocity.py.config.access import Role
 from velocity.py.console import queries
 from velocity.py.console.descriptions import describe_collection
-from velocity.py.console.history import RANGES
 from velocity.py.console.http import Request, Response, error_response, json_response
+from velocity.py.console.queues import actions, views
 from velocity.py.console.subject import Access, Subject
 from velocity.py.formats.errors import InputError
 from velocity.py.monitoring.queues import describe_queues
@@ -56,10 +57,7 @@ def _info(request: Request) -> Response:
 
 
 def _history(request: Request) -> Response:
-    name = request.parameters.get("range", "") or next(iter(RANGES))
-    if name not in RANGES:
-        raise InputError(f"range must be one of {', '.join(RANGES)}, got {name!r:.80}")
-    history = request.sampler.history.read(name, steady_clock(), time.time())
+    history = request.sampler.history.read(request.range, steady_clock(), time.time())
     return json_response({**history, "interrupted": request.sampler.status.error is not None})
 
 
@@ -127,6 +125,13 @@ def _queues(request: Request) -> Response:
     return json_response(describe_queues(request.db, names))
 
 
+_OF_QUEUE = {
+    "/queue": views.summary,
+    "/queue/history": views.history,
+    "/queue/jobs": views.jobs,
+    "/queue/job": views.job,
+    "/queue/schedules": views.schedules,
+}
 ROUTES: dict[str, Callable[[Request], Response]] = {
     "/health": _health,
     "/info": _info,
@@ -140,8 +145,16 @@ ROUTES: dict[str, Callable[[Request], Response]] = {
     "/queues": _queues,
     "/documents": queries.documents,
     "/count": queries.count,
+    **_OF_QUEUE,
 }
-QUERIES = {"/collections", "/queues", "/documents", "/count"}  # these can take long
+ACTIONS: dict[str, Callable[[Request], Response]] = {
+    "/queue/retry": actions.retry,
+    "/queue/cancel": actions.cancel,
+    "/queue/pause": partial(actions.set_paused, True),
+    "/queue/resume": partial(actions.set_paused, False),
+}
+# These can take long.
+QUERIES = {"/collections", "/queues", "/documents", "/count", *_OF_QUEUE, *ACTIONS}
 # These serve roles that are limited to collections. The others require one on the entire database.
 _FOR_ANY_ROLE = {"/health", "/info", "/cluster", *QUERIES}
 _STATUSES: dict[type[Exception], int] = {
@@ -155,15 +168,16 @@ _STATUSES: dict[type[Exception], int] = {
 
 
 def respond(request: Request) -> Response:
-    """Handle a request for a path in ROUTES, and convert errors to error responses."""
+    """Handle a request for a path in ROUTES or ACTIONS, and convert errors to error responses."""
     try:
         if request.path not in _FOR_ANY_ROLE:
             request.permissions.require(request.path, Role.READ_ONLY)
         with hiding_names(request.permissions):
-            return ROUTES[request.path](request)
+            return (ROUTES | ACTIONS)[request.path](request)
     except (VelocityError, InputError) as error:
         statuses = (status for kind, status in _STATUSES.items() if isinstance(error, kind))
-        return error_response(next(statuses, 503), request.subject.message_of(error))
+        message = str(error) if request.path in ACTIONS else request.subject.message_of(error)
+        return error_response(next(statuses, 503), message)
     except Exception:  # a dropped connection would look like an outage
         logger.exception("web UI: a request for %s failed", request.path)
         return error_response(500, "internal error. The server's log output has the details")

@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 from velocity._core.errors import PermissionDeniedError, VelocityError
 from velocity._core.waiting import steady_clock
 from velocity.py.console.history import History, Sample
+from velocity.py.console.queues.recorder import Recorder
 from velocity.py.console.redaction import redacted
 from velocity.py.console.sources import Source
 from velocity.py.console.subject import Access, Description, Subject
@@ -35,16 +36,19 @@ class Sampler:
     """Keeps the `status` and the `history` of a source up to date until it is closed."""
 
     def __init__(self, source: Source) -> None:
-        self.source, self.history = source, History()
+        self.source, self.history, self.queues = source, History(), Recorder(source)
         self.status = Status(source.subject.access, Description("Database", None))
         self._peers: list[str] = []
         self._closing = threading.Event()
         self._sample()
         self._thread = threading.Thread(target=self._run, name="velocity-sampler", daemon=True)
         self._thread.start()
+        if source.subject.access is not Access.PROCESS:  # a server may use --http only for probes
+            self.queues.start()
 
     def close(self) -> None:
         self._closing.set()
+        self.queues.close(STOP_TIMEOUT)
         self._thread.join(STOP_TIMEOUT)
 
     def _run(self) -> None:

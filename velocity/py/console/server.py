@@ -1,4 +1,4 @@
-"""The read-only HTTP server of the web console, built on the standard library.
+"""The HTTP server of the web console, built on the standard library.
 
 Each connection has a thread and a timeout, and the number of connections is limited. A token is
 optional on a loopback address, unless the database has grants. Without one, the Host header must
@@ -11,6 +11,7 @@ from __future__ import annotations
 import hmac
 import ipaddress
 import logging
+import re
 import socket
 import threading
 from contextlib import suppress
@@ -25,7 +26,7 @@ from velocity.py.config.access import Role
 from velocity.py.config.settings import Config
 from velocity.py.console.connections import Connections, HeaderReader, QuerySlots
 from velocity.py.console.http import PROBES, Request, Response, asset, error_response, probe
-from velocity.py.console.routes import QUERIES, ROUTES, exposition, respond
+from velocity.py.console.routes import ACTIONS, QUERIES, ROUTES, exposition, respond
 from velocity.py.console.sampler import Sampler
 from velocity.py.console.sources import Source
 from velocity.py.console.subject import Access
@@ -36,6 +37,8 @@ from velocity.py.wire.addresses import Address
 logger = logging.getLogger("velocity")
 
 TIMEOUT = 20.0  # seconds to receive a request or to send a response
+BODY_MAX = 256 << 10  # bytes per request
+JSON_TYPES = "application/json", "application/json;charset=utf-8"
 HEADERS = {
     "Cache-Control": "no-store",
     "Content-Security-Policy": "default-src 'none'; script-src 'self'; style-src 'self'; "
@@ -55,14 +58,15 @@ class PageServer:
         address: Address,
         token: str | None = None,
         certificate: tuple[str, str] | None = None,
+        may_write: bool = False,
     ) -> None:
         """Start the server. With the settings of a database that is not open yet, it answers only
         probes until `attach` is called.
 
         Data requests must send a bearer token if `token` is given or the database has grants:
         either `token`, which may read the entire database, or a token of a grant. `certificate`
-        holds the paths of a TLS certificate and its key. Raises ConfigError for invalid arguments,
-        and StorageError if the address cannot be bound.
+        holds the paths of a TLS certificate and its key. `may_write` enables the actions on queues.
+        Raises ConfigError for invalid arguments, and StorageError if the address cannot be bound.
         """
         config = db if isinstance(db, Config) else db.config
         if address.path is not None:
@@ -77,7 +81,7 @@ class PageServer:
         self.certificate = None if certificate is None else HTTPSCertificate(*certificate, "web UI")
         self._certificate_path = certificate and certificate[0]
         try:
-            self._server = _Server(config, address, token, self.certificate)
+            self._server = _Server(config, address, token, self.certificate, may_write)
         except OSError as error:
             raise StorageError(error.errno, f"{address.text}: {error.strerror}") from None
         if not isinstance(db, Config):
@@ -133,10 +137,11 @@ class _Server(ThreadingHTTPServer):
         address: Address,
         token: str | None,
         certificate: HTTPSCertificate | None,
+        may_write: bool,
     ) -> None:
         self.config, self.token, self.certificate = config, token, certificate
         self.sampler: Sampler | None = None
-        self.stopping = False
+        self.stopping, self.may_write = False, may_write
         self.collectors: list[Any] = []
         self.requires_token = token is not None or config.access is not None
         self.host = address.host
@@ -186,16 +191,34 @@ class _Handler(BaseHTTPRequestHandler):
             self.rfile = file
 
     def do_GET(self) -> None:
-        connections = self.server.connections
-        with connections.busy(self.connection):
-            response = self._response()
-        connections.sending(self.connection, len(response.body))
-        self._send(response, body=self.command == "GET")
-        connections.sending(self.connection, 0)
+        self._answer(b"")
 
     do_HEAD = do_GET
 
-    def _response(self) -> Response:
+    def do_POST(self) -> None:
+        """The body is read before any refusal, so that it cannot be taken for the next request."""
+        length = self.headers.get("Content-Length", "0")
+        if urlsplit(self.path).path not in ACTIONS:
+            status, message = 501, f"the path of a POST must be one of {', '.join(ACTIONS)}"
+        elif "Transfer-Encoding" in self.headers or not re.fullmatch("[0-9]{1,18}", length):
+            status, message = 411, "the request must have a valid Content-Length"
+        elif int(length) > BODY_MAX:
+            status, message = 413, f"the request must be at most {BODY_MAX:,} bytes, got {length}"
+        else:
+            self._answer(self.rfile.read(int(length)))
+            return
+        self.close_connection = True
+        self._send(error_response(status, message), body=True)
+
+    def _answer(self, body: bytes) -> None:
+        connections = self.server.connections
+        with connections.busy(self.connection):
+            response = self._response(body)
+        connections.sending(self.connection, len(response.body))
+        self._send(response, body=self.command != "HEAD")
+        connections.sending(self.connection, 0)
+
+    def _response(self, body: bytes) -> Response:
         if not self._has_trusted_host():
             return error_response(
                 403,
@@ -207,7 +230,10 @@ class _Handler(BaseHTTPRequestHandler):
             return file
         if url.path in PROBES:
             return probe(self.server.sampler, url.path, self.server.stopping)
-        if url.path not in ROUTES:
+        if url.path in ACTIONS:
+            if refusal := self._refuse_action():
+                return refusal
+        elif url.path not in ROUTES:
             paths = [*ROUTES, *PROBES]
             hint = did_you_mean(url.path, paths) or f". Available paths: /, {', '.join(paths)}"
             return error_response(404, f"path {url.path!r:.80} not found{hint}")
@@ -220,7 +246,8 @@ class _Handler(BaseHTTPRequestHandler):
         if (sampler := self.server.sampler) is None:
             return error_response(503, "the database is not open yet")
         values = dict(parse_qsl(url.query, keep_blank_values=True))
-        request = Request(url.path, values, permissions, sampler, sampler.source.subject)
+        subject, may_write = sampler.source.subject, self.server.may_write
+        request = Request(url.path, values, permissions, sampler, subject, may_write, body)
         if url.path in QUERIES:
             with self.server.queries.slot() as may_run:
                 return respond(request) if may_run else error_response(503, "too many queries")
@@ -247,6 +274,24 @@ class _Handler(BaseHTTPRequestHandler):
         return site not in ("none", "same-origin") and (
             self.headers.get("Sec-Fetch-Mode") != "navigate"
         )
+
+    def _refuse_action(self) -> Response | None:
+        """Another origin cannot send JSON without a CORS preflight, which this server fails.
+
+        Sec-Fetch-Site takes precedence over Origin, because a proxy may change the Host header.
+        """
+        if self.command != "POST":
+            return error_response(405, f"the method must be POST, got {self.command}")
+        host = self.headers.get("Host")
+        if (site := self.headers.get("Sec-Fetch-Site")) is not None:
+            is_own = site == "same-origin"
+        else:
+            is_own = self.headers.get("Origin") in (None, f"http://{host}", f"https://{host}")
+        if not is_own:
+            return error_response(403, "requests from other origins are not allowed")
+        if self.headers.get("Content-Type", "").lower().replace(" ", "") not in JSON_TYPES:
+            return error_response(415, "the Content-Type must be application/json")
+        return None
 
     def _permissions(self) -> Permissions | None:
         """Return the permissions of the request's token, or None if it is missing or invalid."""
@@ -276,6 +321,10 @@ class _Handler(BaseHTTPRequestHandler):
         }
         if response.status == 401:
             headers["WWW-Authenticate"] = "Bearer"
+        elif response.status == 405:
+            headers["Allow"] = "POST"
+        if self.close_connection:
+            headers["Connection"] = "close"
         for name, value in headers.items():
             self.send_header(name, value)
         self.end_headers()

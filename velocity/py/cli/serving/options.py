@@ -6,6 +6,7 @@ import argparse
 import math
 import os
 from contextlib import suppress
+from typing import Any
 
 from velocity.py.cli.common.arguments import Parser, one_of
 from velocity.py.cli.common.options import DEFAULT_MODE, add_data_dir, add_json, add_tls, tls_of
@@ -69,7 +70,16 @@ def add_server_options(parser: Parser) -> None:
     web.add_argument(
         "--http-token", metavar="FILE", help="require the bearer token in this file for --http"
     )
+    add_http_write(web)
     add_node(parser)
+
+
+def add_http_write(group: Any) -> None:
+    group.add_argument(
+        "--http-write",
+        action="store_true",
+        help="let visitors whose role may write retry and cancel jobs, and pause and resume queues",
+    )
 
 
 def _add_query_limits(parser: Parser) -> None:

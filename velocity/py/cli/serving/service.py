@@ -150,11 +150,15 @@ def web_ui(options: argparse.Namespace, config: Config) -> AbstractContextManage
     if options.http is None:
         if options.http_token is not None:
             warn(options, "--http-token has no effect without --http")
+        if options.http_write:
+            warn(options, "--http-write has no effect without --http")
         return nullcontext()
     from velocity.py.console.server import PageServer  # slow to import
 
     certificate = (options.tls_cert, options.tls_key) if options.tls_cert else None
-    return PageServer(config, address_of(options.http), http_token(options), certificate)
+    return PageServer(
+        config, address_of(options.http), http_token(options), certificate, options.http_write
+    )
 
 
 def http_token(options: argparse.Namespace) -> str | None:

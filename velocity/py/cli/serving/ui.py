@@ -26,6 +26,7 @@ from velocity.py.cli.common.options import (
     token_of,
 )
 from velocity.py.cli.common.values import print_result
+from velocity.py.cli.serving.options import add_http_write
 from velocity.py.cli.serving.service import SIGNAL_POLL, http_token, prepare_process, web_ui
 from velocity.py.cli.serving.signals import handling_signals
 from velocity.py.config.settings import Config
@@ -47,8 +48,9 @@ def add_commands(commands: Any) -> None:
         run_ui,
         "serve the web console for a directory or a server",
         ["ui shop", "ui 127.0.0.1:7001 --http 127.0.0.1:8080"],
-        "The console is read-only, and never becomes the owner of a directory. It runs until it "
-        "receives SIGINT or SIGTERM, and reconnects if the database restarts.",
+        "The console is read-only without --http-write, and never becomes the owner of a "
+        "directory. It runs until it receives SIGINT or SIGTERM, and reconnects if the database "
+        "restarts.",
     )
     add_place(parser)
     add_data_dir(parser)
@@ -65,6 +67,7 @@ def add_commands(commands: Any) -> None:
         metavar="FILE",
         help="require the bearer token in this file (default: the database's access token, if any)",
     )
+    add_http_write(web)
     web.add_argument("--http-cert", metavar="FILE", help="certificate for HTTPS")
     web.add_argument("--http-key", metavar="FILE", help="private key of that certificate")
     parser.set_defaults(storage_mode=None)
@@ -77,7 +80,8 @@ def run_ui(options: argparse.Namespace) -> int:
 
     def report_ready(source: Source) -> None:
         if token is None:
-            print_notice("velocity ui: without --http-token, every local user can read the data")
+            rights = "read the data" + (" and change the queues" if options.http_write else "")
+            print_notice(f"velocity ui: without --http-token, every local user can {rights}")
         elif options.http_token is None:
             print_notice("velocity ui: sign in with the database's access token")
         print_result(options, {"ready": True, "page": page.url}, f"ready {page.url}")
@@ -99,11 +103,11 @@ def _listen(options: argparse.Namespace, token: str | None) -> PageServer:
     certificate = None if options.http_cert is None else (options.http_cert, options.http_key)
     address = f"{HOST}:{PORT}" if options.http is None else options.http
     try:
-        return PageServer(Config(), address_of(address), token, certificate)
+        return PageServer(Config(), address_of(address), token, certificate, options.http_write)
     except StorageError as error:
         if options.http is not None or error.errno != errno.EADDRINUSE:
             raise
-    return PageServer(Config(), address_of(f"{HOST}:0"), token, certificate)
+    return PageServer(Config(), address_of(f"{HOST}:0"), token, certificate, options.http_write)
 
 
 def _serve(

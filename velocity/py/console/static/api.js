@@ -24,11 +24,12 @@ function headers() {
 }
 
 /** Returns a response as json.js parses it. Throws RequestError. */
-export async function getExact(path, parameters = {}) {
+async function send(url, request = {}) {
   let response, text;
   try {
-    const options = {headers: headers(), signal: AbortSignal.timeout(TIMEOUT)};
-    response = await fetch(`${path}?${new URLSearchParams(parameters)}`, options);
+    response = await fetch(url, {
+      ...request, headers: {...headers(), ...request.headers}, signal: AbortSignal.timeout(TIMEOUT),
+    });
     text = await response.text();
   } catch {
     throw new RequestError("The console's server is not responding.", 0);
@@ -42,6 +43,11 @@ export async function getExact(path, parameters = {}) {
   if (!response.ok && body.has("error")) throw new RequestError(body.get("error"), status);
   return body;
 }
+
+export const post = async (path, fields) => plain(await send(path,
+  {method: "POST", headers: {"Content-Type": "application/json"}, body: JSON.stringify(fields)}));
+
+export const getExact = (path, parameters) => send(`${path}?${new URLSearchParams(parameters)}`);
 
 export const get = async (path, parameters) => plain(await getExact(path, parameters));
 

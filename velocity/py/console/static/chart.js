@@ -42,12 +42,12 @@ export class Chart {
     new ResizeObserver(() => this.#draw()).observe(this.#plot);
   }
 
-  /** Each series is [label, a function of a point]. Without any value, the chart is hidden. */
+  /** Each series is [label, a function of a point, an optional color]. An empty chart is hidden. */
   show(history, series) {
     this.#history = history;
     this.#series = series
-      .map(([label, of], at) => ({
-        label, color: color(at), values: history.points.map((point) => of(point) ?? null),
+      .map(([label, of, tone], at) => ({
+        label, color: tone ?? color(at), values: history.points.map((point) => of(point) ?? null),
       }))
       .filter(({values}) => values.some((value) => value !== null));
     this.element.hidden = !this.#series.length;

@@ -9,11 +9,12 @@ import {sentence} from "./format.js";
 import {drawHeader, drawHealth, getStatus} from "./header.js";
 import {Overview} from "./overview.js";
 import {loading, notice} from "./parts.js";
+import {Queue} from "./queue.js";
 import {Queues} from "./queues.js";
 
 const INTERVAL = 2000, INTERVAL_MAX = 30000;  // ms between refreshes
 const REST = 4;  // after a slow refresh, the pause is this many times as long
-const VIEWS = {overview: Overview, data: Data, queues: Queues, cluster: Cluster};
+const VIEWS = {overview: Overview, data: Data, queues: Queues, queue: Queue, cluster: Cluster};
 
 let view = null;
 let status = null;
@@ -25,7 +26,7 @@ function open(name) {
   if (name === "data") lastQuery = location.hash;
   document.querySelector("[data-view=data]").href = name === "data" ? "#/data" : lastQuery;
   for (const link of byId("views").children) {
-    link.ariaCurrent = link.dataset.view === name ? "page" : null;
+    link.ariaCurrent = link.dataset.view === (name === "queue" ? "queues" : name) ? "page" : null;
     if (link.ariaCurrent) document.title = `${link.text} · ${status.info.name} · VelocityDB`;
   }
   byId("views").hidden = byId("view").hidden = false;
@@ -78,6 +79,7 @@ byId("sign-in").addEventListener("submit", async (event) => {
 });
 byId("skip").addEventListener("click", () => byId("view").focus());
 document.addEventListener("visibilitychange", () => document.hidden || refresh());
+addEventListener("refresh", () => refresh());
 addEventListener("hashchange", async () => {
   document.querySelector("dialog")?.close();
   await refresh(true);

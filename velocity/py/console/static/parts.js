@@ -29,6 +29,14 @@ export const choices = (label, links, kind = "segments") =>
   el("nav", {class: kind, "aria-label": label}, links.map(([text, href, isCurrent]) =>
     el("a", {href, "aria-current": isCurrent && "true"}, text)));
 
+/** Links to the first page and the next one. `to` gives the address of a cursor. */
+export const pages = (label, current, next, to) => Boolean(current || next) &&
+  choices(label, [current && ["First", to("")], next && ["Next", to(next)]].filter(Boolean));
+
+/** Each fact is [label, value]. Those without a value are left out. */
+export const facts = (all) => el("dl", {class: "facts"}, all.map(([label, value]) =>
+  Boolean(value) && el("div", {}, el("dt", {}, label), el("dd", {}, value))));
+
 /** A region that can be scrolled by keyboard. */
 export const scrolling = (label, content) =>
   el("div", {class: "scrolling", role: "group", "aria-label": label, tabindex: 0}, content);

@@ -2,7 +2,7 @@
 
 import {el} from "./dom.js";
 import {count, counted, known} from "./format.js";
-import {badge, table} from "./parts.js";
+import {badge, facts, table} from "./parts.js";
 
 const ORDERS = {index: "From the index", sort: "Sorted in memory"};
 
@@ -18,7 +18,7 @@ export const planSummary = (plan) => [
 ];
 
 export function planDetails(plan, sort) {
-  const facts = [
+  const figures = [
     ["Keys examined", count(plan.keys_examined)],
     ["Documents examined", count(plan.documents_examined)],
     ["Returned", count(plan.returned)],
@@ -29,8 +29,7 @@ export function planDetails(plan, sort) {
   ];
   const candidates = (plan.candidates ?? []).toSorted((a, b) => Number(a.cost) - Number(b.cost));
   return [
-    el("dl", {class: "facts"}, facts.map(([name, value]) =>
-      value !== null && el("div", {}, el("dt", {}, name), el("dd", {}, value)))),
+    facts(figures),
     candidates.length > 1 && table("Candidate plans",
       ["Candidate", "#Estimated cost", "#Index entries", "Provides the order"],
       candidates.map((each) =>

@@ -8,7 +8,7 @@ import {choices} from "./parts.js";
 
 const RANGES = {"5m": "5 min", "1h": "1 hour", "6h": "6 hours", "24h": "24 hours"};
 
-const rangeOf = ({range}) => Object.hasOwn(RANGES, range) ? range : "5m";
+export const rangeOf = ({range}) => Object.hasOwn(RANGES, range) ? range : "5m";
 
 /** Returns the links to the ranges, and the start of a history that does not fill its range. */
 export function rangeChoices(view, parameters, history) {
@@ -16,7 +16,7 @@ export function rangeChoices(view, parameters, history) {
   return first && [
     el("span", {class: "muted"}, first.gap && `Since ${moment(new Date(1000 * first.time))}`),
     choices("Time range", Object.entries(RANGES).map(([range, text]) =>
-      [text, link(view, {range}), range === rangeOf(parameters)])),
+      [text, link(view, {...parameters, range}), range === rangeOf(parameters)])),
   ];
 }
 

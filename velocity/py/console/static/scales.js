@@ -23,6 +23,9 @@ export const integers = (values) => linearIn(1, values, 1);
 export const bytes = (values) =>
   linearIn(1024 ** Math.floor(Math.log2(Math.max(1, ...values)) / 10), values, 1);
 
+export const seconds = (values) =>
+  linearIn([86400, 3600, 60].find((unit) => Math.max(...values) >= 2.5 * unit) ?? 1, values, 0);
+
 export const fractions = () => ({ticks: multiples(0, 4, 0.25), place: (value) => value});
 
 /** For positive values that differ by orders of magnitude. */

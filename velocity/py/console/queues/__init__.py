@@ -1,0 +1,1 @@
+"""The job queues in the console: their jobs, their history and the actions on them."""
