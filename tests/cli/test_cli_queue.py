@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import io
 import json
+import os
 import re
 import sys
+from concurrent.futures import ThreadPoolExecutor, wait
 
 import pytest
 
@@ -140,6 +142,68 @@ def test_cancel_leaves_held_jobs(emails, run):
     assert counted(emails) == {"ready": 2, "held": 1, "done": 1, "dead": 1}
 
 
+def test_jobs_are_listed_in_pages(emails, records, run):
+    ids = ["later", "welcome", "invoice", "sending", "sent", "bounced", "refused"]
+    code, out, err = run("jobs", "emails", "--limit", 2)
+    assert (code, [line.split("\t")[0] for line in out.splitlines()]) == (0, ids[:2])
+    rest = records("jobs", "emails", *err.split()[-2:], "--limit", 10**30)
+    assert [job["id"] for job in rest] == ids[2:]
+    [job] = records("jobs", "emails", "--state", "dead", "--topic", "invoice")
+    assert [job] == records("job", "emails", "refused") and job["body"] == {"to": "refused"}
+
+
+def test_job_shows_the_worker_and_the_traceback(db, run):
+    queue = db.queue("once", max_attempts=1)
+    queue.put(0, id="a")
+    with pytest.raises(ValueError, match="å"), queue.claim():
+        raise ValueError(CONTROLS)
+    out = run("job", "once", "a")[1]
+    assert f":{os.getpid()}\n" in out and "\n    raise ValueError(CONTROLS)\n" in out
+    assert "body: 0\n" in out and out.replace("\n", "").isprintable()
+    assert run("job", "once", "b")[0] == 1
+
+
+def test_cancel_by_state_and_while_running(emails, run):
+    words = "cancel", "emails", "--yes", "--state"
+    assert run(*words, "dead", "--topic", "invoice") == (0, "cancelled 1 job\n", "")
+    assert run("retry", "emails", "--all")[1] == "revived 1 job\n"
+    assert run(*words, "ready")[1] == "cancelled 3 jobs\n"
+    assert run("cancel", "emails", "--running", "sending")[0] == 0
+    assert emails.get("sending").cancelled
+    assert counted(emails) == {"delayed": 1, "held": 1, "done": 1}
+
+
+def test_pause_and_resume(emails, records, run):
+    assert run("pause", "emails", "--topic=welcome", "--topic=new")[1] == "paused 2 topics\n"
+    assert [t["topic"] for t in records("show", "emails") if "paused" in t] == ["new", "welcome"]
+    assert "topic 'new' of queue 'emails' is paused" in run()[2]
+    assert [job.id for job in emails.claim_many(2)] == ["invoice"]
+    assert records("pause", "emails") == [{"paused": True}] and records()[0]["paused"]
+    assert run("resume", "emails")[1] == "resumed queue 'emails'\n"
+    assert emails.claim().id == "welcome"
+
+
+def test_schedules_and_settings(emails, records, run):
+    emails.configure(max_attempts=7)
+    emails.schedule("digest", 1, cron="0 7 29 2 *", timezone="Europe/Oslo")
+    assert records("settings", "emails") == [{"max_attempts": 7}]
+    assert run("settings", "emails")[1] == "max_attempts\tvalue=7\n"
+    assert re.match(r"digest\t.*Oslo\tdue=\d+-02-29T06:00:00Z", run("schedules", "emails")[1])
+    assert len(records("show", "emails")) == 2
+
+
+@pytest.mark.slow
+def test_show_measures_the_throughput(db, records):
+    queue = db.queue("q", lease=HOUR)
+    with ThreadPoolExecutor(1) as pool:
+        shown = pool.submit(records, "show", "q", "--measure", 2)
+        while not wait([shown], 0.01).done:
+            queue.put(1)
+            queue.claim().done()
+    [topic] = shown.result()
+    assert topic["completed"] > 0 == topic["failed"]
+
+
 def test_purge(emails, run):
     assert run("purge", "emails", "--topic", "invoice", "--yes") == (0, "purged 1 job\n", "")
     assert run("purge", "emails", "--yes")[1] == "purged 2 jobs\n"
@@ -164,6 +228,12 @@ INVALID = {
     "revive emails --all --topic=": "topic must be a string of 1 to 255 bytes",
     "cancel emails": "required: id",
     "cancel emails later \udcff": "id",
+    "cancel emails later --state dead": "exactly one of these",
+    "cancel emails later --topic welcome": "--topic requires --state",
+    "cancel emails --state dead": "cancel 2 dead jobs of 'emails'? Pass --yes",
+    "jobs emails --after x": "must be the cursor of a job",
+    "pause emails --topic=": "topic must be a string",
+    "show emails --measure 0": "--measure must be from 1",
     "dead emails --limit 0": "--limit must be at least 1",
     "daed emails": "unknown action 'daed'. Did you mean 'dead'?",
     "--jsn": "Did you mean '--json'?",
@@ -210,7 +280,7 @@ def test_control_characters_are_escaped(output, db, run, monkeypatch):
     queue.put(CONTROLS, id=CONTROLS, topic=CONTROLS)
     queue.claim().fail(CONTROLS)
     flags = ["--json"] if output == "json" else []
-    for words in (["show", "q"], ["cancel", "q", f"{CONTROLS}2"], ["dead", "q"]):
+    for words in (["show", "q"], ["cancel", "q", f"{CONTROLS}2"], ["jobs", "q"], ["dead", "q"]):
         _, out, err = run(*words, *flags)
         assert "å" in out + err and re.sub("[\t\n]", "", out + err).isprintable()
         assert out.count("\n") == (3 if output == "terminal" and words[0] != "cancel" else 1)

@@ -1,32 +1,30 @@
-"""The queue command: lists job queues and dead jobs, and revives, cancels and purges jobs."""
+"""The queue command, and its actions that only read."""
 
 from __future__ import annotations
 
 import argparse
-import json
 import sys
-from collections.abc import Callable, Iterator, Mapping, Sequence
+import time
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from contextlib import closing
+from datetime import datetime
 from itertools import islice
 from typing import Any
 
-from velocity._core.errors import NotFoundError
-from velocity._core.suggestions import similar
-from velocity.py.api.database import VelocityDB
-from velocity.py.api.queue.arguments import checked_topic
-from velocity.py.api.queue.info import JobInfo
 from velocity.py.api.queue.queue import Queue
-from velocity.py.cli.common.arguments import Parser
-from velocity.py.cli.common.console import confirm, print_notice
+from velocity.py.cli.common.console import print_notice
 from velocity.py.cli.common.database import open_database
-from velocity.py.cli.common.numbers import counted
 from velocity.py.cli.common.options import add_command, add_database, add_json, check_minimum
 from velocity.py.cli.common.table import on_terminal, one_line, print_table
-from velocity.py.cli.common.values import print_result
-from velocity.py.cli.common.writing import open_for_writing
+from velocity.py.cli.data import queue_changes
+from velocity.py.cli.data.queue_parts import add_action, add_topic, dead_jobs, print_json, queue_of
+from velocity.py.console.queues.jobs import as_text, describe_job, existing
+from velocity.py.console.queues.throughput import OUTCOMES, Meter
 from velocity.py.formats.errors import InputError
-from velocity.py.formats.json_text import dump_json
-from velocity.py.monitoring.queues import STATES, describe_queues, queue_figures
+from velocity.py.monitoring.queues import STATES, describe_queues, queue_figures, valid_jobs
 
+METER_INTERVAL = 0.1  # seconds
 FIGURES = (*STATES, "oldest_age")
 
 
@@ -48,55 +46,37 @@ def add_commands(commands: Any) -> None:
     add_database(parser)
     add_json(parser, "output one JSON line per queue")
 
-    parser = _add_action(actions, "show", run_show, "show the job counts of a queue by topic")
-    _add_topic(parser, "show only this topic")
+    parser = add_action(actions, "show", run_show, "show the job counts of a queue by topic")
+    add_topic(parser, "show only this topic")
+    parser.add_argument(
+        "--measure", type=int, metavar="SECONDS", help="also measure the throughput for this long"
+    )
     add_json(parser, "output one JSON line per topic")
 
-    parser = _add_action(actions, "dead", run_dead, "list dead jobs and their errors, oldest first")
-    _add_topic(parser, "list only the jobs of this topic")
+    parser = add_action(actions, "jobs", run_jobs, "list jobs by state", "--state held")
+    parser.add_argument("--state", choices=STATES, help="list only the jobs in this state")
+    add_topic(parser, "list only the jobs of this topic")
+    parser.add_argument(
+        "--limit", type=int, default=100, metavar="N", help="list at most N jobs (default: 100)"
+    )
+    parser.add_argument("--after", metavar="CURSOR", help="continue after the job with this cursor")
+    add_json(parser, "output one JSON line per job, with its body")
+
+    summary = "show a job with its body and traceback"
+    parser = add_action(actions, "job", run_job, summary, "welcome-ada")
+    parser.add_argument("id", help="id of the job")
+    add_json(parser)
+
+    parser = add_action(actions, "dead", run_dead, "list dead jobs and their errors, oldest first")
+    add_topic(parser, "list only the jobs of this topic")
     parser.add_argument("--limit", type=int, metavar="N", help="list at most N jobs")
     add_json(parser, "output one JSON line per job, with its body")
 
-    parser = _add_action(actions, "revive", run_revive, "make dead jobs ready again", "--all")
-    parser.add_argument("ids", nargs="*", default=[], metavar="id", help="id of a dead job")
-    parser.add_argument("--all", action="store_true", help="revive all dead jobs")
-    _add_topic(parser, "with --all, revive only the jobs of this topic")
-    add_json(parser)
+    parser = add_action(actions, "schedules", run_schedules, "list the recurring jobs")
+    add_json(parser, "output one JSON line per schedule")
 
-    summary = "remove delayed, ready or dead jobs by their ids"
-    parser = _add_action(actions, "cancel", run_cancel, summary, "welcome-ada")
-    parser.add_argument("ids", nargs="+", metavar="id", help="id of a job")
-    add_json(parser)
-
-    parser = _add_action(actions, "purge", run_purge, "remove all delayed and ready jobs", "--yes")
-    _add_topic(parser, "remove only the jobs of this topic")
-    parser.add_argument("--yes", action="store_true", help="do not ask for confirmation")
-    add_json(parser)
-
-
-def _add_action(actions: Any, name: str, run: Any, summary: str, example_end: str = "") -> Parser:
-    """Register an action that works on one queue."""
-    example = f"queue {name} -d shop emails {example_end}".strip()
-    parser = add_command(actions, name, run, summary, [example])
-    add_database(parser)
-    parser.add_argument("queue", help="queue name")
-    return parser
-
-
-def _add_topic(parser: Parser, help: str) -> None:
-    parser.add_argument("--topic", metavar="TOPIC", help=help)
-
-
-def _queue_of(db: VelocityDB, name: str) -> Queue:
-    """Return the queue without creating it. Raises NotFoundError."""
-    if name not in (names := db.list_queues()):
-        near = similar(name, names)
-        remedy = None if near else "Run 'velocity queue' to list the queues"
-        raise NotFoundError(f"queue {name!r:.80} does not exist", suggestions=near, remedy=remedy)
-    return db.queue(name, create=False)
-
-
-# --- inspection ---
+    add_json(add_action(actions, "settings", run_settings, "show the stored settings"))
+    queue_changes.add_actions(actions)
 
 
 def run_list(options: argparse.Namespace) -> int:
@@ -104,28 +84,108 @@ def run_list(options: argparse.Namespace) -> int:
         queues = describe_queues(db, db.list_queues())
     failed = [each for each in queues if "error" in each]
     if options.json:
-        _print_json(queues)
+        print_json(queues)
     elif queues or not on_terminal():
         rows = [[each["name"], *_cells(each)] for each in queues if "error" not in each]
         _print_rows(["queue", *FIGURES], rows)
     else:
         print("no queues")
+    for each in [] if options.json else queues:
+        _report_pauses(each["name"], "paused" in each, each.get("paused_topics", []))
     for each in failed:
         print_notice(one_line(f"velocity queue: cannot read {each['name']!r}: {each['error']}"))
     return 1 if failed else 0
 
 
+def _report_pauses(name: str, is_paused: bool, topics: Sequence[str]) -> None:
+    for part in [""] if is_paused else [f"topic {topic!r} of " for topic in topics]:
+        print_notice(f"velocity queue: {part}queue {name!r} is paused")
+
+
 def run_show(options: argparse.Namespace) -> int:
+    if options.measure is not None and not 1 <= options.measure <= 3600:
+        raise InputError(f"--measure must be from 1 to 3600, got {options.measure}")
+    outcomes = OUTCOMES if options.measure else ()
     with open_database(options, read_only=True) as db:
-        queue = _queue_of(db, options.queue)
-        names = queue.jobs.distinct("topic") if options.topic is None else [options.topic]
-        topics = [{"topic": name, **queue_figures(queue, name)} for name in names]
+        queue = queue_of(db, options.queue)
+        rates = _throughput(queue, options.measure) if options.measure else {}
+        is_paused, paused = queue.paused(), queue.paused_topics()
+        if options.topic is None:
+            names = sorted({*queue.topics(), *paused, *(topic for topic, _ in rates)})
+        else:
+            names = [options.topic]
+        topics: list[dict[str, Any]] = [
+            {"topic": name, **queue_figures(queue, name)}
+            | {outcome: rates.get((name, outcome), 0.0) for outcome in outcomes}
+            | ({"paused": True} if is_paused or name in paused else {})
+            for name in names
+        ]
+    rows = [[t["topic"], *_cells(t), *(f"{t[each]:.1f}/s" for each in outcomes)] for t in topics]
+    _print(options, topics, ["topic", *FIGURES, *outcomes], rows, "no jobs")
+    if not options.json:
+        _report_pauses(options.queue, is_paused, [name for name in names if name in paused])
+    return 0
+
+
+def _throughput(queue: Queue, seconds: int) -> dict[tuple[str, str], float]:
+    """Return the attempts per second, by topic and outcome."""
+    totals: dict[tuple[str, str], float] = defaultdict(float)
+    with closing(Meter(queue)) as meter:
+        began, elapsed, is_estimate = meter.time, 0.0, False
+        while elapsed < seconds:
+            time.sleep(METER_INTERVAL)
+            reading, elapsed = meter.read(), meter.time - began
+            is_estimate |= reading.is_estimate
+            for key, count in reading.counts.items():
+                totals[key] += count
+    if is_estimate:
+        print_notice("velocity queue: the throughput is estimated from a part of the changes")
+    return {key: count / elapsed for key, count in totals.items()}
+
+
+def run_jobs(options: argparse.Namespace) -> int:
+    check_minimum("--limit", options.limit, 1)
+    with open_database(options, read_only=True) as db, valid_jobs():
+        queue, limit = queue_of(db, options.queue), min(options.limit, sys.maxsize // 2)
+        found = queue.list(options.state, options.topic, limit + 1, after=options.after)
+    jobs = [describe_job(job) for job in found[:limit]]
+    names = ["id", "state", "topic", "task", "attempts", "due", "worker", "error"]
+    if on_terminal():
+        names = [name for name in names if any(job[name] is not None for job in jobs)]
+    _print(options, jobs, names, [[_cell(job[name]) for name in names] for job in jobs], "no jobs")
+    if found[limit:]:
+        print_notice(f"velocity queue: for more jobs, pass --after {jobs[-1]['cursor']}")
+    return 0
+
+
+def run_job(options: argparse.Namespace) -> int:
+    with open_database(options, read_only=True) as db:
+        job = describe_job(existing(queue_of(db, options.queue), options.id))
     if options.json:
-        _print_json(topics)
-    elif topics or not on_terminal():
-        _print_rows(["topic", *FIGURES], [[each["topic"], *_cells(each)] for each in topics])
-    else:
-        print("no jobs")
+        print_json([job])
+        return 0
+    for name, value in job.items():
+        if name not in ("cursor", "traceback") and value is not None:
+            print(f"{name}: {one_line(_cell(value))}")
+    for line in as_text(job["traceback"]).splitlines():
+        print(one_line(line))
+    return 0
+
+
+def run_schedules(options: argparse.Namespace) -> int:
+    with open_database(options, read_only=True) as db:
+        found = [vars(each) for each in queue_of(db, options.queue).schedules()]
+    names = ["name", "topic", "every", "cron", "timezone", "due", "error"]
+    rows = [[_cell(each[name]) for name in names] for each in found]
+    _print(options, found, names, rows, "no schedules")
+    return 0
+
+
+def run_settings(options: argparse.Namespace) -> int:
+    with open_database(options, read_only=True) as db:
+        settings = queue_of(db, options.queue).settings()
+    rows = [[name, _cell(value) or "no limit"] for name, value in settings.items()]
+    _print(options, [settings], ["setting", "value"], rows, "no stored settings")
     return 0
 
 
@@ -133,39 +193,35 @@ def run_dead(options: argparse.Namespace) -> int:
     if options.limit is not None:
         check_minimum("--limit", options.limit, 1)
     with open_database(options, read_only=True) as db:
-        found = _dead_jobs(_queue_of(db, options.queue), options.topic)
+        found = dead_jobs(queue_of(db, options.queue), options.topic)
         jobs = list(islice(found, options.limit and min(options.limit, sys.maxsize)))
-    if options.json:
-        _print_json([vars(job) for job in jobs])
-    elif jobs or not on_terminal():
-        rows = [
-            [job.id, job.topic, str(job.attempts), f"{job.due:%Y-%m-%dT%H:%M:%SZ}", _error(job)]
-            for job in jobs
-        ]
-        _print_rows(["id", "topic", "attempts", "died", "error"], rows)
-    else:
-        print("no dead jobs")
+    rows = [list(map(_cell, (j.id, j.topic, j.attempts, j.due, j.error))) for j in jobs]
+    names = ["id", "topic", "attempts", "died", "error"]
+    _print(options, [vars(job) for job in jobs], names, rows, "no dead jobs")
     return 0
 
 
-def _dead_jobs(queue: Queue, topic: str | None) -> Iterator[JobInfo]:
-    """A job whose last lease has expired is dead, but its document is held until the next claim."""
-    candidates: dict[str, Any] = {"state": {"$in": ["dead", "held"]}}
-    if topic is not None:
-        candidates["topic"] = checked_topic(topic)
-    for document in queue.jobs.find(candidates, "due", fields=["due"]):
-        if (job := queue.get(document.id)) is not None and job.state == "dead":
-            yield job
-
-
-def _error(job: JobInfo) -> str:
-    if job.error is None:
-        return ""
-    return job.error if isinstance(job.error, str) else dump_json(job.error)
+def _cell(value: Any) -> str:
+    return f"{value:%Y-%m-%dT%H:%M:%SZ}" if isinstance(value, datetime) else as_text(value)
 
 
 def _cells(figures: Mapping[str, Any]) -> list[str]:
     return [*(str(figures[state]) for state in STATES), f"{figures['oldest_age']:.1f}s"]
+
+
+def _print(
+    options: argparse.Namespace,
+    records: Sequence[Mapping[str, Any]],
+    names: Sequence[str],
+    rows: Sequence[Sequence[str]],
+    if_empty: str,
+) -> None:
+    if options.json:
+        print_json(records)
+    elif rows or not on_terminal():
+        _print_rows(names, rows)
+    else:
+        print(if_empty)
 
 
 def _print_rows(names: Sequence[str], rows: Sequence[Sequence[str]]) -> None:
@@ -176,63 +232,3 @@ def _print_rows(names: Sequence[str], rows: Sequence[Sequence[str]]) -> None:
     for first, *cells in rows:
         named = [f"{name}={cell}" for name, cell in zip(names[1:], cells, strict=True)]
         print("\t".join(map(one_line, [first, *named])))
-
-
-def _print_json(records: Sequence[Mapping[str, Any]]) -> None:
-    """JSON allows some control characters in strings. Escape those, too."""
-    for line in map(dump_json, records):
-        print("".join(c if c.isprintable() else json.dumps(c)[1:-1] for c in line))
-
-
-# --- administration ---
-
-
-def run_revive(options: argparse.Namespace) -> int:
-    if bool(options.ids) == options.all:
-        raise InputError("pass either the ids of dead jobs or --all")
-    if options.topic is not None and not options.all:
-        raise InputError("--topic requires --all")
-    with open_for_writing(options) as db:
-        queue = _queue_of(db, options.queue)
-        ids = options.ids or [job.id for job in _dead_jobs(queue, options.topic)]
-        return _change_each(options, queue, ids, queue.revive, "revived")
-
-
-def run_cancel(options: argparse.Namespace) -> int:
-    with open_for_writing(options) as db:
-        queue = _queue_of(db, options.queue)
-        return _change_each(options, queue, options.ids, queue.cancel, "cancelled")
-
-
-def _change_each(
-    options: argparse.Namespace,
-    queue: Queue,
-    ids: Sequence[str],
-    change: Callable[[str], bool],
-    outcome: str,
-) -> int:
-    """Change the jobs that allow it, and report the others. Return the exit code."""
-    queue.jobs.get_many(options.ids)  # raises for an invalid id, before any change
-    unique = list(dict.fromkeys(ids))
-    skipped = [id for id in unique if not change(id)]
-    for id in skipped:
-        reason = "does not exist" if (job := queue.get(id)) is None else f"is {job.state}"
-        print_notice(f"velocity queue: job {id!r} {reason}, so it was not {outcome}")
-    count = len(unique) - len(skipped)
-    if options.json:
-        _print_json([{outcome: count, "skipped": skipped}])
-    else:
-        print(f"{outcome} {counted(count, 'jobs')}")
-    return 1 if skipped else 0
-
-
-def run_purge(options: argparse.Namespace) -> int:
-    with open_for_writing(options) as db:
-        queue = _queue_of(db, options.queue)
-        if not options.yes:
-            counts = queue.counts(options.topic)
-            jobs = counted(counts["delayed"] + counts["ready"], "delayed or ready jobs")
-            confirm(f"remove {jobs} from {queue.name!r}?", "removed")
-        count = queue.purge(options.topic)
-    print_result(options, {"purged": count}, f"purged {counted(count, 'jobs')}")
-    return 0
