@@ -110,7 +110,9 @@ def test_producers_do_not_take_the_headroom_of_workers(size):
         assert db.stats().memory_usage < LIMIT * 17 / 16 + 2 * size
 
 
-@pytest.mark.parametrize("size", [0, 6, 12, 300, 20_000])
+@pytest.mark.parametrize(
+    "size", [*(pytest.param(n, marks=pytest.mark.slow) for n in (0, 6, 12)), 300, 20_000]
+)
 @pytest.mark.parametrize("end", ["retry", "expire", "release"])
 def test_a_full_queue_is_drained_after_each_of_its_jobs_has_failed(tmp_path, size, end):
     with velocity.open(tmp_path, max_memory=LIMIT) as db:

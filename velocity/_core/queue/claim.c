@@ -23,7 +23,8 @@ typedef struct {
     bool is_begun, schedule_is_due;
     bool holds;           /* the current step claims a job */
     int64_t upkeep_end;   /* the cost at which the upkeep stops */
-    unsigned due_states;  /* in which it has looked for a due job of its own topics */
+    /* The states in which it has looked for a due job of its topics, before and after this step. */
+    unsigned states_before, states_after;
     vel_buffer *out;
     size_t size;          /* of *out, up to the last job that is claimed */
     char lease_id[64];
@@ -77,7 +78,7 @@ static void reply_finish(claiming *x, size_t at, uint32_t count) {
     (void)container_end(true, at, out);
 }
 
-/* --- read-ahead, so that the next claims neither wait for the disk nor release the GIL --------- */
+/* --- read-ahead, so that the next claims neither wait for the disk nor release the GIL -------- */
 
 static void list_ahead(claiming *x) {
     vel_queue *q = x->s.q;
@@ -156,8 +157,8 @@ static vel_status hold_plan(claiming *x) {
 static vel_status own_topics_plan(claiming *x) {
     static const char *const states[] = {"delayed", "held"};
     vel_status status = VEL_NOT_FOUND;
-    while (status == VEL_NOT_FOUND && x->due_states < 2)
-        status = queue_find_due_in(x->s.q, states[x->due_states++], x->o->topics, &x->s.job);
+    for (x->states_after = x->states_before; status == VEL_NOT_FOUND && x->states_after < 2;)
+        status = queue_find_due_in(x->s.q, states[x->states_after++], x->o->topics, &x->s.job);
     return status ? status : promotion_plan(&x->s);
 }
 
@@ -203,17 +204,18 @@ vel_status jobs_claim(vel_queue *q, const claim_options *options, vel_buffer *ou
     x.claim = options->claim;
     x.is_begun = x.schedule_is_due = false;
     x.upkeep_end = UPKEEP_STEPS;
-    x.due_states = 0;
+    x.states_before = x.states_after = 0;
     x.ahead_count = 0;
     x.out = out;
     x.size = at + HEAD_MAX;
     while (!(status = step_run(&x.s)) && (x.holds || x.s.cost < x.upkeep_end + SEARCH_STEPS)) {
+        x.states_before = x.states_after;
         if (!x.holds) continue;
         if (x.ahead_count) read_ahead(&x);
         x.size = out->size;
         if (++claimed >= options->count || x.size - at > CLAIM_BYTES) break;
         x.upkeep_end = x.s.cost + 3;  /* enough to unblock the next job of its key */
-        x.due_states = 0;
+        x.states_before = x.states_after = 0;
         x.s.is_optional = true;
     }
     step_close(&x.s);

@@ -15,7 +15,7 @@ typedef struct {
     bool for_message;  /* the result has inline names (value/value_inline.h) */
 } claim_options;
 
-/* Do some upkeep, claim up to `count` jobs, and append the result of the call `_queue_take` to *out,
+/* Do some upkeep, claim up to `count` jobs, and append the result of `_queue_take` to *out,
  * or that of `_queue_claim` if there is no worker (docs/internals/wire-protocol.md).
  *
  * With `checks_schedules`, it returns VEL_END if one is due. With `for_message`, it returns

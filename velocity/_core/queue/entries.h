@@ -30,7 +30,7 @@ bool text_part_open(text_part *part, value_parts text);
 
 /* Scan the entries that begin with a prefix. */
 void entries_open(entries *s, vel_index *ix, job_bytes prefix);
-/* Likewise, if an int from `low` to `high` follows it. The prefix has at most PART_SIZE_MAX bytes. */
+/* Likewise, if an int from `low` to `high` follows a prefix of at most PART_SIZE_MAX bytes. */
 void entries_open_range(entries *s, vel_index *ix, job_bytes prefix, int64_t low, int64_t high);
 /* Scan the documents in a state, and in a topic unless that is NO_PREFIX. */
 void entries_open_state(entries *s, vel_queue *q, const char *state, job_bytes topic);

@@ -1,5 +1,5 @@
-/* events.c: see events.h. A batch is resolved under commit_lock: each of its jobs is read there, and
- * becomes one write. */
+/* events.c: see events.h. A batch is resolved under commit_lock: each of its jobs is read there,
+ * and becomes one write. */
 #include "queue/events.h"
 
 #include "queue/upkeep.h"
@@ -51,8 +51,8 @@ static const job_view *view_of(vel_queue *q, job_bytes fields, job_view *out) {
 static vel_status check_size(vel_queue *q, size_t size) {
     if (size <= JOB_SIZE_MAX) return VEL_OK;
     return vel_fail(q->error, VEL_E_TOO_LARGE, 0, NULL, 0,
-                    "a job must be at most 15,728,640 bytes, got %zu. Store the data elsewhere, and "
-                    "put a reference to it", size);
+                    "a job must be at most 15,728,640 bytes, got %zu. Store the data elsewhere, "
+                    "and put a reference to it", size);
 }
 
 /* A job with a key begins blocked, unless it is certainly the only one. */
@@ -96,12 +96,13 @@ static vel_status change_held(resolver *r, const job_event *event, const job_tar
     const job_view *job = &r->job.view;
     vel_status status = queue_read_link(r->q, job, JOB_LEASE_ID, &r->lease);
     if (status && status != VEL_NOT_FOUND) return status;
-    int64_t end = job_int(status ? job : &r->lease.view, JOB_DUE);
+    bool has_lease = !status;
+    int64_t end = job_int(has_lease ? &r->lease.view : job, JOB_DUE);
     bool has_ended = end <= r->q->now;
     if (event->kind < EVENT_CANCEL) {
         if (has_ended || job_value(job, JOB_TOKEN).number != t->token) return VEL_OK;
         if (event->kind >= EVENT_EXTEND) {
-            prolong(r, event, end, !status);
+            prolong(r, event, end, has_lease);
             return VEL_OK;
         }
         job_settle(&r->change, job, event, t->fields);
@@ -112,7 +113,9 @@ static vel_status change_held(resolver *r, const job_event *event, const job_tar
     } else {
         job_control(&r->change, job, event->kind);
     }
-    queue_note_lease(r->q, job);
+    if (has_lease)  /* which the upkeep removes */
+        queue_note_push(r->q->c->queue,
+                        (queue_note){NOTE_ID, r->lease.record.id, r->lease.record.id_size});
     return VEL_OK;
 }
 
@@ -126,14 +129,16 @@ static vel_status change(resolver *r, const job_event *event, const job_target *
 }
 
 /* Make *w the write for an event, which is at position `offset` in its batch. */
-static vel_status resolve(resolver *r, job_event event, job_target *t, size_t offset, vel_write *w) {
+static vel_status resolve(resolver *r, job_event event, job_target *t, size_t offset,
+                          vel_write *w) {
     job_view fields;
     if (event.kind == EVENT_CHANGE)
         event = event_of_change(event, view_of(r->q, t->fields, &fields));
     queue_change_open(r->q, &r->change, t->fields.size);
     r->id = t->id;
     r->repeats = false;
-    vel_status status = event.kind == EVENT_PUT ? create(r, &event, t, offset) : change(r, &event, t);
+    vel_status status =
+        event.kind == EVENT_PUT ? create(r, &event, t, offset) : change(r, &event, t);
     if (!status) status = queue_write(r->q, r->id, &r->change, &r->bytes, w);
     if (event.kind == EVENT_PUT) w->require = REQUIRE_ABSENT;
     t->applied = r->change.kind != CHANGE_NONE && !r->repeats;

@@ -88,7 +88,8 @@ vel_status queue_read(vel_queue *q, uint64_t hash, job_test test, const void *co
     const vel_record *r = &out->record;
     out->bytes.size = 0;
     call_mode cached = q->mode == MODE_BLOCKING ? MODE_NONBLOCK : q->mode;
-    vel_status status = engine_read_hashes(q->e, q->c, &read, 1, cached, true, &out->bytes, q->error);
+    vel_status status =
+        engine_read_hashes(q->e, q->c, &read, 1, cached, true, &out->bytes, q->error);
     if ((out->was_cold = status == VEL_BUSY && q->mode == MODE_BLOCKING))
         status = engine_read_hashes(q->e, q->c, &read, 1, q->mode, true, &out->bytes, q->error);
     for (size_t at = read.at; !status && read.count--; at += vel_align8(r->size)) {
@@ -120,7 +121,7 @@ void queue_change_open(const vel_queue *q, job_change *x, size_t added) {
     const vel_engine *e = q->e;
     change_open(x, q->c->queue, q->c->names, q->now);
     x->is_tight =
-        e->slab.budget && !e->options.soft_limit && !headroom_allows(e, false, (int64_t)added + 1);
+        e->slab.budget && !e->options.soft_limit && !headroom_allows(e, NULL, (int64_t)added + 1);
 }
 
 vel_status queue_write(vel_queue *q, job_bytes id, const job_change *x, vel_buffer *bytes,
@@ -141,10 +142,4 @@ vel_status queue_write(vel_queue *q, job_bytes id, const job_change *x, vel_buff
     w->expiry = x->expiry;
     w->flags = x->keeps_expiry ? WRITE_KEEP_EXPIRY : 0;
     return VEL_OK;
-}
-
-void queue_note_lease(vel_queue *q, const job_view *job) {
-    value_parts id = job_value(job, JOB_LEASE_ID);
-    if (id.kind == KIND_STRING)
-        queue_note_push(q->c->queue, (queue_note){NOTE_ID, id.data, id.size});
 }

@@ -57,7 +57,5 @@ void queue_change_open(const vel_queue *q, job_change *x, size_t added);
 /* Make *w the write of a change. Its id and then its body are appended to *bytes. */
 vel_status queue_write(vel_queue *q, job_bytes id, const job_change *x, vel_buffer *bytes,
                        vel_write *w);
-/* Have the upkeep remove the lease document of a job, if it has one, once its attempt has ended. */
-void queue_note_lease(vel_queue *q, const job_view *job);
 
 #endif

@@ -24,7 +24,7 @@ typedef enum {
 
 typedef struct {
     job_event_kind kind;
-    /* The time to keep a done job, the length of a lease, or a delay. UNSET for a retry: back off. */
+    /* The time to keep a done job, a lease, or a delay. A retry with UNSET backs off. */
     int64_t duration;
     int64_t backoff;  /* of a retry, unless one is stored */
     int64_t at, ttl;  /* of a put; 0: none */

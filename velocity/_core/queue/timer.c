@@ -86,7 +86,8 @@ static void examine(vel_engine *e, vel_collection *c, int64_t now) {
     if (is_stuck) all->due = INT64_MAX;
     else if (all->due <= q.now) all->due = engine_now(e) + UPKEEP_PAUSE;
     if (schedule_due(&q) > q.now) all->due = earlier(all->due, schedule_due(&q));
-    if (all->first && (is_stuck || schedule_due(&q) <= q.now)) waiters_wake(e, all->first, WAIT_DUE);
+    if (all->first && (is_stuck || schedule_due(&q) <= q.now))
+        waiters_wake(e, all->first, WAIT_DUE);
 }
 
 /* End the waits whose deadline has passed, and lower the timer's times to the collection's. */

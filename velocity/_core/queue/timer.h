@@ -1,8 +1,8 @@
 /* timer.h: begins and ends waits for jobs (db/waiters.h), and runs the engine's job timer.
  *
  * The timer is one thread, which starts with the first waiter. It sleeps until the next due time or
- * deadline of a queue that has waiters, and then does its upkeep (upkeep.h). It wakes one waiter for
- * what it cannot do: to enqueue the jobs of a schedule, or to write to a replica.
+ * deadline of a queue that has waiters, and then does its upkeep (upkeep.h). It wakes one waiter
+ * for what it cannot do: to enqueue the jobs of a schedule, or to write to a replica.
  *
  * Threads: any, without the GIL. The functions take commit_lock.
  */

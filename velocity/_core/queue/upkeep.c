@@ -49,7 +49,6 @@ vel_status step_run(queue_step *s) {
 static vel_status promote_at(queue_step *s, int64_t due) {
     s->id = found_id(&s->job);
     job_promote(&s->change, &s->job.view, due);
-    queue_note_lease(s->q, &s->job.view);
     return VEL_OK;
 }
 

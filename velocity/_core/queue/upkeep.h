@@ -17,8 +17,9 @@
 enum { UPKEEP_NOTES = 1, UPKEEP_TIMERS = 2, UPKEEP_SWEEP = 4, UPKEEP_ALL = 7 };
 
 typedef struct queue_step queue_step;
-/* Set s->id and s->change, under commit_lock. It may run more than once for a step. Returns VEL_END
- * for progress without a write, and VEL_NOT_FOUND if there is nothing to do. */
+/* Set s->id and s->change, under commit_lock. It runs again if the write must be retried, and must
+ * then choose the same one. Returns VEL_END for progress without a write, and VEL_NOT_FOUND if
+ * there is nothing to do. */
 typedef vel_status (*step_plan)(queue_step *s);
 
 struct queue_step {

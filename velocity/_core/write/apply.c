@@ -49,7 +49,7 @@ static bool is_defined(const vel_buffer *defines, const vel_collection *c) {
 
 static vel_status charge_names_to_headroom(vel_engine *e, vel_collection *c) {
     e->slab.overdraws =
-        headroom_allows(e, true, (int64_t)(names_memory(c->names) - c->names_charged));
+        headroom_allows(e, c, (int64_t)(names_memory(c->names) - c->names_charged));
     vel_status status = catalog_charge_names(e, c);
     e->slab.overdraws = false;
     return status;
@@ -375,7 +375,8 @@ VEL_INLINE vel_status apply_locked(vel_engine *e, vel_write *writes, write_plan 
     uint8_t *frame = NULL;
     status = size_defines(&b, count, &defines);
     if (vel_unlikely(headroom))
-        e->slab.overdraws = headroom_allows(e, headroom & APPLY_DRAINS, block_growth(e, plans, count));
+        e->slab.overdraws = headroom_allows(e, headroom & APPLY_DRAINS ? writes->collection : NULL,
+                                            block_growth(e, plans, count));
     if (!status) status = reserve(&b, count);
     if (vel_unlikely(headroom)) e->slab.overdraws = false;
     if (!status && e->directory) {

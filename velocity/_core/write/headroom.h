@@ -3,12 +3,13 @@
  *
  * The bound applies to the bytes in use after a write, so a job of any size can be replaced.
  *
- * Threads: any.
+ * Threads: any, unless noted.
  */
 #ifndef VEL_HEADROOM_H
 #define VEL_HEADROOM_H
 
 #include "db/engine.h"
+#include "index/index.h"
 
 #define HEADROOM_BYTES_MAX ((uint64_t)4 << 20)
 
@@ -18,9 +19,13 @@ VEL_INLINE uint64_t headroom_size(const vel_engine *e) {
 }
 
 /* Whether the bytes in use may grow by `growth`. The second half is only for writes without which
- * a queue cannot be drained. */
-VEL_INLINE bool headroom_allows(const vel_engine *e, bool drains, int64_t growth) {
-    uint64_t limit = e->slab.budget + headroom_size(e) / (drains ? 1 : 2);
+ * a queue cannot be `drained`; others pass NULL. Such a queue's index pages may also become half
+ * empty, as its jobs move. That cannot prevent an open, which counts only documents. Requires:
+ * commit_lock. */
+VEL_INLINE bool headroom_allows(const vel_engine *e, const vel_collection *drained,
+                                int64_t growth) {
+    uint64_t limit = e->slab.budget + (drained ? headroom_size(e) + index_memory(drained) / 2
+                                               : headroom_size(e) / 2);
     return growth <= 0 || slab_in_use(&e->slab) + (uint64_t)growth <= limit;
 }
 

@@ -72,7 +72,8 @@ ctypedef vel_status (*write_attempt)(void *context, uint64_t *seq) noexcept nogi
 
 
 cdef vel_status write_in_turn(vel_engine *e, const vel_write *w, size_t count,
-                              write_attempt attempt, void *context, vel_error *error) noexcept nogil:
+                              write_attempt attempt, void *context,
+                              vel_error *error) noexcept nogil:
     """Write to the collections of `w`, blocking on locks and, with sync_writes, on the sync."""
     cdef vel_write_lock *turn = NULL
     cdef vel_status status
@@ -129,7 +130,7 @@ cdef vel_status attempt_batch(void *context, uint64_t *seq) noexcept nogil:
 cdef vel_status apply_waiting(vel_engine *e, vel_write *w, size_t count, int64_t now, int flags,
                               vel_outcome *outcome, vel_error *error,
                               vel_query *first=NULL) noexcept nogil:
-    """Apply writes in turn. With `first`, the one write goes to the first document of that query."""
+    """Apply writes in turn. With `first`, the one write goes to that query's first document."""
     cdef waiting_batch b
     b.e, b.w, b.count, b.now, b.flags = e, w, count, now, flags | APPLY_NO_QUEUE
     b.outcome, b.error, b.first = outcome, error, first

@@ -53,7 +53,7 @@ cdef class Renewer:
 
     cdef vel_renewer r
     cdef uint64_t generation
-    cdef object dropped  # the id, token and end of the last leases that were freed while they lasted
+    cdef object dropped  # the id, token and end of the last leases that were freed unsettled
 
     def __cinit__(self):
         self.generation, self.dropped = fork_generation, deque(maxlen=DROPPED_MAX)
