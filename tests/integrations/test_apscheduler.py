@@ -24,7 +24,7 @@ import velocity
 from support.processes.children import run_in_fork
 from support.queues import HOUR
 from support.schedulers import events, hold, open_gate, record
-from support.waiting import attempts, eventually, join, run_async
+from support.waiting import after_expiry, attempts, eventually, join, run_async
 from velocity.apscheduler import JobStore, VelocityJobStore
 from velocity.py.integrations.databases import database
 
@@ -307,6 +307,17 @@ def test_a_child_that_is_forked_during_a_round_can_add_jobs(start, add, fired, t
     assert run_in_fork(lambda: add(leader, "b")) == ""
     open_gate(tmp_path)
     assert fired(leader) == {"a": 1, "b": 1}
+
+
+@pytest.mark.slow
+def test_a_long_round_is_not_a_misfire(start, add, fired, tmp_path):
+    scheduler, moment = start(paused=True), now()
+    add(scheduler, "a", function=hold, run_date=moment)
+    add(scheduler, "b", run_date=moment, misfire_grace_time=10)
+    scheduler.resume()
+    after_expiry(moment + timedelta(seconds=11), lambda: None)
+    open_gate(tmp_path)
+    assert fired(scheduler) == {"a": 1, "b": 1}
 
 
 def test_a_job_without_its_executor_is_kept(start, add, fired):

@@ -30,10 +30,12 @@ class Rounds:
         self._records, self.runs, self.leadership = records, runs, leadership
         self._logger = records.logger
         self._retry_at = -math.inf
+        self._began = 0.0  # the current round, in seconds since 1970
 
     def run(self, now: datetime) -> None:
         """Submit the queued runs and those that are due. This raises no database error."""
         self.leadership.begin_round()
+        self._began = now.timestamp()
         try:
             if self.leadership.renew() is None:
                 return
@@ -101,10 +103,14 @@ class Rounds:
         run: velocity.Job | None,
         is_new: bool = True,
     ) -> None:
-        """A run that a failover has delayed is neither a misfire nor one instance too many."""
+        """A run that a failover has delayed is neither a misfire nor one instance too many.
+
+        The time that the round has spent on earlier runs does not count as lateness either.
+        """
         is_delayed = not is_new or times[0].timestamp() < term.began
-        if is_delayed and job.misfire_grace_time is not None:
-            job.misfire_grace_time += term.vacancy + (0 if is_new else time.time() - term.began)
+        if job.misfire_grace_time is not None:
+            waited = time.time() - (self._began if is_new else term.began)
+            job.misfire_grace_time += waited + (term.vacancy if is_delayed else 0)
         try:
             executor_of(job).submit_job(job, self.runs.guarded(run, job, times) if run else times)
         except MaxInstancesReachedError as error:
