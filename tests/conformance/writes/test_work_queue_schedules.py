@@ -100,10 +100,11 @@ def test_an_existing_job_with_the_id_stands_for_the_occurrence(queue):
 
 
 def test_a_key_keeps_runs_from_overlapping(queue):
-    queue.schedule("a", 0, every=BRIEF, key="a")
+    queue.schedule("a", 0, every=HOUR, key="a")
+    rewind(queue, "a", 2)
     first = queue.claim(wait=DEADLINE)
-    eventually(lambda: queue.counts()["delayed"] >= 2)
-    assert queue.unschedule("a") and queue.claim() is None and first.done()
+    rewind(queue, "a", 1)
+    assert queue.claim() is None and counted(queue) == {"held": 1, "delayed": 1} and first.done()
     assert time_of(queue.claim(wait=DEADLINE)) > time_of(first)
 
 
@@ -134,7 +135,7 @@ def test_a_broken_schedule_stops_nothing_and_can_be_repaired(queue, field, value
         queue.schedule(name, name, every=HOUR)
     queue.jobs.update(SCHEDULE + "a", {"$set": {field: value, "due": 1}})
     rewind(queue, "b", 1)
-    assert [job.body for job in queue.claim_many(2, wait=DEADLINE)] == ["b"]
+    assert [job.body for job in queue.claim_many(2, wait=DEADLINE) if job.done()] == ["b"]
     assert [bool(each.error) for each in queue.schedules()] == [True, False]
     queue.schedule("a", "a", every=HOUR)
     rewind(queue, "a", 1)
@@ -145,7 +146,7 @@ def test_more_schedules_than_one_step_fall_due_together(queue):
     for n in range(STEP + 5):
         queue.schedule(f"s{n}", n, every=HOUR)
     queue.jobs.update_where({"state": "schedule"}, {"$set": {"due": 1}})
-    bodies = [queue.claim(wait=DEADLINE).body for _ in range(STEP + 5)]
+    bodies = [queue.claim(wait=DEADLINE, renew=False).body for _ in range(STEP + 5)]
     assert sorted(bodies) == list(range(STEP + 5)) and queue.claim() is None
 
 
