@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import math
 import threading
 import time
 import weakref
@@ -11,21 +12,20 @@ from collections.abc import Callable
 from velocity._core.engine import new_job_id
 from velocity._core.errors import DatabaseClosedError, NotFoundError, VelocityError
 from velocity._core.limits import Limits
+from velocity.py.api.queue.arguments import SECOND
 from velocity.py.api.queue.documents import RESERVED
 from velocity.py.api.queue.outages import Outage
-from velocity.py.api.queue.state import QueueState
+from velocity.py.api.queue.state import Backoff, QueueState
 from velocity.py.runtime.threads import released_on_fork
 
 logger = logging.getLogger("velocity")
-
-WAIT = 60.0  # seconds without an error, after which an outage counts as over
 
 _kept: weakref.WeakKeyDictionary[QueueState, Timer] = weakref.WeakKeyDictionary()
 _lock = released_on_fork(threading.Lock())
 
 
 class Timer:
-    """Waits for a topic that has no jobs. Such a wait handles everything that falls due."""
+    """Waits for a topic that has no jobs. Such a wait ends only when something falls due."""
 
     def __init__(self, state: QueueState) -> None:
         limits = Limits()
@@ -47,11 +47,15 @@ def keep_timer(state: QueueState) -> None:
 
 def _run(state: QueueState, limits: Limits) -> None:
     action = f"run the schedules of {state.jobs.name!r}"
-    outage, unused = Outage(action), [RESERVED + new_job_id()]
+    outage, backoff, unused = Outage(action), Backoff(), [RESERVED + new_job_id()]
     try:
         while not limits.cancelled:
             try:
-                state.wait(unused, time.monotonic() + WAIT, limits)
+                store = state.store
+                if state.interruptibly(limits, store.wait, unused, int(store.wait_slice * SECOND)):
+                    state.promote()
+                    if store.wait(unused, 0):  # otherwise a pause could miss a short interval
+                        backoff.pause(math.inf)
                 outage.end()
             except VelocityError as error:
                 if not limits.cancelled:
