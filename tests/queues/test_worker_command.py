@@ -93,30 +93,36 @@ def test_a_second_signal_or_the_grace_period_releases(start, handler, grace):
         assert (job.body, job.attempts) == ("first", 1)
 
 
-def test_outages_at_startup_at_a_settlement_and_while_idle(start, handler, tmp_path):
-    def outage_until(text, begin=lambda: None):
-        server.stop(SIGKILL)
-        begin()
-        await_log(worker, text)
-
+def test_outages_at_startup_while_idle_and_at_a_settlement(start, handler, tmp_path):
     with ServeProcess(tmp_path, "tcp") as server, velocity.from_url(server.url) as db:
         queue = db.queue("jobs")
         queue.configure(lease=HOUR, keep=HOUR)
-        queue.put("gate", id="a")
         server.stop(SIGTERM)
         worker = start(handler, "--connect", server.url, "--timeout", "1", "--queue", "jobs")
         await_log(worker, "cannot open the queue")
         server.start()
+        await_log(worker, "working on")
+        server.stop(SIGKILL)
+        await_log(worker, "cannot claim")
+        server.start()
+        await_log(worker, "can claim")
+        retried(lambda: queue.put("gate", id="a"))
         assert worker.stdout.readline() == "gate\n"
-        outage_until("cannot settle", Path("gate").touch)
+        server.stop(SIGKILL)
+        Path("gate").touch()
+        await_log(worker, "cannot settle")
         server.start()
         info = queue.wait("a", DEADLINE)
         assert (info.result, info.attempts) == (True, 1)
-        outage_until("cannot claim")
-        server.start()
-        await_log(worker, "can claim")
         assert queue.wait(queue.put("gate"), DEADLINE).result is True
-        outage_until("cannot claim")
+
+
+def test_a_signal_stops_an_idle_worker_during_an_outage(start, handler, tmp_path):
+    with ServeProcess(tmp_path, "tcp") as server:
+        worker = start(handler, "--connect", server.url, "--timeout", "1", "--queue", "jobs")
+        await_log(worker, "working on")
+        server.stop(SIGKILL)
+        await_log(worker, "cannot claim")
         worker.terminate()
         assert "Traceback" not in worker.stderr.read() and worker.returncode == 0
 
