@@ -57,7 +57,8 @@ def create(directory, url, lease):
         return "finished"
 
     @app.task(name="crash", shared=False)
-    def crash(times, whole_worker=True):
+    def crash(times, whole_worker=True, seconds=0):
+        time.sleep(seconds)
         if events(directory)["crash"] < times:
             record(directory, "crash")
             os.kill(-os.getpgrp() if whole_worker else os.getpid(), signal.SIGKILL)

@@ -19,7 +19,11 @@ from support.redis_server import redis_server, requires_redis
 from support.schedulers import open_gate
 from support.waiting import DEADLINE, eventually
 
-pytestmark = requires_redis
+pytestmark = [
+    requires_redis,
+    # Celery leaves its connections to Redis to the garbage collector.
+    pytest.mark.filterwarnings("ignore:unclosed <socket.*raddr=\\(:ResourceWarning"),
+]
 
 
 @pytest.fixture
@@ -47,8 +51,15 @@ def noted(site):
     return [event for event in site.events if event != "ready"]
 
 
-def stop(worker):
+def wait_for_answers(site, workers):
+    """On Redis, a worker misses the commands that are sent just after it has become ready."""
+    eventually(lambda: len(site.app.control.ping(limit=workers, timeout=2)) == workers)
+
+
+def stop(site, worker):
+    """Begin a warm shutdown, and let the running task finish."""
     worker.terminate()
+    open_gate(site.directory)
     worker.wait(DEADLINE)
 
 
@@ -57,9 +68,11 @@ def test_a_revocation_reaches_a_new_worker(on_both, countdown):
     def scenario(site):
         tasks, old = site.connect(), site.worker("old")
         result = tasks["note"].apply_async(["ran"], queue="later", countdown=countdown)
+        wait_for_answers(site, 1)
         site.app.control.revoke(result.id, reply=True, limit=1, timeout=DEADLINE)
         site.worker("new")
-        stop(old)
+        wait_for_answers(site, 2)
+        stop(site, old)
         site.app.control.add_consumer("later")
         return eventually(partial(noted, site)), result.state
 
@@ -104,16 +117,15 @@ def test_a_chord_outlasts_its_results(on_both):
 def test_workers_with_the_same_name_overlap(on_both):
     def scenario(site):
         tasks, old = site.connect(), site.worker("worker")
-        ping, long = partial(site.app.control.ping, timeout=DEADLINE), tasks["long"].delay()
+        long = tasks["long"].delay()
         eventually(lambda: site.events["long"])
         site.worker("worker")
-        during = ping(limit=2)
-        old.terminate()
-        open_gate(site.directory)
-        old.wait(DEADLINE)
-        return len(during), len(ping(limit=1)), outcome(long), site.events["long"]
+        wait_for_answers(site, 2)
+        stop(site, old)
+        answers = site.app.control.ping(limit=1, timeout=DEADLINE)
+        return len(answers), outcome(long), site.events["long"]
 
-    assert on_both(scenario) == (2, 1, "finished", 1)
+    assert on_both(scenario) == (1, "finished", 1)
 
 
 def test_prefetched_tasks_keep_their_position_in_a_restart(on_both):
@@ -123,11 +135,10 @@ def test_prefetched_tasks_keep_their_position_in_a_restart(on_both):
         for number in range(30):
             tasks["note"].delay(number)
         old = site.worker("old", "-c1")
+        wait_for_answers(site, 1)
         inspect = site.app.control.inspect(limit=1, timeout=DEADLINE)
         eventually(lambda: len(inspect.reserved()["celery@old"]) == 3 and site.events["long"])
-        old.terminate()
-        open_gate(site.directory)
-        old.wait(DEADLINE)
+        stop(site, old)
         site.worker("new", "-c1")
         eventually(lambda: len(noted(site)) == 31)
         return set(noted(site)[1:11])
@@ -145,7 +156,8 @@ def test_tasks_survive_the_crashes_of_one_that_is_prefetched_with_them(on_both, 
         tasks = site.connect(
             broker_transport_options=ours | theirs, task_reject_on_worker_lost=True
         )
-        tasks["crash"].delay(2, whole_worker)
+        # Redis loses a message if the worker dies while fetching it, so the task crashes later.
+        tasks["crash"].delay(2, whole_worker, seconds=2)
         healthy = group([tasks["note"].s(number) for number in range(3)]).delay()
         site.supervise(lambda: healthy.ready() and site.events["crash"] == 2, "-c1")
         return outcome(healthy)
