@@ -91,6 +91,32 @@ def test_every_key_continues_after_more_deletes_than_the_queue_has_notes_for(que
     assert sorted(queue.claim(wait=DEADLINE).body for _ in keys) == keys
 
 
+@pytest.mark.parametrize("count", [1, 10, 600])
+def test_a_call_leaves_no_job_blocked_whose_turn_it_is(count):
+    with velocity.open() as db:
+        queue = db.queue("jobs", lease=HOUR)
+        with db.transaction() as tx:
+            for n in range(2 * count):
+                tx.enqueue(queue, n, key=str(n % count))
+        assert counted(queue) == {"ready": count, "delayed": count}
+        assert all(queue.done_many(queue.claim_many(count))) and counted(queue) == {"ready": count}
+
+
+def test_a_key_is_rejected_without_its_index(queue):
+    queue.put(1, key="k")
+    queue.jobs.drop_index("queue_keys")
+    with pytest.raises(velocity.ConfigError, match="index of keys"):
+        queue.put(2, key="k")
+
+
+def test_an_error_must_leave_space_for_the_next_claim(queue):
+    queue.put(bytes((15 << 20) - 100))
+    job = queue.claim()
+    with pytest.raises(velocity.SchemaError, match="16 MiB"):
+        job.retry(error=bytes((1 << 20) - 300))
+    assert job.retry(error="short") and queue.claim().done()
+
+
 def test_renewals_do_not_write_the_body(tmp_path):
     with velocity.open(tmp_path, storage_mode="persistent") as db:
         queue = db.queue("jobs", lease=HOUR)

@@ -9,12 +9,13 @@ from functools import partial
 import pytest
 
 from support.proxies import without_proxies
-from velocity import BatchOperation, NotFoundError, Schema
+from velocity import BatchOperation, ConfigError, NotFoundError, Schema
 from velocity.backend import METHODS, Access, Record, make_documents
 from velocity.py.api.handles import ProxyCollection
 from velocity.py.storage.pending import PENDING, metadata_of
 
 INC = {"$inc": {"n": 10}}
+LEASE = 7200 * 10**9
 
 
 class Subject:
@@ -42,6 +43,12 @@ class Subject:
         self.c._backend.load(
             self.bare_handle(), make_documents([Record("a", {}, 7, 1, 1, expires)])
         )
+
+    def configure(self):
+        try:
+            self.queue.configure(backoff=1)
+        except ConfigError:  # the backend has no rules
+            self.queue.put("instead")
 
     def deletions(self):
         return [BatchOperation("delete", self.name, id) for id in "ab"]
@@ -88,9 +95,12 @@ BY_HANDLE = {
     "create_index": lambda s: s.c.create_index("m"),
     "drop_index": lambda s: s.c.drop_index("n_1"),
     "queue_put": lambda s: s.queue.put("more"),
-    "queue_claim": lambda s: s.queue.claim(renew=False),
-    "queue_renew": lambda s: s.job.extend(7200),
-    "queue_change": lambda s: s.job.done(),
+    "queue_take": lambda s: s.queue.claim(renew=False),
+    "queue_apply": lambda s: s.job.done(),
+    "queue_claim": lambda s: s.queue._state.store.claim([], 1, LEASE, 0, 7, False),
+    "queue_renew": lambda s: s.queue._state.store.renew("held", s.job._token, LEASE),
+    "queue_change": lambda s: s.queue._state.store.change("held", s.job._token, None, 0, 0),
+    "queue_enable": lambda s: s.configure(),
     "queue cancel": lambda s: s.queue.cancel("ready"),
     "queue purge": lambda s: s.queue.purge(),
     "commit": lambda s: s.c._backend.apply([("delete", s.bare_handle(), "a", None, None, None)]),

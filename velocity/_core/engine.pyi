@@ -850,6 +850,7 @@ class TransactionBase:
     """The frequent methods of a Transaction on an embedded database."""
 
     def commit(self) -> None: ...
+    def done(self, job: Any, result: Any = None) -> None: ...
     def get(self, collection: str, id: str, default: Any = None) -> Any: ...
     def insert(
         self,
@@ -1376,6 +1377,7 @@ def retry_delay(first: int, attempts: int, seed: int) -> int:
 class QueueCalls:
     """The writes of a JobStore, in the core."""
 
+    jobs: Any
     def put(
         self, jobs: Sequence[Sequence[Any]], delay: int, at: int, ttl: int, replace: bool = False
     ) -> bool: ...
@@ -1399,6 +1401,9 @@ class QueueCalls:
 
 class QueueStateBase:
     """The attributes of a QueueState that the frequent calls read."""
+
+    jobs: Any
+    listeners: Any
 
 @final
 class JobWaiter:
@@ -1442,6 +1447,13 @@ class Renewer:
 class JobBase:
     """The state of a claimed job."""
 
+    id: str
+    topic: str
+    body: Any
+    priority: int
+    attempts: int
+    fence: int
+    key: str | None
     _lost: bool | None  # None until it is settled, or found to be lost
     _is_enlisted: bool  # whether it has been passed to Transaction.done
     _pid: int  # of the process that has entered its `with` block
@@ -1475,3 +1487,6 @@ def new_job_id() -> str:
 
 class QueueBase:
     """The frequent calls of a Queue on an embedded database."""
+
+    def put(self, *args: Any, **options: Any) -> Any: ...
+    def claim(self, *args: Any, **options: Any) -> Any: ...

@@ -123,6 +123,15 @@ def test_closing_the_database_releases_its_jobs_and_locks(durable):
     assert found == [("held", 1), ("dropped", 2), ("ready", 1)] and queue.job(receipt).done()
 
 
+def test_a_job_that_always_ends_its_process_becomes_dead(durable):
+    db, attempts = durable.open(), []
+    id = db.queue("jobs").put("exits")
+    while len(attempts) < 9 and (job := db.queue("jobs", lease=HOUR, max_attempts=2).claim()):
+        attempts.append(job.attempts)
+        db = durable.reopen()
+    assert attempts == [1, 1, 1, 1, 2] and db.queue("jobs").get(id).state == "dead"
+
+
 def test_done_many_reports_each_job(db):
     queue = db.queue("jobs", lease=HOUR, keep=None)
     ids = queue.put_many(range(4))

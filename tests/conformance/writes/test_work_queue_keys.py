@@ -39,6 +39,22 @@ def test_jobs_of_a_key_start_in_order_and_do_not_delay_others(db, queue):
     assert queue.claim("other").fail() and bodies(queue) == ["a3", "later"]
 
 
+def test_jobs_of_transactions_start_in_the_order_of_their_commits(db, queue):
+    late, early = db.transaction(), db.transaction()
+    assert late.enqueue(queue, "late", key="k", id="a", ttl=HOUR)
+    assert late.enqueue(queue, "again", key="k", id="a") is None
+    late.enqueue(queue, "delayed", key="other", delay=HOUR)
+    early.enqueue(queue, "early", key="k")
+    early.commit()
+    late.commit()
+    [job] = queue.claim_many(3)
+    assert job.body == "early" and queue.jobs["a"].expires is not None
+    with db.transaction() as tx:
+        tx.done(job)
+        tx.enqueue(queue, "successor", key="k", id=job.id)
+    assert queue.claim().done() and bodies(queue) == ["successor"]
+
+
 def test_a_job_that_runs_again_stays_the_first_of_its_key(queue):
     first, _ = queue.put_many([1, 2], key="k")
     assert queue.claim().release() and queue.claim().retry() and abandon(queue).body == 1

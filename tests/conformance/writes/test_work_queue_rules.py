@@ -162,6 +162,23 @@ def test_the_replacement_of_a_held_job_runs_after_its_attempt(db, queue, end):
     assert again.done() and counted(queue) == {}
 
 
+def test_purge_removes_a_replacement_that_waits(queue):
+    queue.put("first", id="a")
+    job = queue.claim()
+    assert queue.put("second", id="a", topic="t", replace=True)
+    queue.purge("t")
+    assert job.done() and counted(queue) == {}
+
+
+def test_a_replacement_that_violates_an_index_does_not_stop_other_jobs(queue):
+    queue.jobs.create_index("body", unique=True)
+    first, _ = queue.put_many([1, 2])
+    job = queue.claim(renew=False)
+    assert queue.put(2, id=first, replace=True) and job.extend(BRIEF)
+    eventually(lambda: queue.get(first).state != "held")
+    assert bodies(queue) == [2] and "violates an index" in queue.get(first).error
+
+
 def test_a_job_whose_lease_has_ended_is_replaced_at_once(queue):
     queue.put("first", id="a")
     abandon(queue)

@@ -136,6 +136,16 @@ def test_a_full_queue_is_drained_after_each_of_its_jobs_has_failed(tmp_path, siz
         assert count == queue.counts()["dead"] and queue.put("again")
 
 
+@pytest.mark.parametrize("result", [None, "sent"])
+def test_a_full_queue_that_keeps_done_jobs_is_drained(result):
+    with velocity.open(max_memory=LIMIT) as db:
+        queue = db.queue("jobs", lease=HOUR, keep=HOUR)
+        fill_queue(queue, bytes(50))
+        while job := queue.claim():
+            assert job.done(result)
+        assert queue.jobs.count({"state": "done", "result": result}) == len(queue.jobs)
+
+
 def claim_briefly(queue):
     with contextlib.suppress(MemoryLimitError):  # until other leases end
         return queue.claim(lease=0.001, renew=False)

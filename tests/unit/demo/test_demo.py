@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import gzip
 import re
-import threading
 
 import pytest
 
@@ -15,7 +14,7 @@ from velocity.py.demo.jobs import TraceError, synthetic_jobs, trace_jobs
 from velocity.py.demo.latency import Latencies
 from velocity.py.demo.proof import prove
 from velocity.py.demo.report import WorkerResult
-from velocity.py.demo.worker import Executor
+from velocity.py.demo.worker import Executor, _permits
 
 TRACE = """\
 ; Version: 2.2
@@ -183,12 +182,11 @@ def test_checks_detect_each_fault(name, proved):
 def test_only_the_latest_claim_of_a_job_records_a_run():
     with velocity.open() as db:
         queue, runs = db.queue("jobs", lease=HOUR), db.create_collection("runs")
-        id, permit = queue.put({}), threading.Semaphore(1)
+        id, permit = queue.put({}), _permits(1)
         late, other = (Executor(db, queue, name, permit) for name in ("late", "other"))
         late.finish(abandon(queue))
         assert (late.done, late.lost, len(runs)) == (0, 1, 0)
-        assert permit.acquire(blocking=False)  # the failed finish has not used it up
-        permit.release()
+        assert permit.qsize() == 1  # the failed finish has not used it up
         other.run()
         assert (other.done, other.requeued, other.error) == (1, 1, None)
         assert runs[id].fields == {"executor": "other", "attempt": 2}

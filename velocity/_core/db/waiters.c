@@ -17,10 +17,10 @@ void waiters_add(vel_engine *e, vel_collection *c, vel_waiter *w, int64_t due) {
     vel_waiters *all = &c->waiters;
     if (!all->first) all->recheck_at = INT64_MAX;
     w->collection = c;
-    w->before = all->last;
+    w->before = all->first ? all->first->before : NULL;
     w->after = NULL;
-    *(all->last ? &all->last->after : &all->first) = w;
-    all->last = w;
+    *(all->first ? &w->before->after : &all->first) = w;
+    all->first->before = w;
     all->due = due;
     advance_timer(e, &e->job_timer.due, due);
     advance_timer(e, &e->job_timer.at, w->deadline);
@@ -36,8 +36,8 @@ void waiters_wake(vel_engine *e, vel_waiter *w, wait_outcome outcome) {
     engine_requires_lock(e);
     vel_collection *c = w->collection;
     if (!c) return;
-    *(w->before ? &w->before->after : &c->waiters.first) = w->after;
-    *(w->after ? &w->after->before : &c->waiters.last) = w->before;
+    (w->after ? w->after : c->waiters.first)->before = w->before;
+    *(w == c->waiters.first ? &c->waiters.first : &w->before->after) = w->after;
     w->collection = NULL;
     w->wake(w, outcome);
     if (outcome != WAIT_NOTHING) waiters_recheck(e, c);

@@ -32,7 +32,7 @@ typedef struct vel_waiter {
 
 /* The waiters of one collection, oldest first. The times are valid only while there are any. */
 typedef struct {
-    vel_waiter *first, *last;
+    vel_waiter *first;   /* whose `before` is the last */
     int64_t due;         /* engine_now: no job falls due earlier */
     int64_t recheck_at;  /* monotonic ns: when to look for unclaimed jobs; INT64_MAX: never */
 } vel_waiters;

@@ -12,9 +12,10 @@ typedef enum {
     WRITE_FILL,  /* make a document conform to its schema; no-op if it does or is absent */
     WRITE_RECORD,  /* store `body`, a complete record, unchanged, including version and times */
     WRITE_EDIT,  /* apply `body`, an edit program that edits_covered accepts (value/edit.h) */
-    /* Only for jobs_commit (queue/events.h): complete a job that is held with the token
-     * expected_stamp, merge `body`, and keep it for expected_version ns. */
-    WRITE_DONE
+    /* The rest are only for jobs_commit (queue/events.h). Their two arguments are in
+     * expected_stamp and expected_version. */
+    WRITE_DONE,    /* complete a job and merge `body`: its token, and the time to keep it */
+    WRITE_ENQUEUE  /* put the job `body`, over any document: its `at` and its `ttl` */
 } vel_write_kind;
 typedef enum {
     REQUIRE_NONE, REQUIRE_ABSENT, REQUIRE_PRESENT,

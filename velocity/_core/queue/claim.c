@@ -224,6 +224,6 @@ vel_status jobs_claim(vel_queue *q, const claim_options *options, vel_buffer *ou
     if (!claimed && status && status != VEL_NOT_FOUND) return status;
     if (status == VEL_E_UNIQUE) index_conflict_free(q->error->conflict);
     reply_finish(&x, at, claimed);
-    if (claimed) upkeep_follow(q);
+    if (claimed) upkeep_follow(q, 1);
     return VEL_OK;
 }

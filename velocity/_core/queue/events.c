@@ -5,6 +5,9 @@
 #include "queue/upkeep.h"
 
 #define JOB_SIZE_MAX ((size_t)15 << 20)  /* bytes, as in store.py */
+#define SETTLED_SIZE_MAX (BODY_SIZE_MAX - 4096)  /* bytes: the next claim must fit */
+#define SMALL_RESULT 64u   /* bytes, about as much as a stripped job gives back */
+#define SHORT_KEYS 4u      /* jobs whose keys a call that must not block can follow up */
 #define ROUNDS_MAX 8       /* an event needs two, unless other claims of its job intervene */
 
 typedef struct {
@@ -62,8 +65,12 @@ static vel_status create(resolver *r, const job_event *put, const job_target *t,
     text_part key;
     vel_status status = check_size(q, t->fields.size);
     if (status) return status;
-    bool blocked = q->keys && view_of(q, t->fields, &fields) &&
-                   text_part_open(&key, job_value(&fields, JOB_KEY));
+    bool blocked =
+        view_of(q, t->fields, &fields) && text_part_open(&key, job_value(&fields, JOB_KEY));
+    if (blocked && !q->keys)
+        return vel_fail(q->error, VEL_E_INVALID, 0, NULL, 0,
+                        "the queue has lost its index of keys, by a restore or a drop. Open the "
+                        "database again, which rebuilds it");
     if (blocked && !offset) blocked = !(status = queue_has_key(q, key.key));
     job_create(&r->change, put, t->fields, offset, blocked);
     return status == VEL_NOT_FOUND ? VEL_OK : status;
@@ -105,6 +112,9 @@ static vel_status change_held(resolver *r, const job_event *event, const job_tar
             prolong(r, event, end, has_lease);
             return VEL_OK;
         }
+        if (r->job.record.body_size + t->fields.size > SETTLED_SIZE_MAX && t->fields.size)
+            return vel_fail(r->q->error, VEL_E_TOO_LARGE, 0, NULL, 0,
+                            "a job with its result or error must be less than 16 MiB");
         job_settle(&r->change, job, event, t->fields);
     } else if ((r->repeats = has_ended)) {
         job_promote(&r->change, job, end);
@@ -132,6 +142,7 @@ static vel_status change(resolver *r, const job_event *event, const job_target *
 static vel_status resolve(resolver *r, job_event event, job_target *t, size_t offset,
                           vel_write *w) {
     job_view fields;
+    if (offset >= SHORT_KEYS && r->q->keys && r->q->mode != MODE_BLOCKING) return VEL_BUSY;
     if (event.kind == EVENT_CHANGE)
         event = event_of_change(event, view_of(r->q, t->fields, &fields));
     queue_change_open(r->q, &r->change, t->fields.size);
@@ -167,9 +178,11 @@ static vel_status resolve_events(void *context, vel_write *writes, vel_error *er
 }
 
 /* An error is left out if it does not fit, but a result is not. */
-static int memory_flags(job_event_kind kind) {
-    if (kind == EVENT_PUT || kind == EVENT_REPLACE) return 0;
-    return kind == EVENT_DONE ? APPLY_HEADROOM : APPLY_DRAINS;
+static int memory_flags(const applying *x) {
+    if (x->event->kind == EVENT_PUT || x->event->kind == EVENT_REPLACE) return 0;
+    for (size_t i = 0; x->event->kind == EVENT_DONE && i < x->count; i++)
+        if (x->jobs[i].fields.size > SMALL_RESULT) return APPLY_HEADROOM;
+    return APPLY_DRAINS;
 }
 
 static vel_status apply_round(applying *x, vel_write *writes) {
@@ -180,7 +193,7 @@ static vel_status apply_round(applying *x, vel_write *writes) {
         write_begin(&writes[i], q->c, q->name, engine_hash(q->e, id.at, id.size), id.at, id.size,
                     WRITE_PUT, REQUIRE_NONE);
     }
-    int flags = apply_flags(q->mode) | memory_flags(x->event->kind);
+    int flags = apply_flags(q->mode) | memory_flags(x);
     vel_status status = engine_apply_resolved(q->e, writes, x->count, resolve_events, x, q->now,
                                               flags, &outcome, q->error);
     if (outcome.seq) q->seq = outcome.seq;
@@ -205,7 +218,7 @@ vel_status jobs_apply(vel_queue *q, const job_event *event, job_target *jobs, si
     while (!status && x.r.repeats && ++rounds < ROUNDS_MAX);
     resolver_close(&x.r);
     if (writes != few) free(writes);
-    if (!status) upkeep_follow(q);
+    if (!status) upkeep_follow(q, count);
     return status;
 }
 
@@ -218,15 +231,24 @@ typedef struct {
     vel_outcome *outcome;
 } committing;
 
-static vel_status resolve_done(resolver *r, const vel_write *given, vel_write *w,
-                               vel_outcome *outcome) {
-    job_event event = {.kind = EVENT_DONE, .duration = (int64_t)given->expected_version};
-    job_target job = {{given->id, given->id_size}, {given->body, given->body_size},
-                      given->expected_stamp, false};
-    r->q->c = given->collection;
-    r->q->name = given->name;
-    vel_status status = queue_open(r->q);
-    if (!status) status = resolve(r, event, &job, 0, w);
+static bool is_of_job(const vel_write *w) { return w->kind >= WRITE_DONE; }
+
+static vel_queue *queue_of(vel_queue *q, const vel_write *w) {
+    q->c = w->collection;
+    q->name = w->name;
+    return q;
+}
+
+static vel_status resolve_write(resolver *r, const vel_write *given, size_t offset, vel_write *w,
+                                vel_outcome *outcome) {
+    int64_t first = given->expected_stamp, second = (int64_t)given->expected_version;
+    job_event event = given->kind == WRITE_DONE
+                          ? (job_event){.kind = EVENT_DONE, .duration = second}
+                          : (job_event){.kind = EVENT_PUT, .at = first, .ttl = second};
+    job_target job = {{given->id, given->id_size}, {given->body, given->body_size}, first, false};
+    vel_status status = queue_open(queue_of(r->q, given));
+    if (!status) status = resolve(r, event, &job, offset, w);
+    if (given->kind == WRITE_ENQUEUE) w->require = REQUIRE_NONE;
     if (status ? status != VEL_MISMATCH : job.applied) return status;
     outcome->unmet = status ? UNMET_DROPPED : UNMET_LEASE;
     return VEL_MISMATCH;
@@ -237,16 +259,26 @@ static vel_status resolve_commit(void *context, vel_write *writes, vel_error *er
     vel_status status = VEL_OK;
     writes->id = x->given->id;
     x->r.bytes.size = 0;
-    for (size_t i = 0; !status && i < x->count; i++) {
-        if (x->given[i].kind != WRITE_DONE) continue;
+    for (size_t i = 0, offset = 0; !status && i < x->count; i++) {
+        if (!is_of_job(&x->given[i])) continue;
         x->outcome->failed = i;
-        status = resolve_done(&x->r, &x->given[i], &writes[i], x->outcome);
+        status = resolve_write(&x->r, &x->given[i], offset++, &writes[i], x->outcome);
     }
     const uint8_t *at = x->r.bytes.data;
     for (size_t i = 0; !status && i < x->count; i++)
-        if (x->given[i].kind == WRITE_DONE) at = bind_write(&writes[i], at);
+        if (is_of_job(&x->given[i])) at = bind_write(&writes[i], at);
     if (status) writes->id = NULL;  /* as above */
     return status;
+}
+
+/* Only a transaction that completes a job may use the headroom. */
+static int commit_memory_flags(const vel_write *writes, size_t count) {
+    bool completes = false, adds = false;
+    for (const vel_write *w = writes; w < writes + count; w++) {
+        completes |= w->kind == WRITE_DONE;
+        adds |= w->body_size > (w->kind == WRITE_DONE ? SMALL_RESULT : 0);
+    }
+    return !completes ? 0 : adds ? APPLY_HEADROOM : APPLY_DRAINS;
 }
 
 static VEL_ONE_COPY vel_status commit(vel_queue *q, vel_write *given, size_t count, int flags,
@@ -259,8 +291,9 @@ static VEL_ONE_COPY vel_status commit(vel_queue *q, vel_write *given, size_t cou
     x.given = given;
     x.count = count;
     x.outcome = outcome;
+    flags |= commit_memory_flags(given, count);
     vel_status status = engine_apply_resolved(q->e, writes, count, resolve_commit, &x, q->now,
-                                              flags | APPLY_HEADROOM, outcome, q->error);
+                                              flags, outcome, q->error);
     for (size_t i = 0; !status && i < count; i++) {
         given[i].version = writes[i].version;
         given[i].existed = writes[i].existed;
@@ -268,7 +301,8 @@ static VEL_ONE_COPY vel_status commit(vel_queue *q, vel_write *given, size_t cou
     resolver_close(&x.r);
     if (writes != few) free(writes);
     if (status) return status;
-    upkeep_follow(q);
+    for (size_t i = 0; i < count; i++)
+        if (is_of_job(&given[i])) upkeep_follow(queue_of(q, &given[i]), 1);
     if (q->seq) outcome->seq = q->seq;
     return VEL_OK;
 }
@@ -276,7 +310,7 @@ static VEL_ONE_COPY vel_status commit(vel_queue *q, vel_write *given, size_t cou
 vel_status jobs_commit(vel_engine *e, vel_write *writes, size_t count, int64_t now, int flags,
                        vel_outcome *outcome, vel_error *error) {
     size_t i = count;
-    while (i && writes[i - 1].kind != WRITE_DONE) i--;
+    while (i && !is_of_job(&writes[i - 1])) i--;
     if (!i) return engine_apply(e, writes, count, now, flags, outcome, error);
     call_mode mode = flags & APPLY_HAS_GIL    ? MODE_ATTACHED
                      : flags & APPLY_NONBLOCK ? MODE_NONBLOCK

@@ -20,7 +20,7 @@ typedef struct {
  * put and a settlement can have more than one job. */
 vel_status jobs_apply(vel_queue *q, const job_event *event, job_target *jobs, size_t count);
 
-/* engine_apply, for a batch that may have operations of the kind WRITE_DONE. */
+/* engine_apply, for a batch that may have the kinds WRITE_DONE and WRITE_ENQUEUE. */
 vel_status jobs_commit(vel_engine *e, vel_write *writes, size_t count, int64_t now, int flags,
                        vel_outcome *outcome, vel_error *error);
 

@@ -6,7 +6,7 @@
 #include "value/value_write.h"
 
 #define SECOND ((int64_t)1000000000)
-#define LEASE_DEFAULT (30 * SECOND)  /* these two as in py/api/queue/arguments.py */
+#define LEASE_DEFAULT (30 * SECOND)  /* these two as in py/config/values.py */
 #define MAX_ATTEMPTS_DEFAULT 5
 #define BACKOFF_MAX (3600 * SECOND)
 #define LEASE_SLACK (3600 * SECOND)  /* by which a job's `due` exceeds that of its lease document */
@@ -60,18 +60,22 @@ vel_status change_body(const job_change *x, vel_buffer *out) {
     return status;
 }
 
-/* Begin a field, and return the address of its value. */
-static uint8_t *add_name(job_change *x, job_field f) {
+static VEL_ONE_COPY uint8_t *add_new_name(job_change *x, job_field f) {
     const char *name = job_field_names[f];
     uint32_t *number = &x->state->names.numbers[f];
-    if (!*number && names_add(x->names, (const uint8_t *)name, strlen(name), number))
-        x->failed = true;
-    if (!x->kind) x->kind = CHANGE_MERGE;
-    x->fields[0]++;
+    if (names_add(x->names, (const uint8_t *)name, strlen(name), number)) x->failed = true;
     uint8_t *p = varint_write(x->fields + x->size, *number);
     if (*number) return p;
     *p = (uint8_t)strlen(name);  /* the dictionary is full */
     return (uint8_t *)memcpy(p + 1, name, *p) + *p;
+}
+
+/* Begin a field, and return the address of its value. */
+VEL_INLINE uint8_t *add_name(job_change *x, job_field f) {
+    uint32_t number = x->state->names.numbers[f];
+    if (!x->kind) x->kind = CHANGE_MERGE;
+    x->fields[0]++;
+    return vel_likely(number) ? varint_write(x->fields + x->size, number) : add_new_name(x, f);
 }
 
 static void set_int(job_change *x, job_field f, int64_t value) {
@@ -278,6 +282,11 @@ void job_promote(job_change *x, const job_view *job, int64_t due) {
     else return_to_position(x, job);
 }
 
+void job_reject_next(job_change *x, int64_t due) {
+    set_word(x, JOB_ERROR, "its replacement violates an index or the schema of the queue");
+    finish(x, "dead", due, x->state->rules.keep_dead);
+}
+
 static int64_t retry_delay(const job_change *x, const job_view *job, const job_event *retry) {
     int64_t stored = x->state->rules.backoff;
     if (retry->duration >= 0) return retry->duration;
@@ -286,6 +295,11 @@ static int64_t retry_delay(const job_change *x, const job_view *job, const job_e
 }
 
 void job_settle(job_change *x, const job_view *job, const job_event *event, job_bytes fields) {
+    int64_t uncounted = job_int(job, JOB_CLAIMS) - job_int(job, JOB_ATTEMPTS);
+    if (event->kind == EVENT_RETURN && event->duration && uncounted >= event->duration) {
+        job_promote(x, job, x->now);
+        return;
+    }
     if (supersede(x, job, event->kind == EVENT_DONE)) return;
     strip_if_tight(x, job);
     if (event->kind == EVENT_DONE || !x->is_tight) x->base = fields;

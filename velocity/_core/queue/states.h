@@ -24,7 +24,8 @@ typedef enum {
 
 typedef struct {
     job_event_kind kind;
-    /* The time to keep a done job, a lease, or a delay. A retry with UNSET backs off. */
+    /* The time to keep a done job, a lease, or a delay. A retry with UNSET backs off. For
+     * EVENT_RETURN, unless it is 0: after this many uncounted claims, the lease ends instead. */
     int64_t duration;
     int64_t backoff;  /* of a retry, unless one is stored */
     int64_t at, ttl;  /* of a put; 0: none */
@@ -73,6 +74,8 @@ int64_t job_hold(job_change *x, const job_view *job, const job_claim *claim, job
 void lease_create(job_change *x, job_bytes job_id, const job_claim *claim);
 /* A delayed job has fallen due, or a held job's lease has ended, at `due`. */
 void job_promote(job_change *x, const job_view *job, int64_t due);
+/* In place of that, if the replacement of the job cannot be stored. It stays in the dead job. */
+void job_reject_next(job_change *x, int64_t due);
 /* Apply an event before EVENT_EXTEND to a job that the caller holds. */
 void job_settle(job_change *x, const job_view *job, const job_event *event, job_bytes fields);
 /* The new end of a lease that lasts until `end`. */

@@ -8,7 +8,7 @@
 void step_open(queue_step *s, vel_queue *q, step_plan plan) {
     s->q = q;
     s->plan = plan;
-    s->is_optional = false;
+    s->is_optional = s->is_rejected = false;
     s->cost = 0;
     found_open(&s->job);
     found_open(&s->other);
@@ -39,6 +39,12 @@ vel_status step_run(queue_step *s) {
     write_begin(&w, q->c, q->name, 0, NULL, 0, WRITE_MERGE, REQUIRE_PRESENT);
     int flags = apply_flags(q->mode) | (s->is_optional ? APPLY_HEADROOM : APPLY_DRAINS);
     vel_status status = engine_apply_chosen(q->e, &w, choose, s, q->now, flags, &outcome, q->error);
+    if (status == VEL_E_UNIQUE || status == VEL_E_UNINDEXABLE || status == VEL_E_SCHEMA) {
+        if (status == VEL_E_UNIQUE) index_conflict_free(q->error->conflict);
+        s->is_rejected = true;
+        status = engine_apply_chosen(q->e, &w, choose, s, q->now, flags, &outcome, q->error);
+        s->is_rejected = false;
+    }
     if (!status) q->seq = outcome.seq;
     s->cost += 1 + (int64_t)(s->job.bytes.size / STEP_BYTES);
     return status == VEL_END ? VEL_OK : status;
@@ -48,7 +54,8 @@ vel_status step_run(queue_step *s) {
 
 static vel_status promote_at(queue_step *s, int64_t due) {
     s->id = found_id(&s->job);
-    job_promote(&s->change, &s->job.view, due);
+    if (s->is_rejected && job_has(&s->job.view, JOB_NEXT)) job_reject_next(&s->change, due);
+    else job_promote(&s->change, &s->job.view, due);
     return VEL_OK;
 }
 
@@ -137,10 +144,10 @@ vel_status upkeep_run(vel_queue *q, int duties) {
     return status == VEL_NOT_FOUND ? VEL_OK : status ? status : VEL_END;
 }
 
-void upkeep_follow(vel_queue *q) {
+void upkeep_follow(vel_queue *q, size_t count) {
     if (!atomic_get_relaxed(&q->c->queue->has_notes)) return;
     bool may_wait = write_locks_may_wait();
     write_locks_decline_waits(true);  /* the call has succeeded, so it must not wait for long */
-    (void)upkeep_run(q, UPKEEP_NOTES);
+    while (count-- && upkeep_run(q, UPKEEP_NOTES) == VEL_END) {}
     write_locks_decline_waits(!may_wait);
 }

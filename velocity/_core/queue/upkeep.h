@@ -27,6 +27,7 @@ struct queue_step {
     step_plan plan;
     int duties;       /* for upkeep_plan */
     bool is_optional; /* the queue can be drained without it (write/headroom.h) */
+    bool is_rejected; /* the write of the current step has violated an index or a schema */
     int64_t cost;     /* of all steps so far */
     found_job job, other;
     job_bytes id;
@@ -45,7 +46,7 @@ vel_status upkeep_plan(queue_step *s);
 vel_status promotion_plan(queue_step *s);
 /* Take a limited number of steps. Returns VEL_END if more may remain. */
 vel_status upkeep_run(vel_queue *q, int duties);
-/* Follow up on the caller's own writes. The next claim repeats what fails. */
-void upkeep_follow(vel_queue *q);
+/* Follow up on the caller's own writes of `count` jobs. The next claim repeats what fails. */
+void upkeep_follow(vel_queue *q, size_t count);
 
 #endif

@@ -13,6 +13,7 @@ static bool read_kind(span value, vel_write *w) {
         {"replace", WRITE_PUT, REQUIRE_PRESENT, 0},
         {"delete", WRITE_DELETE, REQUIRE_NONE, 0},
         {"done", WRITE_DONE, REQUIRE_NONE, 0},
+        {"enqueue", WRITE_ENQUEUE, REQUIRE_NONE, 0},
         {"unchanged", WRITE_UNCHANGED, REQUIRE_NONE, 0},
     };
     span name;
@@ -37,14 +38,14 @@ static bool read_ttl(span value, int64_t *ns) {
     return true;
 }
 
-/* The operation "done" has its token and the time to keep the job in place of a time to live. */
-static bool read_done(span fields, span terms, vel_write *w) {
+/* An operation on a job has its two arguments in place of a time to live. */
+static bool read_job_write(span fields, span terms, vel_write *w) {
     span parts[2];
-    int64_t keep;
-    if (!read_elements(terms, parts, 2) || !read_int(parts[1], &keep)) return false;
+    int64_t duration;
+    if (!read_elements(terms, parts, 2) || !read_int(parts[1], &duration)) return false;
     w->body = fields.at;
     w->body_size = (uint32_t)size_of(fields);
-    w->expected_version = (uint64_t)keep;
+    w->expected_version = (uint64_t)duration;
     return read_int(parts[0], &w->expected_stamp);
 }
 
@@ -59,7 +60,7 @@ static bool read_write(span kind, const span *parts, vel_write *w) {
         w->id = id.at;
         w->id_size = (uint32_t)size_of(id);
     }
-    if (w->kind == WRITE_DONE) return read_done(parts[1], parts[2], w);
+    if (w->kind >= WRITE_DONE) return read_job_write(parts[1], parts[2], w);
     if (w->kind != WRITE_PUT) return *parts[1].at == TAG_NULL && *parts[2].at == TAG_NULL;
     w->body = parts[1].at;
     w->body_size = (uint32_t)size_of(parts[1]);

@@ -22,6 +22,7 @@
 #include "write/undo.h"
 
 #define CACHED_MAX 256u  /* operations; the plans of a larger batch exceed the CPU caches */
+#define STACK_PLANS 4u   /* enough for a small transaction */
 #define PREFETCH_DISTANCE 8u  /* operations; used only for such batches */
 #define MEMORY_ROUNDS_MAX 16u  /* concurrent queries may refill the column cache */
 
@@ -450,8 +451,8 @@ VEL_INLINE vel_status apply_chosen(vel_engine *e, vel_write *writes, size_t coun
     outcome->seq = 0;
     outcome->unmet = UNMET_NONE;
     outcome->failed = 0;
-    write_plan one, *plans = &one;
-    if (count > 1 && !(plans = malloc(count * sizeof *plans))) return VEL_E_NOMEM;
+    write_plan few[STACK_PLANS], *plans = few;
+    if (count > STACK_PLANS && !(plans = malloc(count * sizeof *plans))) return VEL_E_NOMEM;
     vel_status status;
     retry_state retry = {.reclaims_seen = UINT64_MAX};
     while (!(status = commit_begin(e, writes, count, flags, error))) {
@@ -478,7 +479,7 @@ VEL_INLINE vel_status apply_chosen(vel_engine *e, vel_write *writes, size_t coun
         commit_end(e, outcome, next_expiry);
         if (vel_likely(!status) || (status = prepare_retry(e, status, flags, &retry, error))) break;
     }
-    if (plans != &one) free(plans);
+    if (plans != few) free(plans);
     return status;
 }
 

@@ -24,6 +24,7 @@ VEL_INLINE uint64_t headroom_size(const vel_engine *e) {
  * commit_lock. */
 VEL_INLINE bool headroom_allows(const vel_engine *e, const vel_collection *drained,
                                 int64_t growth) {
+    engine_requires_lock(e);
     uint64_t limit = e->slab.budget + (drained ? headroom_size(e) + index_memory(drained) / 2
                                                : headroom_size(e) / 2);
     return growth <= 0 || slab_in_use(&e->slab) + (uint64_t)growth <= limit;

@@ -29,6 +29,7 @@ static void note_write(vel_engine *e, const vel_write *w, const write_plan *p) {
 
 void queues_note_batch(vel_engine *e, const vel_write *writes, const write_plan *plans,
                        size_t count) {
+    engine_requires_lock(e);
     const index_batch *b = e->index_batch;
     for (size_t i = 0; i < count; i++)
         if (plans[i].writes && writes[i].collection->queue) note_write(e, &writes[i], &plans[i]);

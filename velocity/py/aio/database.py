@@ -48,7 +48,7 @@ from velocity.py.api.from_url import from_url as sync_from_url
 from velocity.py.api.memoize import memoize as _memoize
 from velocity.py.api.methods import METHODS, Timeout
 from velocity.py.api.open import open as sync_open
-from velocity.py.api.queue.defaults import KEEP, LEASE, MAX_ATTEMPTS, Body
+from velocity.py.api.queue.defaults import Body
 from velocity.py.api.retries import Retries
 from velocity.py.api.transaction import Transaction
 from velocity.py.api.typed.collection import TypedCollection
@@ -56,6 +56,7 @@ from velocity.py.api.typed.documents import given
 from velocity.py.backup.verify import verify as sync_verify
 from velocity.py.client.remote import RemoteBackend, RemoteCollection
 from velocity.py.config.settings import Config
+from velocity.py.config.values import QUEUE_ATTEMPTS, QUEUE_KEEP, QUEUE_LEASE
 from velocity.py.embedded.backend import EmbeddedBackend
 from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.records.enums import Consistency
@@ -565,9 +566,9 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
         name: str,
         *,
         type: type[Body] | None = None,
-        lease: float | timedelta = LEASE,
-        max_attempts: int | None = MAX_ATTEMPTS,
-        keep: float | timedelta | None = KEEP,
+        lease: float | timedelta = QUEUE_LEASE,
+        max_attempts: int | None = QUEUE_ATTEMPTS,
+        keep: float | timedelta | None = QUEUE_KEEP,
         consistency: Consistency | str | None = None,
         create: bool = True,
     ) -> AsyncQueue[Body]:

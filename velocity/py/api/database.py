@@ -36,10 +36,9 @@ from velocity.py.api.handles import CollectionEntries, ProxyCollection, Tracer
 from velocity.py.api.memoize import memoize
 from velocity.py.api.methods import METHODS, Call, Method, Timeout, intercepted
 from velocity.py.api.outcomes import finishing
-from velocity.py.api.queue import defaults as queue_defaults
-from velocity.py.api.queue.defaults import Body
 from velocity.py.api.signatures import Described, GetByName, NamedMethod, PopByName
 from velocity.py.config.settings import Config, consistency_setting, flag_setting, seconds_setting
+from velocity.py.config.values import QUEUE_ATTEMPTS, QUEUE_KEEP, QUEUE_LEASE
 from velocity.py.records.enums import Consistency
 from velocity.py.runtime.aliases import with_aliases
 from velocity.py.runtime.deferred import Deferred
@@ -47,6 +46,7 @@ from velocity.py.runtime.deferred import Deferred
 if TYPE_CHECKING:
     from velocity.py.api import transaction
     from velocity.py.api.cluster import Cluster
+    from velocity.py.api.queue.defaults import Body
     from velocity.py.api.queue.lock import Lock
     from velocity.py.api.queue.queue import Queue
     from velocity.py.api.transaction import Transaction
@@ -596,9 +596,9 @@ class VelocityDB:
         name: str,
         *,
         type: type[Body] | None = None,
-        lease: float | timedelta = queue_defaults.LEASE,
-        max_attempts: int | None = queue_defaults.MAX_ATTEMPTS,
-        keep: float | timedelta | None = queue_defaults.KEEP,
+        lease: float | timedelta = QUEUE_LEASE,
+        max_attempts: int | None = QUEUE_ATTEMPTS,
+        keep: float | timedelta | None = QUEUE_KEEP,
         consistency: Consistency | str | None = None,
         create: bool = True,
     ) -> Queue[Body]:

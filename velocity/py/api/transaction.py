@@ -102,7 +102,7 @@ class Transaction:
     _scope: str | None = None  # of the collections used so far
     _checked: Collection | None = None  # the last one whose scope was checked
     _completed: dict[Job, Any] | None = None  # the jobs that the commit completes, with results
-    _successors: Mapping[tuple[str, str], Op] = {}  # new jobs with their queues and ids
+    _enqueued: dict[tuple[str, str], Op] = {}  # by queue and id; the first job replaces this dict
 
     def __init__(self, db: VelocityDB) -> None:
         self._db = db
@@ -156,8 +156,9 @@ class Transaction:
             for (name, id), document in self._read.items():
                 stamp = 0 if document is None else document._stamp
                 ops.append(("check", self._db._handle(name), id, None, None, stamp))
-            if self._completed:
-                return transactional.commit(self, ops + self._ops, self._completed)[len(ops) :]
+            if self._completed or self._enqueued:
+                results = self._completed or {}
+                return transactional.commit(self, ops + self._ops, results)[len(ops) :]
             return self._apply_validated(ops + self._ops)[len(ops) :]
         except BaseException as error:
             self._commit_failed(error)
@@ -172,7 +173,7 @@ class Transaction:
     def _validate_reads(self) -> None:
         """End the transaction without its writes. Raises ConflictError as a commit would."""
         self._ops.clear()
-        self._completed = None
+        self._completed, self._enqueued = None, {}
         self._commit()
 
     def _apply_validated(self, ops: list[Op]) -> list[int]:
@@ -619,7 +620,7 @@ class Transaction:
             at: The time at which it becomes ready, as a datetime or in seconds since 1970.
             id: The job's id, for deduplication. None generates one.
             ttl: Seconds after which the job is discarded, unless it has been claimed.
-            key: Jobs of one key start in order.
+            key: Jobs of one key start in the order of their commits.
 
         Returns:
             The id, or None if the queue already has a job with that id. The id of a job that has

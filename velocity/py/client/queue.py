@@ -71,8 +71,8 @@ class RemoteJobStore(JobStore):
     def apply(self, *args: Any) -> Any:
         return self._write_or_translate(self._pool, "apply", args)
 
-    def end_leases(self, event: int, jobs: Targets) -> None:
-        self._write_or_translate(self._renewals, "apply", (event, jobs, 0, 0))
+    def end_leases(self, event: int, jobs: Targets, duration: int) -> None:
+        self._write_or_translate(self._renewals, "apply", (event, jobs, duration, 0))
 
     def put(self, *args: Any) -> Any:
         return self._write("put", args)

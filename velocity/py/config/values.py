@@ -1,4 +1,4 @@
-"""Values that several settings share: paths, and sizes such as "64MB"."""
+"""Values that several settings share: paths, sizes such as "64MB", and the defaults of queues."""
 
 from __future__ import annotations
 
@@ -68,3 +68,10 @@ def path_setting(name: str, value: object, allowed: str = "a path") -> str:
     if path[0] == "~" and not os.path.lexists(path.split(os.sep)[0]):
         return os.path.expanduser(path)
     return path
+
+
+class Default(int):
+    """A default that a setting stored with a queue overrides, unlike an argument."""
+
+
+QUEUE_LEASE, QUEUE_ATTEMPTS, QUEUE_KEEP = Default(30), Default(5), Default(0)  # as in the core

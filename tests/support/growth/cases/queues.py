@@ -80,7 +80,7 @@ CASES = {
     "Queue.claim_many": Searching(lambda d: len(d.queue.claim_many(3, renew=False)) == 3),
     "Queue.claim paused": WithRules(claim, before=lambda d: pause(d) and put_in_new_topic(d)),
     "Queue.claim key": WithRules(lambda d: d.queue.claim(d.new).done(), before=put_in_key),
-    "Queue.put key": WithRules(put_in_key, before=put_in_key),
+    "Queue.put_many key": WithRules(put_in_key, before=put_in_key),
     "Queue.put replace": WithRules(lambda d: d.queue.put(1, id=d.new, replace=True)),
     "Queue.done_many": OfJob(lambda d: all(d.queue.done_many([d.prepared]))),
     "Queue.configure": WithRules(lambda d: d.queue.configure(backoff=d.n) is None),

@@ -6,7 +6,7 @@ cdef extern from "db/write.h" nogil:
 
 cdef extern from "queue/events.h" nogil:
     enum:
-        WRITE_DONE, UNMET_LEASE
+        WRITE_DONE, WRITE_ENQUEUE, UNMET_LEASE
     vel_status jobs_commit(vel_engine *e, vel_write *writes, size_t count, int64_t now, int flags,
                            vel_outcome *outcome, vel_error *error)
 
@@ -55,7 +55,7 @@ cdef class _Batch:
     cdef vel_write *add(self, CollectionBase c, object id, int kind, int require, object fields,
                         object ttl) except NULL:
         cdef vel_write *w = self._begin(c, id, kind, require)
-        if kind == WRITE_PUT or kind == WRITE_MERGE or kind == WRITE_DONE:
+        if kind == WRITE_PUT or kind == WRITE_MERGE or kind >= WRITE_DONE:
             self._add_fields(c, id, fields)
         elif kind == WRITE_EDIT:
             self._add_bytes(<const uint8_t *><const char *>fields, len(fields))
@@ -177,9 +177,10 @@ cdef class _Batch:
             w = self.add(c, id, WRITE_DELETE, REQUIRE_NONE, None, None)
         elif kind == "check":
             w = self.add(c, id, WRITE_CHECK, REQUIRE_NONE, None, None)
-        elif kind == "done" and not c.e.options.deterministic:
-            token, keep = ttl
-            return self.add_done(c, id, fields, token, keep)
+        elif (kind == "done" or kind == "enqueue") and not c.e.options.deterministic:
+            first, second = ttl
+            return self.add_job(c, id, WRITE_DONE if kind == "done" else WRITE_ENQUEUE, fields,
+                                first, second)
         elif kind in IF_PRESENT and expected:
             self.add_op(IF_PRESENT[kind], c, id, fields, ttl, expected)
             (<vel_write *>self.writes.data)[self.count() - 1].require = REQUIRE_PRESENT_OR_SKIP
@@ -191,10 +192,10 @@ cdef class _Batch:
             w.expected_stamp = expected
         return 0
 
-    cdef int add_done(self, CollectionBase c, object id, object fields, int64_t token,
-                      int64_t keep) except -1:
-        cdef vel_write *w = self.add(c, id, WRITE_DONE, REQUIRE_NONE, fields, None)
-        w.expected_stamp, w.expected_version = token, keep
+    cdef int add_job(self, CollectionBase c, object id, int kind, object fields, int64_t first,
+                     int64_t second) except -1:
+        cdef vel_write *w = self.add(c, id, kind, REQUIRE_NONE, fields, None)
+        w.expected_stamp, w.expected_version = first, second
         return 0
 
     cdef int add_ops(self, ops) except -1:

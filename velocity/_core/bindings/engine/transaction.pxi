@@ -319,7 +319,8 @@ cdef class TransactionBase:
             if self._completed is not None:
                 for job, result in self._completed.items():
                     fields = JobBase._result_fields(job, result)
-                    batch.add_done(job._state.jobs, job.id, fields, job._token, job._keep)
+                    batch.add_job(job._state.jobs, job.id, WRITE_DONE, fields, job._token,
+                                  job._keep)
             batch.run()
         except BaseException as error:
             self._commit_failed(error)

@@ -119,6 +119,7 @@ cdef class Renewer:
 
 @cython.final
 @cython.no_gc
+@cython.internal
 @cython.freelist(8)
 cdef class Lease:
     """A lease that its renewer, if it has one, renews until this object is freed or stopped."""

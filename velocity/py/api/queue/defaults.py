@@ -1,8 +1,10 @@
-"""The defaults of queue arguments. `VelocityDB` needs them before it imports the queue."""
+"""The defaults of queue arguments."""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, TypeVar
+
+from velocity.py.config.values import Default
 
 if TYPE_CHECKING:  # the default keeps a bare `Queue` valid, but `typing` has it only from 3.13
     import typing_extensions
@@ -12,15 +14,10 @@ else:
     Body = TypeVar("Body")
 
 
-class Default(int):
-    """A default that a setting stored with the queue overrides, unlike an argument."""
-
-
 class _Unchanged:
     def __repr__(self) -> str:
         return "..."
 
 
-LEASE, MAX_ATTEMPTS = Default(30), Default(5)  # as in queue/states.c
-KEEP = DELAY = Default(0)
+DELAY = Default(0)
 UNCHANGED: Any = _Unchanged()

@@ -25,6 +25,7 @@ from velocity.py.api.queue.documents import is_held
 from velocity.py.api.queue.events import DONE, EXTEND, FAIL, RELEASE, RETRY, RETURN
 from velocity.py.api.queue.info import lease_end
 from velocity.py.api.queue.settings import stored_settings
+from velocity.py.config.values import QUEUE_LEASE
 
 if TYPE_CHECKING:
     from velocity.py.api.queue.queue import Queue
@@ -229,7 +230,7 @@ def job_of_receipt(queue: Queue, receipt: str) -> Job:
         raise QueryError(f"receipt must be the receipt of a job, got {receipt!r:.80}") from None
     jobs = queue._state.store.jobs
     document, stored = jobs.get(id), stored_settings(jobs)
-    lease = stored.get("lease", defaults.LEASE * SECOND) if queue._lease == UNSET else queue._lease
+    lease = stored.get("lease", QUEUE_LEASE * SECOND) if queue._lease == UNSET else queue._lease
     fields = {} if document is None else document.to_dict()
     known = [fields.get(name) for name in ("topic", "body", "priority")]
     claimed = [id, *known, fields.get("attempts", 0), fence, fields.get("key")]

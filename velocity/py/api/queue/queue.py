@@ -533,12 +533,14 @@ class Queue(Generic[Body]):
         """
         scope = _in_topic(topic)
         pending = {"state": {"$in": ["delayed", "ready"]}, **scope}
+        replaced = {"state": "held", "next.topic": topic or {"$gte": ""}}
+        self._state.jobs.update_where(replaced, {"$unset": {"next": ""}})
         total, removed = 0, math.inf
-        while removed >= PURGE_BATCH:
-            total += (removed := self._state.jobs.delete_where(pending, limit=PURGE_BATCH))
         for job, fields in inspection.expired(self._state.jobs, scope, self._state.store.time()):
             if fields and fields["state"] != "dead" and inspection.is_in(scope, fields):
                 total += self.cancel(job.id)
+        while removed >= PURGE_BATCH:
+            total += (removed := self._state.jobs.delete_where(pending, limit=PURGE_BATCH))
         return total
 
     def topics(self) -> list[str]:

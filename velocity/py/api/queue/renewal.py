@@ -16,6 +16,8 @@ from velocity.py.runtime.threads import BackgroundThread
 logger = logging.getLogger("velocity")
 
 STOP_TIMEOUT = 3.0  # seconds to wait for the thread's last calls
+# An exit status is unknown, so a job that ends its process is released only this often.
+UNCOUNTED_MAX = 3
 
 
 class Renewal:
@@ -69,6 +71,6 @@ class Renewal:
         if self._has_failed:
             failed += held
         elif held:
-            store.end_leases(RETURN, [[id, token, None] for id, token in held])
+            store.end_leases(RETURN, [[id, token, None] for id, token in held], UNCOUNTED_MAX)
         for id, token in failed:
-            store.end_leases(EXTEND, [[id, token, None]])
+            store.end_leases(EXTEND, [[id, token, None]], 0)

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Any
 
 from velocity._core.errors import ConfigError
 from velocity.py.api.queue.arguments import FOREVER, SECOND, SECONDS_MIN, UNSET, duration, integer
-from velocity.py.api.queue.defaults import Default
 from velocity.py.api.queue.documents import PAUSED, SETTINGS
+from velocity.py.config.values import Default
 
 if TYPE_CHECKING:
     from velocity.py.api.collection import Collection

@@ -71,6 +71,7 @@ class QueueState(QueueStateBase):
         self._reset()
         reset_on_fork(self, QueueState._reset)
 
+    jobs: Collection
     _store: JobStore | None
     _renewer: Renewer | None
     _stop_renewal: weakref.finalize[..., QueueState] | None = None
@@ -197,7 +198,9 @@ class QueueState(QueueStateBase):
     def _was_applied(self, event: int, id: str, token: int, duration: int) -> bool:
         """Return whether the job shows that an earlier attempt has succeeded."""
         if (job := self.jobs.get(id)) is None:
-            return event == events.DONE and not duration
+            return not duration if event == events.DONE else event in _STATES_AFTER
+        if "token" not in job:  # its replacement
+            return event in _STATES_AFTER
         return job.get("token") == token and job.get("state") in _STATES_AFTER.get(event, ())
 
     # --- waiting ---

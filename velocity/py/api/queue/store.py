@@ -28,7 +28,7 @@ from velocity._core.foreign import plain
 from velocity._core.limits import check, on_cancel
 from velocity.py.api.attempts import ATTEMPTS_MAX, Attempts
 from velocity.py.api.methods import METHODS
-from velocity.py.api.queue import defaults, events
+from velocity.py.api.queue import events
 from velocity.py.api.queue.arguments import FOREVER, SECOND, UNSET
 from velocity.py.api.queue.documents import (
     BLOCKED,
@@ -40,6 +40,7 @@ from velocity.py.api.queue.documents import (
     ready_in,
     when_due,
 )
+from velocity.py.config.values import QUEUE_ATTEMPTS, QUEUE_LEASE
 from velocity.py.wire.values import encoded
 
 if TYPE_CHECKING:
@@ -127,8 +128,8 @@ class JobStore:
 
         With `checks_schedules`, it claims nothing and returns None if a schedule is due.
         """
-        lease = defaults.LEASE * SECOND if lease == UNSET else lease
-        most = int(defaults.MAX_ATTEMPTS) if max_attempts == UNSET else max_attempts
+        lease = QUEUE_LEASE * SECOND if lease == UNSET else lease
+        most = int(QUEUE_ATTEMPTS) if max_attempts == UNSET else max_attempts
         claimed = self.claim(topics, count, lease, most, token, resent, worker)
         return [lease, 0, 0, *([*each, None] for each in claimed)]
 
@@ -212,7 +213,8 @@ class JobStore:
         """Return for each job whether the event has applied to it.
 
         `duration` is the time to keep a done job, the length of a lease, or the delay of a retry.
-        If that is UNSET, `backoff` is the first delay, unless the queue has its own.
+        If that is UNSET, `backoff` is the first delay, unless the queue has its own. For RETURN, it
+        may be a number of uncounted claims, after which the lease ends instead.
         """
         return [self._apply_event(event, duration, backoff, *job) for job in jobs]
 
@@ -345,8 +347,8 @@ class JobStore:
         """Call Renewer.run, with the means to renew leases in the core if there are any."""
         return renewer.run()
 
-    def end_leases(self, event: int, jobs: events.Targets) -> None:
-        self.apply(event, jobs, 0, 0)
+    def end_leases(self, event: int, jobs: events.Targets, duration: int) -> None:
+        self.apply(event, jobs, duration, 0)
 
     def close(self) -> None:
         """Release what the renewals use."""
@@ -362,6 +364,8 @@ def _return_of(
 ) -> Change:
     """Return the change that ends an attempt without completing the job."""
     attempts = job.get("attempts", 0)
+    if event == events.RETURN and 0 < delay <= job.get("claims", 0) - attempts:
+        return {}, 0, 0
     if event in (events.RELEASE, events.RETURN):
         place = {"position": position_of(job)} if event == events.RETURN else {}
         return {"state": "ready", "attempts": attempts - 1, **place}, 0, 0

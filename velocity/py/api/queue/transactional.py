@@ -48,25 +48,28 @@ def enqueue(
     succeeds = id is not None and any(
         job.id == id and job._state is queue._state for job in tx._completed or ()
     )
-    if (queue.name, job_id) in tx._successors if succeeds else tx.contains(queue.name, job_id):
+    if (queue.name, job_id) in tx._enqueued or (not succeeds and tx.contains(queue.name, job_id)):
         return None
-    if key is not None:
+    store, seconds = queue._state.store, ttl / SECOND or None
+    document = store.new_job(fields, store.time(), delay, at)
+    if key is not None:  # the core gives it its place at the commit
         queue._state.require_rules("key", keys=True)
-    store = queue._state.store
-    fields = store.new_job(fields, store.time(), delay, at)
-    if succeeds:
-        _add_successor(tx, queue.name, job_id, fields, ttl / SECOND or None)
+        due = document["position"] if delay or at else 0
+        _defer(tx, "enqueue", queue.name, job_id, fields, [due, ttl])
+    elif succeeds:
+        _defer(tx, "put", queue.name, job_id, document, seconds)
     else:
-        tx.insert(queue.name, job_id, fields, ttl=ttl / SECOND or None)
+        tx.insert(queue.name, job_id, document, ttl=seconds)
     return job_id
 
 
-def _add_successor(tx: Transaction, queue: str, id: str, fields: Any, ttl: float | None) -> None:
-    """Put a job after the completion of the one with its id, without reading that."""
+def _defer(tx: Transaction, kind: Any, queue: str, id: str, fields: Any, terms: Any) -> None:
+    """Add an operation that follows the completions, and that the transaction does not see."""
     handle = tx._handle(queue)
-    stored = handle._backend.validate(("put", handle, id, fields, ttl, None))
+    stored = handle._backend.validate(("put", handle, id, fields, None, None))
     tx._ops.extend(())  # after any use of the tables, the core leaves the commit to Python
-    tx._successors = {**tx._successors, (queue, id): ("put", handle, id, stored, ttl, None)}
+    tx._enqueued = tx._enqueued or {}
+    tx._enqueued[queue, id] = kind, handle, id, stored, terms, None
 
 
 def complete(tx: Transaction, job: Job, result: Any) -> None:
@@ -90,12 +93,12 @@ def is_committed(job: Job) -> bool:
 
 
 def commit(tx: Transaction, ops: list[Op], results: dict[Job, Any]) -> list[int]:
-    """Apply the operations together with the completion of jobs."""
+    """Apply the operations together with the completions and the deferred jobs."""
     versions = None
     if all(job._state.store.has_rules for job in results):
         done = [_done_op(tx, job, result) for job, result in results.items()]
         with contextlib.suppress(NoQueueRulesError):
-            versions = tx._apply_validated([*ops, *done, *tx._successors.values()])
+            versions = tx._apply_validated([*ops, *done, *tx._enqueued.values()])
     if versions is None:
         versions = _commit_conditionally(tx, ops, results)
     for job in results:
@@ -125,7 +128,7 @@ def _commit_conditionally(tx: Transaction, ops: list[Op], results: dict[Job, Any
     with Attempts("the commit", lambda: [op[1] for op in ops + completions]) as attempts:
         while attempts.begin():
             try:
-                return tx._apply_validated([*ops, *completions, *tx._successors.values()])
+                return tx._apply_validated([*ops, *completions, *tx._enqueued.values()])
             except ConflictError:
                 before, completions = completions, _completions(tx, results)
                 if [op[-1] for op in before] == [op[-1] for op in completions]:
