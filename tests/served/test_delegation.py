@@ -59,7 +59,13 @@ def test_the_child_lasts_as_long_as_a_collection_is_referenced(tmp_path):
 def test_signals_for_the_worker_and_its_forks_do_not_end_the_child(tmp_path):
     with delegated(tmp_path) as db:
         owner = db.owner
-        for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        for number in (
+            signal.SIGINT,
+            signal.SIGTERM,
+            signal.SIGHUP,
+            signal.SIGALRM,
+            signal.SIGTSTP,
+        ):
             os.kill(owner, number)
         assert run_in_fork(lambda: (db.create_collection("c"), db.close())) == ""
         assert (db.list_collections(), db.owner) == (["c"], owner)
@@ -124,6 +130,32 @@ def test_the_handle_of_an_integration_is_handed_over_during_writes(tmp_path):
             eventually(lambda: "a" in counters)
             velocity.delegate_ownership()
             assert sum(each.result(DEADLINE) for each in writers) == counters["a"]["n"]
+
+
+@pytest.mark.parametrize("delegates", [False, True])
+def test_the_handle_of_an_integration_can_be_served(tmp_path, delegates):
+    url = f"velocity://{tmp_path}?timeout={DEADLINE}"
+    if delegates:
+        velocity.delegate_ownership()
+    with database(f"{url}&create=true") as first, database(url) as db:
+        first.create_collection("c").put("a", {"n": 1})
+        (address,) = velocity.serve(db, "127.0.0.1:0").addresses
+        velocity.delegate_ownership()
+        with velocity.connect(address, timeout=DEADLINE) as client:
+            client["c"].update("a", {"$inc": {"n": 1}})
+        assert (first["c"]["a"]["n"], db.owner) == (2, os.getpid())
+    velocity.open(tmp_path).close()
+
+
+def test_a_worker_cannot_serve_the_directory_of_another_process(tmp_path):
+    def serve():
+        with pytest.raises(velocity.ConfigError, match="that this process owns"):
+            velocity.serve(db, "127.0.0.1:0")
+
+    with delegated(tmp_path) as db:
+        owner = db.owner
+        assert run_in_fork(serve) == ""
+        assert db.owner == owner
 
 
 def test_an_embedded_handle_stays_the_owner_with_a_warning(tmp_path, caplog):

@@ -494,6 +494,10 @@ class Backend(Protocol):
         """Return the backend to use in this process, which may be a different one after a fork."""
         return self
 
+    def for_serving(self) -> Backend:
+        """Return the backend that `velocity.serve` uses for this one. It closes with this one."""
+        return self
+
     def prepare_for_tasks(self) -> None:
         """Prepare for `velocity.aio`, whose tasks make consecutive calls from different threads."""
         return None

@@ -43,6 +43,8 @@ def serve(
     """
     from velocity.py.server.serving import Server  # imported lazily, to speed up startup
 
+    if isinstance(db, VelocityDB) and (backend := db._backend.for_serving()) is not db._backend:
+        db = VelocityDB(backend=backend)
     if not isinstance(db, VelocityDB) or not isinstance(db._backend, EmbeddedBackend):
         raise ConfigError(f"db must be an embedded database that this process owns, got {db!r:.80}")
     if db.config.cluster is not None:

@@ -28,10 +28,8 @@ from velocity.py.wire.values import decoded
 
 POLL = 0.005  # seconds
 EXIT_TIMEOUT = 60.0  # seconds that `stop` waits for the child to close the database
-# A terminal or a supervisor sends these to all processes, while the worker still has to drain.
-BLOCKED = (
-    signal.SIGHUP, signal.SIGINT, signal.SIGQUIT, signal.SIGTERM, signal.SIGUSR1, signal.SIGUSR2,
-)  # fmt: skip
+# A terminal or a supervisor signals the entire process group, while others still need the owner.
+BLOCKED = signal.valid_signals() - {signal.SIGBUS, signal.SIGFPE, signal.SIGILL, signal.SIGSEGV}
 NOT_PASSED = "access", "default", "tracing"  # settings without an effect on the owner's clients
 _PROGRAM = (
     "import os, sys; os.closerange(3, min(os.sysconf('SC_OPEN_MAX'), 1 << 16)); "

@@ -15,6 +15,7 @@ from velocity.py.embedded.opening import OtherSettingsError
 from velocity.py.shared.fork import OwnerBackend
 from velocity.py.shared.guest import PAUSE, SharedBackend, SharedPool, anchored
 from velocity.py.shared.ownership import delegates
+from velocity.py.shared.servable import ServableClient
 
 # Seconds for which a denied open is retried: another user's new file gets its group a moment later.
 PERMISSION_WAIT = 0.25
@@ -54,7 +55,7 @@ def _open_client(config: Config) -> Backend:
         pool.close()
         raise
     pool.keep(reached)
-    return SharedBackend(config, pool)
+    return ServableClient(config, pool)
 
 
 def _open_owner_or_client(config: Config) -> Backend:

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import contextlib
 import logging
+import os
 import sys
 import time
 import weakref
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 
 from velocity._core.engine import after_fork, detect_fork
@@ -22,9 +24,11 @@ logger = logging.getLogger("velocity")
 
 _delegates = is_worker_command(sys.argv)  # a forked child inherits it
 _in_process: weakref.WeakSet[Ownership] = weakref.WeakSet()  # those that have used a Service
+_delegated: weakref.WeakKeyDictionary[Ownership, str] = weakref.WeakKeyDictionary()  # real paths
 _starting: dict[str | None, object] = {}  # by directory: the call that is starting a delegate
 _lock = native_lock()
 after_fork(_starting.clear)
+after_fork(_delegated.clear)
 
 
 def delegate_ownership() -> None:
@@ -54,6 +58,22 @@ def delegate_ownership() -> None:
 
 def delegates() -> bool:
     return _delegates
+
+
+@contextlib.contextmanager
+def without_delegate(directory: str) -> Iterator[None]:
+    """Stop this process's delegate for a directory. Its threads start no other during the block."""
+    detect_fork()
+    real = os.path.realpath(directory)
+    with _lock:
+        holders = [each for each, path in _delegated.items() if path == real]
+    try:
+        _starting[directory] = object()
+        for each in holders:
+            each._stop()
+        yield
+    finally:
+        _starting.pop(directory, None)
 
 
 class Ownership:
@@ -111,7 +131,7 @@ class Ownership:
                 return self._start_delegate(config)
         finally:
             if _starting.get(directory) is call:
-                del _starting[directory]
+                _starting.pop(directory, None)
         end = time.monotonic() + config.timeout
         while _starting.get(directory) is first and time.monotonic() < end:
             time.sleep(POLL)
@@ -131,6 +151,7 @@ class Ownership:
                     stop = weakref.finalize(self, delegate.stop)
                     stop.atexit = False  # the program's exit handlers may still use the database
                     self._delegate, self._stop = delegate, stop
+                    _delegated[self] = os.path.realpath(str(config.data_dir))
                     stop_at_exit(self)
         finally:
             if not owns:
