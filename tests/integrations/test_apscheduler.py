@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import hashlib
 import sys
 import threading
 from datetime import datetime, timedelta, timezone
@@ -26,6 +27,7 @@ from support.queues import HOUR
 from support.schedulers import events, hold, open_gate, record
 from support.waiting import after_expiry, attempts, eventually, join, run_async
 from velocity.apscheduler import JobStore, VelocityJobStore
+from velocity.py.integrations.apscheduler.rounds import BATCH
 from velocity.py.integrations.databases import database
 
 BRIEF = 0.2  # seconds of a lease. No test requires it to last
@@ -102,6 +104,35 @@ def test_a_job_of_another_scheduler_wakes_the_leader_and_fires_once(start, add, 
     assert fired(others[0]) == {str(number): 1 for number in range(30)}
     assert [each.store.is_leader for each in (leader, *others)] == [True, False, False]
     assert leader.get_jobs() == []
+
+
+def test_a_grant_without_the_queue_of_runs_still_runs_jobs(start, add, fired, caplog):
+    names = ["apscheduler_jobs", "velocity_locks"]
+    hashes = [f"sha256:{hashlib.sha256(b'secret').hexdigest()}"]
+    grant = velocity.Grant("read-write", collections=names, token_hashes=hashes)
+    with velocity.open(access=[grant]) as db, velocity.serve(db, "127.0.0.1:0") as server:
+        with database(url := f"velocity://{server.addresses[0]}?token=secret"):
+            with pytest.raises(velocity.PermissionDeniedError, match="apscheduler_jobs_runs"):
+                start(url=url, rerun=True)
+            scheduler = start(url=url, paused=True)
+            for id in "abc":
+                add(scheduler, id)
+            scheduler.resume()
+            assert fired(scheduler) == dict.fromkeys("abc", 1)
+            scheduler.remove_all_jobs()
+            scheduler.shutdown()
+    assert "Runs are not queued" in caplog.text
+
+
+def test_a_successor_starts_the_rest_of_a_batch_in_order(start, add, fired, url, tmp_path):
+    first, ids = start(paused=True), [f"{number:03}" for number in range(2 * BATCH + 1)]
+    for id in ids:
+        add(first, id)
+    first.add_listener(lambda event: first.pause(), codes.EVENT_JOB_SUBMITTED)
+    first.resume()
+    eventually(lambda: events(tmp_path))
+    assert database(url).queue("apscheduler_jobs_runs").counts()["ready"] == BATCH - 1
+    assert list(fired(start()).items()) == [(id, 1) for id in ids]
 
 
 def test_ties_fire_in_the_order_of_their_ids(start, add, fired):

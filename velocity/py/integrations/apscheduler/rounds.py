@@ -9,8 +9,10 @@ from __future__ import annotations
 
 import math
 import time
+from collections.abc import Iterator
 from datetime import datetime
-from typing import Any
+from itertools import islice
+from typing import Any, NamedTuple
 
 from apscheduler import events
 from apscheduler.executors.base import MaxInstancesReachedError
@@ -22,11 +24,21 @@ from velocity.py.integrations.apscheduler.records import JobRecords, pickled, se
 from velocity.py.integrations.apscheduler.runs import Runs
 from velocity.py.integrations.apscheduler.times import due_times
 
+BATCH = 32  # jobs in one transaction
+
+
+class _Due(NamedTuple):
+    document: velocity.Document
+    job: Any
+    state: bytes
+    times: list[datetime]
+    fields: dict[str, Any] | None  # of the job after this run. None removes it
+
 
 class Rounds:
     """The scheduler calls its methods while it holds the lock of its job stores."""
 
-    def __init__(self, records: JobRecords, runs: Runs, leadership: Leadership) -> None:
+    def __init__(self, records: JobRecords, runs: Runs | None, leadership: Leadership) -> None:
         self._records, self.runs, self.leadership = records, runs, leadership
         self._logger = records.logger
         self._retry_at = -math.inf
@@ -39,60 +51,90 @@ class Rounds:
         try:
             if self.leadership.renew() is None:
                 return
-            self._submit_queued()
-            for document, job in self._records.loaded(self._records.due(now)):
+            self._submit_queued({})
+            due = self._due(now)
+            while batch := list(islice(due, BATCH)):
                 if (term := self.leadership.renew()) is None:
                     return
-                try:
-                    self._fire(document, job, now, term)
-                except velocity.MemoryLimitError as error:  # a later job may free memory
-                    self._failed(error)
+                self._fire(batch, term)
         except velocity.VelocityError as error:
             self._failed(error)
 
-    def _fire(self, document: velocity.Document, job: Any, now: datetime, term: Term) -> None:
+    def _due(self, now: datetime) -> Iterator[_Due]:
         records = self._records
-        try:
-            executor_of(job)
-            times, following = due_times(job, now, document.get("fired"))
-            state = pickled(job)
-        except Exception:
-            records.skip(document)
-            return
-
-        fired = seconds(times[-1]) if times else document.get("fired")
-        fields = None
-        if following is not None:
-            fields = records.stamped(state=state, next=seconds(following), fired=fired)
-
-        def advance(tx: velocity.Transaction) -> tuple[bool, str | None]:
-            if not records.swap(tx, document, fields):
-                return False, None
-            return True, self.runs.add(tx, job.id, state, times) if times else None
-
-        try:
-            is_ours, run_id = records.db.run_transaction(advance)
-        except (velocity.MemoryLimitError, ValueError):  # the run does not fit into the queue
-            is_ours = records.db.run_transaction(lambda tx: records.swap(tx, document, fields))
-            if is_ours and times:
-                self._submit(job, times, term, None)
-        else:
-            self._submit_queued(run_id, job)
-        if is_ours and following is None:
-            dispatch(job, events.JobEvent, events.EVENT_JOB_REMOVED)
-
-    def _submit_queued(self, new_id: str | None = None, new_job: Any = None) -> None:
-        """Submit the runs in the queue, up to the one that this round has just added."""
-        while (term := self.leadership.renew()) and (run := self.runs.queue.claim(wait=0)):
-            is_new = run.id == new_id
+        for document, job in records.loaded(records.due(now)):
             try:
-                job = new_job if is_new else self._records.restore(run.body["state"])
+                executor_of(job)
+                times, following = due_times(job, now, document.get("fired"))
+                state = pickled(job)
+            except Exception:
+                records.skip(document)
+                continue
+            fired = seconds(times[-1]) if times else document.get("fired")
+            fields = None
+            if following is not None:
+                fields = records.stamped(state=state, next=seconds(following), fired=fired)
+            yield _Due(document, job, state, times, fields)
+
+    def _fire(self, batch: list[_Due], term: Term) -> None:
+        """If a batch does not fit into the queue, its jobs fire one by one."""
+        try:
+            if self.runs and self._fire_queued(batch, self.runs):
+                return
+            if len(batch) == 1:
+                self._fire_unqueued(batch[0], term)
+                return
+        except velocity.MemoryLimitError as error:  # a later job may free memory
+            self._failed(error)
+            return
+        for each in batch:
+            if self.leadership.renew() is term:
+                self._fire([each], term)
+
+    def _fire_queued(self, batch: list[_Due], runs: Runs) -> bool:
+        """Return False, without any change, if the runs do not fit into the queue."""
+        records = self._records
+
+        def advance(tx: velocity.Transaction) -> tuple[list[_Due], dict[str, Any]]:
+            tx.get_many(records.jobs.name, [each.document.id for each in batch])  # one round trip
+            ours = [each for each in batch if records.swap(tx, each.document, each.fields)]
+            return ours, runs.add(tx, [(d.job, d.state, d.times) for d in ours if d.times])
+
+        try:
+            ours, new = records.db.run_transaction(advance)
+        except (velocity.MemoryLimitError, ValueError):
+            return False
+        try:
+            self._submit_queued(new)
+        finally:
+            for each in ours:
+                _report_removal(each)
+        return True
+
+    def _fire_unqueued(self, due: _Due, term: Term) -> None:
+        records = self._records
+        if records.db.run_transaction(lambda tx: records.swap(tx, due.document, due.fields)):
+            if due.times:
+                self._submit(due.job, due.times, term, None)
+            _report_removal(due)
+
+    def _submit_queued(self, new: dict[str, Any]) -> None:
+        """Submit the runs in the queue, up to the `new` ones, which map their ids to their jobs.
+
+        Each is claimed only in its turn, so that a leader that hangs does not keep the others.
+        """
+        while self.runs and (term := self.leadership.renew()):
+            if (run := self.runs.queue.claim(wait=0)) is None:
+                return
+            is_new = run.id in new
+            try:
+                job = new.pop(run.id) if is_new else self._records.restore(run.body["state"])
             except Exception as error:
                 self._rejected(run.body["job"], run, error)
             else:
                 times = [datetime.fromtimestamp(each, zone_of(job)) for each in run.body["times"]]
                 self._submit(job, times, term, run, is_new)
-            if is_new:
+            if is_new and not new:
                 return
 
     def _submit(
@@ -112,9 +154,10 @@ class Rounds:
             waited = time.time() - (self._began if is_new else term.began)
             job.misfire_grace_time += waited + (term.vacancy if is_delayed else 0)
         try:
-            executor_of(job).submit_job(job, self.runs.guarded(run, job, times) if run else times)
+            guarded = self.runs.guarded(run, job, times) if self.runs and run else times
+            executor_of(job).submit_job(job, guarded)
         except MaxInstancesReachedError as error:
-            if run and is_delayed:
+            if self.runs and run and is_delayed:
                 self.runs.postpone(run)
                 return
             if run:
@@ -133,7 +176,7 @@ class Rounds:
             self.leadership.stop()
         else:
             self._logger.error("Cannot submit job %r", job_id, exc_info=error)
-            if run:
+            if self.runs and run:
                 run.retry(self.runs.lease, error)
 
     def next_time(self) -> float | None:
@@ -150,3 +193,8 @@ class Rounds:
     def _failed(self, error: Exception) -> None:
         self._logger.warning("Cannot process the jobs of this store, retrying: %s", error)
         self._retry_at = time.time() + RETRY
+
+
+def _report_removal(due: _Due) -> None:
+    if due.fields is None:
+        dispatch(due.job, events.JobEvent, events.EVENT_JOB_REMOVED)

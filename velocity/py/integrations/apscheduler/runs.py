@@ -18,10 +18,21 @@ from apscheduler.events import EVENT_JOB_ERROR, EVENT_JOB_EXECUTED, EVENT_JOB_MI
 import velocity
 from velocity.py.integrations.apscheduler.framework import GuardedTimes
 from velocity.py.integrations.apscheduler.leadership import RETRY
-from velocity.py.integrations.apscheduler.records import JobRecords
+from velocity.py.integrations.apscheduler.records import JobRecords, new_revision
 
 ATTEMPTS_MAX = 10
 KEEP = 30  # seconds for which a settled run shows whose settlement was applied
+
+
+def open_runs(records: JobRecords, lease: float, rerun: bool) -> Runs | None:
+    """Return None if the client's grant lacks the queue, unless `rerun` requires it."""
+    try:
+        return Runs(records, lease, rerun)
+    except velocity.PermissionDeniedError as error:
+        if rerun:
+            raise
+        records.logger.warning("Runs are not queued, so a failover can lose them: %s", error)
+        return None
 
 
 class Runs:
@@ -37,10 +48,15 @@ class Runs:
             records.scheduler.add_listener(self._finish, ends)
 
     def add(
-        self, tx: velocity.Transaction, job_id: str, state: bytes, times: list[datetime]
-    ) -> str | None:
-        body = {"job": job_id, "state": state, "times": [each.timestamp() for each in times]}
-        return tx.enqueue(self.queue, body)
+        self, tx: velocity.Transaction, runs: list[tuple[Any, bytes, list[datetime]]]
+    ) -> dict[str, Any]:
+        """Enqueue runs, each a job with its state and times. Return the jobs by the runs' ids."""
+        jobs = {new_revision(): job for job, _, _ in runs}
+        tx.get_many(self.queue.name, list(jobs))  # otherwise each enqueue reads its id separately
+        for id, (job, state, times) in zip(jobs, runs):
+            body = {"job": job.id, "state": state, "times": [each.timestamp() for each in times]}
+            tx.enqueue(self.queue, body, id=id)
+        return jobs
 
     def postpone(self, run: velocity.Job) -> None:
         """Unlike a retry, this uses none of the run's attempts."""
