@@ -67,6 +67,15 @@ def test_the_meter_counts_each_outcome_once(db, keep):
         assert meter.read() == ({}, False)
 
 
+def test_a_django_task_that_raised_counts_as_failed(db):
+    queue = db.queue("jobs", keep=HOUR)
+    queue.put_many(range(2), topic="a")
+    with closing(Meter(queue)) as meter:
+        queue.claim().done({"error": {"exception_class_path": "shop.Declined", "traceback": ""}})
+        queue.claim().done({"error": None})
+        assert meter.read().counts == {("a", "failed"): 1, ("a", "completed"): 1}
+
+
 @pytest.mark.parametrize("limit", [("EVENTS_MIN", 200), ("BYTES_MAX", 50_000)])
 def test_beyond_its_limits_the_meter_estimates(db, limit, monkeypatch):
     monkeypatch.setattr(throughput, *limit)

@@ -117,13 +117,14 @@ def test_celery_tasks_have_their_names(serializer, tmp_path):
         assert (job["task"], job["arguments"]) == ("shop.charge", "(7,) {'card': 'x'}")
 
 
-def test_a_failed_django_task_has_its_name_and_error(queue, url):
-    error = {"exception_class_path": "builtins.KeyError", "traceback": "Traceback\nKeyError: 7\n"}
+@pytest.mark.parametrize("text", ["KeyError: 7", "KeyError", "KeyError: 7\nDETAIL: more"])
+def test_a_failed_django_task_has_its_name_and_error(queue, url, text):
+    error = {"exception_class_path": "builtins.KeyError", "traceback": f"Traceback\n{text}\n"}
     queue.configure(keep=HOUR)
     queue.put({"task": "shop.charge", "arguments": "[[7], {}]", "runs": []})
     queue.claim().done({"error": error})
     [job] = pages(url, "queue/jobs", "jobs", state="done")
-    assert (job["task"], job["error"]) == ("shop.charge", "KeyError: 7")
+    assert (job["task"], job["error"]) == ("shop.charge", text)
 
 
 def test_an_action_skips_the_jobs_that_have_left_their_state(queue, url):

@@ -50,11 +50,17 @@ def existing(queue: Queue, id: str) -> JobInfo:
 def describe_job(job: JobInfo) -> dict[str, Any]:
     """Return the attributes, with the `task` and the `arguments` of a framework's job."""
     task, arguments = _call_of(job.body)
-    described = {**vars(job), "task": task, "arguments": arguments}
-    match job.result:  # a Django task that has failed is a done job
+    return {**vars(job), "task": task, "arguments": arguments, **task_failure(job.result)}
+
+
+def task_failure(result: Any) -> dict[str, str]:
+    """Return the `error` and `traceback` of a Django task that has failed, whose job is done."""
+    match result:
         case {"error": {"exception_class_path": str(kind), "traceback": str(trace)}}:
-            described.update(error=trace.strip().rpartition("\n")[2] or kind, traceback=trace)
-    return described
+            name = kind.removeprefix("builtins.").removeprefix("__main__.")
+            _, found, message = trace.rpartition(f"\n{name}:")  # it may have several lines
+            return {"error": f"{name}:{message}".strip() if found else name, "traceback": trace}
+    return {}
 
 
 def _call_of(body: Any) -> tuple[str | None, str | None]:

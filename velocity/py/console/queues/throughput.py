@@ -17,6 +17,7 @@ from velocity._core.waiting import steady_clock
 from velocity.py.api.queue.arguments import SECOND
 from velocity.py.api.queue.queue import Queue
 from velocity.py.client.remote import RemoteBackend
+from velocity.py.console.queues.jobs import task_failure
 from velocity.py.embedded.backend import EmbeddedBackend
 
 OUTCOMES = "completed", "failed"
@@ -120,7 +121,8 @@ class Meter:
         if state != "held":
             if before is None or attempts != before.attempts:  # a release takes its attempt back
                 return None
-            return before.topic, "completed" if state == "done" else "failed"
+            succeeded = state == "done" and not task_failure(job.get("result"))
+            return before.topic, "completed" if succeeded else "failed"
         if len(self._held) >= HELD_MAX:
             self._is_incomplete = True
         elif not job.get("cancelled"):  # its removal would not show its outcome
