@@ -15,6 +15,7 @@ import velocity
 from support.copying import MARKER, ODD, churn, contents, documents, fill, interrupt
 from velocity._core.engine import make_documents
 from velocity.py.copying import mirror, pages, writer
+from velocity.py.embedded.metadata import QUEUE_RULES, read_metadata
 
 
 def test_between_directories_and_servers(source, target, tmp_path):
@@ -325,3 +326,23 @@ def test_memory_does_not_grow_with_the_collection(count, size):
                     tracemalloc.stop()
 
     assert peak(10 * count) < 3 * peak(count)
+
+
+@pytest.mark.parametrize("is_served", [False, True])
+@pytest.mark.parametrize("follow", [False, True])
+def test_the_rules_of_a_queue_are_protected_in_the_target(source, target, is_served, follow):
+    def pause(state=None):
+        if state is None or state.phase == "following":
+            source.queue("ruled").pause()
+            stop.set()
+
+    stop = threading.Event()
+    for name in ("ruled", "plain"):
+        source.queue(name).put(0)
+    if not follow:
+        pause()
+    options = {"follow": True, "stop": stop, "progress": pause} if follow else {}
+    with velocity.serve(target, "127.0.0.1:0") as server:
+        velocity.copy(source, server.addresses[0] if is_served else target, **options)
+    assert [name for name in target if QUEUE_RULES in read_metadata(target[name])] == ["ruled"]
+    assert contents(target) == contents(source) and target.queue("ruled").claim() is None

@@ -58,3 +58,19 @@ def test_levels_that_a_cluster_treats_differently(cluster, caplog):
 def test_a_live_move(cluster, direction):
     with velocity.open() as db, velocity.connect(cluster.addresses["n2"], timeout=DEADLINE) as node:
         check_live_move(*((db, node) if direction == "in" else (node, db)))
+
+
+def test_a_queue_is_rejected_until_its_rules_are_removed(cluster):
+    node = cluster.nodes["n1"]
+    with velocity.open() as source:
+        queue = source.queue("jobs")
+        queue.put("keyed", key="k")
+        queue.put("plain")
+        for target in (node, cluster.addresses["n2"]):
+            with pytest.raises(velocity.ConfigError, match="'jobs' has stored rules"):
+                velocity.copy(source, target)
+        assert list(node) == [] and queue.claim().done()
+        queue.jobs.delete_where({"_id": {"$regex": "^_velocity/"}})
+        velocity.copy(source, node)
+    with node.queue("jobs").claim() as job:
+        assert job.body == "plain"

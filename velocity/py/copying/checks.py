@@ -15,7 +15,13 @@ from velocity.py.api.database import VelocityDB
 from velocity.py.api.registry import is_mongodb
 from velocity.py.copying.comparison import Comparison, pairs
 from velocity.py.copying.definitions import Definition
-from velocity.py.copying.endpoints import is_node, is_node_directory, location, same_database
+from velocity.py.copying.endpoints import (
+    is_node,
+    is_node_directory,
+    location,
+    same_database,
+    supports_queue_rules,
+)
 from velocity.py.copying.marker import Marker
 from velocity.py.copying.options import Options
 from velocity.py.records.copying import MARKER
@@ -81,7 +87,12 @@ def keeps_modified(target: VelocityDB, definition: Definition) -> bool:
 
 
 def check_definition(target: VelocityDB, name: str, definition: Definition) -> None:
-    """Reject a collection whose schema or indexes the target cannot hold."""
+    """Reject a collection whose schema, indexes or queue rules the target cannot hold."""
+    if definition.has_queue_rules and not supports_queue_rules(target):
+        raise ConfigError(
+            f"queue {name!r} has stored rules, and the target does not support them. Remove them "
+            f'as "Moving a queue with rules" in the manual describes, {_EXCLUDE}'
+        )
     searched = [field.name for field in definition.schema or () if field.fulltext]
     if searched and not target.capabilities.search:
         raise ConfigError(

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from contextlib import closing
 from typing import NamedTuple
 
 from velocity._core.errors import SchemaError, UniqueError
 from velocity.py.api.collection import Collection
+from velocity.py.api.queue.documents import INDEXES, SETTINGS
 from velocity.py.copying.options import Options
 from velocity.py.embedded.evolve import first_metadata
 from velocity.py.embedded.metadata import pack
@@ -26,6 +28,7 @@ class Definition(NamedTuple):
     sharded: bool
     schema: Schema | None
     indexes: dict[Index, IndexInfo]  # without those that the schema implies
+    has_queue_rules: bool
 
     @classmethod
     def of(cls, collection: Collection) -> Definition:
@@ -36,7 +39,9 @@ class Definition(NamedTuple):
             for each in collection.indexes
             if each.name not in implied
         }
-        return cls(collection.consistency, collection._sharded, schema, indexes)
+        is_queue = INDEXES.keys() <= {each.name for each in indexes}
+        has_queue_rules = is_queue and collection.get(SETTINGS) is not None
+        return cls(collection.consistency, collection._sharded, schema, indexes, has_queue_rules)
 
     @classmethod
     def for_copy(cls, source: Collection, options: Options) -> Definition:
@@ -62,7 +67,7 @@ class Definition(NamedTuple):
 
 
 def redefine(target: Collection, desired: Definition) -> None:
-    """Change a collection's schema and indexes.
+    """Change a collection's schema and indexes, and protect a queue's rules from older releases.
 
     Raises SchemaError or UniqueError if its documents violate them. In that case it is left
     without the obsolete ones, so that it accepts all documents of the source.
@@ -79,3 +84,6 @@ def redefine(target: Collection, desired: Definition) -> None:
     for index, info in desired.indexes.items():
         if index not in current.indexes:
             target.create_index(list(info.fields), info.unique, info.where, info.name)
+    if desired.has_queue_rules:
+        with closing(target._job_store()) as store:
+            store.enable(f"queue {target.name!r} has stored rules, so it", False)

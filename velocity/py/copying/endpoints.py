@@ -16,6 +16,7 @@ from velocity.py.client.remote import RemoteBackend
 from velocity.py.embedded.backend import EmbeddedBackend
 from velocity.py.shared.owner import SOCKET
 from velocity.py.wire.addresses import UNIX
+from velocity.py.wire.features import QUEUE_RULES
 
 TIMEOUT = 60.0  # seconds; a bulk write on a busy server takes longer than a typical call
 FORMING, POLL = 5.0, 0.02  # seconds; the first leader of a new cluster chooses its id
@@ -73,6 +74,14 @@ def is_node(db: VelocityDB) -> bool:
         known = backend.pool._cluster.known
         return known is not None and known.is_node
     return db.config.cluster is not None
+
+
+def supports_queue_rules(db: VelocityDB) -> bool:
+    backend = db._backend
+    if isinstance(backend, RemoteBackend):
+        backend.pool.keep(connection := backend.pool.take())
+        return QUEUE_RULES in connection.server_info.features
+    return isinstance(backend, EmbeddedBackend) and backend.transaction_engine is not None
 
 
 def _cluster_id(db: VelocityDB) -> int:

@@ -121,7 +121,8 @@ class Job:
         mirror = self.mirrors.get(source.name)
         if mirror is None or mirror.source._number != source._number:
             return False
-        return mirror.definition.has_rules_of(desired)
+        current = mirror.definition
+        return current.has_rules_of(desired) and current.has_queue_rules == desired.has_queue_rules
 
     def _claim(self, sources: dict[str, Collection], desired: dict[str, Definition]) -> None:
         """Check that the collections can be copied, and only then record them in the target."""
