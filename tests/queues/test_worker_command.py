@@ -219,3 +219,22 @@ def test_invalid_input_creates_nothing(start, arguments, message):
     errors = worker.stderr.read()
     assert message in errors and ("Traceback" in errors) == ("broken" in message)
     assert worker.returncode == 2 and not Path("data").exists()
+
+
+@pytest.mark.parametrize("kind", ["thread", "task"])
+@pytest.mark.parametrize("is_idle", [False, True])
+def test_a_job_that_crashes_its_worker_is_the_only_one_to_die(start, kind, is_idle):
+    command = f"{APP}:crash_in_{kind}", *SHARED, "--concurrency", "8"
+    with open_shared() as db:
+        queue = db.queue("jobs")
+        queue.configure(lease=2, max_attempts=2, keep=HOUR)
+        queue.put_many([1, 2, 3, "crash", 4, 5, 6])
+        queue.claim_many(7, lease=0.01, renew=False)  # the first crash
+        if is_idle:
+            queue.pause()
+        await_log(worker := start(*command), "working on")
+        queue.resume()
+        assert worker.wait(DEADLINE) == 9
+        start(*command)
+        eventually(lambda: counted(queue).keys() <= {"done", "dead"})
+        assert [job.body for job in queue.list("dead")] == ["crash"]

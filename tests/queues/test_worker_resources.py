@@ -12,6 +12,8 @@ from support.processes.children import run_in_fork
 from support.queues import BRIEF, HOUR
 from support.threads import running
 from support.waiting import DEADLINE, eventually
+from velocity.py.api.queue import schedules, settlement
+from velocity.py.api.queue.state import Backoff
 
 
 def test_a_full_database_is_drained_and_its_schedules_resume(caplog):
@@ -23,6 +25,7 @@ def test_a_full_database_is_drained_and_its_schedules_resume(caplog):
             for _ in range(10**5):
                 ids.add(queue.put(bytes(5000)))
         eventually(lambda: "cannot enqueue" in caplog.text)
+        queue.schedule("tick", bytes(5000), every=BRIEF, topic="ticks")  # as at a restart
         stalled = queue.schedules()[0].due
         with running(lambda: queue.work(lambda job: seen.add(job.id), stop=stop)):
             try:
@@ -32,12 +35,37 @@ def test_a_full_database_is_drained_and_its_schedules_resume(caplog):
                 stop.set()
 
 
-def test_a_result_that_exceeds_the_memory_limit_makes_its_job_dead():
+def test_a_result_waits_for_memory(caplog):
     with velocity.open(max_memory="8MB") as db:
         queue, stop = db.queue("jobs", lease=HOUR, keep=HOUR), threading.Event()
-        id = queue.put(0)
-        queue.work(lambda job: stop.set() or bytes(14 << 20), stop=stop)
-        assert queue.get(id).state == "dead" and "max_memory" in queue.get(id).error
+        id, result = queue.put(0), bytes(4 << 20)
+        db.create_collection("ballast").put("a", {"data": bytes(5 << 20)})
+        with running(lambda: queue.work(lambda job: stop.set() or result, stop=stop)):
+            eventually(lambda: "cannot s" in caplog.text)
+            db["ballast"].delete("a")
+        assert queue.get(id).state == "done" and queue.get(id).result == result
+
+
+def test_jobs_are_done_without_results_that_never_fit_and_only_one_waits(caplog, monkeypatch):
+    monkeypatch.setattr(settlement, "MEMORY_WAIT", 0.2)
+    with velocity.open(max_memory="8MB") as db:
+        queue, stop = db.queue("jobs", lease=HOUR, keep=HOUR), threading.Event()
+        queue.put_many([False, False, True])
+        queue.work(lambda job: (job.body and stop.set()) or bytes(14 << 20), stop=stop)
+        assert [job.result for job in queue.list("done")] == [None] * 3
+        assert caplog.text.count("without its result") == 3 and caplog.text.count("retrying") == 1
+
+
+def test_the_timer_does_not_pause_while_it_enqueues(monkeypatch):
+    monkeypatch.setattr(schedules, "STEP", 1)
+    monkeypatch.setattr(Backoff, "FIRST", HOUR)
+    monkeypatch.setattr(Backoff, "LONGEST", HOUR)
+    with velocity.open() as db:
+        queue = db.queue("jobs")
+        for n in range(50):
+            queue.schedule(str(n), n, every=HOUR)
+        queue.jobs.update_where({"state": "schedule"}, {"$set": {"due": 1}})
+        eventually(lambda: queue.counts()["ready"] == 50)
 
 
 @pytest.mark.parametrize("closes", [True, False])

@@ -7,7 +7,7 @@ import inspect
 import signal
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from datetime import timedelta
 
 import pytest
@@ -15,6 +15,7 @@ import pytest
 import velocity
 from support.queues import BRIEF, HOUR, counted
 from support.waiting import DEADLINE, attempts, run_async, wait_until_set
+from velocity.py.api.queue import slots
 
 pytestmark = pytest.mark.needs("atomic")
 
@@ -187,6 +188,72 @@ def test_a_handler_may_settle_its_job(run, caplog):
         assert scene.queue.get("done").result == HOUR and "of 'jobs'" not in caplog.text
 
     run(test)
+
+
+@pytest.fixture
+def short_sleeps(monkeypatch):
+    monkeypatch.setattr("velocity.py.api.queue.worker.SLEEP_MAX", BRIEF)
+
+
+def test_long_suspects_run_one_at_a_time_and_other_jobs_pass_them(run, short_sleeps, monkeypatch):
+    async def test(scene):
+        async def handler(job):
+            started.append(job.body)
+            if job.body == "long":
+                await until(scene.stop.is_set)
+
+        started = []
+        scene.queue.put_many(["long", "long"])
+        scene.queue.claim_many(2, lease=BRIEF, renew=False)
+        await until(scene.has(ready=2))
+        scene.queue.put_many(["short"] * 5)
+        await scene.work_until(lambda: len(started) >= 6, handler, concurrency=3)
+        assert started.count("long") == 1 and counted(scene.queue) == {"done": 6, "ready": 1}
+
+    monkeypatch.setattr(slots, "ISOLATION", 0.2)
+    run(test, max_attempts=2)
+
+
+@pytest.mark.needs("queue_rules")
+def test_a_handler_past_its_time_limit_blocks_neither_a_slot_nor_a_stop(run, short_sleeps, caplog):
+    async def test(scene):
+        async def handler(job):
+            if job.body == "last":
+                scene.stop.set()
+            try:
+                await until(ended.is_set)
+            finally:
+                left.append(job.body)
+
+        ended, left = threading.Event(), []
+        scene.queue.configure(time_limit=0.2)
+        scene.queue.put_many(["first", "last"])
+        await scene.work(handler)
+        assert left == ([] if scene.worked is scene.queue else ["first", "last"])
+        ended.set()
+        assert caplog.text.count("abandoning the handler") == 2
+
+    run(test, max_attempts=1)
+
+
+@pytest.mark.needs("queue_rules")
+def test_too_many_abandoned_handlers_end_the_worker(run, short_sleeps, monkeypatch):
+    async def test(scene):
+        async def handler(job):
+            with suppress(asyncio.CancelledError):
+                await until(ended.is_set)
+            await until(ended.is_set)
+
+        ended = threading.Event()
+        scene.queue.configure(time_limit=BRIEF)
+        scene.queue.put(0)
+        with pytest.raises(velocity.QueryTimeoutError, match="3 handlers of lost jobs"):
+            await scene.work(handler)
+        ended.set()
+
+    monkeypatch.setattr("velocity.py.api.queue.worker.ABANDONED_MAX", 1)
+    monkeypatch.setattr("velocity.py.aio.worker.LINGER", BRIEF)
+    run(test, max_attempts=None)
 
 
 def test_a_permanent_error_ends_the_worker(run):

@@ -23,8 +23,10 @@ from velocity._core.errors import (
     StorageError,
     UniqueError,
 )
+from velocity._core.foreign import plain
 from velocity.py.api.queue.arguments import EPOCH, SECOND, SECONDS_MIN, checked_topic, duration
 from velocity.py.api.queue.documents import RESERVED, SCHEDULE
+from velocity.py.wire.values import encoded
 
 if TYPE_CHECKING:
     from velocity.py.api.backend import Op
@@ -112,8 +114,11 @@ def next_occurrence(timing: Mapping[str, Any], previous: int, now: int) -> int:
 
 
 def define(store: JobStore, name: str, job: dict[str, Any], timing: dict[str, Any]) -> None:
-    """Store a schedule. The next occurrence is kept if it is due, or if the timing is the same."""
-    id = SCHEDULE + name
+    """Store a schedule. The next occurrence is kept if it is due, or if the timing is the same.
+
+    Writes nothing if nothing changes, so that a process can also start on a full database.
+    """
+    id, job = SCHEDULE + name, plain(job, store.jobs._backend.default)
     store.new_job(job, 0, 0, 0)  # rejects a job that could never be enqueued
     with store.jobs._attempts("the change of a schedule") as attempts:
         while attempts.begin():
@@ -122,6 +127,8 @@ def define(store: JobStore, name: str, job: dict[str, Any], timing: dict[str, An
             due = previous.get("next")
             if not isinstance(due, int) or (due > now and previous.get("timing") != timing):
                 due = next_occurrence(timing, now, now)
+            elif encoded(previous) == encoded({**previous, "job": job, "timing": timing}):
+                return  # encoded, because True == 1
             stamp = 0 if stored is None else stored._stamp
             if store._apply(("put", store.jobs, id, _document(job, timing, due), None, stamp)):
                 return
@@ -135,19 +142,21 @@ def listed(store: JobStore) -> list[ScheduleInfo]:
     return sorted(map(_info, store.jobs.find(_SCHEDULES)), key=lambda info: info.name)
 
 
-def enqueue_due(store: JobStore) -> None:
-    """Enqueue one job for each of the next STEP schedules that are due.
+def enqueue_due(store: JobStore) -> bool:
+    """Enqueue one job for each of the next STEP schedules that are due. Return False for no job.
 
     A schedule that fails is postponed. It stays due only if not even that can be written.
     """
-    now = store.time()
+    now, has_enqueued = store.time(), False
     for found in store.jobs.find({**_SCHEDULES, "due": {"$lte": now}}, "due", STEP, fields=["due"]):
         stored = store.jobs.get(found.id)  # one at a time, because bodies may be large
         if stored is not None and stored["due"] <= now:
             try:
                 _enqueue(store, stored, now)
+                has_enqueued = True
             except _FAILURES as error:
                 _postpone(store, stored, now, f"{type(error).__name__}: {error}")
+    return has_enqueued
 
 
 def _enqueue(store: JobStore, stored: Document, now: int) -> None:

@@ -15,6 +15,7 @@ from velocity._core.limits import Limits
 from velocity.py.api.queue.arguments import SECOND
 from velocity.py.api.queue.documents import RESERVED
 from velocity.py.api.queue.outages import Outage
+from velocity.py.api.queue.schedules import enqueue_due
 from velocity.py.api.queue.state import Backoff, QueueState
 from velocity.py.runtime.threads import released_on_fork
 
@@ -54,7 +55,7 @@ def _run(state: QueueState, limits: Limits) -> None:
                 store = state.store
                 if state.interruptibly(limits, store.wait, unused, int(store.wait_slice * SECOND)):
                     state.promote()
-                    if store.wait(unused, 0):  # otherwise a pause could miss a short interval
+                    if store.wait(unused, 0) and not enqueue_due(store):
                         backoff.pause(math.inf)
                 outage.end()
             except VelocityError as error:
