@@ -14,7 +14,7 @@ from velocity.py.cli.program import make_parser
 # Commands without --json: they have subcommands, no output, a format of their own, or a prompt.
 WITHOUT_JSON = {
     "cluster", "colonyos", "completion", "delete", "drop", "export", "index", "queue", "rename",
-    "shell",
+    "shell", "worker",
 }  # fmt: skip
 
 PRINTING = {
@@ -80,6 +80,13 @@ QUEUE_ACTIONS = {
     "dead": (["emails"], {"id": "a", "body": {"to": "ada"}, "error": "no route"}),
     "revive": (["emails", "a"], {"revived": 1, "skipped": []}),
     "cancel": (["emails", "a", "b"], {"cancelled": 2, "skipped": []}),
+    "jobs": (["emails", "--state", "ready"], {"id": "b", "state": "ready"}),
+    "job": (["emails", "a"], {"id": "a", "state": "dead", "error": "no route"}),
+    "schedules": (["emails"], {"name": "digest", "every": HOUR}),
+    "settings": (["emails"], {"backoff": 2}),
+    "retry": (["emails", "a"], {"revived": 1, "skipped": []}),
+    "pause": (["emails"], {"paused": True}),
+    "resume": (["emails"], {"paused": False}),
     "purge": (["emails", "--yes"], {"purged": 1}),
 }
 
@@ -91,6 +98,8 @@ def test_an_action_of_queue_prints_json(action, tmp_path, capfd):
         for id in "ab":
             emails.put({"to": "ada"}, id=id)
         emails.claim().fail("no route")
+        emails.configure(backoff=2)
+        emails.schedule("digest", None, every=HOUR)
     arguments, expected = QUEUE_ACTIONS[action]
     assert main(["queue", action, *arguments, "-d", str(tmp_path), "--json"]) == 0
     assert expected.items() <= json.loads(capfd.readouterr().out).items()

@@ -200,7 +200,7 @@ def test_show_measures_the_throughput(db, records):
         while not wait([shown], 0.01).done:
             queue.put(1)
             queue.claim().done()
-    [topic] = shown.result()
+    [topic] = shown.result(DEADLINE)
     assert topic["completed"] > 0 == topic["failed"]
 
 

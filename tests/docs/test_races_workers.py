@@ -50,3 +50,10 @@ def test_workers_that_come_and_go_send_each_email_once(example):
 def test_each_occurrence_is_claimed_once(example):
     printed = example.race(example.prepare("tasks.schedule", "with "), rounds=2)
     assert len(set(printed)) == 2 * WORKERS
+
+
+@pytest.mark.races("docs/guides/queue-control.md#rescheduling-and-debouncing")
+def test_concurrent_replacements_leave_one_job(example):
+    example.race(example.prepare("for revision"))
+    [job] = example["tasks"].list()
+    assert (job.id, job.state, job.body) == ("index-42", "delayed", 2)

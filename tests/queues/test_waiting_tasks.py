@@ -78,7 +78,7 @@ def test_each_lock_wakes_its_own_task(run, count):
     async def main(db):
         held = [db.lock(f"l{n}", lease=HOUR) for n in range(count)]
         assert all([await lock.acquire() for lock in held])
-        acquisitions = [db.lock(lock.name).acquire() for lock in held]
+        acquisitions = [db.lock(lock.name).acquire(HOUR) for lock in held]
         tasks = await waiting(await db.queue("velocity_locks"), acquisitions)
         for n in shuffled(count):
             assert not tasks[n].done() and await held[n].release()
