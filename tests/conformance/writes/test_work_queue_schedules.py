@@ -176,7 +176,8 @@ def test_an_invalid_definition_leaves_the_stored_one(queue):
 
 
 def test_only_a_changed_schedule_is_written(queue):
-    for version, value in enumerate([1, True, (1, 2), float("nan"), datetime.now(timezone.utc)], 1):
+    times = datetime.now(ZoneInfo("Asia/Tokyo")), datetime.now(timezone.utc)
+    for version, value in enumerate([1, True, (1, 2), float("nan"), *times], 1):
         for _ in range(2):
             queue.schedule("a", {"z": value, "a": None}, every=HOUR, key="k")
             assert queue.jobs[SCHEDULE + "a"].version == version

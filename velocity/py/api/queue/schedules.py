@@ -26,7 +26,7 @@ from velocity._core.errors import (
 from velocity._core.foreign import plain
 from velocity.py.api.queue.arguments import EPOCH, SECOND, SECONDS_MIN, checked_topic, duration
 from velocity.py.api.queue.documents import RESERVED, SCHEDULE
-from velocity.py.wire.values import encoded
+from velocity.py.wire.values import encoded_plain
 
 if TYPE_CHECKING:
     from velocity.py.api.backend import Op
@@ -127,7 +127,9 @@ def define(store: JobStore, name: str, job: dict[str, Any], timing: dict[str, An
             due = previous.get("next")
             if not isinstance(due, int) or (due > now and previous.get("timing") != timing):
                 due = next_occurrence(timing, now, now)
-            elif encoded(previous) == encoded({**previous, "job": job, "timing": timing}):
+            elif encoded_plain(previous) == encoded_plain(
+                {**previous, "job": job, "timing": timing}
+            ):
                 return  # encoded, because True == 1
             stamp = 0 if stored is None else stored._stamp
             if store._apply(("put", store.jobs, id, _document(job, timing, due), None, stamp)):
