@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import inspect
 import threading
+from contextlib import nullcontext
 
 import pytest
 
@@ -62,11 +63,26 @@ def test_queues(db, backend):
     stop, id = threading.Event(), queue.put("worked")
     queue.work(lambda job: stop.set() or job.body, stop=stop)
     assert queue.get(id).result == "worked"
-    if has_rules := "queue_rules" not in backend.lacks:
-        queue.schedule("tick", "body", every=HOUR)
-    else:
-        with pytest.raises(velocity.ConfigError):
-            queue.schedule("tick", "body", every=HOUR)
+    queue.put_many(["x", "y"], topic="batch")
+    batch = [claim(), claim()]
+    assert not batch[0].cancelled and queue.done_many(batch, ["X", "Y"]) == [True, True]
+    assert sorted(job.result for job in queue.list("done", "batch")) == ["X", "Y"]
+    assert queue.topics() == ["batch", "default"]
+    has_rules = "queue_rules" not in backend.lacks
+    for store_rule in (
+        lambda: queue.schedule("tick", "body", every=HOUR),
+        lambda: queue.configure(backoff=2),
+        lambda: queue.pause("batch"),
+        lambda: queue.put("new", id="a", key="k", replace=True),
+        lambda: queue.cancel("a", running=True),
+    ):
+        with nullcontext() if has_rules else pytest.raises(velocity.ConfigError):
+            store_rule()
+    assert (queue.get("a") is None) == has_rules
+    assert queue.settings() == ({"backoff": 2} if has_rules else {})
+    assert queue.paused("batch") == len(queue.paused_topics()) == has_rules
+    queue.resume()
+    assert not queue.paused("batch")
     assert len(queue.schedules()) == queue.unschedule("tick") == has_rules
     with queue.listener() as listener:
         queue.put("last")

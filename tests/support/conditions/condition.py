@@ -92,9 +92,14 @@ class Condition(Layer):
 
     @forwarder
     def call(self, proxy, name, args, kwargs):
-        arguments = [self.proxies.get(id(each), each) for each in args]  # a restart rebinds them
+        arguments = [*map(self._proxy_of, args)]  # a restart rebinds them
         with self._calling(proxy, name, [*args, *kwargs.values()]):
             return super().call(proxy, name, [*map(self.unwrap, arguments)], kwargs)
+
+    def _proxy_of(self, value):
+        if type(value) is list and value and isinstance(value[0], velocity.Job):
+            return [*map(self._proxy_of, value)]
+        return self.proxies.get(id(value), value)
 
     def read(self, proxy, name):
         if name not in METHODS:

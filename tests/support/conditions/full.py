@@ -35,6 +35,7 @@ READS = {name for name, method in METHODS.items() if method.access is Access.REA
 OF_OTHER_HANDLES = {
     *("__next__", "contains", "fetchmany", "next"),
     *("cancel", "counts", "locked", "oldest_age", "purge"),
+    *("list", "paused", "paused_topics", "resume", "schedules", "settings", "topics", "unschedule"),
 }
 # health reports the condition, and a watch without a log reserves memory for future changes.
 MUST_WORK = READS - {"health", "watch"} | REMOVALS | OF_OTHER_HANDLES
