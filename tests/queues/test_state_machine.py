@@ -129,6 +129,18 @@ def test_renewals_do_not_write_the_body(tmp_path):
         assert job.done() and not len(queue.jobs)
 
 
+def test_claims_of_cold_jobs_read_ahead(tmp_path):
+    with velocity.open(tmp_path, storage_mode="persistent") as db:
+        db.queue("jobs").put_many(range(BACKLOG))
+    with velocity.open(tmp_path, storage_mode="persistent") as db:
+        queue, waits = db.queue("jobs", lease=HOUR), 0
+        for n in range(BACKLOG):
+            before = db.stats().cache_misses
+            assert queue.claim().body == n
+            waits += db.stats().cache_misses > before
+        assert 0 < waits < BACKLOG / 2
+
+
 def test_done_many_is_one_write(tmp_path):
     with velocity.open(tmp_path, storage_mode="persistent", sync_writes=True) as db:
         queue = db.queue("jobs", lease=HOUR)

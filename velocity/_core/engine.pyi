@@ -1488,5 +1488,19 @@ def new_job_id() -> str:
 class QueueBase:
     """The frequent calls of a Queue on an embedded database."""
 
-    def put(self, *args: Any, **options: Any) -> Any: ...
-    def claim(self, *args: Any, **options: Any) -> Any: ...
+    def put(
+        self,
+        body: Any,
+        *,
+        topic: str = "default",
+        priority: int = 0,
+        delay: Any = None,
+        at: Any = None,
+        id: str | None = None,
+        ttl: Any = None,
+        key: str | None = None,
+        replace: bool = False,
+    ) -> Any: ...
+    def claim(
+        self, topics: Any = None, *, wait: Any = 0, lease: Any = None, renew: bool = True
+    ) -> Any: ...

@@ -165,8 +165,8 @@ def test_the_replacement_of_a_held_job_runs_after_its_attempt(db, queue, end):
 def test_purge_removes_a_replacement_that_waits(queue):
     queue.put("first", id="a")
     job = queue.claim()
-    assert queue.put("second", id="a", topic="t", replace=True)
-    queue.purge("t")
+    assert queue.put("second", id="a", replace=True)
+    queue.purge("default")
     assert job.done() and counted(queue) == {}
 
 

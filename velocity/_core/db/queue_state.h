@@ -35,7 +35,9 @@ typedef struct {
     queue_rules rules;
     bool has_rules;          /* `rules` is current */
     bool has_notes;          /* also read without the lock (relaxed) */
+    bool reads_ahead;        /* a thread is in read_ahead; cleared without the lock (relaxed) */
     uint8_t sweeps;          /* passes over all keys that remain, including the current one */
+    uint32_t cold_claims;    /* widens the read-ahead */
     uint32_t claims;         /* paces the sweep */
     const void *key_index;   /* only compared, because it may have been dropped */
     vel_buffer notes;        /* a stack: the bytes, then a u32 of twice their size plus the kind */

@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "queue/read_ahead.h"
 #include "queue/upkeep.h"
 #include "value/value_inline.h"
 #include "value/value_write.h"
@@ -11,8 +12,6 @@
 #define LARGE_JOB ((uint32_t)16 << 10)  /* bytes: a job of this size gets a lease document */
 #define SEARCH_STEPS 4096               /* after which a claim stops looking for a job */
 #define CLAIMS_PER_SWEEP 8u             /* of one key, while there are ready jobs */
-#define AHEAD_JOBS 128u                 /* that a claim of a cold job loads into the cache */
-#define AHEAD_BYTES ((size_t)128 << 10)
 #define HEAD_MAX 48u                    /* bytes of a result before its first job */
 
 typedef struct {
@@ -28,8 +27,6 @@ typedef struct {
     vel_buffer *out;
     size_t size;          /* of *out, up to the last job that is claimed */
     char lease_id[64];
-    size_t ahead_count;
-    uint64_t ahead[AHEAD_JOBS];  /* hashes */
 } claiming;
 
 /* --- the result ------------------------------------------------------------------------------- */
@@ -78,33 +75,6 @@ static void reply_finish(claiming *x, size_t at, uint32_t count) {
     (void)container_end(true, at, out);
 }
 
-/* --- read-ahead, so that the next claims neither wait for the disk nor release the GIL -------- */
-
-static void list_ahead(claiming *x) {
-    vel_queue *q = x->s.q;
-    entries s;
-    text_part topic;
-    if (x->o->topics.at != x->o->topics.end &&
-        text_part_open(&topic, job_value(&x->s.job.view, JOB_TOPIC)))
-        entries_open_state(&s, q, "ready", topic.key);
-    else
-        entries_open(&s, q->ready, NO_PREFIX);
-    (void)index_scan(&s.cursor, x->ahead, AHEAD_JOBS, &x->ahead_count, NULL);
-}
-
-/* Without commit_lock. The claim of a job reports an error in it. */
-static void read_ahead(claiming *x) {
-    index_read reads[AHEAD_JOBS];
-    vel_buffer records = {0};
-    vel_error error;
-    for (size_t i = 0; i < x->ahead_count; i++) reads[i].hash = x->ahead[i];
-    error_begin(&error);
-    (void)engine_read_hashes_within(x->s.q->e, x->s.q->c, reads, &x->ahead_count, AHEAD_BYTES,
-                                    MODE_BLOCKING, false, &records, &error);
-    buffer_free(&records);
-    x->ahead_count = 0;
-}
-
 /* --- plans ------------------------------------------------------------------------------------ */
 
 /* Returns VEL_NOT_FOUND unless the ready job s->job may start. Any write may have made it ready. */
@@ -148,7 +118,6 @@ static vel_status hold_plan(claiming *x) {
     }
     if (status) return status;
     x->holds = true;
-    if (s->job.was_cold && s->job.record.size < LARGE_JOB) list_ahead(x);
     if (reply_job(x, job_hold(&s->change, &s->job.view, &x->claim, lease_id))) return VEL_OK;
     return x->o->for_message ? VEL_MISMATCH : VEL_E_NOMEM;
 }
@@ -205,13 +174,13 @@ vel_status jobs_claim(vel_queue *q, const claim_options *options, vel_buffer *ou
     x.is_begun = x.schedule_is_due = false;
     x.upkeep_end = UPKEEP_STEPS;
     x.states_before = x.states_after = 0;
-    x.ahead_count = 0;
     x.out = out;
     x.size = at + HEAD_MAX;
     while (!(status = step_run(&x.s)) && (x.holds || x.s.cost < x.upkeep_end + SEARCH_STEPS)) {
         x.states_before = x.states_after;
         if (!x.holds) continue;
-        if (x.ahead_count) read_ahead(&x);
+        if (x.s.job.was_cold && x.s.job.record.size < LARGE_JOB)
+            read_ahead(q, options->topics, &x.s.job.view);
         x.size = out->size;
         if (++claimed >= options->count || x.size - at > CLAIM_BYTES) break;
         x.upkeep_end = x.s.cost + 3;  /* enough to unblock the next job of its key */

@@ -533,7 +533,7 @@ class Queue(Generic[Body]):
         """
         scope = _in_topic(topic)
         pending = {"state": {"$in": ["delayed", "ready"]}, **scope}
-        replaced = {"state": "held", "next.topic": topic or {"$gte": ""}}
+        replaced = {"state": "held", **scope, "next.topic": topic or {"$gte": ""}}
         self._state.jobs.update_where(replaced, {"$unset": {"next": ""}})
         total, removed = 0, math.inf
         for job, fields in inspection.expired(self._state.jobs, scope, self._state.store.time()):
