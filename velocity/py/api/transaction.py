@@ -233,6 +233,7 @@ class Transaction:
         """
         if isinstance(ids, str) or not isinstance(ids, Iterable):
             raise SchemaError(f"get_many requires an iterable of ids, got {type(ids).__name__}")
+        self._prefetch(collection, ids := list(ids))
         found = (self._document(collection, id) for id in ids)
         return [None if each is None else _for_caller(each) for each in found]
 
@@ -667,6 +668,17 @@ class Transaction:
         if written is not None and id in written:
             return written[id]
         return self._first_read(collection, id)
+
+    def _prefetch(self, collection: str, ids: list[str]) -> None:
+        """Make the first reads of several documents in one call."""
+        if len(ids) < 2 or not all(isinstance(each, str) for each in (collection, *ids)):
+            return
+        self._check_active()
+        self._handle(collection)
+        written = self._written.get(collection, ())
+        if new := [id for id in ids if id not in written and (collection, id) not in self._read]:
+            for id, document in zip(new, self._db.collection(collection).get_many(new)):
+                self._read[collection, id] = document
 
     def _first_read(self, collection: str, id: str) -> Document | None:
         if (collection, id) not in self._read:
