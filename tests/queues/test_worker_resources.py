@@ -52,7 +52,9 @@ def test_jobs_are_done_without_results_that_never_fit_and_only_one_waits(caplog,
         queue, stop = db.queue("jobs", lease=HOUR, keep=HOUR), threading.Event()
         queue.put_many([False, False, True])
         queue.work(lambda job: (job.body and stop.set()) or bytes(14 << 20), stop=stop)
-        assert [job.result for job in queue.list("done")] == [None] * 3
+        assert [(job.result, job.error) for job in queue.list("done")] == [
+            (None, settlement.NO_MEMORY)
+        ] * 3
         assert caplog.text.count("without its result") == 3 and caplog.text.count("retrying") == 1
 
 

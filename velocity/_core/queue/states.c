@@ -137,6 +137,12 @@ static void return_to_position(job_change *x, const job_view *job) {
     wait_until(x, min_of(position_of(job), x->now));
 }
 
+/* A job of a key keeps its place in that key. */
+static void go_last(job_change *x, const job_view *job, int64_t delay) {
+    wait_until(x, plus(x->now, delay));
+    if (!job_has(job, JOB_KEY) && !x->stripped) set_int(x, JOB_SEQUENCE, x->now);
+}
+
 void job_create(job_change *x, const job_event *put, job_bytes fields, size_t offset,
                 bool blocked) {
     x->kind = CHANGE_PUT;
@@ -207,7 +213,7 @@ int64_t job_hold(job_change *x, const job_view *job, const job_claim *claim, job
     set_int(x, JOB_ATTEMPTS, plus(job_int(job, JOB_ATTEMPTS), 1));
     set_word(x, JOB_STATE, "held");
     lease_set(x, first_lease_end(x, claim), lease_id.size);
-    set_int(x, JOB_POSITION, job_int(job, JOB_DUE));
+    if (position_of(job) != job_int(job, JOB_DUE)) set_int(x, JOB_POSITION, job_int(job, JOB_DUE));
     set_int(x, JOB_MAX_ATTEMPTS, claim->max_attempts);
     set_int(x, JOB_TOKEN, claim->token);
     set_int(x, JOB_CLAIMS, claims);
@@ -308,11 +314,11 @@ void job_settle(job_change *x, const job_view *job, const job_event *event, job_
     } else if (event->kind == EVENT_RELEASE || event->kind == EVENT_RETURN) {
         set_int(x, JOB_ATTEMPTS, job_int(job, JOB_ATTEMPTS) - 1);
         if (event->kind == EVENT_RETURN) return_to_position(x, job);
-        else wait_until(x, x->now);
+        else go_last(x, job, 0);
     } else if (event->kind == EVENT_FAIL || is_exhausted(job)) {
         finish(x, "dead", x->now, x->state->rules.keep_dead);
     } else {
-        wait_until(x, plus(x->now, retry_delay(x, job, event)));
+        go_last(x, job, retry_delay(x, job, event));
     }
 }
 

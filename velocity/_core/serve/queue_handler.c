@@ -7,10 +7,21 @@
 
 #define REPLY_SLACK 32u  /* bytes that cover a reply, except for its jobs */
 
+/* A client sees the numbers of names, and in a new queue these come first in every release. */
+static void add_first_names(vel_names *names) {
+    static const job_field first[] = {JOB_STATE, JOB_DUE, JOB_SEQUENCE};
+    uint32_t number;
+    for (size_t i = 0; i < sizeof first / sizeof *first; i++) {
+        const char *name = job_field_names[first[i]];
+        (void)names_add(names, (const uint8_t *)name, strlen(name), &number);
+    }
+}
+
 /* Read the jobs of an event, and convert their fields to bodies in *bodies. */
 static vel_status read_targets(vel_queue *q, const queue_request *r, job_target *jobs,
                                vel_buffer *bodies) {
     job_target *job = jobs;
+    if (!names_count(q->c->names)) add_first_names(q->c->names);
     for (message_list list = r->jobs; list.left; job++) {
         size_t at = bodies->size;
         job_bytes *given = &job->fields;

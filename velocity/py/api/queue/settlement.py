@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from velocity._core.errors import MemoryLimitError, VelocityError
 from velocity.py.api.queue.arguments import SECOND
+from velocity.py.api.queue.events import DONE
 from velocity.py.api.queue.outages import Outage, is_transient
 
 if TYPE_CHECKING:
@@ -18,6 +19,7 @@ if TYPE_CHECKING:
 logger = logging.getLogger("velocity")
 
 BACKOFF = 1.0  # seconds before the second attempt, unless the queue has a stored backoff
+NO_MEMORY = "no memory for the result"  # short enough to be stored in a full database
 MEMORY_WAIT = 5.0  # seconds for which a result waits for memory
 MEMORY_WAIT_PAUSE = 30.0  # seconds without such waits after one has failed
 
@@ -73,7 +75,7 @@ class Settlement:
             self._full_since = min(self._full_since, time.monotonic())
             if self._result is None or waits.may_continue(self._job, self._full_since):
                 raise
-            if self._job.done():
+            if self._job._settle(DONE, {"error": NO_MEMORY}, self._job._keep, 0):
                 logger.error("%s is done without its result: %s", named(self._job), error)
         except Exception as error:  # also of the program's own conversions
             if is_transient(error):
