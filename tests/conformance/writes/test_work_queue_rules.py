@@ -146,15 +146,18 @@ def test_a_replacement_reschedules_a_job_in_any_state(queue):
         assert getattr(job, settle)("outcome")
 
 
-@pytest.mark.parametrize("end", ["done", "retry", "fail", "release", "expire", "transaction"])
+@pytest.mark.parametrize(
+    "end", ["done", "retry", "fail", "release", "expire", "transaction", "successor"]
+)
 def test_the_replacement_of_a_held_job_runs_after_its_attempt(db, queue, end):
     queue.put("first", id="a")
     job = queue.claim(renew=False)
     assert queue.put("second", id="a", replace=True) and queue.put("third", id="a", replace=True)
     assert queue.claim() is None and queue.get("a").body == "first"
-    if end == "transaction":
+    if end in ("transaction", "successor"):
         with db.transaction() as tx:
             tx.done(job)
+            assert end == "transaction" or tx.enqueue(queue, "own", id="a", delay=HOUR)
     else:
         assert job.extend(BRIEF) if end == "expire" else getattr(job, end)()
     again = queue.claim(wait=DEADLINE)

@@ -195,7 +195,7 @@ def short_sleeps(monkeypatch):
     monkeypatch.setattr("velocity.py.api.queue.worker.SLEEP_MAX", BRIEF)
 
 
-def test_long_suspects_run_one_at_a_time_and_other_jobs_pass_them(run, short_sleeps, monkeypatch):
+def test_long_suspects_do_not_stall_the_worker(run, short_sleeps, monkeypatch):
     async def test(scene):
         async def handler(job):
             started.append(job.body)
@@ -203,12 +203,12 @@ def test_long_suspects_run_one_at_a_time_and_other_jobs_pass_them(run, short_sle
                 await until(scene.stop.is_set)
 
         started = []
-        scene.queue.put_many(["long", "long"])
+        scene.queue.put_many(["long", "long"], priority=1)
         scene.queue.claim_many(2, lease=BRIEF, renew=False)
         await until(scene.has(ready=2))
         scene.queue.put_many(["short"] * 5)
-        await scene.work_until(lambda: len(started) >= 6, handler, concurrency=3)
-        assert started.count("long") == 1 and counted(scene.queue) == {"done": 6, "ready": 1}
+        await scene.work_until(lambda: len(started) >= 7, handler, concurrency=3)
+        assert started[0] == "long" and counted(scene.queue) == {"done": 7}
 
     monkeypatch.setattr(slots, "ISOLATION", 0.2)
     run(test, max_attempts=2)

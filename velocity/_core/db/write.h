@@ -15,7 +15,7 @@ typedef enum {
     /* The rest are only for jobs_commit (queue/events.h). Their two arguments are in
      * expected_stamp and expected_version. */
     WRITE_DONE,    /* complete a job and merge `body`: its token, and the time to keep it */
-    WRITE_ENQUEUE  /* put the job `body`, over any document: its `at` and its `ttl` */
+    WRITE_ENQUEUE  /* put the job `body`, also if its id exists: its `at` and its `ttl` */
 } vel_write_kind;
 typedef enum {
     REQUIRE_NONE, REQUIRE_ABSENT, REQUIRE_PRESENT,

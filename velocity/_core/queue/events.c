@@ -239,6 +239,17 @@ static vel_queue *queue_of(vel_queue *q, const vel_write *w) {
     return q;
 }
 
+/* A replacement that has arrived during an attempt wins over the job's own successor. */
+static vel_status resolve_enqueue(resolver *r, job_event put, job_target *t, size_t offset,
+                                  vel_write *w) {
+    vel_status status = queue_read_id(r->q, t->id, &r->job);
+    bool is_replaced = !status && job_has(&r->job.view, JOB_NEXT);
+    if (!status || status == VEL_NOT_FOUND) status = resolve(r, put, t, offset, w);
+    if (is_replaced) w->kind = WRITE_CHECK;
+    w->require = REQUIRE_NONE;
+    return status;
+}
+
 static vel_status resolve_write(resolver *r, const vel_write *given, size_t offset, vel_write *w,
                                 vel_outcome *outcome) {
     int64_t first = given->expected_stamp, second = (int64_t)given->expected_version;
@@ -247,8 +258,8 @@ static vel_status resolve_write(resolver *r, const vel_write *given, size_t offs
                           : (job_event){.kind = EVENT_PUT, .at = first, .ttl = second};
     job_target job = {{given->id, given->id_size}, {given->body, given->body_size}, first, false};
     vel_status status = queue_open(queue_of(r->q, given));
-    if (!status) status = resolve(r, event, &job, offset, w);
-    if (given->kind == WRITE_ENQUEUE) w->require = REQUIRE_NONE;
+    if (!status)
+        status = (given->kind == WRITE_DONE ? resolve : resolve_enqueue)(r, event, &job, offset, w);
     if (status ? status != VEL_MISMATCH : job.applied) return status;
     outcome->unmet = status ? UNMET_DROPPED : UNMET_LEASE;
     return VEL_MISMATCH;

@@ -342,6 +342,10 @@ void job_control(job_change *x, const job_view *job, job_event_kind kind) {
         (job_has(job, JOB_KEY) ? wait_for_key : wait_until)(x, x->now);
         set_int(x, JOB_SEQUENCE, x->now);
         set_int(x, JOB_ATTEMPTS, 0);
+        /* The fence stays, and the earlier attempts do not look like uncounted claims. */
+        if (!job_has(job, JOB_CLAIMS)) return;
+        set_int(x, JOB_CLAIMED, plus(job_int(job, JOB_CLAIMED), job_int(job, JOB_CLAIMS)));
+        set_int(x, JOB_CLAIMS, 0);
     } else if (is_dead || job_state_is(job, "ready") || job_state_is(job, "delayed")) {
         x->kind = CHANGE_DELETE;
     } else if (kind == EVENT_CANCEL_RUNNING && job_state_is(job, "held")) {

@@ -102,7 +102,7 @@ class Transaction:
     _scope: str | None = None  # of the collections used so far
     _checked: Collection | None = None  # the last one whose scope was checked
     _completed: dict[Job, Any] | None = None  # the jobs that the commit completes, with results
-    _enqueued: dict[tuple[str, str], Op] = {}  # by queue and id; the first job replaces this dict
+    _enqueued: dict[tuple[str, str], Any] = {}  # by queue and id; the first job replaces this dict
 
     def __init__(self, db: VelocityDB) -> None:
         self._db = db

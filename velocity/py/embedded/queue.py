@@ -54,6 +54,7 @@ class EngineJobStore(JobStore):
         encode = call_encoder(call_fields("wait", self.jobs), None, MESSAGE_MAX)
 
         def wait(seconds: float) -> int:
+            check()  # a greenlet polls, which no interruption ends
             return waiter.wait(encode((list(topics), round(seconds * SECOND)), NO_KEYWORDS))
 
         with on_cancel(lambda: _interrupt(waiter)):

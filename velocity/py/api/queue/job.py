@@ -115,7 +115,9 @@ class Job(JobBase, Generic[Body]):
         """
         with contextlib.suppress(UnavailableError):
             job = self._state.jobs.find_one({"_id": self.id}, fields=["cancelled"])
-            return not self._is_settled if job is None else bool(job.get("cancelled"))
+            if job is None:  # after the lease, another worker may have completed it
+                return not (self._is_settled or self.lost)
+            return bool(job.get("cancelled"))
         return False
 
     @property

@@ -84,13 +84,13 @@ class Settlement:
                 logger.error("cannot store the result of %s: %s", named(self._job), error)
 
 
-def release_all(jobs: Iterable[Job], keep_position: bool = True) -> None:
-    """Make jobs ready again. After an error, the rest return when their leases end."""
+def release_all(jobs: Iterable[Job]) -> None:
+    """Return jobs to their positions. After an error, the rest return when their leases end."""
     is_failing = False
     for job in jobs:
         job._stop_renewal()
         try:
-            if not is_failing and job.release(keep_position=keep_position):
+            if not is_failing and job.release(keep_position=True):
                 logger.info("released %s", named(job))
         except VelocityError as error:
             is_failing = True

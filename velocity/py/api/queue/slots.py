@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from velocity.py.api.queue.job import Job
 
 ISOLATION = 5.0  # seconds after which claims resume, although a suspect is still running
-SUSPECT_ATTEMPT = 3  # one kill of a worker does not make its jobs run one at a time
+SUSPECT_ATTEMPT = 3  # so that one kill does not isolate jobs that have attempts to spare
 _EXPIRED = "the lease expired"
 
 
@@ -69,10 +69,12 @@ class Slots:
         """Return whether a job may run again now, or else release it. This calls the database."""
         if self._concurrency == 1 or not _is_suspect(job):
             return True
+        if not self.is_isolating and any(each.has_suspect for each in self.active()):
+            return True  # waiting for that long one would stall the queue
         self._isolation_end = time.monotonic() + ISOLATION
         slot.has_suspect = slot.claims_alone
-        if not slot.claims_alone:  # while a long suspect runs, this one must not block the queue
-            release_all([job], keep_position=not any(each.has_suspect for each in self.active()))
+        if not slot.claims_alone:
+            release_all([job])
         return slot.claims_alone
 
     def end_claim(self, slot: Slot) -> bool:

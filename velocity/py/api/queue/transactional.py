@@ -50,26 +50,24 @@ def enqueue(
     )
     if (queue.name, job_id) in tx._enqueued or (not succeeds and tx.contains(queue.name, job_id)):
         return None
-    store, seconds = queue._state.store, ttl / SECOND or None
+    store = queue._state.store
     document = store.new_job(fields, store.time(), delay, at)
-    if key is not None:  # the core gives it its place at the commit
+    if key is not None:
         queue._state.require_rules("key", keys=True)
-        due = document["position"] if delay or at else 0
-        _defer(tx, "enqueue", queue.name, job_id, fields, [due, ttl])
-    elif succeeds:
-        _defer(tx, "put", queue.name, job_id, document, seconds)
+    if key is not None or succeeds:
+        _defer(tx, queue.name, job_id, document, [document["position"] if delay or at else 0, ttl])
     else:
-        tx.insert(queue.name, job_id, document, ttl=seconds)
+        tx.insert(queue.name, job_id, document, ttl=ttl / SECOND or None)
     return job_id
 
 
-def _defer(tx: Transaction, kind: Any, queue: str, id: str, fields: Any, terms: Any) -> None:
-    """Add an operation that follows the completions, and that the transaction does not see."""
+def _defer(tx: Transaction, queue: str, id: str, fields: Any, terms: list[int]) -> None:
+    """Add a job that gets its place at the commit, and that the transaction does not see."""
     handle = tx._handle(queue)
     stored = handle._backend.validate(("put", handle, id, fields, None, None))
     tx._ops.extend(())  # after any use of the tables, the core leaves the commit to Python
     tx._enqueued = tx._enqueued or {}
-    tx._enqueued[queue, id] = kind, handle, id, stored, terms, None
+    tx._enqueued[queue, id] = "enqueue", handle, id, stored, terms, None
 
 
 def complete(tx: Transaction, job: Job, result: Any) -> None:
@@ -125,10 +123,14 @@ def _done_op(tx: Transaction, job: Job, result: Any) -> Any:
 def _commit_conditionally(tx: Transaction, ops: list[Op], results: dict[Job, Any]) -> list[int]:
     """The jobs are read only now, and again after a conflict, because each renewal changes them."""
     completions = _completions(tx, results)
+    puts: list[Op] = [
+        ("put", jobs, id, fields, ttl / SECOND or None, None)
+        for _, jobs, id, fields, (_, ttl), _ in tx._enqueued.values()
+    ]
     with Attempts("the commit", lambda: [op[1] for op in ops + completions]) as attempts:
         while attempts.begin():
             try:
-                return tx._apply_validated([*ops, *completions, *tx._enqueued.values()])
+                return tx._apply_validated(ops + completions + puts)
             except ConflictError:
                 before, completions = completions, _completions(tx, results)
                 if [op[-1] for op in before] == [op[-1] for op in completions]:
