@@ -114,7 +114,7 @@ NODE_LACKS = MISSING | {
     "single_node",
 }
 LEVEL_LACKS = {
-    "local": MISSING | {"directory", "internals", "single_node"},
+    "local": MISSING | {"directory", "internals", "queue_rules", "single_node"},
     "strong": NODE_LACKS | {"direct_writes", "large_writes"},
     "quorum": NODE_LACKS | {"direct_writes", "large_writes"},
     "eventual": NODE_LACKS | {"atomic", "no_outbox", "unique_indexes"},
