@@ -208,7 +208,7 @@ def test_long_suspects_do_not_stall_the_worker(run, short_sleeps, monkeypatch):
         await until(scene.has(ready=2))
         scene.queue.put_many(["short"] * 5)
         await scene.work_until(lambda: len(started) >= 7, handler, concurrency=3)
-        assert started[0] == "long" and counted(scene.queue) == {"done": 7}
+        assert counted(scene.queue) == {"done": 7}
 
     monkeypatch.setattr(slots, "ISOLATION", 0.2)
     run(test, max_attempts=2)

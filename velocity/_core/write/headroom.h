@@ -20,13 +20,13 @@ VEL_INLINE uint64_t headroom_size(const vel_engine *e) {
 
 /* Whether the bytes in use may grow by `growth`. The second half is only for writes without which
  * a queue cannot be `drained`; others pass NULL. Such a queue's index pages may also become half
- * empty, as its jobs move. That cannot prevent an open, which counts only documents. Requires:
- * commit_lock. */
+ * empty, as its jobs move, and kept jobs need expiry entries. That cannot prevent an open, which
+ * counts only documents. Requires: commit_lock. */
 VEL_INLINE bool headroom_allows(const vel_engine *e, const vel_collection *drained,
                                 int64_t growth) {
     engine_requires_lock(e);
-    uint64_t limit = e->slab.budget + (drained ? headroom_size(e) + index_memory(drained) / 2
-                                               : headroom_size(e) / 2);
+    uint64_t limit = e->slab.budget + headroom_size(e) / (drained ? 1 : 2);
+    if (drained) limit += index_memory(drained) / 2 + e->expiry.charged;
     return growth <= 0 || slab_in_use(&e->slab) + (uint64_t)growth <= limit;
 }
 

@@ -16,6 +16,8 @@ cdef extern from "queue/timer.h" nogil:
         job_topics topics
         int64_t deadline
         void (*wake)(vel_waiter *w, wait_outcome outcome) noexcept nogil
+    uint64_t get_acquire "atomic_get_acquire"(uint64_t *at)
+    void set_release "atomic_set_release"(uint64_t *at, uint64_t value)
     bint job_wait_begin(vel_engine *e, vel_collection *c, vel_waiter *w, call_mode mode)
     bint job_wait_end(vel_engine *e, vel_waiter *w, call_mode mode)
 
@@ -39,13 +41,14 @@ def is_queue_call(bytes payload not None):
 
 cdef struct thread_waiter:
     vel_waiter waiter  # first, so that a pointer to it is one to the struct
-    wait_outcome outcome
+    uint64_t outcome   # atomic
     PyThread_type_lock woken  # held until then
 
 
 cdef void wake_thread(vel_waiter *w, wait_outcome outcome) noexcept nogil:
-    (<thread_waiter *>w).outcome = outcome
-    PyThread_release_lock((<thread_waiter *>w).woken)
+    cdef PyThread_type_lock woken = (<thread_waiter *>w).woken
+    set_release(&(<thread_waiter *>w).outcome, outcome)
+    PyThread_release_lock(woken)
 
 
 @cython.final
@@ -55,7 +58,7 @@ cdef class JobWaiter:
 
     cdef CollectionBase collection
     cdef thread_waiter w
-    cdef bint interrupted
+    cdef uint64_t interrupted  # atomic
 
     def __cinit__(self, CollectionBase collection not None):
         self.collection, self.w.woken = collection, PyThread_allocate_lock()
@@ -82,7 +85,7 @@ cdef class JobWaiter:
         self.w.waiter.deadline = INT64_MAX if request.duration else 0
         with nogil:
             job_wait_begin(c.e, c.c, &self.w.waiter, MODE_BLOCKING)
-            if not self.interrupted:  # read after the lock that `interrupt` takes
+            if not get_acquire(&self.interrupted):  # read after the lock that `interrupt` takes
                 woken = PY_LOCK_ACQUIRED == PyThread_acquire_lock_timed(
                     self.w.woken, request.duration // 1000, 1)
             if not woken:
@@ -90,12 +93,12 @@ cdef class JobWaiter:
                 PyThread_acquire_lock_timed(self.w.woken, 0, 0)
             gil_request()
         gil_acquired()
-        return <int>self.w.outcome
+        return get_acquire(&self.w.outcome)
 
     def interrupt(self):
         """End the current wait and all later ones. Thread-safe."""
         cdef vel_engine *e = self.collection.e
-        self.interrupted = True
+        set_release(&self.interrupted, True)
         if not engine_is_inherited(e) and not job_wait_end(e, &self.w.waiter, MODE_ATTACHED):
             before_commit_wait()
             with nogil:
