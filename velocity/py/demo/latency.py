@@ -10,13 +10,8 @@ from collections.abc import Mapping
 _STEPS = 5  # bits of precision: 32 buckets per power of two
 
 
-def _bucket(nanoseconds: int) -> int:
-    shift = max(0, nanoseconds.bit_length() - _STEPS - 1)
-    return (shift << _STEPS) + (nanoseconds >> shift)
-
-
 def _middle(bucket: int) -> float:
-    """Return the midpoint of a bucket in nanoseconds; the inverse of _bucket."""
+    """Return the midpoint of a bucket in nanoseconds."""
     shift = max(0, (bucket >> _STEPS) - 1)
     low = (bucket - (shift << _STEPS)) << shift
     return low + ((1 << shift) - 1) / 2
@@ -31,7 +26,8 @@ class Latencies:
         return sum(self.buckets.values())
 
     def add(self, nanoseconds: int) -> None:
-        bucket = _bucket(nanoseconds)
+        shift = (nanoseconds >> _STEPS + 1).bit_length()
+        bucket = (shift << _STEPS) + (nanoseconds >> shift)
         self.buckets[bucket] = self.buckets.get(bucket, 0) + 1
 
     def merge(self, other: Latencies) -> None:
