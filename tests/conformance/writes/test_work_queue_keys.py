@@ -82,13 +82,13 @@ def test_the_limit_applies_to_the_jobs_that_are_waiting(queue):
 
 
 @pytest.mark.parametrize("removal", ["delete", "purge", "replace", "ttl"])
-def test_any_removal_of_the_first_job_wakes_a_worker_for_the_next(queue, removal):
+def test_any_removal_of_the_first_job_wakes_a_worker_for_the_next(db, queue, removal):
     queue.put(1, key="k", id="a", topic="t", ttl=0.2 if removal == "ttl" else None)
     queue.put(2, key="k")
     with ThreadPoolExecutor() as pool:
         waiting = pool.submit(queue.claim, "default", wait=DEADLINE)
         if removal == "delete":
-            queue.jobs.delete("a")
+            db.delete("jobs", "a")
         elif removal == "purge":
             queue.purge("t")
         elif removal == "replace":

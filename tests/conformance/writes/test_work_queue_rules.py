@@ -165,6 +165,7 @@ def test_the_replacement_of_a_held_job_runs_after_its_attempt(db, queue, end):
     assert again.done() and counted(queue) == {}
 
 
+@pytest.mark.needs("space")
 def test_purge_removes_a_replacement_that_waits(queue):
     queue.put("first", id="a")
     job = queue.claim()

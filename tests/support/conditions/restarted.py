@@ -53,6 +53,8 @@ class Restarted(Condition):
         handles = [each for each in handles if each is not database]
         if "_prevents_restart" in vars(database) or not all(map(self._can_reopen, handles)):
             return False
+        if self._has_dropped_jobs():  # closing would end their leases
+            return False
         self.db.close()
         self.db = self.endpoint.open()
         self.proxies.clear()
@@ -60,6 +62,11 @@ class Restarted(Condition):
         for each in handles:
             self.bind(each, each._reopen(self.db))
         return True
+
+    def _has_dropped_jobs(self):
+        entries = self.db._entries
+        states = [state for entry in entries.by_name.values() for state in entry.queues]
+        return any(state._renewer and state._renewer.give_up()[1] for state in states)
 
     def _can_reopen(self, handle):
         target = handle._target

@@ -109,6 +109,7 @@ static vel_status hold_plan(claiming *x) {
         return VEL_OK;
     }
     job_bytes lease_id = lease_id_for(x);
+    if (lease_id.size && s->q->mode != MODE_BLOCKING) return VEL_BUSY;  /* it takes two steps */
     if (!status && lease_id.size) status = queue_read_id(s->q, lease_id, &s->other);
     if (status == VEL_NOT_FOUND) {  /* if the next step does not get the job, this one expires */
         lease_create(&s->change, s->id, &x->claim);

@@ -104,6 +104,8 @@ static vel_status change_held(resolver *r, const job_event *event, const job_tar
     vel_status status = queue_read_link(r->q, job, JOB_LEASE_ID, &r->lease);
     if (status && status != VEL_NOT_FOUND) return status;
     bool has_lease = !status;
+    /* A call that must not block could leave the lease document behind. */
+    if (has_lease && r->q->mode != MODE_BLOCKING) return VEL_BUSY;
     int64_t end = job_int(has_lease ? &r->lease.view : job, JOB_DUE);
     bool has_ended = end <= r->q->now;
     if (event->kind < EVENT_CANCEL) {

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 import time
 from collections.abc import Callable, Iterable
 from datetime import datetime, tzinfo
@@ -34,6 +33,7 @@ from velocity.py.api.queue.defaults import UNCHANGED, Body
 from velocity.py.api.queue.info import JobInfo
 from velocity.py.api.queue.job import Job, complete_all, job_of_receipt
 from velocity.py.api.queue.listener import Listener
+from velocity.py.api.queue.purging import purge
 from velocity.py.api.queue.schedules import ScheduleInfo
 from velocity.py.api.queue.state import Backoff, QueueState
 from velocity.py.api.queue.timer import keep_timer
@@ -42,8 +42,6 @@ from velocity.py.api.queue.worker import ThreadWorker
 
 if TYPE_CHECKING:
     from velocity.py.api.collection import Collection
-
-PURGE_BATCH = 10_000  # jobs
 
 
 class Queue(Generic[Body]):
@@ -531,17 +529,7 @@ class Queue(Generic[Body]):
         Args:
             topic: Remove only those of this topic. None removes all.
         """
-        scope = _in_topic(topic)
-        pending = {"state": {"$in": ["delayed", "ready"]}, **scope}
-        replaced = {"state": "held", **scope, "next.topic": topic or {"$gte": ""}}
-        self._state.jobs.update_where(replaced, {"$unset": {"next": ""}})
-        total, removed = 0, math.inf
-        for job, fields in inspection.expired(self._state.jobs, scope, self._state.store.time()):
-            if fields and fields["state"] != "dead" and inspection.is_in(scope, fields):
-                total += self.cancel(job.id)
-        while removed >= PURGE_BATCH:
-            total += (removed := self._state.jobs.delete_where(pending, limit=PURGE_BATCH))
-        return total
+        return purge(self._state.store, _in_topic(topic))
 
     def topics(self) -> list[str]:
         """Return the topics that have jobs in any state, sorted by name."""

@@ -74,7 +74,11 @@ def complete(tx: Transaction, job: Job, result: Any) -> None:
     if not isinstance(job, Job):
         raise QueryError(f"job must be a Job, got {type(job).__name__}")
     job._is_enlisted = True
-    _join(tx, job._queue)
+    try:
+        _join(tx, job._queue)  # which may look up the queue
+    except VelocityError as error:
+        job._settlement_failed(error)
+        raise
     if tx._completed is None:
         tx._completed = {}
     tx._completed[job] = result

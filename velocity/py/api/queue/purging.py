@@ -1,0 +1,40 @@
+"""Removes the jobs that wait, wherever they are stored."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping
+
+from velocity._core.errors import MemoryLimitError, StorageError
+from velocity.py.api.queue.events import CANCEL
+from velocity.py.api.queue.inspection import expired, is_in
+from velocity.py.api.queue.store import JobStore
+
+BATCH = 10_000  # jobs
+
+
+def purge(store: JobStore, topic: Mapping[str, str]) -> int:
+    try:
+        total = _purge_held(store, topic)
+    except (MemoryLimitError, StorageError):  # that needs space, which the deletes free
+        return _purge_waiting(store, topic) + _purge_held(store, topic)
+    return total + _purge_waiting(store, topic)
+
+
+def _purge_held(store: JobStore, topic: Mapping[str, str]) -> int:
+    """Remove replacements, and the jobs that are ready because their leases have ended."""
+    replaced = {"state": "held", **topic, "next.topic": topic.get("topic", {"$gte": ""})}
+    store.jobs.update_where(replaced, {"$unset": {"next": ""}})
+    return sum(
+        store.apply(CANCEL, [[job.id, 0, None]], 0, 0)[0]
+        for job, fields in expired(store.jobs, topic, store.time())
+        if fields and fields["state"] != "dead" and is_in(topic, fields)
+    )
+
+
+def _purge_waiting(store: JobStore, topic: Mapping[str, str]) -> int:
+    waiting = {"state": {"$in": ["delayed", "ready"]}, **topic}
+    total, removed = 0, math.inf
+    while removed >= BATCH:
+        total += (removed := store.jobs.delete_where(waiting, limit=BATCH))
+    return total
