@@ -297,6 +297,10 @@ cdef class TransactionBase:
             first = step = self._first  # keeps the collections alive
         if self._engine._limits or engine_usable(self._engine.e):
             return False
+        if self._completed is not None:
+            for each in self._completed:
+                if not isinstance(each, JobBase):  # a proxy of a job
+                    return False
         cdef _Batch batch = _Batch.__new__(_Batch, self._engine)
         buffer_borrow(&batch.writes, <uint8_t *>writes, sizeof(writes))
         buffer_borrow(&batch.bodies, bodies, sizeof(bodies))
