@@ -50,7 +50,7 @@ def test_upgrade_under_load_loses_nothing(tmp_path, leader_first):
                 wait_for_progress()
                 if len(old) == 1:
                     nodes.wait_for_check(name, 3, **dict.fromkeys(old, "unsupported"))
-            eventually(lambda: {protocol_version(nodes, each) for each in nodes.addresses} == {2})
+            eventually(lambda: {protocol_version(nodes, each) for each in nodes.addresses} == {3})
         nodes.wait_until_replicas_agree()
         for name in nodes.addresses:
             assert not ALARM.search(nodes.log(name))

@@ -276,7 +276,7 @@ class NodeBackend(EmbeddedBackend):
             self.local_collection(name)  # a missing collection is reported first
             is_free = self._current_part_of(new_name) is None
             return is_free and super().rename_collection(name, new_name)
-        self.replicated.writer.proposer.require_upgrade("rename a replicated collection")
+        self.replicated.writer.proposer.require_upgrade(2, "rename a replicated collection")
         return not self._is_local(new_name) and self.replicated.rename_collection(name, new_name)
 
     def drop_collection(self, name: str) -> None:

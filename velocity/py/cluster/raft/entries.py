@@ -15,7 +15,7 @@ from typing import NamedTuple
 from velocity._core.codec import sized_join, sized_split
 from velocity._core.errors import CorruptionError
 
-NEWEST_VERSION = 2
+NEWEST_VERSION = 3
 
 _HEAD = struct.Struct("<QQQq")
 _TIME = struct.Struct("<q")  # the last field of the head

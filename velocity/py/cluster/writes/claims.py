@@ -42,7 +42,7 @@ class Claims:
     ) -> bool:
         """Whether every node can evaluate a claim with these arguments."""
         return (
-            self._proposer.is_upgraded
+            self._proposer.supports(2)
             and is_deterministic_filter(filter)
             and is_deterministic_update(update, array_filters)
             and (update is None or self._proposer.validator.accepts_update(update, ttl))

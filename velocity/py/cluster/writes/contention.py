@@ -50,7 +50,7 @@ class Attempts:
             self._has_turn = self._turn.acquire(timeout=self._proposer.timeout)
             if not self._has_turn:
                 raise contended(self._method)
-        if hopeless and self._proposer.is_upgraded:
+        if hopeless and self._proposer.supports(2):
             self._pause(2 * duration + PAUSE_MARGIN)
         self._count, self._began = self._count + 1, steady_clock()
 

@@ -176,7 +176,7 @@ class EffectsBackend(RpcBackend):
         encoded = proposer.encode_ops(ops)
         if any(op[3] is not None for op in ops):
             admit(proposer.node, len(encoded))
-        if proposer.is_upgraded:
+        if proposer.supports(2):
             since, holder = self._since or 0, self._attempts.holder
             return proposer.propose_effects(encoded, since, self._searches, written, holder)
         if self._searches and any(op[0] == "insert" for op in ops):  # an upsert must be guarded

@@ -27,6 +27,7 @@ from velocity.py.wire.values import EncodeCall, call_encoder, encoded
 
 PART_SIZE = 2 << 20  # bytes of writes per entry; small enough not to delay other calls for long
 UPGRADE_WAIT, UPGRADE_POLL = 3.0, 0.02  # seconds; a new cluster also begins with version 1
+RELEASES = {2: "0.2.0", 3: "0.3.0"}  # the first with each protocol version
 
 
 def named(collection: Collection) -> Named:
@@ -47,10 +48,9 @@ class Proposer:
         """The seconds that this thread's call may wait for other nodes."""
         return bounded(self.config.timeout)
 
-    @property
-    def is_upgraded(self) -> bool:
-        """Whether all nodes support the operations of protocol version 2."""
-        return self.node.replica.members.version > 1
+    def supports(self, version: int) -> bool:
+        """Whether all nodes support the operations of this protocol version."""
+        return self.node.replica.members.version >= version
 
     def encoder(self, method: Method, collection: Collection | None) -> EncodeCall:
         """Return an encoder for the calls of a method."""
@@ -107,20 +107,20 @@ class Proposer:
         versions: list[int] = self.propose(message, written, holder)
         return versions
 
-    def require_upgrade(self, purpose: str) -> None:
-        """Raise ConfigError unless the cluster reaches protocol version 2 soon."""
+    def require_upgrade(self, version: int, purpose: str) -> None:
+        """Raise ConfigError unless the cluster reaches this protocol version soon."""
         deadline = steady_clock() + min(self.timeout, UPGRADE_WAIT)
-        while not self.is_upgraded and steady_clock() < deadline:
+        while not self.supports(version) and steady_clock() < deadline:
             time.sleep(UPGRADE_POLL)
-        if not self.is_upgraded:
+        if not self.supports(version):
             raise ConfigError(
-                f"all nodes must run VelocityDB 0.2.0 or later to {purpose}. Finish the upgrade of "
-                "the cluster, or start its missing nodes"
+                f"all nodes must run VelocityDB {RELEASES[version]} or later to {purpose}. Finish "
+                "the upgrade of the cluster, or start its missing nodes"
             )
 
     def propose_records(self, collection: Collection, documents: Any) -> None:
         """Implement `Backend.load`, in as many entries as the size of the documents requires."""
-        self.require_upgrade("store documents with their versions and times")
+        self.require_upgrade(2, "store documents with their versions and times")
         records_of(documents)  # validates them
         data = encoded({"documents": documents})
         admit(self.node, len(data))
