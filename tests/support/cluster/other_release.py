@@ -24,10 +24,10 @@ def unpack_entry(data):
     return _unpack(zlib.decompress(data[8:]) if data.startswith(MARK) else data)
 
 
-def with_time(data, time):
+def with_time(data, *times):
     if data.startswith(MARK):
-        return pack_batch(unpack_entry(data)._replace(time=time))
-    return _with_time(data, time)
+        return MARK + zlib.compress(_with_time(zlib.decompress(data[8:]), *times))
+    return _with_time(data, *times)
 
 
 def speak(oldest, newest):

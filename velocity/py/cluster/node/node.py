@@ -134,7 +134,7 @@ class Node(Driver):
             random.Random(),
             timing_for(cluster.election_timeout),
             max_voters=voters,
-            stamp=lambda data: with_time(data, commit_time(self.now())),
+            stamp=lambda data, remaining: with_time(data, commit_time(self.now()), remaining),
         )
         self.checksums = self._consensus.checksums
         self._consensus.membership.node_info[self.name] = self.peers.info

@@ -1,11 +1,13 @@
 """The queue of a node's writes. Writes that wait at the same time share one log entry.
 
 A call that has failed must not take effect later, when its caller may have written newer data. So
-it is never sent again, and the leader drops a copy that arrives after the call's deadline.
+it is never sent again, and an entry has the earliest deadline of its calls. If it misses that, the
+other calls are sent again.
 """
 
 from __future__ import annotations
 
+import math
 import secrets
 import threading
 import time
@@ -24,25 +26,38 @@ from velocity.py.cluster.state.replica import Failure, Replica, Reply
 from velocity.py.wire.values import encoded
 
 RETRY_INTERVAL = 0.5  # seconds until an entry is proposed again
+LATE_SHARE = 1 / 32  # of that interval, if the entry has reached its deadline
 BATCH_BYTES = 1 << 20  # limit on the calls in one entry, unless a single call is larger
 IN_FLIGHT_MAX = 2  # entries of this node that are proposed but not yet applied
 # Removes the expired documents, as every entry does in the end.
 EXPIRE = encoded({"method": METHODS["expire"].wire, "args": []})
 
 
+# A leader, its term, and the number of this node's fences. A change may have voided a proposal.
+_Epoch = tuple[str | None, int, int]
+
+
+class ClientWrite(PendingRequest):
+    """A write that has arrived on the connection with this id, which a fence may name."""
+
+    __slots__ = ("connection",)
+    connection: int
+
+
 class _Proposal:
     """An entry that this node has proposed, and its calls."""
 
-    def __init__(self, calls: list[PendingRequest], version: int) -> None:
-        self.calls, self.version = calls, version
-        # The leader that it was last sent to, and that leader's term.
-        self.sent_to: tuple[str | None, int] = None, 0
-        self.retry_at = 0.0  # when to send it to the same leader again
+    def __init__(self, calls: list[PendingRequest]) -> None:
+        self.calls = calls
+        self.epoch: _Epoch = None, 0, 0  # when it was last sent
+        self.retry_at = 0.0  # when to send it again in the same epoch
         self.backoff = RETRY_INTERVAL  # doubles with each retry, to spare a slow leader
 
-    def mark_sent(self, leader: tuple[str | None, int], now: float) -> None:
-        self.backoff = 2 * self.backoff if leader == self.sent_to else RETRY_INTERVAL
-        self.sent_to, self.retry_at = leader, now + self.backoff
+    def mark_sent(self, epoch: _Epoch, now: float, deadline: float, is_appended: bool) -> None:
+        self.backoff = 2 * self.backoff if epoch == self.epoch else RETRY_INTERVAL
+        if_lost = math.inf if is_appended else now + self.backoff
+        if_late = max(deadline, now + LATE_SHARE * self.backoff)
+        self.epoch, self.retry_at = epoch, min(if_lost, if_late)
 
 
 class ProposalQueue:
@@ -62,7 +77,9 @@ class ProposalQueue:
         self._lock = threading.Lock()  # held to remove calls from `waiting`
         self._failing = threading.RLock()  # of two threads, only the first learns the outcome
         self._in_flight: dict[int, _Proposal] = {}
-        self._session, self._number = secrets.randbits(63), 0
+        self.session, self._number = secrets.randbits(63), 0
+        self._fences = 0  # of this session, as far as they are applied
+        self._fenced: set[int] = set()  # the connections that they have named
         self._replies = Replies(self.wake_if_due)
         self.waiters = self._replies.waiters
         self._pause: tuple[str, float] | None = None  # its holder, and when it ends
@@ -133,53 +150,61 @@ class ProposalQueue:
         if self.waiting and consensus.accepts_proposals:  # queued calls can still be withdrawn
             with self._lock:
                 while self.is_due():
-                    self._make_batch(replica.members.version)
+                    self._make_batch()
         if not self._in_flight:
             return
-        now, leader = consensus.clock(), (consensus.leader, consensus.term)
+        now, fences = consensus.clock(), replica.count_fences(self.session)
+        if fences != self._fences:
+            self._fences, self._fenced = fences, set(replica.fenced_connections(self.session))
+        epoch = consensus.leader, consensus.term, fences
         for number, proposal in list(self._in_flight.items()):
             # If it was applied as part of a snapshot, its replies are lost.
-            if replica.is_duplicate(self._session, number):
+            if replica.is_duplicate(self.session, number):
                 self.fail(self._in_flight.pop(number).calls)
                 continue
             if all(call.answered for call in proposal.calls):
                 del self._in_flight[number]
                 continue
-            waits = leader == proposal.sent_to and (now < proposal.retry_at or consensus.is_leader)
-            if not waits and consensus.accepts_proposals and self._send(consensus, number, now):
-                proposal.mark_sent(leader, now)
+            if (
+                epoch != proposal.epoch or now >= proposal.retry_at
+            ) and consensus.accepts_proposals:
+                self._send(consensus, number, epoch, replica.members.version)
 
-    def _send(self, consensus: Consensus, number: int, now: float) -> bool:
+    def _send(self, consensus: Consensus, number: int, epoch: _Epoch, version: int) -> None:
         """Propose the calls of a batch whose callers are still waiting, if there are any.
 
         The batch keeps its number, so only one of its copies is applied. EXPIRE replaces the other
         calls, so the replies have the same positions in every copy.
         """
-        proposal = self._in_flight[number]
+        proposal, now = self._in_flight[number], consensus.clock()
         live = {call for call in proposal.calls if now < call.deadline and not call.answered}
-        if not live:
-            return False
-        payloads = [call.payload if call in live else EXPIRE for call in proposal.calls]
-        floor, version = min(self._in_flight), proposal.version
-        batch = CallBatch(self._session, number, floor, time.time_ns(), payloads, version)
-        if len(live) < len(payloads):  # before they can get the reply to EXPIRE
+        if self._fenced:
+            live = {call for call in live if getattr(call, "connection", 0) not in self._fenced}
+        if len(live) < len(proposal.calls):  # before they can get the reply to EXPIRE
             self.fail([call for call in proposal.calls if call not in live and not call.answered])
-        deadline = min(call.deadline for call in live)
-        return consensus.propose(CODECS[version].pack_batch(batch), deadline)
+        if not live:
+            return
+        payloads = [call.payload if call in live else EXPIRE for call in proposal.calls]
+        floor, deadline = min(self._in_flight), min(call.deadline for call in live)
+        batch = CallBatch(
+            self.session, number, floor, time.time_ns(), payloads, version, fences=self._fences
+        )
+        if consensus.propose(CODECS[version].pack_batch(batch), deadline):
+            proposal.mark_sent(epoch, now, deadline, consensus.is_leader)
 
-    def _make_batch(self, version: int) -> None:
+    def _make_batch(self) -> None:
         if self._exempt is not None and (call := self._exempt_call()) is not None:
             self.waiting.remove(call)
             calls = [call]
         else:
             calls = take_calls(self.waiting, BATCH_BYTES)
         self._number += 1
-        self._in_flight[self._number] = _Proposal(calls, version)
+        self._in_flight[self._number] = _Proposal(calls)
 
     def on_applied(self, batch: CallBatch, replies: list[Reply]) -> None:
         if Pause in map(type, replies):
             self._on_pause([reply for reply in replies if type(reply) is Pause])
-        if batch.session == self._session and batch.number in self._in_flight:
+        if batch.session == self.session and batch.number in self._in_flight:
             self._replies.deliver(self._in_flight.pop(batch.number).calls, replies)
 
     def _on_pause(self, requests: list[Pause]) -> None:

@@ -38,7 +38,8 @@ class Consensus(SyncObjAdapter):
         send: Sends a message to a peer. Messages may be lost, delayed, duplicated or reordered.
         clock: A monotonic clock that also advances while the machine is suspended.
         max_voters: The maximum number of voters. Further members are learners.
-        stamp: Returns a proposal with the current time. The leader calls it for each one.
+        stamp: Returns a proposal with the current time, given the seconds until its deadline. The
+            leader calls it for each one.
     """
 
     component_types = Election, ReadIndex, SnapshotTransfer, Membership, Applier, Divergence
@@ -53,7 +54,7 @@ class Consensus(SyncObjAdapter):
         rng: random.Random,
         timing: type[Timing] = Timing,
         max_voters: int = 3,
-        stamp: Callable[[bytes], bytes] = bytes,
+        stamp: Callable[[bytes, float], bytes] = lambda data, remaining: data,
     ) -> None:
         super().__init__(name, log, clock, rng, timing)
         self.machine, self.send, self.stamp = machine, send, stamp
@@ -129,7 +130,7 @@ class Consensus(SyncObjAdapter):
         if not self.accepts_proposals:
             return False
         if self.is_leader:
-            self.append(DATA + self.stamp(data))
+            self.append(DATA + self.stamp(data, deadline - self.clock()))
         else:
             self.to_leader({"type": Kind.PROPOSE, "data": data}, deadline)
         return True
@@ -369,7 +370,8 @@ class Consensus(SyncObjAdapter):
 
     def _on_propose(self, peer: str, m: Message) -> None:
         if self.is_leader and self.accepts_proposals:
-            self.append(DATA + self.stamp(m["data"]))
+            deadline = m["until"][1] if "until" in m else math.inf
+            self.append(DATA + self.stamp(m["data"], deadline - self.clock()))
             self.awaited_index = self.log.last_index
 
     def _on_keepalive(self, peer: str, m: Message) -> None:

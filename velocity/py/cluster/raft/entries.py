@@ -3,11 +3,13 @@
 Format: session (8 bytes), number (8), floor (8), time (8, ns since 1970), then each call as its
 size (4) and its bytes. A session is one run of a node, and numbers its batches. Every batch below
 `floor` has been applied or abandoned. From protocol version 2 on, the highest bit of `session` is
-set, and the version (1 byte) follows the time.
+set, and the version (1 byte) follows the time. From version 3 on, the deadline (8, ns since 1970)
+and the number of fences (8) follow the version.
 """
 
 from __future__ import annotations
 
+import math
 import struct
 from collections.abc import Sequence
 from typing import NamedTuple
@@ -16,9 +18,12 @@ from velocity._core.codec import sized_join, sized_split
 from velocity._core.errors import CorruptionError
 
 NEWEST_VERSION = 3
+NO_DEADLINE = (1 << 63) - 1
 
 _HEAD = struct.Struct("<QQQq")
 _TIME = struct.Struct("<q")  # the last field of the head
+_LIMITS = struct.Struct("<qQ")
+_LIMITS_AT = _HEAD.size + 1
 _VERSIONED = 1 << 63
 
 
@@ -29,31 +34,43 @@ class CallBatch(NamedTuple):
     time: int
     calls: Sequence[bytes]
     version: int = 1  # the protocol version, which defines what the calls may be
+    deadline: int = NO_DEADLINE  # the batch is skipped unless `time` is before it
+    fences: int = 0  # likewise if its session has more fences (state/fences.py)
 
 
 def pack(batch: CallBatch) -> bytes:
-    session, number, floor, time, calls, version = batch
+    session, number, floor, time, calls, version, deadline, fences = batch
     if version == 1:
         return sized_join(_HEAD.pack(session, number, floor, time), calls)
     head = _HEAD.pack(session | _VERSIONED, number, floor, time)
-    return sized_join(head + bytes([version]), calls)
+    limits = _LIMITS.pack(deadline, fences) if version >= 3 else b""
+    return sized_join(head + bytes([version]) + limits, calls)
+
+
+def _version_of(data: bytes) -> int:
+    return int.from_bytes(data[_HEAD.size : _LIMITS_AT], "little") if data[7:8] >= b"\x80" else 1
 
 
 def unpack(data: bytes) -> CallBatch:
     """Decode a batch. Raises CorruptionError if it is malformed or has a newer format."""
-    versioned = data[7:8] >= b"\x80"
-    version = int.from_bytes(data[_HEAD.size : _HEAD.size + 1], "little") if versioned else 1
+    version = _version_of(data)
     if version > NEWEST_VERSION:
         raise CorruptionError(
             "the Raft log has an entry in the format of a newer release. Upgrade this node"
         )
-    calls = sized_split(data, _HEAD.size + versioned) if version else None
+    start = _LIMITS_AT + _LIMITS.size if version >= 3 else _HEAD.size + (version > 1)
+    calls = sized_split(data, start) if version else None
     if calls is None:
         raise CorruptionError("the Raft log has a truncated or malformed entry")
     session, number, floor, time = _HEAD.unpack_from(data)
-    return CallBatch(session & ~_VERSIONED, number, floor, time, calls, version)
+    limits = _LIMITS.unpack_from(data, _LIMITS_AT) if version >= 3 else ()
+    return CallBatch(session & ~_VERSIONED, number, floor, time, calls, version, *limits)
 
 
-def with_time(data: bytes, time: int) -> bytes:
-    """Return an encoded batch with another timestamp."""
-    return b"".join((data[: _HEAD.size - _TIME.size], _TIME.pack(time), data[_HEAD.size :]))
+def with_time(data: bytes, time: int, remaining: float = math.inf) -> bytes:
+    """Return an encoded batch with another timestamp, and a deadline `remaining` seconds later."""
+    stamp, start = _TIME.pack(time), _HEAD.size - _TIME.size
+    if _version_of(data) >= 3:
+        deadline = min(time + int(min(remaining * 1e9, NO_DEADLINE)), NO_DEADLINE)
+        stamp += data[_HEAD.size : _LIMITS_AT] + _TIME.pack(deadline)
+    return b"".join((data[:start], stamp, data[start + len(stamp) :]))

@@ -150,14 +150,11 @@ class DocumentStateMachine:
         batch = None if data is None else unpack(data)
         if index > self.merger.applied[0]:
             same = self.merger.applied == self.replica.applied
-            duplicate = (
-                same
-                and batch is not None
-                and self.replica.is_duplicate(batch.session, batch.number)
-            )
             # A cheap filter; few entries have merges.
             has_merges = data is not None and data.find(_MERGE) >= 0
-            calls = batch.calls if batch is not None and has_merges and not duplicate else ()
+            calls: Sequence[bytes] = ()
+            if batch is not None and has_merges and not (same and self.replica.skips(batch)):
+                calls = batch.calls
             self._merge(index, term, calls, members)
         if index > self.replica.applied[0]:
             self.replica.apply(index, term, batch, members)

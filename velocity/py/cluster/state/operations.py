@@ -1,6 +1,6 @@
 """Executes the calls of the Raft log on a node's replica.
 
-They are the calls of the closed list (closed.py), and five operations that exist only in the log.
+They are the calls of the closed list (closed.py), and the operations that exist only in the log.
 Entries of protocol version 1 may have any call.
 """
 
@@ -9,6 +9,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
+from functools import partial
 from itertools import chain, islice
 from typing import Any, NamedTuple
 
@@ -27,6 +28,7 @@ from velocity.py.api.filtered_writes import CompiledUpdate
 from velocity.py.cluster.state.claims import ahead_of, choose
 from velocity.py.cluster.state.closed import is_deterministic
 from velocity.py.cluster.state.collections import ReplicaCollection
+from velocity.py.cluster.state.fences import FENCE, add_fence
 from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.language.arguments import Sort
 from velocity.py.rpc.dispatch import execute, parse
@@ -76,6 +78,7 @@ class Operations:
         self._log_only: dict[str, Callable[..., Any]] = {
             CLAIM: self._claim,
             EFFECTS: self._effects,
+            FENCE: partial(add_fence, meta),
             PART: self._part,
             PAUSE: Pause,
             RECORDS: self._records,

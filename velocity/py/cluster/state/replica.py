@@ -44,6 +44,7 @@ from velocity.py.cluster.raft.log import LogEntry
 from velocity.py.cluster.raft.members import APPLIED, MEMBERS, REPLICA_META, Members
 from velocity.py.cluster.state.checksum import Checksum
 from velocity.py.cluster.state.collections import ReplicaCollection
+from velocity.py.cluster.state.fences import count_fences, fenced_connections
 from velocity.py.cluster.state.history import History, Tip, last_begun, sequence_of
 from velocity.py.cluster.state.operations import RECORDS, Operations, is_local
 from velocity.py.cluster.state.replica_backend import (
@@ -228,7 +229,7 @@ class Replica:
 
     @uninterrupted  # else a catalog change would move to a thread that may not change the replica
     def apply(self, index: int, term: int, batch: CallBatch | None, members: Members) -> None:
-        if batch is not None and not self._calls_done and self.is_duplicate(*batch[:2]):
+        if batch is not None and self.skips(batch):
             batch = None
         with _applying(self.db):
             replies = [] if batch is None else self._execute(batch)
@@ -246,6 +247,20 @@ class Replica:
         if batch is not None:
             self._on_applied(batch, replies)
         self._sessions = sessions  # last: a proposer fails the calls of a batch that is a duplicate
+
+    def skips(self, batch: CallBatch) -> bool:
+        """Whether the batch of the next entry has no effect: it is late, fenced or a duplicate."""
+        return not self._calls_done and (
+            batch.time >= batch.deadline
+            or batch.fences < self.count_fences(batch.session)
+            or self.is_duplicate(batch.session, batch.number)
+        )
+
+    def count_fences(self, session: int) -> int:
+        return count_fences(self._meta, session)
+
+    def fenced_connections(self, session: int) -> list[int]:
+        return fenced_connections(self._meta, session)
 
     def is_duplicate(self, session: int, number: int) -> bool:
         """Whether a batch was already applied.
