@@ -55,6 +55,11 @@ def built(commit: str) -> Path:
     return library
 
 
+def library_of(version: str) -> Path:
+    """Like `built`, but also accepts a directory that has a built package."""
+    return Path(version).absolute() if Path(version, "velocity").is_dir() else built(version)
+
+
 def unpacked_wheel() -> Path:
     """Unpack the wheel that `make bench` built. The in-place build may be a debug build."""
     (wheel,) = (ROOT / "dist").glob("*.whl")

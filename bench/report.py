@@ -23,11 +23,12 @@ from bench.harness.command import add_directory, progress
 from bench.harness.section import Section
 from bench.peers.registry import add_stores
 from bench.sections import SECTIONS, SUMMARIZED
+from bench.workloads.cluster.scheduler import add_baseline
 from bench.workloads.storage import space
 
 QUICK = {"documents": 100_000, "rounds": 6, "block_ms": 5, "load": 1_000_000, "quiet": 1}
 # The options that affect the figures, and therefore belong in the command below a table.
-PARAMETERS = ("documents", "load", "rounds", "block_ms", "quiet", "stores")
+PARAMETERS = ("documents", "load", "rounds", "block_ms", "quiet", "stores", "baseline")
 
 
 def make_parser() -> argparse.ArgumentParser:
@@ -79,6 +80,7 @@ def make_parser() -> argparse.ArgumentParser:
     add("--quick", action="store_true", help=f"use smaller defaults: {quick}")
     add_directory(parser)
     add_stores(parser)
+    add_baseline(parser)
     add("--write", type=Path, metavar="PAGE", help="update the tables and charts of this page")
     add(
         "--other-machine",

@@ -20,7 +20,8 @@ from bench.queries import claims, filters
 from bench.queries import measure as queries_workload
 from bench.queries import table as queries_table
 from bench.workloads.cache import libraries
-from bench.workloads.cluster import clusters, mongodb
+from bench.workloads.cluster import clusters, mongodb, scheduler
+from bench.workloads.cluster.nodes import etcd_version
 from bench.workloads.cold import growth, reads, waits
 from bench.workloads.columns import columns
 from bench.workloads.documents import embedded, latency, ratios, threads, ycsb
@@ -215,8 +216,14 @@ def cluster(options: argparse.Namespace) -> Section:
         asdict(results),
         clusters.cluster_tables(results),
         details=clusters.details_table(results),
-        peers=[program_version("etcd")],
+        peers=[etcd_version()],
     )
+
+
+def cluster_scheduler(options: argparse.Namespace) -> Section:
+    seconds = options.block_ms / 20
+    results = scheduler.measure(slow_rounds(options), seconds, options.baseline, options.dir)
+    return Section(asdict(results), scheduler.scheduler_tables(results), peers=[etcd_version()])
 
 
 def full_backups(options: argparse.Namespace) -> Section:
@@ -314,6 +321,7 @@ SECTIONS: dict[str, Callable[[argparse.Namespace], Section]] = {
     "served": shared_and_served,
     "read-only": read_only_processes,
     "cluster": cluster,
+    "scheduler": cluster_scheduler,
     "mongodb": sharded_mongodb,
     "backups": full_backups,
     "latency": tail_latency,

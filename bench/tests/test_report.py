@@ -7,6 +7,7 @@ import pytest
 
 from bench import page, report
 from bench.harness.baselines import plain_documents
+from bench.harness.command import ROOT
 from bench.harness.data import Uniform
 from bench.harness.timing import WrongAnswerError, run_block
 from bench.peers.registry import UNAVAILABLE, variants_of
@@ -77,6 +78,13 @@ EXPECTED = {
         "| `db.queue` claims/s, ",
         "| Failover: ",
     ],
+    "scheduler": [
+        "| `queue.work`, 48 handlers in one client |",
+        "| Queue `claim`, ",
+        "| `claim_many(100)` ",
+        "| `await get` on the leader, ",
+        "| `await get` on a follower, ",
+    ],
     "mongodb": ["| `compare_and_swap` |", "unordered `insert_many`", "A scan peaks at"],
     "backups": ["| Backup under write load |", "of its throughput"],
     "latency": ["while loading 2,000 documents", "| Compactions |"],
@@ -113,6 +121,7 @@ def test_section_is_printed_and_written(tmp_path, capsys, section):
     path, samples = tmp_path / "page.md", tmp_path / "samples.json"
     path.write_text("\n".join([*page.marks(page.MACHINE), *page.marks(section)]))
     sizes = [*SMALL, "--load", "2000", "--quiet", "0.1", "--stores", *STORES]
+    sizes += ["--baseline", str(ROOT)]
     files = ["--dir", str(tmp_path), "--write", str(path), "--json", str(samples)]
     assert report.main([*sizes, "--only", section, *files]) == 0
     printed, written = capsys.readouterr().out, page.read_block(path, section)

@@ -8,10 +8,9 @@ Threads in all three nodes take the first waiting job of one indexed queue with
 
 import time
 from contextlib import ExitStack
-from pathlib import Path
 from typing import Any
 
-from bench.against import built
+from bench.against import library_of
 from bench.harness.command import (
     ROOT,
     add_rounds,
@@ -119,10 +118,7 @@ def main(arguments: list[str] | None = None) -> None:
         certificates = "" if options.plain else issue_certificates(folder)
         clusters = {VELOCITY: Nodes(folder / "tree", stack, certificates)}
         if against := options.against:
-            library = (
-                Path(against).absolute() if Path(against, "velocity").is_dir() else built(against)
-            )
-            clusters[against] = Nodes(folder / "other", stack, certificates, library)
+            clusters[against] = Nodes(folder / "other", stack, certificates, library_of(against))
         results = measure(
             clusters, None, options.rounds, options.seconds, options.count, options.threads
         )

@@ -10,7 +10,7 @@ an operation such as `strong.put`, the concurrency, and the duration in seconds.
 call has a thread, or with `strong.put.tasks` an asyncio task. The reply is the calls per second,
 their p50 and p99 in nanoseconds, and their number. etcd/main.go does the same for etcd.
 
-Claims also run on earlier releases, so they may use only the public API.
+Claims and workers also run on earlier releases, so they may use only the public API.
 """
 
 from __future__ import annotations
@@ -21,12 +21,14 @@ import threading
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from functools import cache
 from itertools import pairwise
 from typing import Any
 
 import velocity
 from bench.harness.data import age_of, document, document_id, pairs
 from bench.harness.timing import WrongAnswerError, percentile, run_threads
+from bench.workloads.cluster.scheduler_load import BODY, CONSUMERS, Steps
 from velocity import ClusterConfig, Config, TLSConfig, VelocityDB
 
 COUNT = 10_000
@@ -115,6 +117,13 @@ def claim(jobs: Any, name: str, concurrency: int, seconds: float) -> list[str]:
         return [id for mine in threads.map(loop, range(concurrency)) for id in mine]
 
 
+def enqueue(queue: Any, count: int) -> int:
+    """Add jobs, and return the number of unfinished ones."""
+    for start in range(0, count, 500):
+        queue.put_many(min(500, count - start) * [BODY])
+    return len(queue.jobs)
+
+
 def queue_step(queue: Any, held: list[Any], step: str, concurrency: int, count: int) -> list[str]:
     """Put, claim or finish *count* jobs, and return their ids. *held* has the claimed jobs."""
     with ThreadPoolExecutor(concurrency) as threads:
@@ -172,15 +181,24 @@ def compute(ended: threading.Event) -> None:
 def main() -> None:
     idle = threading.Event()
     with opened(*sys.argv[1:]) as db:
-        awaited, held = None, []
+        awaited, held = cache(lambda: for_tasks(db)), []
+        steps = cache(lambda: Steps(db, awaited))
         print("ready", flush=True)
         for line in sys.stdin:
             operation, *rest = line.split()
             if operation == "fill":
                 fill(db, rest[0], rest[1], int(rest[2]))
                 print("filled", flush=True)
-            elif operation == "cpu":
-                print(time.process_time_ns(), flush=True)
+            elif operation == "step":
+                results = getattr(steps(), rest[0])(int(rest[1]))
+                if not all(results) or len(results) < int(rest[1]):
+                    raise WrongAnswerError(f"{rest[0]}: a call had no result")
+                print("calls", len(results), flush=True)
+            elif operation == "enqueue":
+                print("length", enqueue(db.queue(rest[0]), int(rest[1])), flush=True)
+            elif operation in CONSUMERS:
+                ids = CONSUMERS[operation](db.queue(rest[0]), int(rest[1]), float(rest[2]))
+                print("jobs", " ".join(ids), flush=True)
             elif operation == "claim":
                 jobs, name, concurrency, seconds = rest
                 print(
@@ -194,9 +212,8 @@ def main() -> None:
             elif operation == "idle":
                 idle.set()
             elif operation.endswith(".tasks"):
-                awaited = for_tasks(db) if awaited is None else awaited
                 print(
-                    *asyncio.run(load_of_tasks(awaited, operation, int(rest[0]), float(rest[1]))),
+                    *asyncio.run(load_of_tasks(awaited(), operation, int(rest[0]), float(rest[1]))),
                     flush=True,
                 )
             else:

@@ -5,7 +5,7 @@
 Both clusters sync a write before they acknowledge it, so the data directory must be on a real disk.
 Both use mutual TLS between nodes and for a client, which runs in a separate process. VelocityDB is
 also called from a node's own process. Calls go to the leader unless a row names a follower. etcd is
-included if it is installed, along with Go for its client.
+built and included if Go is installed.
 """
 
 import threading
@@ -26,11 +26,11 @@ from bench.workloads.cluster.calls import Rounds
 from bench.workloads.cluster.cluster_load import COUNT, IDS
 from bench.workloads.cluster.nodes import (
     RATE,
+    Etcd,
     Nodes,
     Process,
     has_etcd,
     issue_certificates,
-    start_etcd,
     start_generator,
     wait_for,
 )
@@ -206,7 +206,7 @@ def measure(rounds: int, seconds: float, count: int, kills: int, parent: Path | 
         certificates = issue_certificates(folder)
         nodes = filled_nodes(folder / "tls", stack, certificates)
         with ExitStack() as others:
-            etcd = start_etcd(folder, others, certificates) if has_etcd() else None
+            etcd = Etcd(folder, others, certificates).client if has_etcd() else None
             compared = calls.compare_with_etcd(nodes, etcd, rounds, seconds)
             claimed = claims.measure({calls.EMBEDDED: nodes}, etcd, rounds, seconds)
             claimed |= job_queue.measure(nodes, etcd, rounds, seconds)

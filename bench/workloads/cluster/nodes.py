@@ -11,6 +11,7 @@ from typing import Any
 
 import velocity
 from bench.harness.command import ROOT
+from bench.harness.machine import process_cpu_ns, program_version
 from bench.harness.network import free_ports
 from bench.workloads.cluster.cluster_load import TIMEOUT_S as CALL_TIMEOUT_S
 from bench.workloads.cluster.cluster_load import tls_of
@@ -19,6 +20,7 @@ from velocity.py.cli.admin.certificates import make_certificates
 RATE, P50, P99, CALLS = range(4)  # positions in a load generator's reply
 TIMEOUT_S = 120
 HOST = "127.0.0.1"
+ETCD_SERVER, ETCD_LOAD = ROOT / "build" / "etcd", ROOT / "build" / "etcd-load"
 
 # Runs cluster_load.py with the `velocity` package in the directory of its first argument.
 GENERATOR = """
@@ -66,8 +68,7 @@ class Process:
 
     def cpu_ns(self) -> int:
         """Return the CPU time of all threads so far."""
-        self.send("cpu")
-        return int(self.receive()[0])
+        return process_cpu_ns(self._process.pid)
 
     def fill(self, collection: str, level: str, count: int) -> None:
         """Create a collection of *count* documents."""
@@ -120,7 +121,9 @@ class Nodes:
         """Return a load generator in a separate process that is connected to a node."""
         if name not in self._clients:
             arguments = "client", self._certificates, self.addresses[name]
-            self._clients[name] = start_generator(self._stack, "client", *arguments)
+            self._clients[name] = start_generator(
+                self._stack, "client", *arguments, library=self.library
+            )
         return self._clients[name]
 
     def connect(self, *names: str) -> Any:
@@ -142,30 +145,40 @@ class Nodes:
 
 
 def has_etcd() -> bool:
-    return all(map(shutil.which, ("etcd", "go")))
-
-
-def start_etcd(folder: Path, stack: ExitStack, certificates: str) -> Process:
-    """Start an etcd cluster of three nodes with mutual TLS, and return its load generator."""
-    program = ROOT / "build" / "etcd-load"
+    """Build the etcd release of etcd/go.mod and its load generator, if Go is installed."""
+    if shutil.which("go") is None:
+        return False
     source = Path(__file__).with_name("etcd")
-    subprocess.run(["go", "build", "-o", program, "."], cwd=source, check=True)
-    urls = [f"https://{HOST}:{port}" for port in free_ports(6)]
-    files = {"trusted-ca-file": "ca.pem", "cert-file": "etcd.pem", "key-file": "etcd.key"}
-    tls = ["--client-cert-auth", "--peer-client-cert-auth"]
-    for prefix in ("--", "--peer-"):
-        tls += [f"{prefix}{flag}={certificates}/{file}" for flag, file in files.items()]
-    peers, clients = dict(zip(("e1", "e2", "e3"), urls)), urls[3:]
-    members = ",".join(f"{name}={url}" for name, url in peers.items())
-    for (name, peer), client in zip(peers.items(), clients):
-        Process(
-            stack,
-            *("etcd", "--name", name, "--data-dir", str(folder / name)),
-            *("--logger", "zap", "--log-level", "error", "--initial-cluster", members),
-            *("--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer),
-            *("--listen-client-urls", client, "--advertise-client-urls", client),
-            *tls,
-        )
-    generator = Process(stack, str(program), ",".join(clients), certificates)
-    generator.receive()
-    return generator
+    for program, package in ((ETCD_SERVER, "go.etcd.io/etcd/server/v3"), (ETCD_LOAD, ".")):
+        subprocess.run(["go", "build", "-o", program, package], cwd=source, check=True)
+    return True
+
+
+def etcd_version() -> str:
+    return Path(program_version(str(ETCD_SERVER))).name
+
+
+class Etcd:
+    """An etcd cluster of three members with mutual TLS. `client` is its load generator."""
+
+    def __init__(self, folder: Path, stack: ExitStack, certificates: str) -> None:
+        urls = [f"https://{HOST}:{port}" for port in free_ports(6)]
+        files = {"trusted-ca-file": "ca.pem", "cert-file": "etcd.pem", "key-file": "etcd.key"}
+        tls = ["--client-cert-auth", "--peer-client-cert-auth"]
+        for prefix in ("--", "--peer-"):
+            tls += [f"{prefix}{flag}={certificates}/{file}" for flag, file in files.items()]
+        peers, clients = dict(zip(("e1", "e2", "e3"), urls)), urls[3:]
+        members = ",".join(f"{name}={url}" for name, url in peers.items())
+        self.members = [
+            Process(
+                stack,
+                *(str(ETCD_SERVER), "--name", name, "--data-dir", str(folder / name)),
+                *("--logger", "zap", "--log-level", "panic", "--initial-cluster", members),
+                *("--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer),
+                *("--listen-client-urls", client, "--advertise-client-urls", client),
+                *tls,
+            )
+            for (name, peer), client in zip(peers.items(), clients)
+        ]
+        self.client = Process(stack, str(ETCD_LOAD), ",".join(clients), certificates)
+        self.client.receive()
