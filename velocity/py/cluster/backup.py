@@ -19,6 +19,7 @@ from velocity.py.api.database import VelocityDB
 from velocity.py.backup.create import BackupReport, backup, open_backup
 from velocity.py.backup.restore import create_collections, restore
 from velocity.py.cluster.raft.members import is_internal
+from velocity.py.cluster.skipped import Skipping
 from velocity.py.cluster.state.replica_backend import stage
 from velocity.py.config.settings import Config
 from velocity.py.config.values import path_setting
@@ -52,7 +53,9 @@ def merged_engine(engines: Iterable[Engine], directory: str | None) -> Iterator[
 
 
 @contextmanager
-def replayed_copy(parts: Mapping[str, Engine], directory: str | None) -> Iterator[Sequence[Engine]]:
+def replayed_copy(
+    parts: Mapping[str, Engine], directory: str | None, skipping: Skipping
+) -> Iterator[Sequence[Engine]]:
     """Yield temporary copies of a node's replicated engines, with its complete Raft log applied.
 
     `parts` are the node's engines by subdirectory. The log must come first, so that a running node
@@ -72,7 +75,7 @@ def replayed_copy(parts: Mapping[str, Engine], directory: str | None) -> Iterato
                 restore(file, target)
             retry_interrupted(os.unlink, file)
         with open_stopped(work) as (log, state):
-            replay(log, state)
+            replay(log, state, skipping)
             yield state.engines
 
 

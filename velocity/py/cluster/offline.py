@@ -27,6 +27,7 @@ from velocity.py.cluster.backup import (
 )
 from velocity.py.cluster.node.log_store import BASE, last_position
 from velocity.py.cluster.raft.members import APPLIED, EVENTUAL_META, MEMBERS, REPLICA_META, Members
+from velocity.py.cluster.skipped import Skipping
 from velocity.py.cluster.status import merged_checks, merged_stats
 from velocity.py.config.settings import Config
 from velocity.py.config.values import path_setting
@@ -46,6 +47,7 @@ class OfflineAdmin(EmbeddedAdmin):
     ) -> None:
         super().__init__(local, config)
         self._replicated, self._directory = replicated, directory
+        self.skipping = Skipping()
 
     def engines(self) -> Sequence[Engine]:
         return (self._engine, *self._replicated)
@@ -85,7 +87,7 @@ class OfflineAdmin(EmbeddedAdmin):
                 return
             replica, eventual = self._replicated
             parts = {"journal": engine_of(journal), "replicated": replica, "eventual": eventual}
-            with replayed_copy(parts, directory) as copies:
+            with replayed_copy(parts, directory, self.skipping) as copies:
                 yield (self._engine, *copies)
 
     def _open_journal(self) -> VelocityDB:

@@ -25,6 +25,7 @@ from velocity.py.cluster.node.log_store import (
 from velocity.py.cluster.raft.log import RaftLog
 from velocity.py.cluster.raft.members import APPLIED, MEMBERS, REPLICA_META, Members, pack_members
 from velocity.py.cluster.replay import open_stopped, replay
+from velocity.py.cluster.skipped import Skipped, Skipping
 from velocity.py.cluster.state.machine import DocumentStateMachine
 from velocity.py.config.settings import Config
 from velocity.py.embedded.backend import EmbeddedBackend, engine_of
@@ -40,12 +41,20 @@ class Recovery(NamedTuple):
     removed: list[str]  # the other members of the old cluster
 
 
-def recover(directory: str) -> Recovery:
+def recover(directory: str, skipping: Skipping | None = None) -> Recovery:
     """Make a stopped node the only member of a new cluster.
+
+    The calls that are skipped are saved in the directory, because the log is discarded.
 
     Raises ConfigError if the directory is not that of a member, and DatabaseLockedError if it is in
     use.
     """
+    requested, report = skipping or Skipping()
+
+    def save(skipped: Skipped) -> None:
+        skipped.save(directory)
+        report(skipped)
+
     require_log(directory)
     with closing(_lock(directory)), open_stopped(directory) as (log, state):
         name, old = state.name, log.latest_members()[1]
@@ -63,7 +72,7 @@ def recover(directory: str) -> Recovery:
         )
         entries = max(0, log.last_index - state.replica.applied[0])
         removed = sorted({*old.all, *state.members.all} - {name})
-        _commit_all(log, state, members)
+        _commit_all(log, state, members, Skipping(requested, save))
         store.save(origin=RECOVERED, restored=False, seen={})
     return Recovery(name, members.cluster, entries, removed)
 
@@ -79,7 +88,9 @@ def _lock(directory: str) -> EmbeddedBackend:
         ) from None
 
 
-def _commit_all(log: RaftLog, state: DocumentStateMachine, members: Members) -> None:
+def _commit_all(
+    log: RaftLog, state: DocumentStateMachine, members: Members, skipping: Skipping
+) -> None:
     """Apply the complete log and then `members`, and leave the log empty."""
     # After a snapshot, one part of the state can be ahead of the log and of the other part.
     ahead_index, ahead_term = max(state.replica.applied, state.merger.applied)
@@ -88,7 +99,7 @@ def _commit_all(log: RaftLog, state: DocumentStateMachine, members: Members) -> 
     log.save_divergence("", "")  # its data defines the new cluster
     log.add(pack_members(members), log.last_index + 1, term)
     log.sync()
-    replay(log, state)
+    replay(log, state, skipping)
     end = max(log.last_index, ahead_index) + 1
     state.apply(end, term, None, members)
     state.flush()

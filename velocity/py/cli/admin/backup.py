@@ -11,6 +11,7 @@ from velocity.py.cli.common.console import Progress
 from velocity.py.cli.common.database import open_database
 from velocity.py.cli.common.numbers import counted, human_size
 from velocity.py.cli.common.options import add_command, add_database, add_files, add_json, data_dir
+from velocity.py.cli.common.skipping import SkipReport, add_skip_entry
 from velocity.py.cli.common.values import print_result
 
 
@@ -29,6 +30,7 @@ def add_commands(commands: Any) -> None:
     parser.add_argument(
         "--since", metavar="FILE", help="write only the changes since this earlier backup"
     )
+    add_skip_entry(parser)
     add_json(parser)
 
     parser = add_command(
@@ -58,14 +60,17 @@ def add_commands(commands: Any) -> None:
 
 
 def run_backup(options: argparse.Namespace) -> int:
+    skips = SkipReport(options)
     with open_database(options, read_only=True) as db:
+        skips.attach(db)
         progress = Progress("backup", None if options.since else db.stats().documents)
         report = db.backup(options.file, options.since, progress=progress.show)
         progress.end(report.changes)
     unit, count = ("documents", report.documents) if report.full else ("changes", report.changes)
+    skipped = {"skipped": skips.rows} if skips.rows else {}
     print_result(
         options,
-        {"file": options.file, unit: count, "size": report.size},
+        {"file": options.file, unit: count, "size": report.size, **skipped},
         f"{options.file}: {counted(count, unit)}, {human_size(report.size)}",
     )
     return 0

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import os
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
@@ -21,8 +22,10 @@ from velocity.py.cli.common.options import (
     address_of_server,
     data_dir,
 )
+from velocity.py.cli.common.skipping import SkipReport, add_skip_entry
 from velocity.py.cli.common.table import on_terminal, print_table
 from velocity.py.cli.common.values import print_result
+from velocity.py.cluster.skipped import SKIPPED_FILE
 from velocity.py.config.cluster import checked_name
 from velocity.py.console.attachment import check_exists
 from velocity.py.formats.errors import InputError
@@ -155,12 +158,14 @@ def _add_repair_actions(actions: Any) -> None:
         run_recover,
         "turn a surviving node into a new cluster",
         ["cluster recover -d survivor"],
-        "Use it only if a majority of the voters is lost for good. The node keeps every entry of "
-        "its Raft log and becomes the only member. Its former peers can join with empty "
-        "directories. Choose the node with 'velocity cluster position'.",
+        "Use it only if a majority of the voters is lost for good, or stops at the same entry of "
+        "the Raft log. The node applies its log, reports the calls that cannot be applied, and "
+        "becomes the only member. Its former peers can join with empty directories. Choose the "
+        "node with 'velocity cluster position'.",
     )
     add_data_dir(parser, "data directory of the stopped node ($VELOCITY_DATA_DIR by default)")
     parser.set_defaults(storage_mode=None)
+    add_skip_entry(parser)
     add_json(parser)
 
 
@@ -327,12 +332,14 @@ def run_recover(options: argparse.Namespace) -> int:
 
     path = data_dir(options)
     check_exists(path)
-    done = recover(path)
+    skips, saved = SkipReport(options), os.path.join(path, SKIPPED_FILE)
+    done = recover(path, skips.skipping)
     print_result(
         options,
-        done._asdict(),
+        {**done._asdict(), "skipped": skips.rows},
         f"{path}: node {done.node_id} is the only member of the new cluster {done.cluster_id}",
         f"Raft log entries applied: {done.entries:,}",
+        *([f"skipped calls are saved in {saved}"] if os.path.exists(saved) else []),
         f"members removed: {', '.join(done.removed) or 'none'}",
         "Start this node, then start the other nodes with --join and empty data directories",
     )

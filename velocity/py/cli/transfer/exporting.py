@@ -15,6 +15,7 @@ from velocity.py.cli.common.arguments import one_of
 from velocity.py.cli.common.console import Progress, print_notice
 from velocity.py.cli.common.database import collection_of, open_database
 from velocity.py.cli.common.options import add_command, add_database
+from velocity.py.cli.common.skipping import SkipReport, add_skip_entry
 from velocity.py.cli.transfer.export_files import check_replaceable, replacing, write_sqlite
 from velocity.py.cli.transfer.schema_lines import schema_line
 from velocity.py.cluster.offline import with_complete_log
@@ -78,6 +79,7 @@ def add_commands(commands: Any) -> None:
     parser.add_argument(
         "--schemas", action="store_true", help="include schemas, consistency levels and indexes"
     )
+    add_skip_entry(parser)
 
 
 def run(options: argparse.Namespace) -> int:
@@ -88,7 +90,10 @@ def run(options: argparse.Namespace) -> int:
             f"velocity export: the extension {extension_of(options.output)!r} is not that of a "
             "supported format, so the file is JSON Lines. Use --format to select another"
         )
-    with open_database(options, read_only=True) as opened, with_complete_log(opened) as db:
+    with (
+        open_database(options, read_only=True) as opened,
+        with_complete_log(SkipReport(options).attach(opened)) as db,
+    ):
         names = list(dict.fromkeys(options.collection)) or db.list_collections()
         id_field = options.id_field or ID
         selections = [Selection(collection_of(db, name), filter, id_field) for name in names]

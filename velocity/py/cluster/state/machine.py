@@ -12,6 +12,7 @@ import os
 import re
 import shutil
 from collections.abc import Callable, Sequence
+from functools import partial
 from glob import escape as glob_escape
 from glob import glob
 from itertools import islice
@@ -27,7 +28,7 @@ from velocity.py.cluster.state.chunks import merge_arguments
 from velocity.py.cluster.state.eventual import EventualConfig, EventualDatabase, Layout
 from velocity.py.cluster.state.last_write_wins import BATCH_SIZE, Merger, write_row
 from velocity.py.cluster.state.outbox import Payload
-from velocity.py.cluster.state.replica import BY_ID, Replica, Reply, is_merge
+from velocity.py.cluster.state.replica import BY_ID, Replica, Reply, Supervisor, is_merge
 from velocity.py.cluster.state.snapshots import Snapshot, SnapshotSink
 from velocity.py.embedded.collection import direct
 from velocity.py.records.enums import Consistency
@@ -146,7 +147,14 @@ class DocumentStateMachine:
         ahead = self.replica.applied > self.merger.applied
         return self.merger.members if ahead else self.replica.members
 
-    def apply(self, index: int, term: int, data: bytes | None, members: Members) -> None:
+    def apply(
+        self,
+        index: int,
+        term: int,
+        data: bytes | None,
+        members: Members,
+        supervisor: Supervisor | None = None,
+    ) -> None:
         batch = None if data is None else unpack(data)
         if index > self.merger.applied[0]:
             same = self.merger.applied == self.replica.applied
@@ -155,22 +163,33 @@ class DocumentStateMachine:
             calls: Sequence[bytes] = ()
             if batch is not None and has_merges and not (same and self.replica.skips(batch)):
                 calls = batch.calls
-            self._merge(index, term, calls, members)
+            self._merge(index, term, calls, members, supervisor)
         if index > self.replica.applied[0]:
-            self.replica.apply(index, term, batch, members)
+            self.replica.apply(index, term, batch, members, supervisor)
             self._follow_catalog()
             self.eventual.backend.alone = len(members.all) == 1
 
-    def _merge(self, index: int, term: int, calls: Sequence[bytes], members: Members) -> None:
-        merges = [self._arguments(call) for call in calls if is_merge(call)]
-        for node, *arguments in merges:
-            # Late writes of a removed node could resurrect deleted documents.
-            if node in members.all:
-                self._merge_call(node, arguments)
+    def _merge(
+        self,
+        index: int,
+        term: int,
+        calls: Sequence[bytes],
+        members: Members,
+        supervisor: Supervisor | None,
+    ) -> None:
+        merges = [position for position, call in enumerate(calls) if is_merge(call)]
+        for position in merges:
+            if supervisor is None:
+                self._merge_call(calls[position], members)
+            else:
+                supervisor(position, partial(self._merge_call, calls[position], members))
         self._advance((index, term), members, bool(merges) or index % STORE_INTERVAL == 0)
 
-    def _merge_call(self, node: str, arguments: list[Any]) -> None:
+    def _merge_call(self, call: bytes, members: Members) -> None:
         """Apply a merge call: a watermark and groups, or one chunk of such a call (chunks.py)."""
+        node, *arguments = self._arguments(call)
+        if node not in members.all:
+            return  # late writes of a removed node could resurrect deleted documents
         if len(arguments) == 2:
             self.merger.merge(node, *arguments)
         elif complete := self.merger.chunks.add(node, *arguments):

@@ -37,6 +37,7 @@ from velocity.py.values.clock import applied_time
 from velocity.py.wire.values import decoded
 
 CLAIM, EFFECTS, PART, PAUSE, RECORDS = "_claim", "_effects", "_part", "_pause", "_records"
+UNKNOWN_CALL = "unsupported_method"  # the code of the error for a call that this release lacks
 PART_TTL = 3600  # seconds until the parts of an abandoned write expire
 LOADED = "loaded/"  # and a collection's number: a document whose stamp is that of its last RECORDS
 
@@ -93,7 +94,8 @@ class Operations:
         except QueryError:  # a node with a newer release has accepted and applied the call
             raise CorruptionError(
                 f"the Raft log has a call of {call['method']!r}, which only a newer release "
-                "supports. Upgrade this node"
+                "supports. Upgrade this node",
+                code=UNKNOWN_CALL,
             ) from None
         if version > 1 and not is_deterministic(parsed.method.name, parsed.args, parsed.kwargs):
             # It was queued just before the cluster's protocol version changed.

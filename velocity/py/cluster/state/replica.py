@@ -78,6 +78,8 @@ class Failure(NamedTuple):
 
 
 Reply = Any  # the result of a call, or a Failure
+# Executes a call or skips it. It receives the call's position in its batch, and a function.
+Supervisor = Callable[[int, Callable[[], Reply]], Reply]
 
 
 def may_change(call: dict[str, Any], name: str, id: str) -> bool:
@@ -228,11 +230,18 @@ class Replica:
     # --- applying entries ---
 
     @uninterrupted  # else a catalog change would move to a thread that may not change the replica
-    def apply(self, index: int, term: int, batch: CallBatch | None, members: Members) -> None:
+    def apply(
+        self,
+        index: int,
+        term: int,
+        batch: CallBatch | None,
+        members: Members,
+        supervisor: Supervisor | None = None,
+    ) -> None:
         if batch is not None and self.skips(batch):
             batch = None
         with _applying(self.db):
-            replies = [] if batch is None else self._execute(batch)
+            replies = [] if batch is None else self._execute(batch, supervisor)
             sessions, writes = (self._sessions, []) if batch is None else self._record_batch(batch)
             writes.append(
                 ("put", self._meta, APPLIED, self._state(index=index, term=term), None, None)
@@ -286,7 +295,7 @@ class Replica:
             writes.append(("delete", self._meta, f"s{oldest:016x}", None, None, None))
         return sessions, writes
 
-    def _execute(self, batch: CallBatch) -> list[Reply]:
+    def _execute(self, batch: CallBatch, supervisor: Supervisor | None) -> list[Reply]:
         """Execute the calls of a batch that are not applied yet."""
         replies: list[Reply] = [None] * self._calls_done
         if not replies and batch.version >= 2 and batch.time < self._clock - STEP_BACK:
@@ -295,12 +304,14 @@ class Replica:
         try:
             while True:
                 state = self._state(len(replies))
-                self._fast_apply.run(batch.calls, state, replies)
+                if supervisor is None:
+                    self._fast_apply.run(batch.calls, state, replies)
                 self._clock = state["clock"]
                 if len(replies) == len(batch.calls):
                     break
                 with fixed_time(self._clock + 1):
-                    replies.append(self._execute_call(batch, len(replies)))
+                    execute = partial(self._execute_call, batch, len(replies))
+                    replies.append(supervisor(len(replies), execute) if supervisor else execute())
                 self._clock += 1
             with fixed_time(self._clock + 1):
                 if has_expired(self.engine):
