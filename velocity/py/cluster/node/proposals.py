@@ -19,7 +19,7 @@ from velocity._core.waiting import PendingRequest, steady_clock, take_calls
 from velocity.py.api.methods import METHODS
 from velocity.py.cluster.node.replies import Replies
 from velocity.py.cluster.raft.consensus import Consensus
-from velocity.py.cluster.raft.entries import CallBatch
+from velocity.py.cluster.raft.entries import KEY_SIZE, CallBatch
 from velocity.py.cluster.raft.versions import CODECS
 from velocity.py.cluster.state.operations import Pause
 from velocity.py.cluster.state.replica import Failure, Replica, Reply
@@ -49,9 +49,11 @@ class _Proposal:
 
     def __init__(self, calls: list[PendingRequest]) -> None:
         self.calls = calls
+        self.live: set[PendingRequest] = set()  # those that it had when it was last sent
         self.epoch: _Epoch = None, 0, 0  # when it was last sent
         self.retry_at = 0.0  # when to send it again in the same epoch
         self.backoff = RETRY_INTERVAL  # doubles with each retry, to spare a slow leader
+        self.key = b""  # identifies a large entry, which is sent again only if it is lost
 
     def mark_sent(self, epoch: _Epoch, now: float, deadline: float, is_appended: bool) -> None:
         self.backoff = 2 * self.backoff if epoch == self.epoch else RETRY_INTERVAL
@@ -163,7 +165,8 @@ class ProposalQueue:
                 self.fail(self._in_flight.pop(number).calls)
                 continue
             if all(call.answered for call in proposal.calls):
-                del self._in_flight[number]
+                if self._in_flight.pop(number).key:
+                    consensus.fragments.withdraw(proposal.key)
                 continue
             if (
                 epoch != proposal.epoch or now >= proposal.retry_at
@@ -184,12 +187,20 @@ class ProposalQueue:
             self.fail([call for call in proposal.calls if call not in live and not call.answered])
         if not live:
             return
+        if proposal.key:
+            if live != proposal.live:
+                consensus.fragments.withdraw(proposal.key)
+            if consensus.fragments.may_commit(proposal.key):
+                return
         payloads = [call.payload if call in live else EXPIRE for call in proposal.calls]
         floor, deadline = min(self._in_flight), min(call.deadline for call in live)
         batch = CallBatch(
             self.session, number, floor, time.time_ns(), payloads, version, fences=self._fences
         )
-        if consensus.propose(CODECS[version].pack_batch(batch), deadline):
+        data = CODECS[version].pack_batch(batch)
+        if consensus.propose(data, deadline):
+            if len(data) > consensus.timing.fragment_size:
+                proposal.key, proposal.live = data[:KEY_SIZE], live
             proposal.mark_sent(epoch, now, deadline, consensus.is_leader)
 
     def _make_batch(self) -> None:

@@ -18,6 +18,7 @@ from functools import partial
 from velocity.py.cluster.raft.applier import Applier, Compaction
 from velocity.py.cluster.raft.checksums import Checksums
 from velocity.py.cluster.raft.divergence import FORKED, Divergence
+from velocity.py.cluster.raft.fragments import Fragments
 from velocity.py.cluster.raft.install_snapshot import SnapshotTransfer
 from velocity.py.cluster.raft.lag import LagEstimator
 from velocity.py.cluster.raft.log import DATA, RaftLog
@@ -84,6 +85,7 @@ class Consensus(SyncObjAdapter):
         self.divergence = divergence(self)
         self.checksums = Checksums(self)
         self.compaction = Compaction(self)
+        self.fragments = Fragments(self)
         self.lag = LagEstimator(self)
         self.ack_wait = AckWait(self)
 
@@ -142,7 +144,7 @@ class Consensus(SyncObjAdapter):
         elif (leader := self.leader) is not None:
             if deadline < math.inf:
                 request["until"] = self.lag.leader_time(deadline)
-            self.send(leader, request)
+            self.fragments.send(leader, request, len(request.get("data", b"")))
 
     def _is_late(self, request: Message) -> bool:
         term, time = request["until"]  # in another term, it is a time on another clock
@@ -161,6 +163,8 @@ class Consensus(SyncObjAdapter):
         self.election.forced = False
         if self.compaction.target:
             self.compaction.advance()
+        if self.fragments.links:
+            self.fragments.tick()
         self.checksums.tick()
         self.membership.tick()
         self.read_index.retry()
@@ -233,7 +237,12 @@ class Consensus(SyncObjAdapter):
         """Amend a message from pysyncobj, and send or hold it."""
         kind = message["type"]
         if kind == Kind.APPEND_ENTRIES:
-            if "serialized" in message or peer in self.busy_peers:
+            if peer in self.fragments.links and (unsent := self.fragments.unsent(peer, kind)):
+                # Later entries wait, and heartbeats refer to what precedes the unsent ones.
+                self.set_next_index(peer, self.log.last_index + 1)
+                after = unsent["prevLogIdx"], unsent["prevLogTerm"]
+                message = append_entries(self.term, self.commit_index, *after)
+            elif "serialized" in message or peer in self.busy_peers:
                 # This ends pysyncobj's send loop. The peer's next response resets next index.
                 self.set_next_index(peer, self.log.last_index + 1)
                 if peer not in self.busy_peers and self.snapshots.send_chunk(peer):
@@ -246,6 +255,13 @@ class Consensus(SyncObjAdapter):
             latest = self.checksums.latest
             if latest and not self.divergence.state and self.has_committed_in_term():
                 message["checksum"] = latest
+            size = 0
+            for entry in message["entries"]:
+                size += len(entry[0])
+            if size > self.timing.fragment_size:
+                resume = partial(self._resume_entries, peer, message["entries"][-1][1] + 1)
+                self.fragments.send(peer, message, size, resume)
+                return
         elif kind == Kind.APPEND_RESPONSE:
             message["term"], message["echo"] = self.term, self.echo
             self._add_follower_state(message)
@@ -258,6 +274,12 @@ class Consensus(SyncObjAdapter):
             self.send(peer, message)
         else:  # it refers to a term, vote or entries that are not persisted yet
             self.held_replies.append((self.term, peer, message))
+
+    def _resume_entries(self, peer: str, index: int) -> None:
+        """Send the entries that have waited for a large message, in the next tick."""
+        if self.is_leader and (self.next_index(peer) or 0) > index:
+            self.set_next_index(peer, index)
+            self.announced = -1, -1
 
     def _heartbeat_for(self, peer: str) -> Message:
         term, index = self.log.last_position
@@ -349,6 +371,8 @@ class Consensus(SyncObjAdapter):
             m["reset"] = m["echo"][0] > self.backoff_sequence.get(peer, 0)
             if m["reset"]:
                 self.backoff_sequence[peer] = self.sequence
+                if unsent := self.fragments.unsent(peer, Kind.APPEND_ENTRIES):
+                    self.fragments.cancel(peer, unsent)  # it would be rejected too
         self.deliver(peer, m)
         lowest = max(self.match_index(peer) + 1, before if m["success"] else 0)
         self.set_next_index(peer, max(self.next_index(peer) or 0, lowest))
@@ -411,6 +435,8 @@ class Consensus(SyncObjAdapter):
         Kind.TIMEOUT_NOW: lambda self, peer, m: self.election.on_timeout_now(peer, m),
         Kind.SNAPSHOT_CHUNK: lambda self, peer, m: self.snapshots.on_chunk(peer, m),
         Kind.SNAPSHOT_ACK: lambda self, peer, m: self.snapshots.on_chunk_ack(peer, m),
+        Kind.FRAGMENT: lambda self, peer, m: self.fragments.on_fragment(peer, m),
+        Kind.FRAGMENT_ACK: lambda self, peer, m: self.fragments.on_ack(peer, m),
         Kind.READ_INDEX: lambda self, peer, m: self.read_index.on_read(peer, m),
         Kind.READ_GRANTED: lambda self, peer, m: self.read_index.on_read_granted(peer, m),
         Kind.AWAIT_ACKS: lambda self, peer, m: self.ack_wait.on_request(peer, m),

@@ -19,6 +19,7 @@ from velocity._core.errors import CorruptionError
 
 NEWEST_VERSION = 3
 NO_DEADLINE = (1 << 63) - 1
+KEY_SIZE = 16  # the first bytes, which are the same in all copies of a batch
 
 _HEAD = struct.Struct("<QQQq")
 _TIME = struct.Struct("<q")  # the last field of the head

@@ -101,14 +101,18 @@ class SnapshotTransfer:
         return transfer
 
     def send_chunk(self, peer: str) -> bool:
-        """Send the next chunk. Returns False if there is none yet."""
+        """Send the next chunk. Returns False if there is none yet, or it is on its way."""
         c = self.c
         transfer = None if c.divergence.stopped else self._transfer_to(peer)
         if transfer is None:
             return False
+        part = min(transfer.acked, len(transfer.chunks) - 1)
+        pending = c.fragments.unacknowledged(peer, Kind.SNAPSHOT_CHUNK)
+        if any(each["number"] != transfer.number or each["part"] >= part for each in pending):
+            return False
         c.sequence += 1
-        part, transfer.sent_at = min(transfer.acked, len(transfer.chunks) - 1), c.clock()
-        c.send(
+        data, transfer.sent_at = transfer.chunks[part], c.clock()
+        c.fragments.send(
             peer,
             {
                 "type": Kind.SNAPSHOT_CHUNK,
@@ -117,10 +121,11 @@ class SnapshotTransfer:
                 "number": transfer.number,
                 "part": part,
                 "parts": len(transfer.chunks),
-                "data": transfer.chunks[part],
+                "data": data,
                 "at": transfer.at,
                 "rebuild": peer in self._rebuilding,
             },
+            len(data) if isinstance(data, bytes) else 0,
         )
         return True
 

@@ -54,7 +54,10 @@ class Message(_Extensions, total=False):
     poll: int  # the round of a pre-vote
     last: tuple[int, int]  # term and index
     data: bytes
-    number: int  # of a snapshot or a read
+    number: int  # of a snapshot, a read or a fragmented message
+    sequence: int
+    offset: int
+    size: int
     part: int
     parts: int
     at: tuple[int, int]  # index and term
@@ -102,6 +105,8 @@ class Kind:
     PROPOSE = _kind("propose", "data")  # forwards a proposal to the leader
     SNAPSHOT_CHUNK = _kind("piece", "term number part parts data at echo")
     SNAPSHOT_ACK = _kind("more", "term number part")
+    FRAGMENT = _kind("fragment", "number sequence offset size data")
+    FRAGMENT_ACK = _kind("fragment_ack", "number sequence offset reset at")
     READ_INDEX = _kind("read", "number mode")
     AWAIT_ACKS = _kind("copies", "number index count")
     READ_GRANTED = _kind("granted", "number index")  # answers READ_INDEX and AWAIT_ACKS

@@ -20,6 +20,7 @@ class Timing:
     failure_timeout = 5.0  # a voter that is silent this long is replaced by a learner
     report_interval = 0.5  # between two reports of a node's checksums
     dispute_timeout = 4.0  # how long a follower that differs from the leader waits for a majority
+    fragment_size = 32 << 10  # bytes of data that a link carries well within the election timeout
     # For nodes with different election timeouts: the longest one on which a lease may be based, and
     # the one that is assumed for a leader that has not announced its own.
     lease_timeout_max = math.inf
