@@ -1,4 +1,4 @@
-"""Links between nodes that can be cut in each direction separately.
+"""Links between nodes that can be slow, or cut in each direction separately.
 
 Each node runs in its own directory and addresses the others by relative paths. It therefore
 connects to a proxy socket, which forwards the data to the other node or holds it back.
@@ -22,6 +22,8 @@ class Links:
     def __init__(self, directory):
         self.directory = directory
         self._open = {}  # by (sender, receiver): an event that is set while data passes
+        self.rate = None  # bytes per second of each connection
+        self.relayed = 0  # bytes
         self._listeners = []
         self._loop = asyncio.new_event_loop()
         self._thread = threading.Thread(target=self._loop.run_forever)
@@ -86,6 +88,9 @@ class Links:
             with contextlib.suppress(OSError):
                 while data := await self._loop.sock_recv(source, BUFFER_SIZE):
                     await passes.wait()
+                    if self.rate:
+                        await asyncio.sleep(len(data) / self.rate)
+                    self.relayed += len(data)
                     await self._loop.sock_sendall(sink, data)
             with contextlib.suppress(OSError):
                 sink.shutdown(socket.SHUT_RDWR)  # ends the other direction, too
