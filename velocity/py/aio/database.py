@@ -18,8 +18,8 @@ from types import TracebackType
 from typing import TYPE_CHECKING, Any, ParamSpec, Protocol, TypeVar, cast, overload
 
 from velocity._core.document import Document
-from velocity._core.engine import close_block
-from velocity._core.errors import ConflictError, VelocityError
+from velocity._core.engine import WouldBlock, close_block
+from velocity._core.errors import ConflictError, DatabaseClosedError, VelocityError
 from velocity.py.aio.cluster import AsyncCluster
 from velocity.py.aio.inline import InlineRunner
 from velocity.py.aio.loop_pool import LoopPools
@@ -46,7 +46,7 @@ from velocity.py.api.connect import connect as sync_connect
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.from_url import from_url as sync_from_url
 from velocity.py.api.memoize import memoize as _memoize
-from velocity.py.api.methods import METHODS, Timeout
+from velocity.py.api.methods import Timeout
 from velocity.py.api.open import open as sync_open
 from velocity.py.api.queue.defaults import Body
 from velocity.py.api.retries import Retries
@@ -62,12 +62,12 @@ from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.records.enums import Consistency
 from velocity.py.records.results import VerifyReport
 from velocity.py.rpc.backend import RpcCollection
-from velocity.py.rpc.requests import BY_ONE_ID, WRITES, request_for
 from velocity.py.runtime.runner import Runner
 from velocity.py.schema.definition import Schema
 
 if TYPE_CHECKING:
-    from velocity.py.cluster.replicated import LogWrites
+    from velocity.py.aio.replicated import ReplicatedRunner
+    from velocity.py.cluster.replicated import ReplicatedCollection
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -215,6 +215,25 @@ class AsyncCollection(AsyncCollectionBase[Collection]):
     """Store one document for each row of a table. See `Collection.put_arrow`."""
 
 
+class AsyncReplicatedCollection(AsyncCollection):
+    """On a leader with a lease, the general wrapper would be most of the cost of `get`."""
+
+    __slots__ = ()
+    _runner: ReplicatedRunner
+
+    async def get(self, id: str, default: Any = None, *, consistency: Level = None) -> Any:
+        runner = self._runner
+        if consistency is not None or runner.barriers:
+            return await super().get(id, default, consistency=consistency)
+        if runner.calls_left > 1 and runner.local is not None and runner.node.can_read_locally():
+            runner.calls_left -= 1
+            try:
+                return runner.local.get(id, default)
+            except (WouldBlock, DatabaseClosedError):
+                pass
+        return await runner.read("get", (id, default), {})
+
+
 class AsyncTransaction(AsyncWrapper[Transaction]):
     """The asyncio version of `Transaction`, for use in an `async with` block.
 
@@ -298,24 +317,6 @@ class AsyncTransaction(AsyncWrapper[Transaction]):
     _done = reads(Transaction.done)
 
 
-class ReplicatedRunner(Runner):
-    """The runner of a node's replicated collection. Writes by id need no thread, so that any number
-    of tasks can have one in flight and share entries of the Raft log.
-    """
-
-    def __init__(self, runner: Runner, documents: LogWrites) -> None:
-        super().__init__(runner)
-        self._documents = documents
-
-    def send(
-        self, of: Any, name: str, args: tuple[Any, ...], kwargs: dict[str, Any]
-    ) -> Awaitable[Any] | None:
-        if name not in WRITES or name not in BY_ONE_ID:
-            return None
-        _, _, _, fast, _ = request_for(of, METHODS[name], args, kwargs)
-        return None if fast is None else self._documents.request_in_task(self, *fast)
-
-
 def _database_runner(db: VelocityDB, runner: Runner, loops: LoopPools) -> Runner:
     """Return the runner for a database, given the one that has opened it."""
     if isinstance(db._backend, RemoteBackend) and db._tracer is None:
@@ -335,16 +336,19 @@ def _queue_runner(db: VelocityDB, runner: Runner) -> Runner:
     return own
 
 
-def _collection_runner(collection: Collection, runner: Runner, loops: LoopPools) -> Runner:
-    """Return the runner for a collection, given that of its database."""
+def _wrapped(collection: Collection, runner: Runner, loops: LoopPools) -> AsyncCollection:
+    """Wrap a collection, given the runner of its database."""
     if isinstance(collection, RemoteCollection):
-        return RemoteCollectionRunner(runner, loops, collection)
-    if isinstance(collection, RpcCollection):
-        return ReplicatedRunner(runner, cast("LogWrites", collection._documents))
+        runner = RemoteCollectionRunner(runner, loops, collection)
+    elif isinstance(collection, RpcCollection):
+        from velocity.py.aio.replicated import ReplicatedRunner  # requires the `cluster` extra
+
+        runner = ReplicatedRunner(runner, cast("ReplicatedCollection", collection))
+        return AsyncReplicatedCollection(collection, runner)
     # A follower of an owner in this process first applies that owner's writes, which may wait.
-    if isinstance(collection, EmbeddedCollection) and not collection._engine.has_local_owner:
-        return InlineRunner(runner, collection)
-    return runner
+    elif isinstance(collection, EmbeddedCollection) and not collection._engine.has_local_owner:
+        runner = InlineRunner(runner, collection)
+    return AsyncCollection(collection, runner)
 
 
 def _with_level(find: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
@@ -434,8 +438,7 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
                 return known
         except KeyError:
             pass
-        runner = _collection_runner(collection, self._runner, self._loops)
-        made = AsyncCollection(collection, runner)
+        made = _wrapped(collection, self._runner, self._loops)
         self._sync._entries.of(collection).wrappers[self._loops] = made
         return made
 

@@ -91,16 +91,21 @@ for _method in METHODS.values():
         setattr(InlineEventualCollection, _method.name, _decline)
 
 
+def inline_handle(collection: EmbeddedCollection) -> Any:
+    is_eventual = type(collection)._intercepts is True
+    kind = InlineEventualCollection if is_eventual else InlineCollection
+    backend = _InlineBackend(collection._backend)
+    handle: Any = collection._inline_handle(kind, backend.default)
+    handle._backend = backend
+    return handle
+
+
 class InlineRunner(Runner):
     """The runner of an embedded collection."""
 
     def __init__(self, runner: Runner, collection: EmbeddedCollection) -> None:
         super().__init__(runner)
-        is_eventual = type(collection)._intercepts is True
-        kind = InlineEventualCollection if is_eventual else InlineCollection
-        backend = _InlineBackend(collection._backend)
-        self.inline = collection._inline_handle(kind, backend.default)
-        self.inline._backend = backend
+        self.inline = inline_handle(collection)
         self._collection = collection
         self._has_own_name = type(collection)._stale is EmbeddedCollection._stale  # not on a node
 

@@ -14,6 +14,7 @@ from velocity._core.errors import (
     NotFoundError,
 )
 from velocity._core.limits import remaining
+from velocity._core.usage import forwarder
 from velocity._core.waiting import PendingRequest, TaskWait, steady_clock
 from velocity.py.api.backend import Admin, Capabilities
 from velocity.py.api.collection import Collection, Level
@@ -84,7 +85,7 @@ class LogWrites:
         call = PendingRequest(
             message, loop, TaskWait(loop), steady_clock() + backend.config.timeout
         )
-        backend.node.write_soon(call)
+        backend.node.submit_soon(backend.node.writes, call)
         await call.request
         backend.writes.count += 1
         if type(call.reply) is Failure:
@@ -111,6 +112,16 @@ class ReplicatedCollection(RpcCollection):
                 pass
         found = self._backend.call("get", self, id, consistency=consistency)
         return default if found is None else found
+
+    @functools.wraps(Collection.find_one)
+    @forwarder
+    def find_one(self, *args: Any, **kwargs: Any) -> Document | None:
+        if "consistency" not in kwargs and self._node.can_read_locally():
+            try:
+                return self._in_replica().find_one(*args, **kwargs)
+            except DatabaseClosedError:  # a snapshot is replacing that replica
+                pass
+        return super().find_one(*args, **kwargs)
 
     def __getitem__(self, id: str) -> Document:
         local = self._local

@@ -80,7 +80,7 @@ class Node(Driver):
         self._helper_wakeup, self._stopping = Wait(), threading.Event()
         self.writes = ProposalQueue(self._driver_wakeup.end, self._error_for, self._recall)
         self.reads = ReadQueue(self._helper_wakeup.end, self._error_for)
-        self._task_writes: dict[Any, list[PendingRequest]] = {}  # by event loop
+        self._task_calls: dict[Any, list[PendingRequest]] = {}  # by queue and event loop
         self.failure: str | None = None  # the reason, if the stop was not requested
         self.on_failure: Callable[[], object] = no_op  # called after such a stop
         self._members_changed = threading.Condition()
@@ -364,20 +364,21 @@ class Node(Driver):
             current.scope.synced = self  # the entry follows all that were committed before
         return reply
 
-    def write_soon(self, call: PendingRequest) -> None:
-        """Submit a task's write in the next iteration of its event loop.
+    def submit_soon(self, queue: ProposalQueue | ReadQueue, call: PendingRequest) -> None:
+        """Submit a task's call in the next iteration of its event loop.
 
-        The writes of all tasks that run in the current iteration then share one entry.
+        All tasks that run in the current iteration then share one entry or one read barrier.
         """
-        calls = self._task_writes.get(call.origin)
+        calls = self._task_calls.get((queue, call.origin))
         if calls is None:
-            calls = self._task_writes[call.origin] = []
-            call.origin.call_soon(self._write_all, call.origin)
+            calls = self._task_calls[queue, call.origin] = []
+            call.origin.call_soon(self._submit_all, queue, call.origin)
         calls.append(call)
 
-    def _write_all(self, loop: Any) -> None:
-        self.submit(self.writes, *self._task_writes.pop(loop))
-        self.writes.wake_if_due()
+    def _submit_all(self, queue: ProposalQueue | ReadQueue, loop: Any) -> None:
+        self.submit(queue, *self._task_calls.pop((queue, loop)))
+        if self.reads.waiting or self.writes.is_due():
+            self._driver_wakeup.end()
 
     def submit(self, queue: ProposalQueue | ReadQueue, *calls: PendingRequest) -> None:
         """Queue writes or reads.
