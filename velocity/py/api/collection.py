@@ -703,7 +703,7 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
         arguments = self._scan_arguments(
             prefix, start, end, reverse, limit, consistency=consistency
         )
-        return self._backend.scan(self, *arguments)
+        return self._scan_at(consistency, *arguments)
 
     @intercepted
     def find(
@@ -1388,6 +1388,10 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
         most = checked_count("limit", limit)
         self._check_level(consistency, False)
         return *id_range(prefix, start, end), bool(reverse), most
+
+    def _scan_at(self, consistency: Level, *arguments: Any) -> Iterator[Document]:
+        """Return a scan at this level. `arguments` is the result of `_scan_arguments`."""
+        return self._backend.scan(self, *arguments)
 
     def _batches(self, query: Mapping[str, Any], size: Any, consistency: Level) -> Batches:
         """Return the source of a cursor. `query` is as for LocalBatches."""

@@ -48,6 +48,7 @@ from velocity.py.wire.features import (
     BATCHES,
     FIRST_MATCH,
     LIMITS,
+    PAGE_LEVELS,
     QUEUE_RULES,
     REVALIDATION,
     REVISIONS,
@@ -116,6 +117,8 @@ class RemoteBackend(RpcBackend):
             payload = partial(
                 _with_timeout, partial(self.message, method, collection, args), kwargs
             )
+        elif method.name == "scan_page" and kwargs:
+            payload = partial(_with_level, partial(self.message, method, collection, args), kwargs)
         elif method.name == "commit":
             payload = _with_operations(args[0], partial(self._commit_message, args))
         else:
@@ -210,6 +213,13 @@ def _with_timeout(
             "the server does not support the timeout argument. Upgrade the server, or omit it"
         )
     return encode({**kwargs, "timeout": remaining()})
+
+
+def _with_level(
+    encode: Callable[[Mapping[str, Any]], bytes], kwargs: Mapping[str, Any], features: Features
+) -> bytes:
+    """Encode the request for a page. An earlier release reads it at the collection's level."""
+    return encode(kwargs if PAGE_LEVELS in features else {})
 
 
 class _NoRevalidationError(Exception):

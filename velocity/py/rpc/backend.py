@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import threading
 from abc import abstractmethod
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Protocol, cast
 
 from velocity._core.document import Document
@@ -45,16 +45,22 @@ class SharedWriteCount:
 class RemoteScan(PagedScan):
     """A scan that fetches its pages. Each is valid until the caller's next write."""
 
-    def __init__(self, backend: RpcBackend, collection: Collection, *arguments: Any) -> None:
+    def __init__(
+        self,
+        backend: RpcBackend,
+        collection: Collection,
+        *arguments: Any,
+        consistency: Level = None,
+    ) -> None:
         super().__init__(*arguments)
         self._backend, self._collection = backend, collection
+        self._level = {} if consistency is None else {"consistency": consistency}
         self._writes = -1  # the write count when the page was fetched
 
     def _fetch(self, size: int) -> tuple[list[Any], bool]:
         self._writes = self._backend.writes.count
-        page, more = self._backend.call(
-            "scan_page", self._collection, self._low, self._high, self._reverse, size, self._ids
-        )
+        arguments = self._low, self._high, self._reverse, size, self._ids
+        page, more = self._backend.call("scan_page", self._collection, *arguments, **self._level)
         return list(page), more  # the page is a list of ids, or a QueryResult
 
     def _is_current(self) -> bool:
@@ -306,6 +312,9 @@ class RpcCollection(CollectionHandle):
 
     def _batches(self, query: Mapping[str, Any], size: Any, consistency: Level) -> Batches:
         return RemoteBatches(self._backend.conversation(), self, query, size, consistency)
+
+    def _scan_at(self, consistency: Level, *arguments: Any) -> Iterator[Document]:
+        return RemoteScan(self._backend, self, *arguments, False, consistency=consistency)
 
     def _scan_arguments(self, *args: Any, **kwargs: Any) -> Any:
         return self._backend.call("scan", self, *args, **kwargs)  # which checks the collection

@@ -12,7 +12,7 @@ from typing import Any
 
 from velocity._core.document import Document
 from velocity._core.engine import QueryResult, after_fork
-from velocity._core.errors import UnavailableError
+from velocity._core.errors import DatabaseClosedError, UnavailableError
 from velocity._core.waiting import Wait
 from velocity.py.api.collection import Collection
 from velocity.py.api.cursor import LocalBatches
@@ -56,10 +56,12 @@ class ServedCursor:
             results, more = self._batches.fetch()
             if more:
                 self._keep(number + 1)
-        except BaseException:
-            was_closed = self._closed
+        except BaseException as error:
+            # A node closes its replica when it installs a snapshot.
+            is_replaced = isinstance(error, DatabaseClosedError) and not collection._backend.closed
+            is_lost = self._closed or is_replaced
             self.close()
-            if was_closed:
+            if is_lost:
                 raise lost_cursor() from None
             raise
         if not more:

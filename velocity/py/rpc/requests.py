@@ -90,6 +90,16 @@ def pop(collection: Collection, /, id: Any, default: Any = REQUIRED) -> _Rewritt
     return "pop", (id, None), {}, decode
 
 
+class _CountAt:
+    """Counts the `total` of a result at the consistency level of its query."""
+
+    def __init__(self, collection: Collection, consistency: Any) -> None:
+        self._collection, self._consistency = collection, consistency
+
+    def count(self, filter: Any) -> int:
+        return self._collection.count(filter, consistency=self._consistency)
+
+
 def find(
     collection: Collection,
     /,
@@ -105,7 +115,8 @@ def find(
         if not found.has_more:
             return found
         # `total` is counted on first use, by another call.
-        return stale(found.staleness, QueryResult(found.documents, True, None, collection, filter))
+        counter: Any = collection if consistency is None else _CountAt(collection, consistency)
+        return stale(found.staleness, QueryResult(found.documents, True, None, counter, filter))
 
     options = {} if consistency is None else {"consistency": consistency}
     return "find", (filter, sort, limit, offset, fields), options, decode

@@ -158,8 +158,10 @@ def _scan_page(
     reverse: bool,
     limit: int,
     ids: bool,
+    consistency: Any = None,
 ) -> tuple[Any, bool]:
     """Return the next documents or ids of a scan, and whether there may be more."""
+    collection._check_level(consistency, False)
     left = PAGE_BYTES
 
     def fits(item: Any) -> bool:

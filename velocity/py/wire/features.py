@@ -17,6 +17,7 @@ EDITS = "edits"  # an APPLY may contain edit programs
 FIRST_MATCH = "first_match"  # the call `_first_match`
 LIMITS = "limits"  # the argument `timeout`, and the settings for the limits of queries
 MAILBOX_CALLS = "mailbox_calls"  # a mailbox accepts the CALL of a query
+PAGE_LEVELS = "page_levels"  # the argument `consistency` of `_page`
 QUEUE_EVENTS = "queue_events"  # the calls `_queue_take`, `_queue_apply` and `_queue_enable`
 QUEUE_RULES = "queue_rules"  # the rules of queues, and the operation "done" in a commit
 RENAMES = "renames"  # a READ or an APPLY may have the tag of the collection's name
@@ -34,6 +35,7 @@ OFFERED: tuple[str, ...] = (
     EDITS,
     FIRST_MATCH,
     LIMITS,
+    PAGE_LEVELS,
     QUEUE_EVENTS,
     RENAMES,
     REVALIDATION,
