@@ -29,6 +29,7 @@ class VelocityError(Exception):
         remedy: A sentence that describes what to do, or `None`.
         suggestions: Valid names that resemble a misspelt one, as a tuple.
         position: The index of the failed operation of a batch or item of a bulk write, or `None`.
+        ticket: A string with which `Cluster.settle` makes the outcome of a write final, or `None`.
     """
 
     code: str = "error"
@@ -38,6 +39,7 @@ class VelocityError(Exception):
     suggestions: tuple[str, ...] = ()
     position: int | None = None
     position_noun: str = "operation"
+    ticket: str | None = None
 
     def __init__(self, *args: Any, **attributes: Any) -> None:
         super().__init__(*args)
@@ -174,6 +176,7 @@ class UnavailableError(VelocityError):
     """
 
     code = "unavailable"
+    _is_early = False  # a node without a leader did not wait for the timeout
 
     def __init__(self, message: str, outcome: str = "unknown", **attributes: Any) -> None:
         super().__init__(message, **attributes)

@@ -64,7 +64,7 @@ class RequestFailed(Exception):
         if isinstance(self.cause, VelocityError):
             return self.cause
         problem = f"{self.connection.text}: no reply from the server ({self.cause})"
-        return unavailable(problem, "unknown")
+        return unavailable(problem, "unknown", ticket=self.connection.server_info.ticket)
 
 
 class Connection(FramedSocket):

@@ -16,7 +16,7 @@ from velocity._core.engine import detect_fork
 from velocity._core.errors import DatabaseClosedError, UnavailableError, database_closed
 from velocity._core.interrupts import reraise_interrupt
 from velocity._core.limits import check as check_limits
-from velocity._core.limits import is_cancelled, is_limited, on_cancel
+from velocity._core.limits import is_cancelled, is_limited, on_cancel, remaining
 from velocity.py.client.attempts import Attempt, Failures, attempt_all
 from velocity.py.client.connection import (
     BROKEN,
@@ -102,6 +102,7 @@ class Pool:
         self.last_failover = "", float("-inf")  # the address that it chose, and when
         self.failover_lock = released_on_fork(threading.Lock())  # held to look for a node
         self.closed = False
+        self._has_nodes = False  # whether the servers are the nodes of a cluster
         self._name = os.urandom(16)
         self._idle: list[Connection] = []
         self._lock = native_lock()  # held while closing
@@ -246,6 +247,8 @@ class Pool:
     def _connect(self, end: float, only: Address | None = None) -> Connection:
         """Connect to the first address that responds. Failed addresses move to the end."""
         failures, is_new = Failures(self._tls is not None), self._cluster.known is None
+        if self._has_nodes and (seconds := remaining()) is not None:
+            end = min(end, time.monotonic() + seconds + SILENCE)  # a busy node must pass a probe
         while True:
             addresses = [only] if only else self.addresses
             attempt = self._attempt_all if is_new and len(addresses) > 1 else self._attempt_each
@@ -306,12 +309,14 @@ class Pool:
             connected = self._tls.wrap_socket(connected, server_hostname=address.host)
         connection = Connection(connected, address.text, partial(self._probe, address))
         try:
+            greeting = hello(self._name, self.timeout, self._token, len(self.addresses) > 1)
             try:
-                connection.send(0, HELLO, hello(self._name, self.timeout, self._token))
+                connection.send(0, HELLO, greeting)
             except ConnectionError as error:  # the server may have sent its reason before closing
                 reraise_interrupt(error)
             _, kind, payload = connection.receive()
             server_info = server_info_of(read_welcome(kind, payload))
+            self._has_nodes = server_info.is_node
             connection.establish(server_info, silence_for(self.timeout))
         except BaseException:
             connection.close()
@@ -329,8 +334,13 @@ class Pool:
 
 def _request_cancellable(connection: Connection, kind: int, payload: bytes) -> Message:
     """Like Connection.request. Cancelling the call disconnects, which stops it on the server."""
+    seconds = remaining() if connection.server_info.is_node else None
+    if seconds is not None:  # a node replies by then, so probe it if it has not
+        connection.socket.settimeout(min(connection.silence, seconds + SILENCE_SHORT))
     with on_cancel(connection.shut_down):
         reply = connection.request(kind, payload)
+    if seconds is not None:
+        connection.socket.settimeout(connection.silence)
     if is_cancelled():  # `shut_down` may still run, so no other call may get the connection
         connection.close()
         check_limits()

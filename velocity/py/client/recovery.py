@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+import math
 import time
 from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING
 
-from velocity._core.errors import VelocityError
+from velocity._core.errors import UnavailableError, VelocityError, database_closed
 from velocity._core.interrupts import reraise_interrupt
+from velocity._core.limits import is_cancelled, remaining
 from velocity.py.api.methods import METHODS
 from velocity.py.client.connection import BROKEN, SILENCE_MAX, Connection, RequestFailed
 from velocity.py.client.identity import ForeignServerError
@@ -21,6 +23,8 @@ from velocity.py.wire.values import encoded
 if TYPE_CHECKING:
     from velocity.py.client.pool import Pool
 
+ATTEMPT_MIN = 0.001  # seconds
+ROUND_PAUSE = 0.1  # seconds until the nodes that had no leader are tried again
 _NEEDS_MAJORITY = encoded({"method": METHODS["list_collections"].wire})
 
 
@@ -31,6 +35,7 @@ class Recovery(RetryPolicy):
         super().__init__(reads, pool.timeout, len(pool.addresses), start)
         self._pool = pool
         self._failed: set[str] = set()  # the nodes that could not serve this call
+        self._awaits_leader = False  # another node has failed only for lack of one
 
     def recover(self, failed: RequestFailed) -> Recovery:
         """Return once the request may be resent, or raise the call's error."""
@@ -63,14 +68,28 @@ class Recovery(RetryPolicy):
         self.recover(RequestFailed(connection, Failure.NOT_EXECUTED))
 
     def _fail_over(self, failed: RequestFailed) -> None:
-        self._failed.add(failed.connection.text)
-        if self._pool.failover_lock.acquire(timeout=min(max(self._remaining(), 0), SILENCE_MAX)):
+        if _is_early(failed):
+            self._awaits_leader = True
+        else:
+            self._failed.add(failed.connection.text)
+        lock = self._pool.failover_lock
+        if lock.acquire(timeout=min(max(self._remaining(), 0), SILENCE_MAX)):
             try:
-                if self._find_node():
+                if self._await_node():
                     return
             finally:
-                self._pool.failover_lock.release()
+                lock.release()
         raise failed.error() from None
+
+    def _await_node(self) -> bool:
+        """Repeat `_find_node` until the timeout if a node has left the waiting to this client."""
+        while not self._find_node():
+            if not self._awaits_leader or self._remaining() <= ROUND_PAUSE or is_cancelled():
+                return False
+            time.sleep(ROUND_PAUSE)
+            if self._pool.closed:
+                raise database_closed()
+        return True
 
     def _find_node(self) -> bool:
         """Make the pool use another node that serves. Return False if none is found in time."""
@@ -90,16 +109,22 @@ class Recovery(RetryPolicy):
     def _connect(self, address: Address, timeout: float) -> Connection | None:
         """Connect within `timeout`. Return None unless the node reaches a majority in time."""
         try:
-            connection = self._pool.open_checked(address, max(timeout, 0.001))
+            connection = self._pool.open_checked(address, max(timeout, ATTEMPT_MIN))
             reply = connection.request_within(self._remaining(), CALL, _NEEDS_MAJORITY)
             self._pool.check_outage(connection, reply)
             return connection
         except RequestFailed as failed:
             failed.connection.close()
+            self._awaits_leader |= _is_early(failed)
         except (*BROKEN, VelocityError, ForeignServerError) as error:
             reraise_interrupt(error)
         return None
 
     def _remaining(self) -> float:
         assert self.failover_end is not None
-        return self.failover_end - time.monotonic()
+        own = remaining() or math.inf  # of the call's timeout; 1 ns once that has passed
+        return min(self.failover_end - time.monotonic(), own - ATTEMPT_MIN)
+
+
+def _is_early(failed: RequestFailed) -> bool:
+    return isinstance(failed.cause, UnavailableError) and failed.cause._is_early

@@ -25,6 +25,7 @@ class ServerInfo(NamedTuple):
     final_notice: bool = False  # its stop notice follows the replies to all started requests
     mark: tuple[int, int] | None = None  # the slot and generation of this connection's request mark
     pipelines_writes: bool = False  # several APPLY requests may be in flight
+    ticket: str | None = None  # settles the writes that are lost with this connection to a node
 
 
 def server_info_of(welcome: Mapping[str, Any]) -> ServerInfo:
@@ -47,4 +48,5 @@ def server_info_of(welcome: Mapping[str, Any]) -> ServerInfo:
         final_notice=final_notice,
         mark=mark,
         pipelines_writes=is_concurrent and final_notice and mark is None,
+        ticket=welcome.get("ticket"),
     )

@@ -27,19 +27,24 @@ def is_stop_notice(message: Message) -> bool:
     return message.kind == ERROR and message.payload == STOP_NOTICE
 
 
-def hello(name: bytes, timeout: float = 0.0, token: str | None = None) -> bytes:
+def hello(
+    name: bytes, timeout: float = 0.0, token: str | None = None, fails_over: bool = False
+) -> bytes:
     """Return the payload of HELLO. `name` is 16 random bytes.
 
-    A timeout of 0 is not sent, because a node could complete no call within it.
+    A timeout of 0 is not sent, because a node could complete no call within it. A client that
+    `fails_over` has other addresses.
     """
     options: dict[str, Any] = {"timeout": float(timeout)} if 0 < timeout < math.inf else {}
     if token is not None:
         options["token"] = token
+    if fails_over:
+        options["fails_over"] = True
     return _HELLO.pack(MAGIC, PROTOCOL, PROTOCOL, name) + encoded(options)
 
 
 def check_hello(payload: bytes) -> dict[str, Any]:
-    """Return the client's options, which may include `token` and `timeout` (in seconds).
+    """Return the client's options, which may include `token`, `timeout` and `fails_over`.
 
     Raises FrameError if the client is invalid or incompatible.
     """
