@@ -112,6 +112,7 @@ if TYPE_CHECKING:
     from velocity.py.records.copying import CopyProgress, CopyReport
     from velocity.py.records.index_info import IndexInfo
     from velocity.py.records.operation import BatchOperation
+    from velocity.py.records.position import Position
     from velocity.py.records.query import Query
     from velocity.py.records.replica_check import ReplicaCheck
     from velocity.py.records.results import (
@@ -168,6 +169,7 @@ __all__ = [
     "MemoryLimitError",
     "NotFoundError",
     "PermissionDeniedError",
+    "Position",
     "Query",
     "QueryError",
     "QueryResult",
@@ -233,6 +235,7 @@ _MODULE_OF = {
     "Listener": "api.queue.listener",
     "Lock": "api.queue.lock",
     "Member": "config.cluster",
+    "Position": "records.position",
     "Query": "records.query",
     "Queue": "api.queue.queue",
     "RepairReport": "records.results",

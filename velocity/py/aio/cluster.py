@@ -21,6 +21,12 @@ class AsyncCluster(AsyncWrapper[Cluster]):
     """Return the id of the leader, or None. See `Cluster.leader`."""
     lags = never_inline(Cluster.lags)
     """Return each node's replication lag in seconds. See `Cluster.lags`."""
+    position = never_inline(Cluster.position)
+    """Return the position of the node's last entry. See `Cluster.position`."""
+    settings = never_inline(Cluster.settings)
+    """Return the cluster's settings. See `Cluster.settings`."""
+    configure = never_inline(Cluster.configure)
+    """Change the cluster's settings. See `Cluster.configure`."""
     add_node = never_inline(Cluster.add_node)
     """Add a node to the cluster. See `Cluster.add_node`."""
     remove_node = never_inline(Cluster.remove_node)

@@ -10,6 +10,7 @@ from typing import Any
 
 from velocity._core.errors import DatabaseClosedError, UnavailableError
 from velocity.py.config.cluster import Member
+from velocity.py.records.position import Position
 from velocity.py.records.replica_check import ReplicaCheck
 from velocity.py.records.results import known_fields
 
@@ -44,6 +45,30 @@ class Cluster:
         """
         lags: dict[str, float] = self._ask("lags")
         return lags
+
+    def position(self) -> Position:
+        """Return the position of the last entry that the queried node has. It needs no majority."""
+        return Position(**known_fields(Position, self._ask("position")))
+
+    def settings(self) -> dict[str, Any]:
+        """Return the cluster's `replication_factor`, `quorum_size` and `default_consistency`.
+
+        Raises:
+            UnavailableError: A majority of the nodes is not available.
+        """
+        return dict(self._ask("settings"))
+
+    def configure(self, **settings: Any) -> dict[str, Any]:
+        """Change settings of the whole cluster, and return all of them.
+
+        Args:
+            **settings: New values of `replication_factor`, `quorum_size` or `default_consistency`.
+
+        Raises:
+            ConfigError: A name or value is invalid, or a node runs release 0.2.0 or earlier.
+            UnavailableError: A majority of the nodes is not available.
+        """
+        return dict(self._ask("configure", settings))
 
     def add_node(self, node_id: str, address: str) -> None:
         """Add a node to the cluster. Then start it with `ClusterConfig(join=...)`.

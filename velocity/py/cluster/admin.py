@@ -9,21 +9,25 @@ from typing import Any
 from velocity._core.errors import ConfigError, NotFoundError, QueryError, UnavailableError
 from velocity._core.waiting import steady_clock
 from velocity.py.cluster import replicas
-from velocity.py.cluster.node.node import Node
+from velocity.py.cluster.node.lifecycle import ManagedNode
 from velocity.py.cluster.node.peers import SUSPECT_AFTER
 from velocity.py.cluster.node.transport import PeerRejectedError
+from velocity.py.cluster.raft.settings import Settings, changed, is_valid, settings_of
 from velocity.py.config.cluster import checked_name
 from velocity.py.rpc.deadline import bounded
 from velocity.py.wire.addresses import address_of
 
 
 class ClusterAdmin:
-    def __init__(self, node: Node, timeout: float) -> None:
+    def __init__(self, node: ManagedNode, timeout: float) -> None:
         self._node, self._timeout = node, timeout
         self._operations: dict[str, Callable[..., Any]] = {
             "members": self.members,
             "leader": lambda: node.leader,
             "lags": node.lags,
+            "position": lambda: asdict(node.log_position()),
+            "settings": self.settings,
+            "configure": self.configure,
             "add": self.add,
             "remove": self.remove,
             "leave": self.leave,
@@ -47,6 +51,32 @@ class ClusterAdmin:
         found = node.peers.describe(node.members, node.leader, node.transport.error_for)
         return [vars(member) for member in found]
 
+    def settings(self) -> Settings:
+        self._node.read_barrier(self._timeout)
+        return dict(settings_of(self._node.replica.members) or self._node.peers.info["settings"])
+
+    def configure(self, changes: dict[str, Any]) -> Settings:
+        """Change the cluster's settings, and return all of them once that is applied."""
+        node, deadline = self._node, steady_clock() + bounded(self._timeout)
+        wanted = changed(self.settings(), changes)
+        changes = {name: wanted[name] for name in changes}
+        if (changes.get("quorum_size") or 0) > len(node.members.all):
+            raise ConfigError(
+                f"quorum_size must be at most the number of members ({len(node.members.all)}), got "
+                f"{changes['quorum_size']}"
+            )
+        if not node.members.settings:
+            raise ConfigError(
+                "all nodes must run VelocityDB 0.3.0 or later to change the cluster's settings. "
+                "Finish the upgrade of the cluster, or start its missing nodes"
+            )
+        while not changes.items() <= (settings := node.replica.members.settings).items():
+            if steady_clock() > deadline:
+                raise node.unavailable("unknown")
+            node.request_change("configure", "", changes, deadline)
+            node.pause()
+        return dict(settings)
+
     def add(self, name: str, info: dict[str, Any]) -> dict[str, Any]:
         """Add a node as a learner, and return the addresses of all members.
 
@@ -60,6 +90,8 @@ class ClusterAdmin:
             except PeerRejectedError as rejection:
                 raise ConfigError(str(rejection)) from None
         checked_name(name)
+        if "settings" in info and not is_valid(info["settings"]):
+            raise ConfigError(f"cannot add node {name!r}: it reported invalid settings")
         self._node.read_barrier(self._timeout)
         members, directory = self._node.replica.members, info.get("directory")
         known = members.directory_of(name)

@@ -36,6 +36,7 @@ from velocity.py.cluster.node.links import IncomingLinks
 from velocity.py.cluster.node.sender import Sender
 from velocity.py.cluster.raft.log import REPLACE_NODE
 from velocity.py.cluster.raft.members import REPLICA_META, is_internal
+from velocity.py.cluster.raft.settings import in_effect, settings_in
 from velocity.py.cluster.replicated import ReplicatedBackend
 from velocity.py.cluster.state.collections import replicated_output
 from velocity.py.cluster.state.eventual import reject_reserved, reject_unique
@@ -95,7 +96,7 @@ class NodeBackend(EmbeddedBackend):
             settings = {name: getattr(config, name) for name in REPLICA_SETTINGS}
             listener = Listener(address_of(cluster.listen))
             try:
-                self.node = ManagedNode(cluster, directory, config.replication_factor, settings)
+                self.node = ManagedNode(cluster, directory, settings_in(config), settings)
             except BaseException as error:
                 listener.socket.close()
                 if isinstance(error, CorruptionError) and error.remedy is None:
@@ -105,7 +106,7 @@ class NodeBackend(EmbeddedBackend):
             super().close()
             raise
         self.admin = NodeAdmin(self.engine, config, self.node, directory)
-        level = config.default_consistency
+        level = self._default_level()
         self.capabilities = Capabilities(
             atomic=level is not Consistency.EVENTUAL,
             unique_indexes=level is not Consistency.EVENTUAL,
@@ -260,10 +261,14 @@ class NodeBackend(EmbeddedBackend):
         replicated = set(self.node.replica.reading(VelocityDB.list_collections)) - {REPLICA_META}
         return sorted([*super().list_collections(), *replicated])
 
+    def _default_level(self) -> Consistency:
+        own = self._config.default_consistency
+        return Consistency(in_effect(self.node.members, "default_consistency", own))
+
     def create_collection(
         self, name: str, schema: Schema | None, level: Consistency | None
     ) -> bool:
-        level = level or self._config.default_consistency
+        level = level or self._default_level()
         if level is Consistency.LOCAL:
             return self.part_of(name) is None and super().create_collection(name, schema, level)
         if level is Consistency.EVENTUAL:

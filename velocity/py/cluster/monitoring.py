@@ -14,6 +14,7 @@ from velocity.py.backup.create import BackupReport, Summary
 from velocity.py.cluster.admin import ClusterAdmin
 from velocity.py.cluster.backup import backup_node, merged_engine, reject_incremental
 from velocity.py.cluster.node.lifecycle import ManagedNode
+from velocity.py.cluster.raft.settings import settings_alert
 from velocity.py.cluster.state.history import per_node_base
 from velocity.py.cluster.status import merged_checks, merged_stats
 from velocity.py.config.settings import Config
@@ -80,6 +81,9 @@ class NodeAdmin(EmbeddedAdmin):
         node = self._node
         counters = self._reading(lambda: merged_stats(self._engine, node.state.engines))
         own = {"lag": node.lag(), "term": node.term, "diverged": int(node.divergence is not None)}
+        last, applied = node.log_position(), node.applied_position()
+        own.update(cluster_id=last.cluster_id, log_term=last.term, log_index=last.index)
+        own.update(applied_term=applied.term, applied_index=applied.index)
         for name in ("sequence", "durable_sequence"):  # as in change streams of local collections
             own[name] = per_node_base(self._engine) + counters[name]
         return self._stats({**counters, **own})
@@ -89,6 +93,8 @@ class NodeAdmin(EmbeddedAdmin):
 
     def unready_reason(self) -> str | None:
         node = self._node
+        if node.describe_stall():  # first, because the other checks use the disk
+            return "stalled"
         reasons = {
             "stopping": node.closing.is_set(),
             "disk full": node.failure or self._fails("disk"),
@@ -117,13 +123,14 @@ class NodeAdmin(EmbeddedAdmin):
             return node.describe_outage()
         # A node that the leader rejects may still receive its heartbeats.
         unconnected = leader and leader != node.name and node.transport.error_for(leader)
-        if leader is None or (unconnected and not self._is_in_sync()):
+        if leader is None or node.describe_stall() or (unconnected and not self._is_in_sync()):
             return node.describe_outage()
         return f"ok: the leader is {leader}{node.transport.describe_errors()}"
 
     def _checks(self) -> dict[str, str]:
         state = self._node.state
         checks = {"cluster": self._cluster_check(), "replica": self._node.divergence or "ok"}
+        checks["position"] = f"ok: {self._node.applied_position()}"
         with suppress(UnavailableError, DatabaseClosedError):
             if not state.replica.is_swapping:
                 return self._reading(lambda: merged_checks(self._engine, state.engines, checks))
@@ -137,6 +144,7 @@ class NodeAdmin(EmbeddedAdmin):
         alerts["clock"] = alerts["clock"] or clocks_alert(self._node.peers.clock_offsets())
         if self._config.max_memory is not None:
             alerts["memory"] = memory_alert(self._node.state.engines, self._config.max_memory)
+        alerts["settings"] = settings_alert(self._node.members)
         members = self.cluster().members()
         dead = {each.node_id: each.error for each in members if each.state == "dead"}
         return {**alerts, "cluster": members_alert(self._node.lags(), dead)}

@@ -22,6 +22,7 @@ from velocity.py.cluster.node.proposals import ProposalQueue
 from velocity.py.cluster.node.readers import ReadQueue
 from velocity.py.cluster.raft.log import RaftLog
 from velocity.py.embedded.backend import engine_of
+from velocity.py.records.position import Position
 from velocity.py.runtime.files import DISK_FULL
 from velocity.py.runtime.threads import no_op
 
@@ -38,7 +39,7 @@ def is_disk_full(error: BaseException) -> bool:
 
 
 class ManagedNode(Node):
-    """A node that hands over before it closes, and that outlasts a full disk.
+    """A node that hands over before it closes, outlasts a full disk and reports a hung one.
 
     `failure` is set and `on_failure` is called after either kind of error. `fatal` tells which.
     """
@@ -64,6 +65,37 @@ class ManagedNode(Node):
     def start_thread(self, name: str, target: Callable[[], None]) -> None:
         self._extra_threads[name] = target
         super().start_thread(name, target)
+
+    # --- progress, which other threads can observe while the disk hangs ---
+
+    def log_position(self) -> Position:
+        """Return the last entry that this node has, committed or not."""
+        last = self._consensus.log.entries[-1]
+        index, term = self.replica.applied  # a snapshot reaches the replica first
+        return Position(self.members.cluster, *max((last.term, last.log_index), (term, index)))
+
+    def applied_position(self) -> Position:
+        index, term = self.replica.applied
+        return Position(self.replica.members.cluster, term, index)
+
+    def describe_stall(self) -> str | None:
+        """Return a message if Raft or the applying of entries has been blocked for too long."""
+        limit = self._consensus.timing.failure_timeout
+        if self._stopped is not None or not self._last_tick:
+            return None
+        if (seconds := steady_clock() - self._last_tick) > limit:
+            problem = "Raft has been blocked"
+        elif (seconds := self._consensus.applier.delay()) > 2 * limit:
+            problem = "committed entries have been waiting"
+        else:
+            return None
+        return (
+            f"node {self.name!r} is stalled at {self.applied_position()}: {problem} for "
+            f"{seconds:.0f} seconds. Check its disk and its load, or use another node"
+        )
+
+    def describe_outage(self) -> str:
+        return self.describe_stall() or super().describe_outage()
 
     # --- closing ---
 

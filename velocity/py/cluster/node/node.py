@@ -35,6 +35,7 @@ from velocity.py.cluster.raft.entries import CallBatch, unpack, with_time
 from velocity.py.cluster.raft.log import RaftLog
 from velocity.py.cluster.raft.members import Members
 from velocity.py.cluster.raft.messages import Kind, Message
+from velocity.py.cluster.raft.settings import Settings
 from velocity.py.cluster.raft.syncobj import ENTRY_MAX
 from velocity.py.cluster.raft.timing import timing_for
 from velocity.py.cluster.raft.versions import check_version, supported_versions
@@ -65,15 +66,15 @@ class NodeFailedError(UnavailableError, DatabaseClosedError):
 
 class Node(Driver):
     def __init__(
-        self, cluster: ClusterConfig, data_dir: str, voters: int, settings: dict[str, Any]
+        self, cluster: ClusterConfig, data_dir: str, shared: Settings, settings: dict[str, Any]
     ) -> None:
         """Start a node.
 
-        `voters` is the maximum number of voters. `settings` are Config arguments for the replicated
-        engines.
+        `shared` are its values of the cluster's settings. `settings` are Config arguments for the
+        replicated engines.
         """
         super().__init__()
-        self.name = cluster.node_id
+        self.name, voters = cluster.node_id, shared["replication_factor"]
         empty = Members(version=supported_versions()[0])
         initial = empty._replace(voters=cluster.names[:voters], learners=cluster.names[voters:])
         members, start = (initial, 1) if cluster.join is None else (empty, 0)
@@ -107,12 +108,13 @@ class Node(Driver):
             self._log_store.close()
             raise
         self.replica = self.state.replica
-        self._start(cluster, log, voters)
+        self._start(cluster, log, shared)
 
-    def _start(self, cluster: ClusterConfig, log: RaftLog, voters: int) -> None:
+    def _start(self, cluster: ClusterConfig, log: RaftLog, shared: Settings) -> None:
         self._clock = ClusterClock(self.name, self._last_stamp)
         self.peers = Peers(
             cluster,
+            shared,
             self._log_store.number,
             lambda: self.replica.members,
             lambda: self.replica.applied[0],
@@ -133,7 +135,7 @@ class Node(Driver):
             steady_clock,
             random.Random(),
             timing_for(cluster.election_timeout),
-            max_voters=voters,
+            max_voters=shared["replication_factor"],
             stamp=lambda data, remaining: with_time(data, commit_time(self.now()), remaining),
         )
         self.checksums = self._consensus.checksums
@@ -439,7 +441,7 @@ class Node(Driver):
                 f"node {self.name!r}: the write is committed on a majority, but fewer than "
                 f"quorum_size={count} nodes acknowledged it in "
                 f"time{self.transport.describe_errors()}. Restore the missing nodes, or lower "
-                "quorum_size",
+                "quorum_size with `velocity cluster settings`",
                 "unknown",
             ) from None
 

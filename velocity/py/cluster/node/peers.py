@@ -10,6 +10,7 @@ from typing import Any
 from velocity._core.errors import ConfigError
 from velocity.py.cluster.node.transport import PeerRejectedError
 from velocity.py.cluster.raft.members import Members
+from velocity.py.cluster.raft.settings import Settings, is_valid
 from velocity.py.cluster.raft.versions import common_version, describe_range, supported_versions
 from velocity.py.config.cluster import ClusterConfig, Member
 from velocity.py.wire.addresses import address_of
@@ -31,6 +32,7 @@ class Peers:
     def __init__(
         self,
         cluster: ClusterConfig,
+        settings: Settings,
         directory: int,
         committed: Callable[[], Members],
         applied: Callable[[], int],
@@ -43,6 +45,7 @@ class Peers:
             "metadata": dict(cluster.metadata),
             "directory": directory,
             "speaks": supported_versions(),
+            "settings": settings,
         }
         self._committed, self._applied, self._clock = committed, applied, clock
         self._started = clock()
@@ -100,6 +103,8 @@ class Peers:
         info = hello.get("about")
         if not isinstance(info, dict) or not _is_address(info.get("address")):
             raise PeerRejectedError(f"invalid handshake: node {name!r} did not report its address")
+        if "settings" in info and not is_valid(info["settings"]):
+            raise PeerRejectedError(f"invalid handshake: node {name!r} reported invalid settings")
         if ("runs" in hello or "admitted" in hello) and not _has_history(hello):
             raise PeerRejectedError(f"invalid handshake: node {name!r} did not describe its log")
         return self.negotiate_version(name, info)
@@ -145,6 +150,8 @@ class Peers:
                 return  # it was admitted in an entry that this node has not applied
         if name in members.left:
             raise PeerRejectedError(f"node {name!r} has left the cluster", left=True)
+        if newest.admitted(name) < members.admitted(name):
+            newest = members  # after a snapshot or a crash, the log can end before the replica
         known = {members.directory_of(name), newest.directory_of(name)} - {None}
         directory = hello["about"].get("directory")
         known = known or {self._handshakes.get(name, hello)["about"].get("directory")}

@@ -51,13 +51,13 @@ class LagEstimator:
             self.caught_up_at, self.target = at, (sent, m["commit_index"])
 
     def on_leader_tick(self) -> None:
-        """Record that this node is the leader, and so has every committed entry."""
-        self.caught_up_at = self.c.clock()
+        """Record that this node is the leader, and had every entry when a majority followed."""
+        self.caught_up_at = self.c.read_index.confirmed_at
         self.target = self.caught_up_at, self.c.commit_index
 
     def seconds(self) -> float:
         """Return the seconds since this node had applied every committed entry. Thread-safe."""
         if self.c.is_leader:
-            return self.c.applier.delay()
+            return max(self.c.applier.delay(), self.c.read_index.unconfirmed_for())
         at, committed = self.target
         return self.c.clock() - (at if self.c.last_applied >= committed else self.caught_up_at)

@@ -29,9 +29,10 @@ class Members(NamedTuple):
         voters: The members that vote.
         learners: The members that replicate the log without voting.
         left: The names of removed nodes. Only a new directory can reuse one.
-        info: Each node's address, metadata, directory ID and supported protocol versions.
+        info: Each node's address, metadata, directory ID, protocol versions and own settings.
         cluster: The cluster ID, or 0 until the first leader has chosen one.
         version: The protocol version of new entries, which all members can read.
+        settings: The cluster's settings (settings.py). Empty until the leader has recorded them.
     """
 
     voters: tuple[str, ...] = ()
@@ -40,6 +41,7 @@ class Members(NamedTuple):
     info: Mapping[str, Any] = {}
     cluster: int = 0
     version: int = 1
+    settings: Mapping[str, Any] = {}
 
     @property
     def all(self) -> tuple[str, ...]:
@@ -54,12 +56,14 @@ class Members(NamedTuple):
             "about": dict(self.info),
             "cluster": self.cluster,
             "version": self.version,
+            **({"settings": dict(self.settings)} if self.settings else {}),
         }
 
     @staticmethod
     def from_dict(data: Mapping[str, Any]) -> Members:
         voters, learners, left = (tuple(data[name]) for name in ("voters", "learners", "left"))
-        return Members(voters, learners, left, data["about"], data["cluster"], data["version"])
+        rest = data["about"], data["cluster"], data["version"], data.get("settings", {})
+        return Members(voters, learners, left, *rest)
 
     def directory_of(self, name: str) -> int | None:
         """Return the ID of a member's data directory, or None if it has not reported one."""

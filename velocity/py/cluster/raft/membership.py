@@ -1,7 +1,7 @@
 """Membership changes (one server at a time) and leadership transfer.
 
-At most `max_voters` members vote. When a voter is removed or fails, the leader promotes the next
-learner that has caught up.
+At most `replication_factor` members vote. When a voter is removed or fails, the leader promotes the
+next learner that has caught up.
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from velocity.py.cluster.raft.members import Members, pack_members
 from velocity.py.cluster.raft.messages import Kind, Message
+from velocity.py.cluster.raft.settings import settings_of, with_changes, with_settings
 
 if TYPE_CHECKING:
     from velocity.py.cluster.raft.consensus import Consensus
@@ -23,9 +24,15 @@ REPLACE_AFTER = 2  # election timeouts for which a member must be silent before 
 
 class Membership:
     def __init__(self, consensus: Consensus, max_voters: int) -> None:
-        self.c, self.max_voters = consensus, max_voters
+        self.c, self._own_max_voters = consensus, max_voters
         self.last_heard: dict[str, float] = {}  # time of the last message from each peer
         self.node_info: dict[str, dict[str, Any]] = {}  # from each node's handshake
+
+    @property
+    def max_voters(self) -> int:
+        """The cluster's replication factor, or this node's until the members have reported."""
+        settings = settings_of(self.c.log.latest_members()[1])
+        return int(settings.get("replication_factor", self._own_max_voters))
 
     def on_role_change(self) -> None:
         self.role_since = self.last_check = self.c.clock()
@@ -43,8 +50,9 @@ class Membership:
     ) -> None:
         """Ask the leader to "add", "replace" or "remove" a member, or to let it "lead".
 
-        Without a name, any voter may succeed the leader `info["from"]`. The caller retries until
-        the request takes effect, which it does not after `deadline`.
+        Without a name, any voter may succeed the leader `info["from"]`. "configure" changes the
+        settings in `info`. The caller retries until the request takes effect, which it does not
+        after `deadline`.
         """
         if self.c.clock() < deadline:
             request = Message(type=Kind.CHANGE_MEMBERS, act=action, name=name, about=info)
@@ -65,6 +73,9 @@ class Membership:
             self._choose_successor()
         elif m["act"] == "remove" and self._can_remove(name, members):
             self.change("remove", name)
+        elif m["act"] == "configure" and members.settings:
+            if (configured := with_changes(members, m["about"])) != members:
+                self._append_members(configured)
 
     # --- on the leader ---
 
@@ -155,16 +166,17 @@ class Membership:
             self._choose_successor()
         if self.is_transferring() and not self._successor_notified:
             self._successor_notified = self.transfer_leadership(str(self.successor))
-        if 0 <= now - self.last_check < c.timing.heartbeat:
-            return
         members = c.log.latest_members()[1]
+        needs_id = not members.cluster and c.has_committed_in_term()  # ahead of the first writes
+        if 0 <= now - self.last_check < c.timing.heartbeat and not needs_id:
+            return
         updated = (
             members if members.cluster else members._replace(cluster=c.rng.getrandbits(62) + 1)
         )
         for name in filter(self.node_info.get, members.all):
             if members.directory_of(name) in (None, self.node_info[name].get("directory")):
                 updated = updated.with_info(name, self.node_info[name])
-        updated = updated.upgraded()
+        updated = with_settings(members, updated.upgraded())
         if updated != members:
             self._append_members(updated)
         else:

@@ -47,8 +47,8 @@ class Election:
     def leader(self) -> str | None:
         """Return the leader's name, or None if it is unknown or has been silent for too long."""
         c = self.c
-        recent = c.is_leader or c.clock() < self.last_contact + c.timing.failure_timeout
-        return str(c.leader) if recent and c.leader else None
+        silence = c.read_index.unconfirmed_for() if c.is_leader else c.clock() - self.last_contact
+        return str(c.leader) if c.leader and silence < c.timing.failure_timeout else None
 
     def has_live_leader(self) -> bool:
         """Whether this node is the leader or is receiving heartbeats."""

@@ -52,10 +52,19 @@ class ReadIndex:
         self.lease_until = 0.0  # reads need no heartbeat round before this time
         self.local_reads_until = 0.0  # the same, once an entry of this term is committed
         self.leasable = True
+        self.confirmed_at = self._clock()  # a majority still followed this leader then
 
     def revoke_lease(self) -> None:
         """Give up the lease for the rest of the term, on leadership transfer or removal."""
         self.lease_until, self.local_reads_until, self.leasable = 0.0, 0.0, False
+
+    def unconfirmed_for(self) -> float:
+        """Return the seconds since a majority followed this leader, or 0 if that was recent.
+
+        A leader steps down by then, unless Raft is blocked. Thread-safe.
+        """
+        seconds = self._clock() - self.confirmed_at
+        return seconds if seconds > self.c.timing.quorum_timeout and len(self.c.voters) > 1 else 0.0
 
     def can_read_locally(self) -> bool:
         """Whether this leader's state includes every write acknowledged before this call.
@@ -70,6 +79,7 @@ class ReadIndex:
 
     def _extend_lease(self, sent: float) -> None:
         """Extend the lease: a majority has acknowledged a message that was sent at `sent`."""
+        self.confirmed_at = max(self.confirmed_at, sent)
         if self.leasable:
             timing = self.c.timing
             timeout = min(timing.election_timeout, timing.lease_timeout_max)

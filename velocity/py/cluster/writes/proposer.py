@@ -17,6 +17,7 @@ from velocity.py.api.collection import Collection
 from velocity.py.api.methods import Method
 from velocity.py.cluster.node.admission import admit
 from velocity.py.cluster.node.node import CALL_MAX, Node
+from velocity.py.cluster.raft.settings import in_effect
 from velocity.py.cluster.state.operations import EFFECTS, PART, PAUSE, RECORDS, Named, Search
 from velocity.py.cluster.writes.validation import Validator
 from velocity.py.config.settings import Config
@@ -48,6 +49,11 @@ class Proposer:
         """The seconds that this thread's call may wait for other nodes."""
         return bounded(self.config.timeout)
 
+    @property
+    def quorum_size(self) -> int | None:
+        size: int | None = in_effect(self.node.members, "quorum_size", self.config.quorum_size)
+        return size
+
     def supports(self, version: int) -> bool:
         """Whether all nodes support the operations of this protocol version."""
         return self.node.replica.members.version >= version
@@ -61,7 +67,7 @@ class Proposer:
 
     def needs_extra_acks(self, name: str) -> bool:
         """Whether a collection's writes wait for more nodes than a majority."""
-        size = self.config.quorum_size
+        size = self.quorum_size
         if size is None or size <= len(self.node.members.voters) // 2 + 1:
             return False
         return self.node.replica.reading(
@@ -74,7 +80,7 @@ class Proposer:
         `written` names the collections that the call changes. The call passes a pause of `holder`.
         """
         check()  # once it is proposed, the call's limits cannot stop it
-        timeout, size = self.timeout, self.config.quorum_size
+        timeout, size = self.timeout, self.quorum_size
         end = steady_clock() + timeout
         waits = size and any(map(self.needs_extra_acks, written))  # may raise `not-applied`
         if holder is not None:

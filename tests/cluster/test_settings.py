@@ -1,0 +1,115 @@
+"""The settings of a cluster are replicated, and change only deliberately."""
+
+from __future__ import annotations
+
+import pytest
+
+import velocity
+from support.cluster.clusters import Cluster
+from support.waiting import DEADLINE, eventually
+from velocity.py.cluster.raft.members import Members
+from velocity.py.cluster.raft.settings import DEFAULTS, is_valid, settings_of, with_settings
+
+
+def voters(db):
+    return sum(each.role != "learner" for each in db.cluster.members())
+
+
+def restart(cluster, name, **settings):
+    cluster.stop(name)
+    cluster.settings = {"timeout": DEADLINE, **settings}
+    return cluster.start(name)
+
+
+def wait_until_recorded(cluster):
+    nodes = [db._backend.node for db in cluster.nodes.values()]
+    eventually(lambda: all(node.replica.members.settings for node in nodes))
+
+
+@pytest.mark.slow
+def test_a_leader_without_the_settings_follows_those_of_the_cluster(tmp_path):
+    settings = {"replication_factor": 5, "quorum_size": 4, "default_consistency": "quorum"}
+    with Cluster(tmp_path, 5, timeout=DEADLINE, **settings) as cluster:
+        wait_until_recorded(cluster)
+        assert cluster.nodes["n1"].health().checks["settings"] == "ok"
+        db = restart(cluster, "n2")
+        db.cluster.transfer_leadership("n2")
+        warning = "warning: n2 has replication_factor=3, but the cluster has 5"
+        for each in cluster.nodes.values():
+            eventually(lambda each=each: warning in each.health().checks["settings"])
+        assert db.create_collection("orders").consistency == "quorum"
+        assert db._backend.replicated.needs_extra_acks("orders")
+        assert (voters(db), db.cluster.settings()) == (5, settings)
+
+        with velocity.connect(cluster.addresses["n1"], timeout=DEADLINE) as client:
+            client.cluster.configure(replication_factor=3, quorum_size=2)
+            eventually(lambda: voters(client) == 3)
+            assert not cluster.nodes["n1"]._backend.replicated.needs_extra_acks("orders")
+            client.cluster.configure(replication_factor=5)
+            eventually(lambda: voters(client) == 5)
+
+
+@pytest.mark.slow
+def test_restarting_every_node_with_a_setting_changes_it(tmp_path):
+    with Cluster(tmp_path, 2, timeout=DEADLINE) as cluster:
+        wait_until_recorded(cluster)
+        db = restart(cluster, "n1", default_consistency="strong")
+        assert db.create_collection("orders").consistency == "strong"
+        assert db.cluster.settings() == DEFAULTS
+        restart(cluster, "n2", default_consistency="strong")
+        eventually(lambda: db.cluster.settings()["default_consistency"] == "strong")
+
+
+@pytest.mark.slow
+def test_invalid_settings_change_nothing(tmp_path):
+    with Cluster(tmp_path, 1, timeout=DEADLINE) as cluster:
+        admin = cluster.nodes["n1"].cluster
+        for name, value in [
+            ("replication_factor", 0),
+            ("replication_factor", "5"),
+            ("quorum_size", 2),
+            ("quorum_size", 4),
+            ("default_consistency", "never"),
+            ("timeout", 1),
+        ]:
+            with pytest.raises(velocity.ConfigError, match=name):
+                admin.configure(**{name: value})
+        assert admin.settings() == DEFAULTS
+
+
+def members_with(factors, recorded=None, version=3):
+    """A node whose factor is None runs a release that reports no settings."""
+    info = {
+        f"n{n}": {"settings": {**DEFAULTS, "replication_factor": factor}} if factor else {}
+        for n, factor in enumerate(factors)
+    }
+    settings = {**DEFAULTS, "replication_factor": recorded} if recorded else {}
+    return Members(tuple(info), info=info, version=version, settings=settings)
+
+
+@pytest.mark.parametrize(
+    ("recorded", "before", "after", "expected"),
+    [
+        (None, [], [3, 5, 5], 5),
+        (None, [], [3, 5], 5),
+        (None, [], [3, 3, 3, 5, 5], 5),  # no voter is demoted
+        (5, [5, 3, 3], [3, 3, 3], 5),
+        (5, [7, 7, 5], [7, 7, 7], 7),
+        (3, [5, 5, 5], [5, 5, 5], 3),  # after `configure`
+        (5, [5, 5, 5], [1, 5, 5], 5),
+    ],
+)
+def test_the_recorded_replication_factor(recorded, before, after, expected):
+    found = with_settings(members_with(before, recorded), members_with(after, recorded))
+    assert found.settings["replication_factor"] == expected
+
+
+def test_a_mixed_cluster_records_nothing_and_keeps_its_voters():
+    mixed = members_with([3, None, None, None, None], version=2)
+    assert with_settings(mixed, mixed) == mixed
+    assert settings_of(mixed)["replication_factor"] == 5
+
+
+@pytest.mark.parametrize("reported", [None, 5, "text", [], {}, {**DEFAULTS, "quorum_size": [1]}])
+def test_malformed_settings_of_a_peer_are_invalid(reported):
+    assert not is_valid(reported)

@@ -1,0 +1,129 @@
+"""The settings that belong to a cluster rather than to a node.
+
+Each node reports its own values in its info, and the configuration records those of the cluster
+from protocol version 3 on. A node cannot tell a default from a forgotten setting, so its defaults
+never change the recorded values.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping
+from typing import Any
+
+from velocity._core.errors import ConfigError
+from velocity.py.cluster.raft.members import Members
+from velocity.py.config.settings import Config
+
+Settings = Mapping[str, Any]
+
+SETTINGS_VERSION = 3  # the first protocol version whose leaders preserve them
+_LEVELS = "local", "eventual", "quorum", "strong"
+
+
+def settings_in(config: Config) -> Settings:
+    """Return a node's own values."""
+    return {
+        "replication_factor": config.replication_factor,
+        "quorum_size": config.quorum_size,
+        "default_consistency": config.default_consistency.value,
+    }
+
+
+DEFAULTS = settings_in(Config())
+
+
+def changed(settings: Settings, changes: Settings) -> Settings:
+    """Return a copy with these changes. Raises ConfigError if the result is invalid."""
+    for name in changes:
+        if name not in DEFAULTS:
+            raise ConfigError(
+                f"{name!r:.80} is not a cluster setting: expected one of {', '.join(DEFAULTS)}"
+            )
+    return settings_in(Config(**{**settings, **changes}))
+
+
+def is_valid(reported: Any) -> bool:
+    """Whether a peer has reported valid settings. A later release may have more of them."""
+    try:
+        known = {name: reported[name] for name in DEFAULTS}
+        return changed(DEFAULTS, known) == known
+    except (ConfigError, LookupError, TypeError):
+        return False
+
+
+def settings_of(members: Members) -> Settings:
+    """Return the recorded settings, or else those of most members. Empty if none has reported."""
+    if members.settings or not _reported(members, "replication_factor"):
+        return members.settings
+    found = {name: _most_common(_reported(members, name)) for name in DEFAULTS}
+    least = max(len(members.voters), found["quorum_size"] or 0)
+    return {**found, "replication_factor": max(found["replication_factor"], least)}
+
+
+def in_effect(members: Members, name: str, own: Any) -> Any:
+    """Return the cluster's value of a setting, or the node's `own` if that has the default."""
+    value = members.settings.get(name, own)
+    return own if value == DEFAULTS[name] else value
+
+
+def with_settings(before: Members, members: Members) -> Members:
+    """Record the first settings, or a value with which the last member has just restarted."""
+    if members.version < SETTINGS_VERSION:
+        return members
+    if not members.settings:
+        return members._replace(settings=settings_of(members))
+    earlier = _unanimous(before).items()
+    changes = dict(_unanimous(members).items() - earlier - DEFAULTS.items())
+    return with_changes(members, changes) if changes else members
+
+
+def with_changes(members: Members, changes: Settings) -> Members:
+    """Return a copy with changed settings, or `members` if they would be invalid."""
+    try:
+        return members._replace(settings=changed(members.settings, changes))
+    except ConfigError:
+        return members
+
+
+def settings_alert(members: Members) -> str | None:
+    """Return an alert if the own settings of members differ from those of the cluster."""
+    differences = [
+        f"{node} has {name}={own[name]!r}, but the cluster has {value!r}"
+        for name, value in settings_of(members).items()
+        for node in members.all
+        if (own := _own(members, node)).get(name, value) != value
+    ]
+    if not differences:
+        return None
+    return (
+        f"warning: {'; '.join(differences)}. Correct the configuration of each node, or change the "
+        "cluster's with `velocity cluster settings`"
+    )
+
+
+def _own(members: Members, node: str) -> Settings:
+    own: Settings = members.info.get(node, {}).get("settings", {})
+    return own
+
+
+def _reported(members: Members, name: str) -> Counter[Any]:
+    return Counter(own[name] for node in members.all if name in (own := _own(members, node)))
+
+
+def _unanimous(members: Members) -> Settings:
+    return {
+        name: value
+        for name in DEFAULTS
+        for value, count in _reported(members, name).items()
+        if count == len(members.all)
+    }
+
+
+def _most_common(counts: Counter[Any]) -> Any:
+    """The stronger value wins a tie."""
+
+    def rank(value: Any) -> tuple[int, int]:
+        return counts[value], _LEVELS.index(value) if value in _LEVELS else value or 0
+
+    return max(counts, key=rank)
