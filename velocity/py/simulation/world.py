@@ -96,8 +96,8 @@ class World(Invariants):
             site.held.append(packet)
             return
         site.do(site.node.receive, sender, dict(message))
-        if site.node and self.random.random() < 0.4:
-            site.do(site.node.tick)
+        if site.node and (roll := self.random.random()) < 0.4:
+            site.do(site.node.step if roll < 0.3 else site.node.tick)
             site.apply(self.random.randrange(3))
 
     # --- events ---

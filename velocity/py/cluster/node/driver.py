@@ -18,6 +18,7 @@ from velocity._core.waiting import Wait, steady_clock
 from velocity.py.cluster.raft.consensus import Consensus
 
 TICK_INTERVAL = 0.01  # maximum seconds between ticks, unless the node is idle
+STEPS_MAX = 3  # that a thread makes in a row, before it leaves new work to the driver
 
 
 class Driver(ABC):
@@ -32,6 +33,7 @@ class Driver(ABC):
         self._apply_lock = threading.Lock()  # held while the applying thread changes the state
         self._work_pending = False  # work has arrived since the current step began
         self._last_tick = 0.0
+        self._tick_due = False  # something has happened that a step does not handle
         self._idle = False  # only heartbeats are due
         self._stopped: str | None = None  # the reason
         self._threads: list[threading.Thread] = []
@@ -41,8 +43,12 @@ class Driver(ABC):
         """Whether a local call is waiting."""
 
     @abstractmethod
+    def _advance(self, step: Callable[[], None]) -> None:
+        """Pass the waiting calls to Raft, and run its step or its tick."""
+
+    @abstractmethod
     def _tick(self) -> None:
-        """Pass the waiting calls to Raft, and run its tick."""
+        """Advance with Raft's tick, and follow the changes of its state."""
 
     @abstractmethod
     def _on_error(self, error: Exception) -> None:
@@ -71,15 +77,15 @@ class Driver(ABC):
     def _enqueue(self, call: Callable[..., Any], *values: Any) -> None:
         """Have `call` run in the next step."""
         self._inbox.append((call, values))
+        self._tick_due = True
         self._driver_wakeup.end()
 
     def _run_driver(self) -> None:
         while self._stopped is None:
             interval = self._consensus.timing.heartbeat if self._idle else TICK_INTERVAL
-            if (
-                self._driver_wakeup.wait(interval)
-                or steady_clock() > self._last_tick + TICK_INTERVAL / 2
-            ):
+            if self._driver_wakeup.wait(interval):
+                self._drive(wait=True, full_tick=False)
+            elif steady_clock() > self._last_tick + TICK_INTERVAL / 2:
                 self._drive(wait=True)
 
     def _run_applier(self) -> None:
@@ -94,41 +100,52 @@ class Driver(ABC):
             except Exception as error:
                 self._on_error(error)
             if self._has_calls():  # they are proposed only between two tasks
-                self._drive(wait=True)
+                self._drive(wait=True, full_tick=False)
 
     def _drive(self, wait: bool, full_tick: bool = True) -> None:
         """Run one step of Raft.
 
-        Without `wait`, the work is left to the driver if another thread holds the lock. Without
-        `full_tick`, and if no local call is waiting, entries are only persisted and acknowledged.
-        The next tick applies them together.
+        Without `wait`, the work is left to the thread that holds the lock, if any. Without
+        `full_tick`, a tick runs only if it is due. A follower without local calls then only
+        persists and acknowledges entries, and its next tick applies them together.
         """
+        if full_tick:
+            self._tick_due = True
         self._work_pending = True
-        if self._drive_lock.acquire(blocking=wait):
+        if self._drive_lock.acquire(wait):
             try:
-                self._step(full_tick)
-                was_idle = self._idle
-                self._idle = not self._has_calls() and self._consensus.is_idle()
+                was_idle, last_tick = self._idle, self._last_tick
+                for _ in range(STEPS_MAX):
+                    self._step()
+                    if not self._work_pending:
+                        break
+                if was_idle or last_tick != self._last_tick:
+                    self._idle = not self._has_calls() and self._consensus.is_idle()
             finally:
                 self._drive_lock.release()
             if self._work_pending or (was_idle and not self._idle):
                 self._driver_wakeup.end()
 
-    def _step(self, full_tick: bool) -> None:
+    def _step(self) -> None:
         if is_limited():  # the limits of this thread's own call must not affect the log
             with unlimited():
-                self._step(full_tick)
+                self._step()
             return
         self._work_pending = False
+        if tick_due := self._tick_due:
+            self._tick_due = False
         if self._stopped is not None:
             return
         try:
             for _ in range(len(self._inbox)):
                 call, values = self._inbox.popleft()
                 call(*values)
-            if full_tick or self._has_calls():
-                self._last_tick = steady_clock()
+            now = steady_clock()
+            if tick_due or now > self._last_tick + TICK_INTERVAL:
+                self._last_tick = now
                 self._tick()
+            elif self._consensus.is_leader or self._has_calls():
+                self._advance(self._consensus.step)
             else:
                 self._consensus.persist()
         except Exception as error:

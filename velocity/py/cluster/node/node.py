@@ -30,7 +30,7 @@ from velocity.py.cluster.node.proposals import EXPIRE, RETRY_INTERVAL, ProposalQ
 from velocity.py.cluster.node.readers import ReadQueue
 from velocity.py.cluster.node.request_scope import current
 from velocity.py.cluster.node.transport import PeerRejectedError, Transport
-from velocity.py.cluster.raft.consensus import Consensus
+from velocity.py.cluster.raft.consensus import STEP_KINDS, Consensus
 from velocity.py.cluster.raft.entries import CallBatch, unpack, with_time
 from velocity.py.cluster.raft.log import RaftLog
 from velocity.py.cluster.raft.members import Members
@@ -237,7 +237,7 @@ class Node(Driver):
         elif self._stopped is None:
             self._inbox.append((self._deliver, (hello, message)))
             if not self._can_wait(message):
-                self._drive(wait=False, full_tick=message["type"] != Kind.APPEND_ENTRIES)
+                self._drive(wait=False, full_tick=message["type"] not in STEP_KINDS)
 
     def _deliver(self, hello: dict[str, Any], message: Message) -> None:
         if self.peers.is_current(hello):  # which may have changed while the message was queued
@@ -394,7 +394,7 @@ class Node(Driver):
 
     def drive_if_pending(self) -> None:
         if self.reads.waiting or self.writes.is_due():
-            self._drive(wait=False)
+            self._drive(wait=False, full_tick=False)
 
     def _recall(self) -> None:
         self.transport.discard_queued(Kind.PROPOSE)
@@ -517,16 +517,23 @@ class Node(Driver):
     def _has_calls(self) -> bool:
         return self.writes.busy or self.reads.busy
 
+    def _advance(self, step: Callable[[], None]) -> None:
+        if self.left:
+            return
+        self.reads.request_barriers(self._consensus)
+        for _ in range(2):  # applied entries free slots for more proposals
+            if self.writes.waiting:
+                self._propose()
+            step()
+            if not (self.writes.waiting and self.writes.is_due()) or self._consensus.applier.tasks:
+                break
+
     def _tick(self) -> None:
         if self.left:
             return
         self.identity.update()
-        self.reads.request_barriers(self._consensus)
-        for _ in range(2):  # applied entries free slots for more proposals
-            self._propose()
-            self._consensus.tick()
-            if not self.writes.is_due() or self._consensus.applier.tasks:
-                break
+        self._propose()  # also retries and expiry
+        self._advance(self._consensus.tick)
         if (self.members, self.replica.members) != self._known_members:
             self._update_peers()
         if self._logged_term != self.term and self._consensus.leader is not None:

@@ -18,6 +18,7 @@ from functools import partial
 from velocity.py.cluster.raft.applier import Applier, Compaction
 from velocity.py.cluster.raft.checksums import Checksums
 from velocity.py.cluster.raft.divergence import FORKED, Divergence
+from velocity.py.cluster.raft.fanout import Fanout
 from velocity.py.cluster.raft.fragments import Fragments
 from velocity.py.cluster.raft.install_snapshot import SnapshotTransfer
 from velocity.py.cluster.raft.lag import LagEstimator
@@ -30,6 +31,11 @@ from velocity.py.cluster.raft.read_index import AckWait, ReadIndex
 from velocity.py.cluster.raft.state_machine import StateMachine
 from velocity.py.cluster.raft.syncobj import ENTRY_MAX, SyncObjAdapter, syncobj_time
 from velocity.py.cluster.raft.timing import Timing
+
+# After these messages, `step` does all that cannot wait for the next `tick`.
+STEP_KINDS = {
+    Kind.APPEND_ENTRIES, Kind.APPEND_RESPONSE, Kind.PROPOSE, Kind.READ_INDEX, Kind.READ_GRANTED,
+}  # fmt: skip
 
 
 class Consensus(SyncObjAdapter):
@@ -85,6 +91,7 @@ class Consensus(SyncObjAdapter):
         self.divergence = divergence(self)
         self.checksums = Checksums(self)
         self.compaction = Compaction(self)
+        self.fanout = Fanout(self)
         self.fragments = Fragments(self)
         self.lag = LagEstimator(self)
         self.ack_wait = AckWait(self)
@@ -94,11 +101,7 @@ class Consensus(SyncObjAdapter):
         self.backoff_sequence: dict[str, int] = {}
         self.busy_peers: set[str] = set()  # followers that get only heartbeats
         self.lacks: dict[str, int] = {}  # by follower, its committed index beyond this log's end
-        # The last index and the commit index that were last sent to the followers.
-        self.announced = -1, -1
-        self.awaited_index = 0  # a peer is waiting for the commit index to reach this
-        # When the commit index advanced beyond the announced one; 0 if it has not.
-        self.unannounced_since = 0.0
+        self.fanout.on_role_change()
         self.read_index.on_role_change()
         self.snapshots.on_role_change()
         self.membership.on_role_change()
@@ -116,7 +119,7 @@ class Consensus(SyncObjAdapter):
 
     def is_idle(self) -> bool:
         """Whether there is no work before the next heartbeat."""
-        done = self.log.last_index == self.last_applied and not self.unannounced_since
+        done = self.log.last_index == self.last_applied and not self.fanout.delayed_since
         return done and not self.compaction.target and self.election.has_live_leader()
 
     def propose(self, data: bytes, deadline: float = math.inf) -> bool:
@@ -150,10 +153,24 @@ class Consensus(SyncObjAdapter):
         term, time = request["until"]  # in another term, it is a time on another clock
         return term != self.term or self.clock() >= time
 
-    def tick(self) -> None:
+    def step(self) -> None:
+        """Send, persist, commit and apply entries, and complete read barriers."""
         syncobj_time.clock = self.clock
-        self._replicate()  # first, so that leader and followers write in parallel
-        self.persist()  # before pysyncobj counts this node towards a majority
+        if self.is_leader:
+            self.fanout.replicate()  # first, so that leader and followers write in parallel
+        self.persist()  # before this node counts towards a majority
+        if self.is_leader and self.commit():
+            self.fanout.replicate()
+        self.applier.advance()
+        if self.ack_wait.pending:
+            self.ack_wait.serve()
+        if self.read_index.reads:
+            self.read_index.serve()
+
+    def tick(self) -> None:
+        """Make a step, and do all that depends on time: elections, heartbeats and retries."""
+        self.step()
+        self.persist()  # pysyncobj also counts this node towards a majority
         # Freeze the clock: pysyncobj must not see a later time than defer_campaign does.
         if not self.is_leader:
             syncobj_time.clock = partial(float, self.clock())
@@ -168,11 +185,10 @@ class Consensus(SyncObjAdapter):
         self.checksums.tick()
         self.membership.tick()
         self.read_index.retry()
-        self._replicate()
+        if self.is_leader:
+            self.fanout.replicate()
         if self.held_replies:
             self.persist()
-        if self.ack_wait.pending:
-            self.ack_wait.serve()
         self.read_index.serve()
 
     def receive(self, peer: str, message: Message) -> None:
@@ -204,30 +220,13 @@ class Consensus(SyncObjAdapter):
             if term == self.term:
                 self.send(peer, message)
 
-    def _replicate(self) -> None:
-        """On the leader, send updates without waiting for the next heartbeat."""
-        if self.is_leader and (self._has_updates() or self.read_index.needs_round()):
-            self.announced = self.log.last_index, self.commit_index
-            self.unannounced_since = 0.0
-            self.send_entries()
-
-    def _has_updates(self) -> bool:
-        """Whether the followers should get an AppendEntries now.
-
-        A new commit index is delayed briefly so that it can be piggybacked on the next entries,
-        unless a peer is waiting for it.
-        """
-        last, committed = self.announced
-        if self.log.last_index != last:
-            return True
-        if self.commit_index == committed:
-            return False
-        now = self.clock()
-        self.unannounced_since = self.unannounced_since or now
-        return (
-            committed < self.awaited_index
-            or not 0 <= now - self.unannounced_since < self.timing.commit_delay
-        )
+    def send_last_entry(self, peer: str) -> None:
+        """Send the last entry to a follower that has been sent all others."""
+        previous, entry = self.log.entries[-2:]
+        message = append_entries(self.term, self.commit_index, previous.log_index, previous.term)
+        message["entries"].append(entry)
+        self.set_next_index(peer, entry.log_index + 1)
+        self._on_outgoing(peer, message)
 
     def _on_elected(self) -> None:
         if len(self.voters) == 1:  # pysyncobj commits the term's first entry immediately
@@ -279,7 +278,7 @@ class Consensus(SyncObjAdapter):
         """Send the entries that have waited for a large message, in the next tick."""
         if self.is_leader and (self.next_index(peer) or 0) > index:
             self.set_next_index(peer, index)
-            self.announced = -1, -1
+            self.fanout.send_soon()
 
     def _heartbeat_for(self, peer: str) -> Message:
         term, index = self.log.last_position
@@ -317,12 +316,13 @@ class Consensus(SyncObjAdapter):
             return
         self.lag.on_append_entries(m)
         self.checksums.on_append_entries(m)
-        # Only these fields reach pysyncobj. Others could make it unpickle data.
-        known = append_entries(m["term"], m["commit_index"], m["prevLogIdx"], m["prevLogTerm"])
-        known["entries"] = m["entries"]
-        self._trim_known_entries(known)
-        self.deliver(peer, known)
-        self.next_index_override = None
+        if not self.extend_log(peer, m):
+            # Only these fields reach pysyncobj. Others could make it unpickle data.
+            known = append_entries(m["term"], m["commit_index"], m["prevLogIdx"], m["prevLogTerm"])
+            known["entries"] = m["entries"]
+            self._trim_known_entries(known)
+            self.deliver(peer, known)
+            self.next_index_override = None
         self.update_peers()
 
     def on_leader_contact(self, m: Message) -> None:
@@ -362,8 +362,7 @@ class Consensus(SyncObjAdapter):
         m["prevLogIdx"], m["entries"] = previous, entries
 
     def _on_append_response(self, peer: str, m: Message) -> None:
-        before = self.next_index(peer)
-        if not self.is_leader or m["term"] != self.term or before is None:
+        if not self.is_leader or m["term"] != self.term or self.next_index(peer) is None:
             return
         self.read_index.on_ack(peer, m["echo"])
         self._note_follower_state(peer, m)
@@ -373,9 +372,9 @@ class Consensus(SyncObjAdapter):
                 self.backoff_sequence[peer] = self.sequence
                 if unsent := self.fragments.unsent(peer, Kind.APPEND_ENTRIES):
                     self.fragments.cancel(peer, unsent)  # it would be rejected too
-        self.deliver(peer, m)
-        lowest = max(self.match_index(peer) + 1, before if m["success"] else 0)
-        self.set_next_index(peer, max(self.next_index(peer) or 0, lowest))
+        self.record_response(peer, m)
+        if m["success"] and m["next_node_idx"] > self.commit_index + 1:
+            self.fanout.on_early_ack(peer)
         self.snapshots.on_append_response(peer, m)
 
     def _note_follower_state(self, peer: str, m: Message) -> None:
@@ -396,7 +395,7 @@ class Consensus(SyncObjAdapter):
         if self.is_leader and self.accepts_proposals:
             deadline = m["until"][1] if "until" in m else math.inf
             self.append(DATA + self.stamp(m["data"], deadline - self.clock()))
-            self.awaited_index = self.log.last_index
+            self.fanout.on_awaited(self.log.last_index)
 
     def _on_keepalive(self, peer: str, m: Message) -> None:
         if "replica" in m:
@@ -408,7 +407,7 @@ class Consensus(SyncObjAdapter):
 
     @property
     def voters(self) -> tuple[str, ...]:
-        return self.log.latest_members()[1].voters
+        return self.log.configurations[-1][1].voters
 
     def is_majority(self, names: Iterable[str], voters: Sequence[str] | None = None) -> bool:
         voters = voters or self.voters
@@ -421,6 +420,7 @@ class Consensus(SyncObjAdapter):
         self.active_members = self.log.latest_members()
         voters, learners = (set(names) - {self.name} for names in self.active_members[1][:2])
         self.set_peers(voters, learners)
+        self.fanout.fastest.clear()
 
     HANDLERS: dict[str, Callable[[Consensus, str, Message], None]] = {
         Kind.APPEND_ENTRIES: on_append_entries,

@@ -75,6 +75,7 @@ class RaftLog:
         self.store = store
         self.synced = True  # every operation is durable
         self.term, self.vote, self.entries, members = store.load()
+        self.first_index, self.last_index = self.entries[0].log_index, self.entries[-1].log_index
         self.commit_index = self.first_index
         self.size = _size_of(self.entries)  # bytes
         # (index, configuration) pairs, in log order.
@@ -85,14 +86,6 @@ class RaftLog:
     def _track_members(self, entry: LogEntry) -> None:
         if entry.command[:1] == CONFIGURATION:
             self.configurations.append((entry.log_index, unpack_members(entry.command)))
-
-    @property
-    def first_index(self) -> int:
-        return self.entries[0].log_index
-
-    @property
-    def last_index(self) -> int:
-        return self.entries[-1].log_index
 
     @property
     def last_position(self) -> tuple[int, int]:
@@ -110,8 +103,10 @@ class RaftLog:
         return self.configurations[-1]
 
     def members_at(self, index: int) -> Members:
-        found: Members = next(each for each in reversed(self.configurations) if each[0] <= index)[1]
-        return found
+        position = len(self.configurations) - 1
+        while self.configurations[position][0] > index:
+            position -= 1
+        return self.configurations[position][1]
 
     def entries_from(self, index: int) -> list[LogEntry]:
         return self.entries[index - self.first_index :]
@@ -133,7 +128,7 @@ class RaftLog:
             self.synced = False
             self.store.compact(entry, members)
             self.size -= _size_of(self.entries[: index + 1 - self.first_index])
-            self.entries = [entry, *self.entries_from(index + 1)]
+            self.entries, self.first_index = [entry, *self.entries_from(index + 1)], index
             self.configurations = [
                 (index, members),
                 *(each for each in self.configurations if each[0] > index),
@@ -157,7 +152,7 @@ class RaftLog:
         self.synced = False
         self.store.reset(entry, members)
         self.entries, self.configurations, self.size = [entry], [(index, members)], 0
-        self.commit_index = index
+        self.first_index = self.last_index = self.commit_index = index
 
     def save_divergence(self, state: str, reason: str) -> None:
         self.synced = False
@@ -170,6 +165,7 @@ class RaftLog:
         self.synced = False
         self.store.append(entry)
         self.entries.append(entry)
+        self.last_index = index
         self.size += len(command)
         self._track_members(entry)
 
@@ -183,6 +179,7 @@ class RaftLog:
         self.store.truncate_from(index)
         self.size -= _size_of(self.entries[position:])
         del self.entries[position:]
+        self.last_index = index - 1
         while self.configurations[-1][0] >= index:
             self.configurations.pop()
 

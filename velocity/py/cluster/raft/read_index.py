@@ -161,25 +161,23 @@ class ReadIndex:
 
     def on_ack(self, peer: str, echo: Sequence[Any]) -> None:
         """Record that a follower has acknowledged the message with this sequence and send time."""
-        c = self.c
-        self.acks[peer] = max(self.acks.get(peer, (0, 0.0)), (echo[0], echo[1]))
-        others = sorted(
-            (self.acks.get(name, (0, 0.0)) for name in c.voters if name != c.name), reverse=True
-        )
-        if others:
+        acks, voters, ack = self.acks, self.c.voters, (echo[0], echo[1])
+        if peer not in acks or acks[peer] < ack:
+            acks[peer] = ack
+        others, needed = sorted(filter(None, map(acks.get, voters))), len(voters) // 2
+        if 0 < needed <= len(others):
             # The newest that a majority, including this node, has acknowledged.
-            sequence, sent = others[len(c.voters) // 2 - 1]
+            sequence, sent = others[-needed]
             if sent:
                 self._extend_lease(sent)
-            for wait in [wait for wait in self.rounds if wait[0] <= sequence]:
-                self.rounds.remove(wait)
-                self.grant(*wait[1:])
+            while self.rounds and self.rounds[0][0] <= sequence:
+                self.grant(*self.rounds.pop(0)[1:])
 
     def grant(self, peer: str, number: int, index: int) -> None:
         if peer == self.c.name:
             self.on_read_granted(peer, {"number": number, "index": index})
         else:
-            self.c.awaited_index = max(self.c.awaited_index, index)
+            self.c.fanout.on_awaited(index)
             self.c.send(peer, {"type": Kind.READ_GRANTED, "number": number, "index": index})
 
     def on_read_granted(self, peer: str, m: Message) -> None:
@@ -215,7 +213,7 @@ class ReadIndex:
         if self.c.divergence.forked or self.c.election.minimum is not None:
             return
         end = self._log_end(m["document"])
-        self.c.awaited_index = max(self.c.awaited_index, self.c.commit_index)
+        self.c.fanout.on_awaited(self.c.commit_index)
         self.c.send(peer, {"type": Kind.LOG_END, "number": m["number"], "end": end})
 
     def on_log_end(self, peer: str, m: Message) -> None:
@@ -259,6 +257,7 @@ class AckWait:
         """
         if self.c.is_leader:
             self.pending[peer, m["number"]] = self.c.clock(), m["index"], m["count"]
+            self.c.fanout.on_awaited(m["index"])
 
     def serve(self) -> None:
         """Grant the requests that have enough acknowledgements.

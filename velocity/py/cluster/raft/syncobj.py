@@ -19,7 +19,7 @@ from typing import Any
 
 from velocity._core.errors import ConfigError
 from velocity.py.cluster.raft.log import RaftLog
-from velocity.py.cluster.raft.messages import Message
+from velocity.py.cluster.raft.messages import Kind, Message
 from velocity.py.cluster.raft.timing import Timing
 from velocity.py.runtime.extras import missing_extra
 from velocity.py.runtime.threads import no_op
@@ -131,6 +131,7 @@ class SyncObjAdapter(syncobj.SyncObj):  # type: ignore[misc]
         self, name: str, log: RaftLog, clock: Callable[[], float], rng: Random, timing: type[Timing]
     ) -> None:
         self.name, self.log, self.clock, self.rng, self.timing = name, log, clock, rng, timing
+        self.is_leader = False
 
     def start(
         self,
@@ -141,12 +142,17 @@ class SyncObjAdapter(syncobj.SyncObj):  # type: ignore[misc]
     ) -> None:
         """Initialize pysyncobj from the log. It makes these calls from then on."""
         syncobj_time.clock = self.clock
-        self._transport, self._elected = _Transport(send), on_elected
+        self._transport, self._elected, self._respond = _Transport(send), on_elected, send
+
+        def on_state_change(old: int, new: int) -> None:
+            self.is_leader = new == syncobj._RAFT_STATE.LEADER
+            on_role_change()
+
         conf = syncobj.SyncObjConf(
             autoTick=False,
             journalFile=self.log,
             pollerType="select",
-            onStateChanged=lambda old, new: on_role_change(),
+            onStateChanged=on_state_change,
             appendEntriesPeriod=self.timing.heartbeat,
             raftMinTimeout=self.timing.election_timeout,
             raftMaxTimeout=self.timing.election_timeout_max,
@@ -170,13 +176,9 @@ class SyncObjAdapter(syncobj.SyncObj):  # type: ignore[misc]
         return self.rng.uniform(self.timing.election_timeout, self.timing.election_timeout_max)
 
     @property
-    def is_leader(self) -> bool:
-        return bool(self._SyncObj__raftState == syncobj._RAFT_STATE.LEADER)
-
-    @property
     def leader(self) -> str | None:
         """The name of the last known leader."""
-        node = self._getLeader()
+        node = self._SyncObj__raftLeader
         return None if node is None else str(node.id)
 
     def advance(self) -> None:
@@ -188,6 +190,46 @@ class SyncObjAdapter(syncobj.SyncObj):  # type: ignore[misc]
 
     def send_entries(self) -> None:
         self._SyncObj__sendAppendEntries()
+
+    # The next three run for every entry. pysyncobj has them only as parts of much longer methods.
+
+    def extend_log(self, peer: str, m: Message) -> bool:
+        """Handle an AppendEntries if it is from the known leader, and follows the last entry."""
+        log = self.log
+        is_known = m["term"] == self.term and self._SyncObj__raftLeader is _peer(peer)
+        if not is_known or (m["prevLogTerm"], m["prevLogIdx"]) != log.last_position:
+            return False
+        self.election_deadline = self.clock() + self._SyncObj__generateRaftTimeout()
+        for entry in m["entries"]:
+            log.add(*entry)
+        if m["commit_index"] > self.commit_index:
+            self.commit_index = log.commit_index = min(m["commit_index"], log.last_index)
+        kind, end = Kind.APPEND_RESPONSE, log.last_index + 1
+        self._respond(peer, {"type": kind, "next_node_idx": end, "reset": False, "success": True})
+        return True
+
+    def record_response(self, peer: str, m: Message) -> None:
+        """Update a follower's match index and next index. Only a rejection lowers the latter."""
+        node, index = _peer(peer), m["next_node_idx"]
+        matched, following = self._SyncObj__raftMatchIndex, self._SyncObj__raftNextIndex
+        if m["success"]:
+            if matched[node] < index:
+                matched[node] = index - 1
+        elif m["reset"]:
+            following[node] = index
+        if following[node] <= matched[node]:
+            following[node] = matched[node] + 1
+        self._SyncObj__lastResponseTime[node] = self.clock()
+
+    def commit(self) -> bool:
+        """Commit up to the last entry of this term that a majority has, and return whether that is
+        new. The leader's own log must be synced."""
+        others = sorted(map(self._SyncObj__raftMatchIndex.__getitem__, self._SyncObj__otherNodes))
+        index = others[len(others) // 2] if others else self.log.last_index
+        if index <= self.commit_index or self.log.term_at(index) != self.term:
+            return False
+        self.commit_index = self.log.commit_index = index
+        return True
 
     def set_vote(self, name: str) -> None:
         self._SyncObj__setCurrentTerm(self.term, name)
