@@ -34,14 +34,24 @@ def read_line(process: subprocess.Popen[str]) -> str:
     return line.strip()
 
 
+def _worker_of(process: Path) -> int | None:
+    """Return the pid of the worker if this entry of /proc is its delegate, which is detached."""
+    arguments = (process / "cmdline").read_bytes().split(b"\0")
+    is_delegate = len(arguments) > 3 and b"shared.delegate_main" in arguments[2]
+    return int(arguments[3]) if is_delegate and arguments[3].isdigit() else None
+
+
 def tree_cpu_ns(roots: Iterable[int]) -> int:
-    """Return the CPU time of these processes and all their descendants, living or reaped."""
+    """Return the CPU time of these processes and all their descendants, living or reaped.
+
+    A running delegate counts as a child of its worker.
+    """
     children: dict[int, list[int]] = {}
     reaped: dict[int, int] = {}
     for path in Path("/proc").glob("[0-9]*"):
         with suppress(OSError):  # the process has exited
             fields = (path / "stat").read_text().rpartition(")")[2].split()
-            children.setdefault(int(fields[1]), []).append(int(path.name))
+            children.setdefault(_worker_of(path) or int(fields[1]), []).append(int(path.name))
             reaped[int(path.name)] = (int(fields[13]) + int(fields[14])) * TICK_NS
     total, pending = 0, list(roots)
     while pending:

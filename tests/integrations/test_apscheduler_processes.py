@@ -17,7 +17,7 @@ from apscheduler.schedulers.background import BackgroundScheduler
 
 from support.apscheduler_process import KINDS
 from support.cluster.deployment import ROOT, Deployment, environment_for, retried
-from support.processes.children import parent_of
+from support.processes.children import worker_of
 from support.processes.serve import ServeProcess
 from support.schedulers import events, hold, kill_group, open_gate, record, running
 from support.waiting import DEADLINE, eventually
@@ -62,7 +62,7 @@ def test_three_schedulers_fire_each_job_once_although_the_owner_is_killed(tmp_pa
     with contextlib.ExitStack() as stack:
         first = start(stack, tmp_path, url, killed)
         client = stack.enter_context(client_of(url))
-        assert parent_of(database(url).owner) == first.pid
+        assert worker_of(database(url).owner) == first.pid
         client.add_job(hold, args=(tmp_path, "interrupted"))
         eventually(lambda: events(tmp_path)["interrupted"])
         for kind in KINDS.keys() - {killed}:

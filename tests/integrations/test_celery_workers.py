@@ -16,7 +16,7 @@ from celery import chord
 
 from support.celery_site import Site, outcome
 from support.cluster.deployment import ROOT, Deployment, environment_for, retried
-from support.processes.children import parent_of
+from support.processes.children import worker_of
 from support.processes.programs import Program
 from support.queues import HOUR, counted
 from support.schedulers import kill_group, open_gate, running
@@ -53,7 +53,7 @@ def run_with_a_kill(site, pool):
 
     owner = site.worker("owner", f"--pool={pool}")
     tasks = site.connect()
-    assert parent_of(site.db.owner) == owner.pid
+    assert worker_of(site.db.owner) == owner.pid
     joined = chord([tasks["note"].s("first"), tasks["long"].s()], tasks["callback"].s())()
     eventually(lambda: site.events["long"])
     site.worker("survivor")

@@ -26,7 +26,7 @@ from django_tasks import default_task_backend as backend
 import velocity
 from support.django_site import tasks
 from support.manual import ROOT
-from support.processes.children import parent_of
+from support.processes.children import worker_of
 from support.waiting import DEADLINE, attempts, eventually
 from velocity.django import WorkerLostError
 from velocity.py.integrations.databases import database
@@ -51,7 +51,7 @@ def owning_worker(tmp_path, **options):
     with worker(url := url_of(tmp_path / "data"), **options) as process:
         eventually(lambda: (tmp_path / "data" / "velocity.sock").exists())
         with using(url):
-            assert parent_of(database(url).owner) == process.pid
+            assert worker_of(database(url).owner) == process.pid
             yield process
 
 

@@ -14,7 +14,7 @@ from huey import chord
 
 from support.cluster.deployment import ROOT, Deployment, environment_for, retried
 from support.huey_consumer import application
-from support.processes.children import parent_of
+from support.processes.children import worker_of
 from support.queues import counted
 from support.schedulers import events, kill_group, open_gate, running
 from support.waiting import DEADLINE, attempts, eventually
@@ -55,7 +55,7 @@ def run_with_a_kill(directory, lease, kind):
     with contextlib.ExitStack() as stack:
         first = stack.enter_context(running("support.huey_consumer", *settings, kind))
         eventually(lambda: events(directory)["ready"] == 2)
-        assert parent_of(stack.enter_context(app.huey.storage.db).owner) == first.pid
+        assert worker_of(stack.enter_context(app.huey.storage.db).owner) == first.pid
         outcome(app.note("first"))
         long = app.long()
         eventually(lambda: events(directory)["long"])

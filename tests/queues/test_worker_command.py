@@ -14,7 +14,7 @@ import pytest
 
 import velocity
 from support.cluster.deployment import VELOCITY, environment_for, retried
-from support.processes.children import parent_of
+from support.processes.children import worker_of
 from support.processes.programs import Program
 from support.processes.serve import ServeProcess
 from support.queues import HOUR, counted
@@ -67,7 +67,7 @@ def test_a_signal_to_the_process_group_drains(start, handler, number):
     worker = start(handler, *SHARED, "--concurrency", "2", "--topic", "default")
     await_log(worker, "working on")
     with open_shared() as db:
-        assert parent_of(db.owner) == worker.pid
+        assert worker_of(db.owner) == worker.pid
         db.queue("jobs").put("other", topic="other")
         db.queue("jobs").put_many(["gate"] * 3)
         assert worker.stdout.readline() == worker.stdout.readline() == "gate\n"
@@ -194,7 +194,7 @@ def test_the_queue_of_the_module_is_the_default(start, kind):
         queue = db.queue("jobs")
         invalid, valid = queue.put_many(["no point", {"x": 21}])
         assert queue.wait(valid, DEADLINE).result == 42 and queue.get(invalid).error
-        assert parent_of(db.owner) == worker.pid
+        assert worker_of(db.owner) == worker.pid
 
 
 @pytest.mark.parametrize(

@@ -1,7 +1,8 @@
-"""velocity.delegate_ownership: a child process owns shared directories instead of the worker."""
+"""velocity.delegate_ownership: another process owns shared directories instead of the worker."""
 
 from __future__ import annotations
 
+import ctypes
 import gc
 import os
 import signal
@@ -12,12 +13,13 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 import velocity
-from support.processes.children import TESTS, parent_of, run_in_fork
+from support.processes.children import TESTS, run_in_fork, worker_of
 from support.processes.programs import Program
 from support.waiting import DEADLINE, eventually
 from velocity.py.integrations.databases import database
 from velocity.py.shared.worker_commands import is_worker_command
 
+PR_SET_CHILD_SUBREAPER = 36
 WORKER = f"""
 import sys, velocity
 velocity.delegate_ownership()
@@ -33,30 +35,29 @@ def delegated(path, **settings):
     return velocity.open(path, **{"share": True, "timeout": DEADLINE} | settings)
 
 
-def test_a_child_owns_the_directory_with_the_settings_until_it_is_closed(tmp_path):
+def test_a_delegate_owns_the_directory_with_the_settings_until_it_is_closed(tmp_path):
     with delegated(tmp_path / "é \"'", max_memory="8MB", default=str) as db:
-        assert parent_of(owner := db.owner) == os.getpid()
+        assert worker_of(owner := db.owner) == os.getpid()
         db.create_collection("c").put("a", {"path": tmp_path})
         with pytest.raises(velocity.MemoryLimitError):
             db["c"].put("b", {"data": bytes(10 << 20)})
-    with pytest.raises(ProcessLookupError):
-        os.kill(owner, 0)
+    assert worker_of(owner) is None
     with velocity.open(tmp_path / "é \"'") as db:
         assert db["c"]["a"]["path"] == str(tmp_path)
 
 
-def test_the_child_lasts_as_long_as_a_collection_is_referenced(tmp_path):
+def test_the_delegate_lasts_as_long_as_a_collection_is_referenced(tmp_path):
     db = delegated(tmp_path)
     owner, collection = db.owner, db.create_collection("c")
     del db
     gc.collect()
-    assert parent_of(owner) == os.getpid()
+    assert worker_of(owner) == os.getpid()
     del collection
     gc.collect()
     velocity.open(tmp_path).close()
 
 
-def test_signals_for_the_worker_and_its_forks_do_not_end_the_child(tmp_path):
+def test_signals_for_the_worker_and_its_forks_do_not_end_the_delegate(tmp_path):
     with delegated(tmp_path) as db:
         owner = db.owner
         for number in (
@@ -72,7 +73,7 @@ def test_signals_for_the_worker_and_its_forks_do_not_end_the_child(tmp_path):
 
 
 @pytest.mark.slow
-def test_errors_of_the_child_are_raised_by_open(tmp_path):
+def test_errors_of_the_delegate_are_raised_by_open(tmp_path):
     with pytest.raises(velocity.NotFoundError, match="no database found"):
         delegated(tmp_path / "missing", create=False)
     with velocity.open(tmp_path), pytest.raises(velocity.DatabaseLockedError) as caught:
@@ -81,7 +82,7 @@ def test_errors_of_the_child_are_raised_by_open(tmp_path):
 
 
 @pytest.mark.slow
-def test_a_killed_child_is_replaced_without_leaks(tmp_path):
+def test_a_killed_delegate_is_replaced_without_leaks(tmp_path):
     gc.collect()
     before, owners = len(os.listdir("/dev/fd")), []
     with delegated(tmp_path) as db, ThreadPoolExecutor(8) as threads:
@@ -89,24 +90,55 @@ def test_a_killed_child_is_replaced_without_leaks(tmp_path):
             owners.append(db.owner)
             os.kill(owners[-1], signal.SIGKILL)
             eventually(lambda: owners[-1] not in list(threads.map(lambda _: db.owner, range(8))))
-            assert parent_of(db.owner) == os.getpid()
+            assert worker_of(db.owner) == os.getpid()
     gc.collect()
     assert len(os.listdir("/dev/fd")) <= before
-    for owner in owners:
-        with pytest.raises(ProcessLookupError):
-            os.kill(owner, 0)
+    assert not any(map(worker_of, owners))
+
+
+def test_a_worker_can_wait_for_all_its_children(tmp_path):
+    def work():
+        with delegated(tmp_path) as db:
+            assert worker_of(db.owner) == os.getpid()
+            os.waitpid(-1, os.WNOHANG)
+
+    assert run_in_fork(work) == "ChildProcessError"
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux has subreapers")
+def test_a_worker_that_adopts_its_delegate_reaps_it(tmp_path):
+    def work():
+        assert ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) == 0
+        delegated(tmp_path).close()
+        os.waitpid(-1, os.WNOHANG)
+
+    assert run_in_fork(work) == "ChildProcessError"
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="the benchmarks read /proc")
+def test_benchmarks_count_the_cpu_time_of_a_delegate(tmp_path):
+    processes = pytest.importorskip("bench.harness.processes")
+    pipes = dict.fromkeys(["stdin", "stdout"], subprocess.PIPE)
+    with Program([sys.executable, "-c", WORKER, tmp_path], cwd=TESTS.parent, **pipes) as worker:
+        owner = int(worker.stdout.readline())
+        total, own = (processes.tree_cpu_ns([pid]) for pid in (worker.pid, owner))
+        with velocity.open(tmp_path, share=True) as db:
+            db["c"].put_many((str(n), {}) for n in range(20_000))
+        used = processes.tree_cpu_ns([owner]) - own
+        assert processes.tree_cpu_ns([worker.pid]) - total >= used > 0
+        worker.communicate()
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("end", ["exit", "kill", "gevent"])
-def test_the_child_closes_the_database_when_the_worker_ends(tmp_path, end):
+def test_the_delegate_closes_the_database_when_the_worker_ends(tmp_path, end):
     source = WORKER
     if end == "gevent":
         pytest.importorskip("gevent")
         source = "from gevent import monkey; monkey.patch_all()" + source
     pipes = dict.fromkeys(["stdin", "stdout", "stderr"], subprocess.PIPE)
     with Program([sys.executable, "-c", source, tmp_path], cwd=TESTS.parent, **pipes) as worker:
-        assert parent_of(int(worker.stdout.readline())) == worker.pid
+        assert worker_of(int(worker.stdout.readline())) == worker.pid
         if end == "kill":
             worker.kill()
         assert worker.communicate() == (b"", b"")

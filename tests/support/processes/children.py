@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import json
 import os
+import re
 import signal
 import struct
 import subprocess
@@ -80,10 +81,22 @@ def spawn(job: str, *arguments: object) -> Child:
     return Child([job, *(a if isinstance(a, str) else json.dumps(a) for a in arguments)])
 
 
-def parent_of(pid: int) -> int:
-    if sys.platform == "linux":
-        return int(Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[1])
-    return int(subprocess.check_output(["ps", "-o", "ppid=", "-p", str(pid)], timeout=DEADLINE))
+def worker_in(command: str) -> int | None:
+    """Return the pid of the worker, if this is the command line of its delegate."""
+    match = re.search(r"delegate_main import main; \S+ (\d+) ", command)
+    return int(match[1]) if match else None
+
+
+def worker_of(pid: int) -> int | None:
+    """Return the pid of the worker, if this process is its running delegate."""
+    if sys.platform != "linux":
+        command = ["ps", "-ww", "-o", "args=", "-p", str(pid)]
+        listed = subprocess.run(command, capture_output=True, text=True, timeout=DEADLINE)
+        return worker_in(listed.stdout)
+    try:
+        return worker_in(Path(f"/proc/{pid}/cmdline").read_text().replace("\0", " "))
+    except (FileNotFoundError, ProcessLookupError):
+        return None
 
 
 def run_in_fork(call: Callable[[], object], fork: Callable[[], int] = os.fork) -> str:

@@ -18,6 +18,7 @@ from pathlib import Path
 import psutil
 
 from support.cluster.deployment import environment_for
+from support.processes.children import worker_in
 from support.processes.programs import Program
 from support.waiting import DEADLINE, eventually
 
@@ -88,13 +89,24 @@ class Service:
         self.start()
 
     def children(self) -> list[psutil.Process]:
-        return psutil.Process(self.program.pid).children(recursive=True)
+        return descendants(psutil.Process(self.program.pid))
 
     def kill_child(self, rng: random.Random) -> None:
         if children := self.children():
             kill(rng.choice(children))
         else:
             self.kill()
+
+
+def descendants(process: psutil.Process) -> list[psutil.Process]:
+    """Include the delegates, which are detached from their workers."""
+    found = process.children(recursive=True)
+    family = {process.pid, *(each.pid for each in found)}
+    return found + [
+        each
+        for each in psutil.process_iter(["cmdline"])
+        if each.pid not in family and worker_in(" ".join(each.info["cmdline"] or ())) in family
+    ]
 
 
 def kill(process: psutil.Process) -> None:
@@ -144,7 +156,7 @@ class Site:
             if program.returncode is None:
                 with contextlib.suppress(psutil.NoSuchProcess):
                     process = psutil.Process(program.pid)
-                    self._seen |= {process, *process.children(recursive=True)}
+                    self._seen |= {process, *descendants(process)}
         self._seen = {process for process in self._seen if process.is_running()}
         return list(self._seen)
 

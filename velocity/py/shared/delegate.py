@@ -1,7 +1,11 @@
-"""Delegate: a child process that owns a directory for a worker, whose tasks may keep the GIL.
+"""Delegate: a process that owns a directory for a worker, whose tasks may keep the GIL.
 
-The child (delegate_main.py) has a socket as its standard input. It sends one report, and releases
-the directory when the other end closes, so it ends even if the worker is killed.
+It must not be the worker's child, because a program may wait for all its children. So the worker
+starts a launcher (delegate_main.py), which forks the delegate and exits.
+
+Their standard input is a socket. The launcher sends a *lifeline* on it: a socket whose other end
+only the delegate has, and that shows when it exits. The delegate sends one report, and releases the
+directory when the worker's end closes, so it ends even if the worker is killed.
 
 The modules `_socket` and `posix` are used because gevent does not patch them: its own versions
 work only in one thread.
@@ -27,14 +31,14 @@ from velocity.py.wire.errors import error_of
 from velocity.py.wire.values import decoded
 
 POLL = 0.005  # seconds
-EXIT_TIMEOUT = 60.0  # seconds that `stop` waits for the child to close the database
+EXIT_TIMEOUT = 60.0  # seconds that `stop` waits for the delegate to close the database
 # A terminal or a supervisor signals the entire process group, while others still need the owner.
 BLOCKED = signal.valid_signals() - {signal.SIGBUS, signal.SIGFPE, signal.SIGILL, signal.SIGSEGV}
 NOT_PASSED = "access", "default", "tracing"  # settings without an effect on the owner's clients
 _PROGRAM = (
     "import os, sys; os.closerange(3, min(os.sysconf('SC_OPEN_MAX'), 1 << 16)); "
-    "sys.path[:] = sys.argv[2:]; "
-    "from velocity.py.shared.delegate_main import main; main(sys.argv[1])"
+    "sys.path[:] = sys.argv[3:]; "
+    "from velocity.py.shared.delegate_main import main; main(sys.argv[2])"
 )
 
 
@@ -43,20 +47,24 @@ class CannotDelegate(Exception):
 
 
 class Delegate:
-    """A child process that opens a shared directory. It must be stopped."""
+    """A process that opens a shared directory. It must be stopped."""
 
     def __init__(self, config: Config) -> None:
         """Raises CannotDelegate."""
-        command = [_interpreter(), "-c", _PROGRAM, _settings(config), *_import_path()]
-        self._parent = os.getpid()
-        self._status: int | None = None  # the exit code, or the negated signal
+        self._worker = os.getpid()
+        # The worker's pid is only for those who list processes.
+        arguments = str(self._worker), _settings(config), *_import_path()
+        command = [_interpreter(), "-c", _PROGRAM, *arguments]
+        self._lifeline: _socket.socket | None = None
+        self._child: int | None = None  # the process that this one must reap
+        self._was_killed = False  # the last such process
         try:
             self._socket, theirs = _socket.socketpair()
-            reset_on_fork(self, lambda inherited: inherited._socket.close())
+            reset_on_fork(self, Delegate._close_sockets)
             with contextlib.closing(theirs), contextlib.ExitStack() as on_failure:
                 on_failure.callback(self._socket.close)
                 stdin = os.POSIX_SPAWN_DUP2, theirs.fileno(), 0
-                self._pid = posix.posix_spawn(
+                self._child = posix.posix_spawn(
                     command[0], command, os.environ, file_actions=[stdin], setsigmask=BLOCKED
                 )
                 on_failure.pop_all()
@@ -66,52 +74,81 @@ class Delegate:
         self._socket.setblocking(False)
 
     def wait_until_open(self) -> bool:
-        """Return whether the child is the owner. Raises its error, or CannotDelegate."""
-        report = b""
-        while (received := self._receive()) != b"":
-            if received is not None:
-                report += received
-            elif self.has_exited():  # a concurrent fork may have kept its end of the socket open
-                report += self._receive() or b""
-                break
-            else:
-                time.sleep(POLL)
-        if not report:
-            self.stop()
-            if self._status is not None and self._status < 0:
-                return False
+        """Return whether the delegate is the owner. Raises its error, or CannotDelegate."""
+        while not self._reap():
+            time.sleep(POLL)
+        self._receive_lifeline()
+        if self._lifeline is None and not self._was_killed:
             raise CannotDelegate("it exited before it had opened the database")
+        if not (report := self._receive_report()):  # it was killed
+            return False
         outcome = decoded(report)
+        self._child = outcome["pid"]  # process 1 and subreapers adopt it
+        self._reap()
+        if "failure" in outcome:
+            raise CannotDelegate(outcome["failure"])
         if "error" in outcome:
             raise error_of(outcome["error"])
         return bool(outcome["owns"])
 
-    def _receive(self) -> bytes | None:
-        try:
-            return self._socket.recv(1 << 16)
-        except BlockingIOError:
-            return None
+    def _receive_lifeline(self) -> None:
+        with contextlib.suppress(BlockingIOError):
+            for _, _, descriptor in self._socket.recvmsg(1, _socket.CMSG_SPACE(4))[1]:
+                self._lifeline = _socket.socket(fileno=int.from_bytes(descriptor, sys.byteorder))
+                self._lifeline.setblocking(False)
+                os.set_inheritable(self._lifeline.fileno(), False)
+
+    def _receive_report(self) -> bytes:
+        report = b""
+        while (received := _receive(self._socket)) != b"":
+            if received is not None:
+                report += received
+            elif self.has_exited():  # a concurrent fork may have kept its end of the socket open
+                return report + (_receive(self._socket) or b"")
+            else:
+                time.sleep(POLL)
+        return report
+
+    def _reap(self) -> bool:
+        """Return whether no child of this process is left."""
+        if (child := self._child) is not None:
+            try:
+                pid, status = posix.waitpid(child, os.WNOHANG)
+            except ChildProcessError:  # it is not a child, or the program has reaped it
+                pid, status = child, 0
+            if pid:
+                self._child, self._was_killed = None, os.WIFSIGNALED(status)
+        return self._child is None
 
     def has_exited(self) -> bool:
-        if self._status is None:
-            try:
-                pid, status = posix.waitpid(self._pid, os.WNOHANG)
-            except ChildProcessError:  # the program has reaped it, or this is a forked child
-                pid, status = self._pid, 0
-            if pid:
-                self._status = os.waitstatus_to_exitcode(status)
-        return self._status is not None
+        return self._reap() and (self._lifeline is None or _receive(self._lifeline) == b"")
 
     def stop(self) -> None:
-        """Make the child release the directory, and wait until it has exited. Idempotent."""
-        if self._parent != os.getpid():
+        """Make the delegate release the directory, and wait until it has exited. Idempotent."""
+        if self._worker != os.getpid():
             return
         with contextlib.suppress(OSError):
             self._socket.shutdown(_socket.SHUT_RDWR)
-        self._socket.close()
         end = time.monotonic() + EXIT_TIMEOUT
         while not self.has_exited() and time.monotonic() < end:
             time.sleep(POLL)
+        self._close_sockets()
+
+    def _close_sockets(self) -> None:
+        self._socket.close()
+        if self._lifeline is not None:
+            self._lifeline.close()
+
+
+def _receive(socket: _socket.socket) -> bytes | None:
+    """Return None if nothing has arrived yet, and no bytes if either end is closed."""
+    try:
+        return socket.recv(1 << 16)
+    except BlockingIOError:
+        return None
+    except OSError as error:
+        reraise_interrupt(error)
+        return b""
 
 
 def _interpreter() -> str:
@@ -124,7 +161,7 @@ def _interpreter() -> str:
 
 
 def _import_path() -> list[str]:
-    """Return a path on which the child finds this copy of the package, even after a chdir."""
+    """Return a path on which the launcher finds this copy of the package, even after a chdir."""
     root = str(Path(__file__).parents[3])
     path = [str(each) for each in sys.path if os.path.isabs(each)]
     return path if root in path else [root, *path]

@@ -1,10 +1,11 @@
-"""The program of the child process that delegate.py starts."""
+"""The program of the process that delegate.py starts."""
 
 from __future__ import annotations
 
 import contextlib
 import json
 import logging
+import os
 import socket
 from typing import Any
 
@@ -22,9 +23,13 @@ def main(settings: str) -> None:
     with socket.socket(fileno=0) as worker, contextlib.suppress(ConnectionError):
         worker.setblocking(True)
         try:
+            _detach(worker)
             backend = open_shared(Config.from_dict(json.loads(settings)))
         except VelocityError as error:
             _report(worker, error=error_data(error))
+            return
+        except Exception as error:
+            _report(worker, failure=repr(error))
             return
         owns = isinstance(backend, OwnerBackend)
         _report(worker, owns=owns)
@@ -32,6 +37,16 @@ def main(settings: str) -> None:
             worker.recv(1)  # the database is closed at exit
 
 
+def _detach(worker: socket.socket) -> None:
+    """Send the lifeline, and continue in a process that is not the worker's child."""
+    ours, theirs = socket.socketpair()
+    ours.detach()  # it stays open until the process exits
+    with theirs:
+        socket.send_fds(worker, [b"\0"], [theirs.fileno()])
+    if os.fork():
+        os._exit(0)
+
+
 def _report(worker: socket.socket, **outcome: Any) -> None:
-    worker.sendall(encoded(outcome))
+    worker.sendall(encoded({"pid": os.getpid(), **outcome}))
     worker.shutdown(socket.SHUT_WR)

@@ -35,8 +35,8 @@ def delegate_ownership() -> None:
     """Keep this process from owning shared directories, because its code may hold the GIL for long.
 
     Whenever this process or a fork of it would become the owner of a directory that it opens with
-    `share=True`, it starts a child process as the owner. Calls of other processes then never wait
-    for its GIL. The child exits when this process closes the database or exits.
+    `share=True`, it starts another process as the owner. Calls of other processes then never wait
+    for its GIL. The owner exits when this process closes the database or exits.
 
     Call it before `open`. `velocity worker` and the workers of the integrations call it themselves.
     """
