@@ -29,7 +29,7 @@ DRAW = [{"$set": {"lot": {"$rand": {}}, "seen": "$$NOW"}}]
 def cluster(tmp_path_factory):
     with Cluster(tmp_path_factory.mktemp("nodes"), timeout=DEADLINE) as cluster:
         nodes = [db._backend.node for db in cluster.nodes.values()]
-        eventually(lambda: all(node.replica.members.version > 1 for node in nodes))
+        eventually(lambda: all(node.replica.members.version > 2 for node in nodes))
         yield cluster
 
 
@@ -66,7 +66,9 @@ CALLS = {
     "pipeline": (lambda c, db: c.update("j0", DRAW), "_effects"),
     "$pull": (lambda c, db: c.update("j0", {"$pull": {"tags": re.compile("a")}}), "_effects"),
     "positional": (lambda c, db: c.update("j0", {"$set": {"tags.$[]": "b"}}), "_effects"),
-    "update_where": (lambda c, db: c.update_where(WAITING, RUN), "_effects"),
+    "update_where": (lambda c, db: c.update_where(WAITING, RUN), "_write_matches"),
+    "delete_where": (lambda c, db: c.delete_where(WAITING), "_write_matches"),
+    "limit": (lambda c, db: c.update_where(WAITING, RUN, limit=2), "_effects"),
     "$sampleRate": (lambda c, db: c.delete_where({"$sampleRate": 0.9}), "_effects"),
     "upsert": (lambda c, db: c.update_where({"n": -1}, RUN, upsert=True), "_effects"),
     "claim with a pipeline": (lambda c, db: c.find_one_and_update(WAITING, DRAW), "_effects"),
@@ -218,7 +220,7 @@ def test_update_where_finishes_while_other_nodes_keep_writing_its_matches(handle
 @pytest.mark.parametrize(
     "sees_it",
     [
-        lambda c: c.update_where(WAITING, RUN) == 2,
+        lambda c: c.update_where(WAITING, [RUN]) == 2,
         lambda c: c.find_one_and_update(WAITING, [RUN], sort="-_id").id == "late",
         lambda c: c.find_one_and_delete({"state": re.compile("wait")}, sort="-_id").id == "late",
     ],
@@ -245,9 +247,9 @@ def test_effects_may_be_larger_than_an_entry(cluster, handles):
     handles[0].create_index("n", unique=True)
     large = {"data": b"x" * (1 << 20)}
     with pytest.raises(velocity.UniqueError):
-        handles[1].update_where({}, {**large, "n": 0})
+        handles[1].update_where({}, {**large, "n": 0}, limit=10)
     assert handles[2].count({"data": {"$exists": True}}) == 0
-    assert handles[1].update_where({}, large) == 10
+    assert handles[1].update_where({}, large, limit=10) == 10
     assert [job.version for job in handles[2].scan()] == [2] * 10
     assert not list(cluster.nodes["n2"]._backend.node.replica.db[REPLICA_META].scan(prefix="part/"))
 

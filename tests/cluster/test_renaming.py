@@ -9,6 +9,7 @@ import pytest
 import velocity
 from support.cluster.clusters import Cluster
 from support.waiting import DEADLINE, eventually
+from velocity.py.cluster.state.operations import Pause
 
 WRITES = [
     lambda c: c.put("a", {"n": 2}),
@@ -47,15 +48,15 @@ def test_writes_in_flight_and_through_old_handles_are_rejected(tmp_path, served)
         old, tx = db["c"], db.transaction()
         tx.delete("c", "a")
 
-        queue._pause = "test", float("inf")  # this node evaluates writes, but proposes none
+        queue._on_pause(Pause("test", DEADLINE))  # this node evaluates writes, but proposes none
         pending = [pool.submit(tx.commit)]
         for write in WRITES:
-            eventually(lambda: len(queue.waiting) >= len(pending))
+            eventually(lambda: len(queue.calls()) >= len(pending))
             pending.append(pool.submit(write, old))
-        eventually(lambda: len(queue.waiting) >= len(pending))
+        eventually(lambda: len(queue.calls()) >= len(pending))
         other.rename_collection("c", "renamed")
         other.create_collection("c", consistency="strong").put("a", {"n": 1})
-        queue._pause = None
+        queue._on_pause(Pause("test", 0))
 
         for each in [*pending, *(pool.submit(write, old) for write in WRITES)]:
             assert isinstance(each.exception(DEADLINE), velocity.NotFoundError)

@@ -15,8 +15,9 @@ from collections import deque
 from collections.abc import Callable, Sequence
 
 from velocity._core.errors import VelocityError
-from velocity._core.waiting import PendingRequest, steady_clock, take_calls
+from velocity._core.waiting import PendingRequest, take_calls
 from velocity.py.api.methods import METHODS
+from velocity.py.cluster.node.pauses import Pauses
 from velocity.py.cluster.node.replies import Replies
 from velocity.py.cluster.raft.consensus import Consensus
 from velocity.py.cluster.raft.entries import KEY_SIZE, CallBatch
@@ -84,39 +85,23 @@ class ProposalQueue:
         self._fenced: set[int] = set()  # the connections that they have named
         self._replies = Replies(self.wake_if_due)
         self.waiters = self._replies.waiters
-        self._pause: tuple[str, float] | None = None  # its holder, and when it ends
-        self._exempt: bytes | None = None  # the call that may be proposed during the pause
+        self._pauses = Pauses()
+        self.exempt = self._pauses.exempt
 
     # --- any thread ---
 
     @property
     def busy(self) -> bool:
-        return bool(self.waiting or self._in_flight)
+        return bool(self.waiting or self._in_flight or self._pauses.held)
 
     def is_due(self) -> bool:
         """Whether the waiting calls should be proposed now."""
         count, in_flight = len(self.waiting), len(self._in_flight)
-        if self._pause is not None and self.holder is not None:
-            return self._exempt_call() is not None
         return (
             count > 0
             and in_flight < IN_FLIGHT_MAX
             and not self.waiters.should_delay(count, in_flight > 0)
         )
-
-    @property
-    def holder(self) -> str | None:
-        """The call that has paused the proposals of all nodes (writes/contention.py), if any."""
-        pause = self._pause
-        return pause[0] if pause is not None and steady_clock() < pause[1] else None
-
-    def exempt(self, holder: str, payload: bytes) -> None:
-        """Let the call with this payload pass the pause, if that belongs to `holder`."""
-        if holder == self.holder:
-            self._exempt = payload
-
-    def _exempt_call(self) -> PendingRequest | None:
-        return next((call for call in self.waiting.copy() if call.payload is self._exempt), None)
 
     def wake_if_due(self) -> None:
         if self.is_due():
@@ -126,7 +111,7 @@ class ProposalQueue:
         """Return the calls that are waiting or in flight."""
         with self._lock:
             in_flight = [call for each in list(self._in_flight.values()) for call in each.calls]
-            return [*self.waiting.copy(), *in_flight]
+            return [*self._pauses.held, *self.waiting.copy(), *in_flight]
 
     def fail(self, calls: Sequence[PendingRequest]) -> None:
         """Reply to `calls` with an error."""
@@ -142,13 +127,17 @@ class ProposalQueue:
             try:
                 self.waiting.remove(call)
             except ValueError:
-                return "unknown"  # it is in flight and may still be applied
+                if self._pauses.held.pop(call, None) is None:
+                    return "unknown"  # it is in flight and may still be applied
         return "not-applied"
 
     # --- the driver ---
 
     def propose(self, consensus: Consensus, replica: Replica) -> None:
         """Propose the waiting calls, and retry the proposals that may have been lost."""
+        if self._pauses.held:
+            with self._lock:
+                self.waiting.extendleft(reversed(self._pauses.release()))
         if self.waiting and consensus.accepts_proposals:  # queued calls can still be withdrawn
             with self._lock:
                 while self.is_due():
@@ -204,23 +193,20 @@ class ProposalQueue:
             proposal.mark_sent(epoch, now, deadline, consensus.is_leader)
 
     def _make_batch(self) -> None:
-        if self._exempt is not None and (call := self._exempt_call()) is not None:
-            self.waiting.remove(call)
-            calls = [call]
-        else:
-            calls = take_calls(self.waiting, BATCH_BYTES)
+        calls = take_calls(self.waiting, BATCH_BYTES)
+        if self._pauses.active and not (calls := self._pauses.passing(calls)):
+            return
         self._number += 1
         self._in_flight[self._number] = _Proposal(calls)
 
     def on_applied(self, batch: CallBatch, replies: list[Reply]) -> None:
         if Pause in map(type, replies):
-            self._on_pause([reply for reply in replies if type(reply) is Pause])
+            replies = [self._on_pause(each) if type(each) is Pause else each for each in replies]
         if batch.session == self.session and batch.number in self._in_flight:
             self._replies.deliver(self._in_flight.pop(batch.number).calls, replies)
 
-    def _on_pause(self, requests: list[Pause]) -> None:
-        for holder, seconds in requests:
-            if self.holder in (None, holder):
-                self._pause = (holder, steady_clock() + seconds) if seconds else None
-                self._exempt = None
-        self.wake_if_due()
+    def _on_pause(self, request: Pause) -> Pause:
+        with self._lock:
+            granted = self._pauses.on_request(request)
+        self._wake()
+        return granted

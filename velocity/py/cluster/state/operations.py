@@ -11,9 +11,9 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from functools import partial
 from itertools import chain, islice
+from operator import attrgetter
 from typing import Any, NamedTuple
 
-from velocity._core.codec import sized_split
 from velocity._core.document import Document
 from velocity._core.errors import (
     ConflictError,
@@ -28,6 +28,7 @@ from velocity.py.api.filtered_writes import CompiledUpdate
 from velocity.py.cluster.state.claims import ahead_of, choose
 from velocity.py.cluster.state.closed import is_deterministic
 from velocity.py.cluster.state.collections import ReplicaCollection
+from velocity.py.cluster.state.effects import decode_ops
 from velocity.py.cluster.state.fences import FENCE, add_fence
 from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.language.arguments import Sort
@@ -38,6 +39,7 @@ from velocity.py.wire.values import decoded
 
 CLAIM, EFFECTS, PART, PAUSE, RECORDS = "_claim", "_effects", "_part", "_pause", "_records"
 UNKNOWN_CALL = "unsupported_method"  # the code of the error for a call that this release lacks
+WRITE_MATCHES = "_write_matches"
 PART_TTL = 3600  # seconds until the parts of an abandoned write expire
 LOADED = "loaded/"  # and a collection's number: a document whose stamp is that of its last RECORDS
 
@@ -55,10 +57,12 @@ _LOCAL = (
 
 
 class Pause(NamedTuple):
-    """The reply to PAUSE: nodes hold back proposals for `seconds`, or resume if that is 0."""
+    """The reply to PAUSE: nodes hold back the writes to `collections` (None: all) for `seconds`,
+    or resume if that is 0."""
 
     holder: str
     seconds: float
+    collections: list[str] | None = None
 
 
 class Effects(list[int]):
@@ -83,6 +87,7 @@ class Operations:
             PART: self._part,
             PAUSE: Pause,
             RECORDS: self._records,
+            WRITE_MATCHES: self._write_matches,
         }
 
     def run(self, call: dict[str, Any], version: int) -> Any:
@@ -127,6 +132,12 @@ class Operations:
             return document
         written = CompiledUpdate(collection, update, filter, None).apply(document, ttl)
         return written if return_new else document
+
+    def _write_matches(
+        self, named: Named, filter: Mapping[str, Any], update: Mapping[str, Any] | None
+    ) -> int:
+        """Update all matches, or delete them if `update` is None."""
+        return self._collection(named).write_all(filter, update)
 
     def _part(self, id: str, data: bytes) -> None:
         """Store a part of the writes of a later EFFECTS or RECORDS."""
@@ -183,17 +194,11 @@ class Operations:
         if (loaded := self._meta.get(f"{LOADED}{collection._number}")) is not None:
             found = [*found, loaded]
         now = applied_time()  # before `since` if the cluster's clock has stepped back
-        if now < since or any(since < each._stamp <= now for each in found):
+        if now < since or any(since < each <= now for each in map(attrgetter("_stamp"), found)):
             raise ConflictError(f"collection {collection.name!r} was modified concurrently")
 
     def _decoded(self, data: bytes) -> Iterator[Op]:
-        """Decode one operation at a time, so that other threads can run in between."""
-        encoded = sized_split(data, 0)
-        if encoded is None:
-            raise QueryError("malformed request: the writes are truncated")
-        for each in encoded:
-            kind, named, id, ttl, expected, fields = decoded(each)["args"]
-            yield kind, self._collection(named), id, fields, ttl, expected
+        return decode_ops(data, self._collection)
 
 
 def is_local(error: BaseException) -> bool:

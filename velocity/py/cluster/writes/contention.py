@@ -1,14 +1,15 @@
 """Lets an evaluated call finish although concurrent writes conflict with it.
 
 The first attempt is optimistic. After a conflict, the calls of this node that write to the same
-collection take turns. If the writes of other nodes still conflict, the call pauses their proposals
-for one attempt. Neither is needed for correctness, which the conditions of the writes ensure.
+collections take turns. If other writes still conflict, the call pauses those collections on all
+nodes for one attempt. Neither is needed for correctness, which the conditions of the writes ensure.
 """
 
 from __future__ import annotations
 
 import secrets
 import threading
+from weakref import WeakValueDictionary
 
 from velocity._core.errors import UnavailableError
 from velocity._core.waiting import steady_clock
@@ -28,11 +29,24 @@ def contended(method: str) -> UnavailableError:
     )
 
 
-class Attempts:
-    """The attempts of one call of `method`. `turn` is shared with the calls that may conflict."""
+class Turns:
+    """A lock for each set of collections that calls are writing to. Thread-safe."""
 
-    def __init__(self, proposer: Proposer, method: str, turn: threading.Lock) -> None:
-        self._proposer, self._method, self._turn = proposer, method, turn
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._turns: WeakValueDictionary[frozenset[str], threading.Lock] = WeakValueDictionary()
+
+    def of(self, names: list[str]) -> threading.Lock:
+        with self._lock:
+            return self._turns.setdefault(frozenset(names), threading.Lock())
+
+
+class Attempts:
+    """The attempts of one call of `method`, which reads or writes the collections `names`."""
+
+    def __init__(self, proposer: Proposer, method: str, names: list[str], turns: Turns) -> None:
+        self._proposer, self._method = proposer, method
+        self._names, self._turn = names, turns.of(names)
         self._has_turn = False
         self._count = 0
         self._began = steady_clock()  # of the current attempt
@@ -59,8 +73,8 @@ class Attempts:
         if self.holder is None:
             self.holder = secrets.token_hex(8)
             # The proposals that were on their way arrive before the second request.
-            self._proposer.pause(self.holder, seconds)
-        while not self._proposer.pause(self.holder, seconds):
+            self._proposer.pause(self.holder, seconds, self._names)
+        while not self._proposer.pause(self.holder, seconds, self._names):
             if steady_clock() > deadline:
                 raise contended(self._method)
 

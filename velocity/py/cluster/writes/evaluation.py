@@ -13,6 +13,7 @@ from typing import Any
 from velocity._core.document import Document
 from velocity._core.errors import ConflictError, NotFoundError, SchemaError, UnavailableError
 from velocity._core.foreign import plain
+from velocity._core.limits import hold
 from velocity.py.api import filtered_writes
 from velocity.py.api.backend import SEARCH_CONDITIONS, Admin, Capabilities, Op
 from velocity.py.api.collection import Collection, Filter, Objects
@@ -20,22 +21,25 @@ from velocity.py.api.dry_run import validate_ops
 from velocity.py.api.handles import CollectionHandle
 from velocity.py.api.methods import METHODS, Call, Method
 from velocity.py.cluster.node.admission import admit
+from velocity.py.cluster.node.node import CALL_MAX
 from velocity.py.cluster.raft.members import APPLIED, REPLICA_META
 from velocity.py.cluster.state.claims import key_of
 from velocity.py.cluster.state.closed import deterministic_part
-from velocity.py.cluster.state.operations import Effects, Search
+from velocity.py.cluster.state.operations import WRITE_MATCHES, Effects, Search
 from velocity.py.cluster.writes.claims import Claims
 from velocity.py.cluster.writes.contention import Attempts
 from velocity.py.cluster.writes.proposer import Proposer, named
 from velocity.py.config.settings import Config
 from velocity.py.embedded.backend import engine_of
 from velocity.py.embedded.collection import direct
-from velocity.py.embedded.filtered_writes import find_unless_none
+from velocity.py.embedded.filtered_writes import MATCH_BYTES, find_unless_none
 from velocity.py.language.arguments import sort_of
 from velocity.py.language.id_field import ID
 from velocity.py.rpc.backend import RpcBackend, first_match
 from velocity.py.rpc.dispatch import WireCall, execute
 from velocity.py.rpc.session import Session, handle_of
+from velocity.py.wire.frames import MESSAGE_MAX
+from velocity.py.wire.values import call_encoder, encoded
 
 
 class NeedsUpgradeError(Exception):
@@ -158,6 +162,26 @@ class EffectsBackend(RpcBackend):
         versions = iter(reply)
         return [0 if op[0] in SEARCH_CONDITIONS else next(versions) for op in given]
 
+    def write_everywhere(
+        self, collection: Collection, filter: Mapping[str, Any], update: Any
+    ) -> int | None:
+        """Have every node write the matches, so that nothing can conflict. Requires: the arguments
+        are deterministic. Returns None if the call must be evaluated here after all."""
+        count = self.call("count", collection, filter)
+        hold(count * MATCH_BYTES)
+        head = {"method": WRITE_MATCHES, "collections": [collection.name]}
+        try:
+            message = call_encoder(head, None, CALL_MAX)((named(collection), filter, update), {})
+        except SchemaError:  # too large for one entry
+            return None
+        growth = count * len(encoded({"update": update}))
+        if not 0 < growth <= MESSAGE_MAX:  # it needs no entry, or could exhaust every node's memory
+            return None
+        if update is not None:
+            admit(self.proposer.node, growth)
+        written: int = self.proposer.propose(message, [collection.name], self._attempts.holder)
+        return written
+
     def _storable(self, op: Op) -> Op:
         """Return an operation with its values converted, or raise the error for an invalid one."""
         if self.proposer.validator.accepts_op(op):
@@ -173,12 +197,12 @@ class EffectsBackend(RpcBackend):
 
     def _propose(self, ops: list[Op]) -> list[int]:
         proposer, written = self.proposer, {op[1].name for op in ops}
-        encoded = proposer.encode_ops(ops)
+        data = proposer.encode_ops(ops)
         if any(op[3] is not None for op in ops):
-            admit(proposer.node, len(encoded))
+            admit(proposer.node, len(data))
         if proposer.supports(2):
             since, holder = self._since or 0, self._attempts.holder
-            return proposer.propose_effects(encoded, since, self._searches, written, holder)
+            return proposer.propose_effects(data, since, self._searches, written, holder)
         if self._searches and any(op[0] == "insert" for op in ops):  # an upsert must be guarded
             raise NeedsUpgradeError
         # Release 0.1.0 lacks these kinds. With the plain ones, a removed document is a conflict.
@@ -252,5 +276,15 @@ class EffectsCollection(CollectionHandle):
         return super()._update_where(filter, update, limit, upsert)
 
     def _write_matches(self, write: filtered_writes.FilteredWrite) -> int:
-        self._backend.guards_searches = True
+        backend = self._backend
+        update, _, array_filters = write.update.given if write.update else (None, None, None)
+        if (
+            write.limit is None
+            and (write.update is None or type(update) is dict)
+            and backend.proposer.supports(3)
+            and backend.claims.accepts(write.filter, update, array_filters)
+            and (count := backend.write_everywhere(self, write.filter, update)) is not None
+        ):
+            return count
+        backend.guards_searches = True
         return super()._write_matches(write)

@@ -7,7 +7,6 @@ import time
 from collections.abc import Iterable, Sequence
 from typing import Any
 
-from velocity._core.codec import sized_join
 from velocity._core.engine import records_of
 from velocity._core.errors import ConfigError, UnavailableError
 from velocity._core.limits import check
@@ -18,6 +17,7 @@ from velocity.py.api.methods import Method
 from velocity.py.cluster.node.admission import admit
 from velocity.py.cluster.node.node import CALL_MAX, Node
 from velocity.py.cluster.raft.settings import in_effect
+from velocity.py.cluster.state.effects import encode_ops
 from velocity.py.cluster.state.operations import EFFECTS, PART, PAUSE, RECORDS, Named, Search
 from velocity.py.cluster.writes.validation import Validator
 from velocity.py.config.settings import Config
@@ -26,7 +26,7 @@ from velocity.py.rpc.deadline import bounded
 from velocity.py.wire.frames import MESSAGE_MAX
 from velocity.py.wire.values import EncodeCall, call_encoder, encoded
 
-PART_SIZE = 2 << 20  # bytes of writes per entry; small enough not to delay other calls for long
+PART_SIZE = 512 << 10  # bytes of writes per entry; small enough not to delay other calls for long
 UPGRADE_WAIT, UPGRADE_POLL = 3.0, 0.02  # seconds; a new cluster also begins with version 1
 RELEASES = {2: "0.2.0", 3: "0.3.0"}  # the first with each protocol version
 
@@ -92,13 +92,7 @@ class Proposer:
 
     def encode_ops(self, ops: Sequence[Op]) -> bytes:
         """Encode conditions and writes for `propose_effects`."""
-        return sized_join(
-            b"",
-            [
-                self._encode_op((kind, named(collection), id, ttl, expected, fields), {})
-                for kind, collection, id, fields, ttl, expected in ops
-            ],
-        )
+        return encode_ops(ops, self._encode_op, in_runs=self.supports(3))
 
     def propose_effects(
         self,
@@ -109,7 +103,8 @@ class Proposer:
         holder: str | None,
     ) -> list[int]:
         """Apply encoded operations atomically, in as many entries as their size requires."""
-        message = _call(EFFECTS, since, searches, *self._propose_parts(ops, holder))
+        parts = self._propose_parts(ops, holder)
+        message = _call(EFFECTS, since, searches, *parts, collections=sorted(written))
         versions: list[int] = self.propose(message, written, holder)
         return versions
 
@@ -145,16 +140,19 @@ class Proposer:
             parts.append(id)
         return parts, data[len(parts) * PART_SIZE :]
 
-    def pause(self, holder: str, seconds: float) -> bool:
-        """Ask all nodes to propose only the calls of `holder`, or extend that pause.
+    def pause(self, holder: str, seconds: float, names: list[str]) -> bool:
+        """Ask all nodes to let only `holder` write to these collections, or extend that pause.
 
         Returns False if another call has paused them first.
         """
+        scope = [names] if self.supports(3) else []  # otherwise all collections
         try:
-            self.propose(_call(PAUSE, holder, seconds), (), holder)
+            reply = self.propose(
+                _call(PAUSE, holder, seconds, *scope, collections=names), (), holder
+            )
         except UnavailableError:
             raise self.node.unavailable("not-applied") from None
-        return self.node.writes.holder == holder
+        return bool(reply.seconds)
 
     def resume(self, holder: str) -> None:
         """End the pause of `holder`, without waiting."""
@@ -165,5 +163,5 @@ class Proposer:
         writes.wake_if_due()
 
 
-def _call(method: str, *args: Any) -> bytes:
-    return call_encoder({"method": method}, None, CALL_MAX)(args, {})
+def _call(method: str, *args: Any, **head: Any) -> bytes:
+    return call_encoder({"method": method, **head}, None, CALL_MAX)(args, {})

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import threading
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import closing, suppress
 from typing import Any
@@ -17,7 +16,7 @@ from velocity.py.cluster.node.admission import adds_data, admit
 from velocity.py.cluster.node.node import Node
 from velocity.py.cluster.state.closed import is_deterministic
 from velocity.py.cluster.writes.claims import Claims
-from velocity.py.cluster.writes.contention import Attempts
+from velocity.py.cluster.writes.contention import Attempts, Turns
 from velocity.py.cluster.writes.evaluation import (
     EffectsBackend,
     NeedsUpgradeError,
@@ -33,8 +32,6 @@ from velocity.py.rpc.session import Session
 from velocity.py.wire.frames import MESSAGE_MAX
 from velocity.py.wire.values import call_encoder, decoded
 
-LOCKS = 64  # locks that the collections share, by their numbers
-
 
 class Writer:
     """Executes the writes of one node to quorum and strong collections. Thread-safe."""
@@ -42,7 +39,7 @@ class Writer:
     def __init__(self, node: Node, config: Config) -> None:
         self.proposer = Proposer(node, config)
         self.claims = Claims(self.proposer)
-        self._locks = [threading.Lock() for _ in range(LOCKS)]
+        self._turns = Turns()
 
     def write(
         self,
@@ -122,13 +119,7 @@ class Writer:
             )
         if adds_data(method.name, args, kwargs):
             admit(self.proposer.node, len(message))
-        if collection is not None:
-            written = [collection.name]
-        elif method.name == "commit":
-            written = [op[1][0] for op in args[0]]
-        else:
-            written = collections_of(*args, *kwargs.values())
-        return self.proposer.propose(message, written)
+        return self.proposer.propose(message, _names_in(method, collection, args, kwargs))
 
     def _evaluate(
         self,
@@ -137,8 +128,8 @@ class Writer:
         args: Sequence[Any],
         kwargs: Mapping[str, Any],
     ) -> Any:
-        lock = self._locks[0 if collection is None else collection._number % LOCKS]
-        attempts = Attempts(self.proposer, method.name, lock)
+        names = _names_in(method, collection, args, kwargs)
+        attempts = Attempts(self.proposer, method.name, names, self._turns)
         with closing(EffectsBackend(self.proposer, self.claims, attempts)) as backend:
             if collection is None:
                 call = WireCall(method, None, [*args], {**kwargs})
@@ -151,6 +142,19 @@ def arguments_of(message: bytes) -> tuple[list[Any], dict[str, Any]]:
     """Return the arguments of an encoded call, as every node will decode them."""
     call = decoded(message)
     return call["args"], call.get("kwargs", {})
+
+
+def _names_in(
+    method: Method, collection: Collection | None, args: Sequence[Any], kwargs: Mapping[str, Any]
+) -> list[str]:
+    """Return the collections that a call reads or writes."""
+    if collection is not None:
+        return [collection.name]
+    if method.name in ("commit", "revalidate"):
+        names = [op[1][0] for op in args[0]]
+    else:
+        names = collections_of(*args, *kwargs.values())
+    return sorted({name for name in names if isinstance(name, str)})
 
 
 def collections_of(*given: Iterable[Any]) -> list[Any]:
