@@ -40,7 +40,7 @@ from velocity.py.cluster.raft.settings import in_effect, settings_in
 from velocity.py.cluster.replicated import ReplicatedBackend
 from velocity.py.cluster.state.collections import replicated_output
 from velocity.py.cluster.state.eventual import reject_reserved, reject_unique
-from velocity.py.cluster.state.history import per_node_base
+from velocity.py.cluster.state.sequences import per_node_base
 from velocity.py.cluster.writes.writer import collections_of
 from velocity.py.config.cluster import ClusterConfig
 from velocity.py.config.settings import Config
@@ -117,7 +117,7 @@ class NodeBackend(EmbeddedBackend):
         self.eventual.backend.shadow = self._replicated._handle
         self.eventual.backend.whole = self
         self.node.replica.belong_to(self)
-        self.node.replica.history.check_serving = self.node.check_serving
+        self.node.replica.history.check_serving = self.node.check_streaming
         self.sequence_base = per_node_base(self.engine)
         self.sender, self._links = Sender(self.node), IncomingLinks(self.node, config.access)
         try:

@@ -52,7 +52,9 @@ def bootstrap(engine: Engine, config: Config, cluster: ClusterConfig) -> None:
                     f"{unique[0]!r}, which a cluster cannot enforce. Drop the index, or remove "
                     "the unique constraint from the schema"
                 )
-        _copy(engine, config, target, sorted(set(names) - set(moved)), Members((cluster.node_id,)))
+        # In older versions, a restored cluster would repeat the sequence numbers of the lost one.
+        members = Members((cluster.node_id,), version=supported_versions()[1])
+        _copy(engine, config, target, sorted(set(names) - set(moved)), members)
     for name in moved:
         engine.drop_collection(name)
         drop_index(engine, handles[name]._number)

@@ -15,7 +15,7 @@ from velocity.py.cluster.admin import ClusterAdmin
 from velocity.py.cluster.backup import backup_node, merged_engine, reject_incremental
 from velocity.py.cluster.node.lifecycle import ManagedNode
 from velocity.py.cluster.raft.settings import settings_alert
-from velocity.py.cluster.state.history import per_node_base
+from velocity.py.cluster.state.sequences import per_node_base
 from velocity.py.cluster.status import merged_checks, merged_stats
 from velocity.py.config.settings import Config
 from velocity.py.embedded.backend import EmbeddedAdmin

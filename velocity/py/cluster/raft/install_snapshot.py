@@ -122,6 +122,7 @@ class SnapshotTransfer:
                 "part": part,
                 "parts": len(transfer.chunks),
                 "data": data,
+                "cluster": c.machine.members.cluster,
                 "at": transfer.at,
                 "rebuild": peer in self._rebuilding,
             },
@@ -142,7 +143,7 @@ class SnapshotTransfer:
 
     def on_chunk(self, peer: str, m: Message) -> None:
         c = self.c
-        if c.election.reject_stale_term(peer, m):
+        if self._is_foreign(m) or c.election.reject_stale_term(peer, m):
             return
         c.on_leader_contact(m)
         c.follow(peer, m["term"])
@@ -154,6 +155,11 @@ class SnapshotTransfer:
         else:  # respond as to a heartbeat at the snapshot's position
             heartbeat = append_entries(m["term"], index, index, term)
             c.on_append_entries(peer, {**heartbeat, "echo": m["echo"]})
+
+    def _is_foreign(self, m: Message) -> bool:
+        """Whether a snapshot is of another cluster. A connection may predate both cluster IDs."""
+        own = self.c.machine.members.cluster
+        return bool(own) and m.get("cluster", 0) not in (0, own)
 
     def _is_needed(self, m: Message) -> bool:
         c, index = self.c, m["at"][0]

@@ -32,6 +32,7 @@ class _Extensions(TypedDict, total=False):
     forked: bool
     resync: int
     rebuild: bool
+    cluster: int  # with `at`, the position of a snapshot
     replica: Report
 
 

@@ -30,7 +30,7 @@ from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import Call, Target
 from velocity.py.cluster.raft.members import CLOCKS_PREFIX, EVENTUAL_META
-from velocity.py.cluster.state.history import per_node_base
+from velocity.py.cluster.state.sequences import per_node_base
 from velocity.py.config.settings import Config
 from velocity.py.embedded import indexes
 from velocity.py.embedded.backend import EmbeddedBackend

@@ -1,9 +1,9 @@
 """Change streams of quorum and strong collections, whose positions are the same on every node.
 
 An engine's own sequence numbers count its batches, which differ between nodes. The sequence number
-of a change is therefore that of its call: the index of the log entry, and the call's number in it.
-Every batch stores the marker (replica.py), from which the call of each change follows. A change's
-position counts the earlier changes of its call in its collection.
+of a change is therefore that of its call in the Raft log (sequences.py). Every batch stores the
+marker (replica.py), from which the call of each change follows. A change's position counts the
+earlier changes of its call in its collection.
 
 The writes of a call share their timestamp, so a document that it deletes and inserts again would
 repeat its revisions. The states before such a delete are visible only here. Their events get
@@ -16,57 +16,41 @@ from __future__ import annotations
 
 import sys
 import threading
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator
 from itertools import groupby, takewhile
 from operator import itemgetter, length_hint
 from typing import Any, NamedTuple
 
 from velocity._core.document import Document, _copied
-from velocity._core.engine import ChangeReader, Engine
+from velocity._core.engine import ChangeReader
 from velocity._core.errors import HistoryLostError, QueryError
 from velocity.py.api.attempts import Attempts
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.watch import MakeEvent
 from velocity.py.cluster.raft.members import APPLIED
+from velocity.py.cluster.state.sequences import (
+    Marker,
+    Numbering,
+    last_applied,
+    last_begun,
+    sequence_of,
+)
 from velocity.py.embedded.collection import EmbeddedCollection, direct
 from velocity.py.records.change_event import ChangeEvent
 from velocity.py.rpc.session import handle_of
 from velocity.py.runtime.threads import no_op
 from velocity.py.values.clock import unused_stamp
 
-# The ranges of sequence numbers. Those of an engine, which 0.1.0 issued, are below both. All stay
-# below 2**53, so that they are exact in JSON.
-REPLICATED_BASE = 1 << 48
-PER_NODE_BASE = 1 << 52
-CALL_BITS = 20  # an entry has fewer calls than this can count
 FIRST_INDEX = 2  # of the first entry that can have calls
 
 WHOLE = sys.maxsize  # as a position: after all changes of a call
+BEGINNING = sequence_of(FIRST_INDEX, 0), WHOLE  # the position before all changes
 SEEK_PRECISION = 1024  # frames; reading that many costs less than another step of the search
 WATCH_AGAIN = "Read the collection again, then start a new change stream"
 
 Position = tuple[int, int]  # a sequence number, and a position in its call
-Marker = Mapping[str, Any]
 Change = tuple[Any, ...]  # kind, id, document, version, frame and timestamp
 Deletes = dict[tuple[str, int], int]  # the position of the last delete, by id and timestamp
-
-
-def per_node_base(engine: Engine) -> int:
-    """Return the offset of the sequence numbers of a node's local or eventual collections.
-
-    It is random, so that other nodes reject these numbers.
-    """
-    return PER_NODE_BASE + int.from_bytes(engine.uuid, "little") % (PER_NODE_BASE // 2)
-
-
-def sequence_of(index: int, call: int) -> int:
-    """Return the sequence number of an entry's call. The first call is 1."""
-    return REPLICATED_BASE + (index << CALL_BITS) + call
-
-
-def last_begun(marker: Marker) -> int:
-    """Return the sequence number of the last call that had begun when a marker was stored."""
-    return sequence_of(marker["index"] + 1, marker["calls"] + marker.get("running", False))
 
 
 class Tip(NamedTuple):
@@ -78,6 +62,7 @@ class Tip(NamedTuple):
     frame: int
     applied: int  # the sequence number that follows the last applied entry
     begun: int  # `last_begun` at `frame`; above `applied` only before an interrupted entry resumes
+    numbering: Numbering
 
 
 class History:
@@ -227,7 +212,7 @@ class _Feed:
             )
         if "loads" in marker:  # the batch is one call, whose documents keep their own stamps
             return last_begun(marker)
-        return sequence_of(marker["index"] + 1, marker["calls"] + stamp - marker["clock"])
+        return int(last_applied(marker) + marker["calls"] + stamp - marker["clock"])
 
     def selects(self, document: Document | None) -> bool:
         if document is None or self._filter is None:
@@ -264,6 +249,8 @@ class ReplicaReader:
         self._feed = self._open(tip)
 
     def _open(self, tip: Tip) -> _Feed:
+        if self._done != BEGINNING and tip.numbering.skips(self._done[0]):  # also after a resync
+            raise _foreign(self._done[0])
         collection = direct(handle_of(tip.db, *self._named))
         return _Feed(self._history, tip, collection, self._filter, self.sequence + 1)
 
@@ -339,10 +326,15 @@ def _start(tip: Tip, since: int | None, position: int | None) -> Position:
     if since is None:
         return tip.applied, WHOLE
     if since == 0:
-        return sequence_of(FIRST_INDEX, 0), WHOLE
-    if not REPLICATED_BASE <= since <= tip.applied:
-        raise HistoryLostError(
-            f"since={since} is not a sequence number of this cluster's log: it came from another "
-            f"database, from a local or eventual collection, or from a 0.1.0 node. {WATCH_AGAIN}"
-        )
+        return BEGINNING
+    if since > tip.applied:
+        raise _foreign(since)
     return since, WHOLE if position is None else position
+
+
+def _foreign(since: int) -> HistoryLostError:
+    return HistoryLostError(
+        f"since={since} is not a sequence number of this cluster's log: it came from before a "
+        "restore or recovery, from another database, from a local or eventual collection, or from "
+        f"a 0.1.0 node. {WATCH_AGAIN}"
+    )

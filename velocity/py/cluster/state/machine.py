@@ -183,7 +183,9 @@ class DocumentStateMachine:
                 self._merge_call(calls[position], members)
             else:
                 supervisor(position, partial(self._merge_call, calls[position], members))
-        self._advance((index, term), members, bool(merges) or index % STORE_INTERVAL == 0)
+        # A snapshot has the older position of the two parts, which must have the same members.
+        changed = bool(merges) or members != self.merger.members
+        self._advance((index, term), members, changed or index % STORE_INTERVAL == 0)
 
     def _merge_call(self, call: bytes, members: Members) -> None:
         """Apply a merge call: a watermark and groups, or one chunk of such a call (chunks.py)."""

@@ -45,7 +45,7 @@ from velocity.py.cluster.raft.members import APPLIED, MEMBERS, REPLICA_META, Mem
 from velocity.py.cluster.state.checksum import Checksum
 from velocity.py.cluster.state.collections import ReplicaCollection
 from velocity.py.cluster.state.fences import count_fences, fenced_connections
-from velocity.py.cluster.state.history import History, Tip, last_begun, sequence_of
+from velocity.py.cluster.state.history import History, Tip
 from velocity.py.cluster.state.operations import RECORDS, Operations, is_local
 from velocity.py.cluster.state.replica_backend import (
     ReplicaBackend,
@@ -53,6 +53,14 @@ from velocity.py.cluster.state.replica_backend import (
     remove_replaced,
     stage,
     swap,
+)
+from velocity.py.cluster.state.sequences import (
+    NUMBERING,
+    SPANS_VERSION,
+    Numbering,
+    after_entry,
+    last_applied,
+    last_begun,
 )
 from velocity.py.embedded.backend import embedded_backend, engine_of
 from velocity.py.embedded.collection import direct
@@ -196,8 +204,10 @@ class Replica:
         self._fast_apply = BatchApplier(self._marker, methods, db._handles, _decode_call, _failed)
         self.db, self.engine = db, engine
         self._set_engine_time()
-        frame, applied = engine.stats()["sequence"], sequence_of(at["index"] + 1, 0)
-        self.history.advance(Tip(db, meta, at["first"], frame, applied, last_begun(at)))
+        self._sequence = last_applied(at)
+        self._numbering = Numbering(**meta[NUMBERING].to_dict() if NUMBERING in meta else {})
+        end = engine.stats()["sequence"], self._sequence, last_begun(at), self._numbering
+        self.history.advance(Tip(db, meta, at["first"], *end))
         self.members: Members = Members.from_dict(meta[MEMBERS].fields)
         self.applied: tuple[int, int] = at["index"], at["term"]
 
@@ -208,6 +218,7 @@ class Replica:
             "term": self.applied[1],
             "clock": self._clock,
             "calls": calls,
+            "sequence": self._sequence,
             "next": next_collection_number(self.engine),  # a backup lacks it
             "first": self.history.tip.first,
             **more,
@@ -241,8 +252,11 @@ class Replica:
         if batch is not None and self.skips(batch):
             batch = None
         with _applying(self.db):
+            if batch is not None and members.version >= SPANS_VERSION:
+                self._enter_span(members.cluster, term, batch.time)
             replies = [] if batch is None else self._execute(batch, supervisor)
             sessions, writes = (self._sessions, []) if batch is None else self._record_batch(batch)
+            self._sequence = after_entry(self._sequence, index, batch, members.version)
             writes.append(
                 ("put", self._meta, APPLIED, self._state(index=index, term=term), None, None)
             )
@@ -250,12 +264,21 @@ class Replica:
                 writes.append(("put", self._meta, MEMBERS, members.to_dict(), None, None))
             with fixed_time(self._clock + 1):
                 frame = self.engine.apply_sequenced(writes)
-        sequence, tip = sequence_of(index + 1, 0), self.history.tip
-        self.history.advance(Tip(tip.db, tip.meta, tip.first, frame, sequence, sequence))
+        end = frame, self._sequence, self._sequence, self._numbering
+        self.history.advance(Tip(self.db, self._meta, self.history.tip.first, *end))
         self.members, self.applied, self._calls_done = members, (index, term), 0
         if batch is not None:
             self._on_applied(batch, replies)
         self._sessions = sessions  # last: a proposer fails the calls of a batch that is a duplicate
+
+    def _enter_span(self, cluster: int, term: int, time: int) -> None:
+        """Begin a span of sequence numbers, if the next batch is the first of its term."""
+        if (cluster, term) != self._numbering[:2]:
+            self._numbering = self._numbering.with_span(cluster, term, time, self._sequence)
+            self._sequence = self._numbering.start
+            documents = [(NUMBERING, self._numbering._asdict()), (APPLIED, self._state())]
+            with fixed_time(self._clock + 1):
+                self._meta.put_many(documents)
 
     def skips(self, batch: CallBatch) -> bool:
         """Whether the batch of the next entry has no effect: it is late, fenced or a duplicate."""
