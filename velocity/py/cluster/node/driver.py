@@ -17,7 +17,7 @@ from velocity._core.limits import is_limited, unlimited
 from velocity._core.waiting import Wait, steady_clock
 from velocity.py.cluster.raft.consensus import Consensus
 
-TICK_INTERVAL = 0.01  # maximum seconds between ticks, unless the node is idle
+STEP_INTERVAL = 0.01  # maximum seconds between steps, unless the node is idle
 STEPS_MAX = 3  # that a thread makes in a row, before it leaves new work to the driver
 
 
@@ -32,7 +32,7 @@ class Driver(ABC):
         self._drive_lock = threading.RLock()  # held by the thread that is driving Raft
         self._apply_lock = threading.Lock()  # held while the applying thread changes the state
         self._work_pending = False  # work has arrived since the current step began
-        self._last_tick = 0.0
+        self._last_step = self._last_tick = 0.0
         self._tick_due = False  # something has happened that a step does not handle
         self._idle = False  # only heartbeats are due
         self._stopped: str | None = None  # the reason
@@ -82,11 +82,12 @@ class Driver(ABC):
 
     def _run_driver(self) -> None:
         while self._stopped is None:
-            interval = self._consensus.timing.heartbeat if self._idle else TICK_INTERVAL
-            if self._driver_wakeup.wait(interval):
+            interval = self._consensus.timing.heartbeat if self._idle else STEP_INTERVAL
+            if (
+                self._driver_wakeup.wait(interval)
+                or steady_clock() > self._last_step + STEP_INTERVAL / 2
+            ):
                 self._drive(wait=True, full_tick=False)
-            elif steady_clock() > self._last_tick + TICK_INTERVAL / 2:
-                self._drive(wait=True)
 
     def _run_applier(self) -> None:
         applier = self._consensus.applier
@@ -107,7 +108,7 @@ class Driver(ABC):
 
         Without `wait`, the work is left to the thread that holds the lock, if any. Without
         `full_tick`, a tick runs only if it is due. A follower without local calls then only
-        persists and acknowledges entries, and its next tick applies them together.
+        persists and acknowledges entries, and applies them together every STEP_INTERVAL.
         """
         if full_tick:
             self._tick_due = True
@@ -140,13 +141,14 @@ class Driver(ABC):
             for _ in range(len(self._inbox)):
                 call, values = self._inbox.popleft()
                 call(*values)
-            now = steady_clock()
-            if tick_due or now > self._last_tick + TICK_INTERVAL:
-                self._last_tick = now
+            now, consensus = steady_clock(), self._consensus
+            if tick_due or now > self._last_tick + consensus.timing.heartbeat / 2:
+                self._last_step = self._last_tick = now
                 self._tick()
-            elif self._consensus.is_leader or self._has_calls():
-                self._advance(self._consensus.step)
+            elif consensus.is_leader or now > self._last_step + STEP_INTERVAL or self._has_calls():
+                self._last_step = now
+                self._advance(consensus.step)
             else:
-                self._consensus.persist()
+                consensus.persist()
         except Exception as error:
             self._on_error(error)

@@ -2,7 +2,7 @@
 
 A commit needs only a majority. So in a rapid sequence of entries, each goes at once to the voters
 that have acknowledged fastest, and the other members get several in one message and one sync. One
-entry per `commit_delay` goes to all, which brings them up to date and shows who is fastest. While
+entry per `batch_delay` goes to all, which brings them up to date and shows who is fastest. While
 followers have calls that wait for the log, all entries do.
 
 A new commit index travels with the next entries, unless a follower is waiting for it.
@@ -23,7 +23,7 @@ class Fanout:
 
     def on_role_change(self) -> None:
         self.send_soon()
-        self.delayed_since = 0.0  # when an update was first withheld from a follower, or 0
+        self.delayed_since = 0.0  # when the latest entry or a commit was withheld, or 0
         self.fastest: list[str] = []  # voters that form a majority with the leader
         self._sent = 0  # the last index that was sent to those
         self._raced_at = -math.inf  # when a new entry last went to all followers
@@ -50,18 +50,19 @@ class Fanout:
         if self._announced == (last, c.commit_index) and not needs_round:
             return
         now, is_new, self._sent = c.clock(), last != self._sent, last
-        self.delayed_since = self.delayed_since or now
+        is_rapid, self.delayed_since = self.delayed_since, self.delayed_since or now
         if (
             needs_round
             or self._announced[1] < self._awaited_index
             or not 0 <= now - self.delayed_since < c.timing.commit_delay
-            or (is_new and not self._majority_suffices(now))
+            or (is_new and not (is_rapid and self._majority_suffices(now)))
         ):
             self._announced, self.delayed_since = (last, c.commit_index), 0.0
             if is_new:
                 self._raced_at = now
             c.send_entries()
         elif is_new:
+            self.delayed_since = now
             for peer in self.fastest:
                 c.send_last_entry(peer)
 
@@ -71,7 +72,7 @@ class Fanout:
             if c.next_index(peer) != self._sent:
                 return False
         return (
-            now - self._raced_at < c.timing.commit_delay
+            now - self._raced_at < c.timing.batch_delay
             and now - self._awaited_at > c.timing.heartbeat
             and len(self.fastest) == len(c.voters) // 2
         )
