@@ -1233,7 +1233,11 @@ ON_ACCEPTED: int
 ON_BURST: int
 
 class Roles:
-    def __init__(self, roles: dict[str | None, int]) -> None: ...
+    """A client's role on each collection, or on all for None."""
+
+    def __init__(self, roles: Mapping[str | None, int]) -> None: ...
+    def replace(self, roles: Mapping[str | None, int]) -> None:
+        """Change the roles of all connections that have this object."""
 
 class Request:
     """A request or an event (serve/server.h) for Python to handle, once.
@@ -1273,8 +1277,8 @@ class Request:
         """Take ownership of the descriptor of a PEER, or of the two that a relay connects."""
     def take_filter(self) -> TLSFilter | None:
         """Take the filter of a PEER."""
-    def restrict(self, roles: Mapping[str | None, int]) -> None:
-        """For a HELLO: set the connection's role on each collection, or on all for None."""
+    def restrict(self, roles: Roles) -> None:
+        """For a HELLO: set the connection's roles, which the server keeps until it is freed."""
 
 NOTHING_CHANGED: str
 MARK_SIZE: int

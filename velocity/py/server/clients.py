@@ -10,7 +10,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
-from velocity._core.engine import Engine, Request, TLSContext
+from velocity._core.engine import Engine, Request, Roles, TLSContext
 from velocity._core.errors import PermissionDeniedError, VelocityError
 from velocity.py.api.database import VelocityDB
 from velocity.py.config.tls import TLSConfig, endpoint_of
@@ -140,7 +140,7 @@ class Clients:
             self._warning(request)(str(error))
             request.answer(*reply_of(error, failed=True))
             return
-        request.restrict(permissions.roles)
+        request.restrict(Roles(permissions.roles))
         client = Client(Session(self._engine), guard, options.get("timeout"))
         self._admitted[request.connection] = client
         request.answer(WELCOME, description)

@@ -6,27 +6,44 @@ ON_ACCEPTED, ON_BURST = EVENT_ACCEPTED, EVENT_BURST
 
 @cython.final
 @cython.no_gc
-cdef class Roles:
-    """A vel_roles, from the role on each collection, or on all for None."""
+cdef class _RoleTable:
+    """A role_table, from the role on each collection, or on all for None."""
 
-    cdef vel_roles roles
+    cdef role_table table
     cdef list named  # owns the strings
 
     def __cinit__(self, dict roles not None):
-        self.roles.everywhere = <vel_role><int>min(roles.get(None, 0), <int>ROLE_WRITE)
+        self.table.everywhere = <vel_role><int>min(roles.get(None, 0), <int>ROLE_WRITE)
         self.named = sorted([(name.encode("utf-8", "surrogatepass"), role)
                              for name, role in roles.items() if name and "\0" not in name])
-        self.roles.collections = <collection_role *>PyMem_Calloc(
+        self.table.collections = <collection_role *>PyMem_Calloc(
             len(self.named), sizeof(collection_role))
-        if self.roles.collections == NULL:
+        if self.table.collections == NULL:
             raise MemoryError
         for name, role in self.named:
-            self.roles.collections[self.roles.count] = collection_role(
+            self.table.collections[self.table.count] = collection_role(
                 <bytes>name, <vel_role><int>min(role, <int>ROLE_WRITE))
-            self.roles.count += 1
+            self.table.count += 1
 
     def __dealloc__(self):
-        PyMem_Free(self.roles.collections)
+        PyMem_Free(self.table.collections)
+
+
+@cython.final
+@cython.no_gc
+cdef class Roles:
+    """A vel_roles. engine.pyi documents the methods."""
+
+    cdef vel_roles roles
+    cdef dict tables  # all that it has had: the server's threads may still be reading one
+
+    def __cinit__(self, dict roles not None):
+        self.tables = {}
+        self.replace(roles)
+
+    def replace(self, dict roles not None):
+        cdef _RoleTable kept = self.tables.setdefault(frozenset(roles.items()), _RoleTable(roles))
+        roles_replace(&self.roles, &kept.table)
 
 
 cdef Request request_of(SocketServer server, vel_job *job):
@@ -155,7 +172,7 @@ cdef class Request:
         arrival.tls = NULL
         return taken
 
-    def restrict(self, dict roles not None):
+    def restrict(self, Roles roles not None):
         cdef vel_job *job = self._job()
-        cdef Roles kept = self.server._roles.setdefault(frozenset(roles.items()), Roles(roles))
-        job.roles = &kept.roles
+        self.server._roles.add(roles)
+        job.roles = &roles.roles

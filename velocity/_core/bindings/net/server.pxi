@@ -6,10 +6,13 @@ cdef extern from "serve/handler.h" nogil:
     ctypedef struct collection_role:
         const char *collection
         vel_role role
-    ctypedef struct vel_roles:
+    ctypedef struct role_table:
         vel_role everywhere
         size_t count
         collection_role *collections
+    ctypedef struct vel_roles:
+        const role_table *table
+    void roles_replace(vel_roles *roles, const role_table *table)
     ctypedef struct vel_handler:
         c_bool transactions
     ctypedef struct handler_result:
@@ -178,7 +181,7 @@ cdef class SocketServer:
     cdef vel_server *s
     cdef bint _joined
     cdef tuple _borrowed  # the memory that the options refer to
-    cdef dict _roles      # each Roles that a client has had; the grants bound their number
+    cdef set _roles       # each Roles that a connection has had
 
     def __cinit__(self, FastPathHandler handler not None, Statements statements not None,
                   dict sockets not None, tuple refusals not None, *, double stall_timeout,
@@ -209,7 +212,7 @@ cdef class SocketServer:
         o.handshakes_max = <uint32_t>max(1, min(handshakes_max, <int64_t>HANDSHAKES_MAX))
         error.path[0] = error.what[0] = 0
         self._handler, self._statements = handler, statements
-        self._borrowed, self._roles = (refusals, marks, welcome), {}
+        self._borrowed, self._roles = (refusals, marks, welcome), set()
         with nogil:
             status = server_open(&handler.a, &statements.table, &o, &self.s, &error)
         if status:
