@@ -27,18 +27,36 @@ uint32_t compaction_merges(const vel_log *log) {
     return merges;
 }
 
+static bool is_excessive(uint64_t garbage, uint64_t used) {
+    return garbage > GARBAGE_MIN && garbage > used / GARBAGE_RATIO;
+}
+
+/* The garbage of dropped collections that is no reason for a pass, because the pass would discard
+ * the change history of the other collections. */
+static uint64_t tolerated_garbage(const vel_engine *e) {
+    uint64_t dropped = 0;
+    for (uint32_t i = 0; i < e->log.count; i++) {
+        const vel_segment *s = e->log.list[i];
+        if (!s->corrupt) dropped += s->dropped_bytes;
+    }
+    if (!dropped || dropped > CHANGES_HELD_MAX) return 0;
+    return file_system_free(e->directory->fd) < CHANGES_FREE_MIN ? 0 : dropped;
+}
+
 bool compaction_is_worthwhile(vel_engine *e) {
     engine_requires_lock(e);
-    uint64_t garbage = 0, used = 0;
+    uint64_t garbage = 0, used = 0, live = 0;
     if (e->options.read_only) return false;
     if (e->compaction_delay && clock_monotonic_ns() < e->compaction_next) return false;
     for (uint32_t i = 0; i < e->log.count; i++) {
         const vel_segment *s = e->log.list[i];
         if (!s->corrupt) garbage += garbage_of(s);
         used += s->tail;
+        live += s->live_bytes;
     }
-    return (garbage > GARBAGE_MIN && garbage > used / GARBAGE_RATIO) ||
-           compaction_merges(&e->log) > MERGES_MAX || e->log.obsolete_bytes;
+    if (live && is_excessive(garbage, used)) garbage -= tolerated_garbage(e);
+    return is_excessive(garbage, used) || compaction_merges(&e->log) > MERGES_MAX ||
+           e->log.obsolete_bytes;
 }
 
 /* The last frame that is followed by CHANGES_HELD_MAX of sealed or active segments; 0: none. Later

@@ -28,6 +28,7 @@
 #include "value/record.h"
 
 #define CHANGES_HELD_MAX ((uint64_t)256 << 20)  /* bytes of log retained for readers */
+#define CHANGES_FREE_MIN ((uint64_t)1 << 30)    /* with less disk space, a drop discards history */
 #define CHANGES_RING_MAX ((uint64_t)16 << 20)   /* ring size in bytes, including record headers */
 #define CHANGES_WINDOW ((uint64_t)64 << 10)     /* bytes read and returned at a time */
 #define CHANGES_BATCH 256u                      /* maximum changes returned at a time */

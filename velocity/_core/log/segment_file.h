@@ -46,6 +46,7 @@ struct vel_segment {
     /* Bytes of all puts, of live puts (both rounded up by class_size), and of deletes.
      * commit_lock. */
     uint64_t put_bytes, live_bytes, tombstone_bytes;
+    uint64_t dropped_bytes;  /* dead puts that are known to belong to dropped collections */
     uint64_t live_count;
     int64_t max_stamp;        /* commit timestamp of its newest record */
     int64_t cleaned_stamp;    /* it has no dead record older than this timestamp; 0: unknown */
