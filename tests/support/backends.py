@@ -105,7 +105,6 @@ MISSING = frozenset({"search"} if sysconfig.get_config_var("Py_GIL_DISABLED") el
 CLIENT_LACKS = MISSING | {"direct_writes", "internals", "live_scans", "same_process"}
 ASYNCIO_LACKS = MISSING | {"direct_writes", "internals", "synchronous_api"}
 NODE_LACKS = MISSING | {
-    "queue_rules",
     "directory",
     "internals",
     "live_scans",
@@ -114,10 +113,10 @@ NODE_LACKS = MISSING | {
     "single_node",
 }
 LEVEL_LACKS = {
-    "local": MISSING | {"directory", "internals", "queue_rules", "single_node"},
+    "local": MISSING | {"directory", "internals", "single_node"},
     "strong": NODE_LACKS | {"direct_writes", "large_writes"},
     "quorum": NODE_LACKS | {"direct_writes", "large_writes"},
-    "eventual": NODE_LACKS | {"atomic", "no_outbox", "unique_indexes"},
+    "eventual": NODE_LACKS | {"atomic", "no_outbox", "queue_rules", "unique_indexes"},
 }
 BACKENDS = {
     backend.name: replace(backend, lacks=backend.lacks | {"storage_primitives"})

@@ -1388,6 +1388,7 @@ class QueueCalls:
     def apply(
         self, event: int, jobs: Sequence[Sequence[Any]], duration: int, backoff: int
     ) -> list[bool]: ...
+    def renew(self, id: str, token: int, lease: int) -> bool: ...
     def change(
         self, id: str, token: int, fields: Mapping[str, Any] | None, delay: int, ttl: int
     ) -> bool: ...
@@ -1403,6 +1404,24 @@ class QueueCalls:
         checks_schedules: bool,
     ) -> list[Any] | None: ...
 
+@final
+class ReplicaQueue(QueueCalls):
+    """The calls of a queue in a replica, for the thread that applies the log."""
+
+    def __init__(self, jobs: CollectionBase, marker: Marker) -> None: ...
+    def begin(self, state: dict[str, Any], progress: bytes | None) -> None:
+        """Set the marker's fields for the next call, and add its `progress` as the last one.
+
+        A call that was interrupted continues from the progress that it has stored.
+        """
+    def end(self) -> int:
+        """Restore the thread's clock after that call, and return the last time that it used."""
+    def unblock(self) -> None:
+        """Unblock each job whose turn has come, at the fixed time and with the current marker."""
+
+def queue_call_jobs(payload: bytes) -> int:
+    """Return the most jobs of a CALL that a log may carry to a queue, or -1 for any other."""
+
 class QueueStateBase:
     """The attributes of a QueueState that the frequent calls read."""
 
@@ -1416,6 +1435,8 @@ class JobWaiter:
     def __new__(cls, collection: CollectionBase) -> JobWaiter: ...
     def wait(self, payload: bytes) -> int:
         """Execute the CALL of a wait, and return its outcome. A signal may end it early."""
+    def poll(self, topics: Sequence[str]) -> int:
+        """Return the outcome that a wait would have at once."""
     def interrupt(self) -> None:
         """End the current wait and all later ones. Thread-safe."""
 
@@ -1429,19 +1450,21 @@ class Renewer:
         socket: tuple[Any, TLSFilter | None] | None = None,
         head: bytes = b"",
         timeout: float = 0,
-    ) -> tuple[str, int, int] | None:
+        batches: bool = False,
+    ) -> list[list[Any]] | None:
         """Renew leases without the GIL: in a collection, or over a native socket with payloads
         that begin with `head`, waiting `timeout` seconds for each reply.
 
-        Return None once the renewer is stopped. Otherwise return the id, token and length of a
-        lease that the caller must renew, followed by `finish`. The socket is then unusable.
+        Return None once the renewer is stopped. Otherwise return the id, token and length of each
+        lease that the caller must renew, followed by `finish`. The socket is then unusable. Without
+        `batches`, each call has one lease.
         """
     def give_up(self) -> tuple[list[tuple[str, int]], list[tuple[str, int]]]:
         """Mark the leases as lost, after `run`. Return the ids and tokens of those that were being
         renewed, and of those whose jobs were freed unsettled. Shared leases are left out.
         """
-    def finish(self, held: bool | None) -> None:
-        """Report whether the lease was still held, or None to retry soon."""
+    def finish(self, held: list[bool] | None) -> None:
+        """Report whether each lease was still held, or None to retry soon."""
     def wait_running(self) -> None:
         """Wait until a thread is in `run`, where it needs the GIL no longer."""
     def advance_clock(self, seconds: float) -> None:

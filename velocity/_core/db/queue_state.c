@@ -11,10 +11,14 @@ void queue_state_free(queue_state *s) {
     free(s);
 }
 
-queue_note queue_note_top(const queue_state *s) {
-    const uint8_t *tail = s->notes.data + s->notes.size - 4;
+static queue_note note_before(const uint8_t *end) {
+    const uint8_t *tail = end - 4;
     uint32_t size = load_u32(tail) / 2;
     return (queue_note){load_u32(tail) % 2, tail - size, size};
+}
+
+queue_note queue_note_top(const queue_state *s) {
+    return note_before(s->notes.data + s->notes.size);
 }
 
 void queue_note_push(queue_state *s, queue_note note) {
@@ -37,4 +41,30 @@ void queue_note_pop(queue_state *s) {
     if ((s->notes.size -= queue_note_top(s).size + 4)) return;
     atomic_set_relaxed(&s->has_notes, false);
     if (s->notes.capacity > NOTES_KEPT) buffer_free(&s->notes);
+}
+
+static int compare_descending(const void *a, const void *b) {
+    const queue_note *x = a, *y = b;
+    return bytes_order(y->bytes, y->size, x->bytes, x->size);
+}
+
+vel_status queue_notes_sort(queue_state *s) {
+    vel_buffer list = {0}, sorted = {0};
+    vel_status status = VEL_OK;
+    for (size_t end = s->notes.size; end && !status;) {
+        queue_note note = note_before(s->notes.data + end);
+        if (note.kind == NOTE_KEY) status = buffer_append(&list, &note, sizeof note);
+        end -= note.size + 4;
+    }
+    queue_note *keys = (queue_note *)(void *)list.data;
+    size_t count = list.size / sizeof *keys;
+    if (count) qsort(keys, count, sizeof *keys, compare_descending);
+    for (size_t i = 0; i < count && !status; i++)
+        if (!i || compare_descending(&keys[i - 1], &keys[i]))
+            status = buffer_append(&sorted, keys[i].bytes, keys[i].size + 4);
+    buffer_free(&list);
+    buffer_free(status ? &sorted : &s->notes);
+    if (!status) s->notes = sorted;
+    atomic_set_relaxed(&s->has_notes, s->notes.size > 0);
+    return status;
 }

@@ -20,6 +20,7 @@ typedef struct {
     int64_t time_limit;                    /* 0: none */
     int64_t keep, keep_dead, key_limit;
     bool all_paused, any_paused;
+    bool expires;                          /* the settings have a time to live */
     int64_t lease_due, schedule_due;       /* the earliest of each; INT64_MAX: none */
 } queue_rules;
 
@@ -39,7 +40,7 @@ typedef struct {
     uint8_t sweeps;          /* passes over all keys that remain, including the current one */
     uint32_t cold_claims;    /* widens the read-ahead */
     uint32_t claims;         /* paces the sweep */
-    const void *key_index;   /* only compared, because it may have been dropped */
+    const void *key_index;   /* whose changes are noted, or NULL */
     vel_buffer notes;        /* a stack: the bytes, then a u32 of twice their size plus the kind */
     vel_buffer swept;        /* the last key of the current pass */
 } queue_state;
@@ -53,5 +54,7 @@ void queue_note_push(queue_state *s, queue_note note);
 /* These two require has_notes. The result is valid until the next push or pop. */
 queue_note queue_note_top(const queue_state *s);
 void queue_note_pop(queue_state *s);
+/* Keep only the notes of keys, with the lowest on top. VEL_OK or VEL_E_NOMEM. */
+vel_status queue_notes_sort(queue_state *s);
 
 #endif

@@ -1,9 +1,8 @@
 /* claim.c: see claim.h. */
 #include "queue/claim.h"
 
-#include <stdio.h>
-
 #include "queue/read_ahead.h"
+#include "queue/replicated.h"
 #include "queue/upkeep.h"
 #include "value/value_inline.h"
 #include "value/value_write.h"
@@ -21,12 +20,11 @@ typedef struct {
     int64_t time_limit, keep;
     bool is_begun, schedule_is_due;
     bool holds;           /* the current step claims a job */
-    int64_t upkeep_end;   /* the cost at which the upkeep stops */
-    /* The states in which it has looked for a due job of its topics, before and after this step. */
-    unsigned states_before, states_after;
+    queue_progress next;  /* after the current step */
+    size_t job_size;      /* of the job that it examines */
     vel_buffer *out;
     size_t size;          /* of *out, up to the last job that is claimed */
-    char lease_id[64];
+    char lease_id[LEASE_ID_SIZE];
 } claiming;
 
 /* --- the result ------------------------------------------------------------------------------- */
@@ -77,6 +75,10 @@ static void reply_finish(claiming *x, size_t at, uint32_t count) {
 
 /* --- plans ------------------------------------------------------------------------------------ */
 
+static size_t size_of_job(const queue_step *s) {
+    return s->q->is_replica ? replica_size(s->q, &s->job.record) : s->job.record.size;
+}
+
 /* Returns VEL_NOT_FOUND unless the ready job s->job may start. Any write may have made it ready. */
 static vel_status check_turn(queue_step *s) {
     text_part key;
@@ -92,17 +94,14 @@ static vel_status check_turn(queue_step *s) {
 /* The id of the lease document of s->job. It is empty if the job needs none. A client of 0.2.0 gets
  * none, because it reads the end of its lease from the job. */
 static job_bytes lease_id_for(claiming *x) {
-    int size = 0;
-    if (x->s.job.record.size >= LARGE_JOB && x->claim.worker.size)
-        size = snprintf(x->lease_id, sizeof x->lease_id, RESERVED_ID "lease/%016llx%016llx",
-                        (unsigned long long)x->claim.token,
-                        (unsigned long long)xxh3_64(x->s.id.at, x->s.id.size, 0));
-    return (job_bytes){(const uint8_t *)x->lease_id, (size_t)size};
+    bool has_lease = x->job_size >= LARGE_JOB && x->claim.worker.size;
+    return has_lease ? lease_id_of(x->s.id, x->claim.token, x->lease_id) : NO_PREFIX;
 }
 
 static vel_status hold_plan(claiming *x) {
     queue_step *s = &x->s;
     s->id = found_id(&s->job);
+    x->job_size = size_of_job(s);
     vel_status status = check_turn(s);
     if (status == VEL_NOT_FOUND) {
         job_block(&s->change, &s->job.view);
@@ -114,7 +113,7 @@ static vel_status hold_plan(claiming *x) {
     if (status == VEL_NOT_FOUND) {  /* if the next step does not get the job, this one expires */
         lease_create(&s->change, s->id, &x->claim);
         s->id = lease_id;
-        s->job.bytes.size = 0;  /* a lost race must not use up the search */
+        x->job_size = 0;  /* a lost race must not use up the search */
         return VEL_OK;
     }
     if (status) return status;
@@ -127,8 +126,8 @@ static vel_status hold_plan(claiming *x) {
 static vel_status own_topics_plan(claiming *x) {
     static const char *const states[] = {"delayed", "held"};
     vel_status status = VEL_NOT_FOUND;
-    for (x->states_after = x->states_before; status == VEL_NOT_FOUND && x->states_after < 2;)
-        status = queue_find_due_in(x->s.q, states[x->states_after++], x->o->topics, &x->s.job);
+    while (status == VEL_NOT_FOUND && x->next.states < 2)
+        status = queue_find_due_in(x->s.q, states[x->next.states++], x->o->topics, &x->s.job);
     return status ? status : promotion_plan(&x->s);
 }
 
@@ -142,29 +141,57 @@ static vel_status begin(claiming *x) {
         return vel_fail(q->error, VEL_E_INVALID, 0, NULL, 0,
                         "a worker of VelocityDB 0.2.0 cannot follow the keep or max_attempts that "
                         "is stored with this queue. Upgrade the worker");
-    x->schedule_is_due = x->o->checks_schedules && rules->schedule_due <= q->now;
+    x->schedule_is_due = x->o->checks_schedules && !q->progress.cost &&
+                         rules->schedule_due <= q->now;
     return x->schedule_is_due ? VEL_NOT_FOUND : VEL_OK;
+}
+
+static vel_status next_plan(claiming *x) {
+    queue_step *s = &x->s;
+    vel_status status;
+    int keys = s->q->is_replica ? 0 : UPKEEP_NOTES | UPKEEP_SWEEP;  /* it has unblocked all */
+    bool sweeps = !x->is_begun && ++s->q->c->queue->claims % CLAIMS_PER_SWEEP == 0;
+    if (!x->is_begun && (status = begin(x))) return status;
+    s->duties = UPKEEP_TIMERS | (sweeps ? keys : keys & UPKEEP_NOTES);
+    status = x->next.cost < UPKEEP_STEPS ? upkeep_plan(s) : own_topics_plan(x);
+    if (status == VEL_NOT_FOUND && x->o->count &&
+        !(status = queue_find_ready(s->q, x->o->topics, &s->job)))
+        return hold_plan(x);
+    s->duties = keys;  /* a key may have a job */
+    if (status == VEL_NOT_FOUND) status = upkeep_plan(s);
+    if (!status && s->change.kind != CHANGE_DELETE && s->job.bytes.size)
+        x->job_size = size_of_job(s);
+    return status;
 }
 
 static vel_status claim_plan(queue_step *s) {
     claiming *x = (claiming *)s;
-    vel_status status;
-    bool sweeps = !x->is_begun && ++s->q->c->queue->claims % CLAIMS_PER_SWEEP == 0;
+    queue_progress *next = &x->next;
     x->holds = false;
-    if (!x->is_begun && (status = begin(x))) return status;
-    s->duties = sweeps ? UPKEEP_ALL : UPKEEP_NOTES | UPKEEP_TIMERS;
-    status = s->cost < x->upkeep_end ? upkeep_plan(s) : own_topics_plan(x);
-    if (status != VEL_NOT_FOUND) return status;
-    if (x->o->count) status = queue_find_ready(s->q, x->o->topics, &s->job);
-    if (status != VEL_NOT_FOUND) return status ? status : hold_plan(x);
-    s->duties = UPKEEP_NOTES | UPKEEP_SWEEP;  /* a key may have a job */
-    return upkeep_plan(s);
+    x->job_size = 0;
+    *next = s->q->progress;
+    vel_status status = next_plan(x);
+    next->clock = s->q->now;
+    next->cost += 1 + (int64_t)(x->job_size / STEP_BYTES);
+    if (x->holds) {
+        next->jobs++;
+        next->size += (int64_t)x->job_size;
+        next->cost = UPKEEP_STEPS - 3;  /* leaves enough to unblock the next job of its key */
+        next->states = 0;
+    }
+    queue_mark(s->q, next);
+    return status;
+}
+
+static bool is_complete(const queue_progress *p, int64_t count) {
+    return (p->jobs && p->jobs >= count) || (size_t)p->size > CLAIM_BYTES ||
+           p->cost >= UPKEEP_STEPS + SEARCH_STEPS;
 }
 
 vel_status jobs_claim(vel_queue *q, const claim_options *options, vel_buffer *out) {
     claiming x;  /* too large to clear */
     size_t at = out->size;
-    vel_status status;
+    vel_status status = VEL_OK;
     uint32_t claimed = 0;
     /* A later step could not be repeated. */
     if (options->count > 1 && q->mode != MODE_BLOCKING) return VEL_BUSY;
@@ -172,26 +199,26 @@ vel_status jobs_claim(vel_queue *q, const claim_options *options, vel_buffer *ou
     step_open(&x.s, q, claim_plan);
     x.o = options;
     x.claim = options->claim;
+    x.time_limit = x.keep = 0;
     x.is_begun = x.schedule_is_due = false;
-    x.upkeep_end = UPKEEP_STEPS;
-    x.states_before = x.states_after = 0;
     x.out = out;
     x.size = at + HEAD_MAX;
-    while (!(status = step_run(&x.s)) && (x.holds || x.s.cost < x.upkeep_end + SEARCH_STEPS)) {
-        x.states_before = x.states_after;
+    while (!is_complete(&q->progress, options->count)) {
+        if ((q->is_replica && (status = replica_begin_step(q))) || (status = step_run(&x.s))) break;
+        q->progress = x.next;
         if (!x.holds) continue;
-        if (x.s.job.was_cold && x.s.job.record.size < LARGE_JOB)
+        if (x.s.job.was_cold && x.job_size < LARGE_JOB)
             read_ahead(q, options->topics, &x.s.job.view);
         x.size = out->size;
-        if (++claimed >= options->count || x.size - at > CLAIM_BYTES) break;
-        x.upkeep_end = x.s.cost + 3;  /* enough to unblock the next job of its key */
-        x.states_before = x.states_after = 0;
         x.s.is_optional = true;
+        claimed++;
     }
     step_close(&x.s);
     out->size = at;
     if (x.schedule_is_due) return VEL_END;
-    if (!claimed && status && status != VEL_NOT_FOUND) return status;
+    /* The next claim reports an error. But a replica must stop if the others have continued. */
+    if (status && status != VEL_NOT_FOUND && (!claimed || (q->is_replica && !is_rejection(status))))
+        return status;
     if (status == VEL_E_UNIQUE) index_conflict_free(q->error->conflict);
     reply_finish(&x, at, claimed);
     if (claimed) upkeep_follow(q, 1);

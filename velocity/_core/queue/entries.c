@@ -61,11 +61,40 @@ vel_status entries_next(entries *s, vel_queue *q) {
     return VEL_OK;
 }
 
+static VEL_ONE_COPY vel_status read_lowest(entries *s, vel_queue *q, job_test test,
+                                           const void *context, found_job *out) {
+    entries ties;
+    uint8_t lowest[ID_SIZE_MAX];
+    size_t size = 0;
+    bool is_read = false;
+    vel_status status;
+    entries_open(&ties, s->cursor.index, s->key);
+    entries_skip(s, s->key);
+    s->key.at = s->from;
+    while (!(status = entries_next(&ties, q))) {
+        status = queue_read(q, ties.hash, test, context, out);
+        if (status && status != VEL_NOT_FOUND) return status;
+        const vel_record *r = &out->record;
+        if (!(is_read = !status && (!size || bytes_order(r->id, r->id_size, lowest, size) < 0)))
+            continue;
+        memcpy(lowest, r->id, size = r->id_size);
+        s->hash = ties.hash;
+    }
+    if (status != VEL_NOT_FOUND || !size) return status;
+    return is_read ? VEL_OK : queue_read(q, s->hash, test, context, out);
+}
+
+vel_status entries_read_current(entries *s, vel_queue *q, job_test test, const void *context,
+                                found_job *out) {
+    return q->is_replica ? read_lowest(s, q, test, context, out)
+                         : queue_read(q, s->hash, test, context, out);
+}
+
 vel_status entries_read(entries *s, vel_queue *q, job_test test, const void *context,
                         found_job *out) {
     vel_status status;
     while (!(status = entries_next(s, q)))
-        if ((status = queue_read(q, s->hash, test, context, out)) != VEL_NOT_FOUND) break;
+        if ((status = entries_read_current(s, q, test, context, out)) != VEL_NOT_FOUND) break;
     return status;
 }
 

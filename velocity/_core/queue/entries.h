@@ -35,6 +35,10 @@ void entries_open_range(entries *s, vel_index *ix, job_bytes prefix, int64_t low
 /* Scan the documents in a state, and in a topic unless that is NO_PREFIX. */
 void entries_open_state(entries *s, vel_queue *q, const char *state, job_bytes topic);
 vel_status entries_next(entries *s, vel_queue *q);
+/* Read the document of the current entry, if it passes a test. Equal entries have another order on
+ * each node, so a replica reads the one with the lowest id, sets s->hash, and skips the others. */
+vel_status entries_read_current(entries *s, vel_queue *q, job_test test, const void *context,
+                                found_job *out);
 /* Read the next document that passes a test. Entries of expired documents are skipped. */
 vel_status entries_read(entries *s, vel_queue *q, job_test test, const void *context,
                         found_job *out);

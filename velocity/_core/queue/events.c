@@ -2,6 +2,7 @@
  * and becomes one write. */
 #include "queue/events.h"
 
+#include "queue/replicated.h"
 #include "queue/upkeep.h"
 
 #define JOB_SIZE_MAX ((size_t)15 << 20)  /* bytes, as in store.py */
@@ -108,8 +109,10 @@ static vel_status change_held(resolver *r, const job_event *event, const job_tar
     if (has_lease && r->q->mode != MODE_BLOCKING) return VEL_BUSY;
     int64_t end = job_int(has_lease ? &r->lease.view : job, JOB_DUE);
     bool has_ended = end <= r->q->now;
-    if (event->kind < EVENT_CANCEL) {
-        if (has_ended || job_value(job, JOB_TOKEN).number != t->token) return VEL_OK;
+    if (event->kind == EVENT_UNCLAIM) {
+        job_unclaim(&r->change, job);
+    } else if (event->kind < EVENT_CANCEL) {
+        if (has_ended) return VEL_OK;
         if (event->kind >= EVENT_EXTEND) {
             prolong(r, event, end, has_lease);
             return VEL_OK;
@@ -131,10 +134,17 @@ static vel_status change_held(resolver *r, const job_event *event, const job_tar
     return VEL_OK;
 }
 
+static bool has_token(const job_view *job, int64_t token) {
+    value_parts own = job_value(job, JOB_TOKEN);
+    return own.kind == KIND_INT && own.number == token;
+}
+
 static vel_status change(resolver *r, const job_event *event, const job_target *t) {
     vel_status status = queue_read_id(r->q, t->id, &r->job);
     if (status && status != VEL_NOT_FOUND) return status;
+    if (event->kind < EVENT_CANCEL && (status || !has_token(&r->job.view, t->token))) return VEL_OK;
     if (!status && job_state_is(&r->job.view, "held")) return change_held(r, event, t);
+    if (event->kind == EVENT_UNCLAIM) job_unclaim(&r->change, &r->job.view);
     if (event->kind == EVENT_REPLACE) return create(r, event, t, 0);
     if (!status && event->kind >= EVENT_CANCEL) job_control(&r->change, &r->job.view, event->kind);
     return VEL_OK;
@@ -147,6 +157,7 @@ static vel_status resolve(resolver *r, job_event event, job_target *t, size_t of
     if (offset >= SHORT_KEYS && r->q->keys && r->q->mode != MODE_BLOCKING) return VEL_BUSY;
     if (event.kind == EVENT_CHANGE)
         event = event_of_change(event, view_of(r->q, t->fields, &fields));
+    if (event.kind == EVENT_RENEW) event.duration = t->lease;
     queue_change_open(r->q, &r->change, t->fields.size);
     r->id = t->id;
     r->repeats = false;
@@ -165,14 +176,20 @@ typedef struct {
     const job_event *event;
     job_target *jobs;
     size_t count;
+    queue_progress next;  /* after the current round */
 } applying;
 
 static vel_status resolve_events(void *context, vel_write *writes, vel_error *error) {
     applying *x = context;
     vel_status status = queue_open(x->r.q);
     x->r.bytes.size = 0;
-    for (size_t i = 0; !status && i < x->count; i++)
+    /* Each job of a put uses a time as its sequence. */
+    x->next = (queue_progress){.clock = x->r.q->now + (int64_t)x->count, .jobs = (int64_t)x->count};
+    for (size_t i = 0; !status && i < x->count; i++) {
         status = resolve(&x->r, *x->event, &x->jobs[i], i, &writes[i]);
+        if (!status && x->r.repeats) x->next.jobs = 0;
+    }
+    queue_mark(x->r.q, &x->next);
     const uint8_t *at = x->r.bytes.data;
     for (size_t i = 0; !status && i < x->count; i++) at = bind_write(&writes[i], at);
     if (status) writes->id = NULL;  /* so that a retry does not preload them */
@@ -200,15 +217,35 @@ static vel_status apply_round(applying *x, vel_write *writes) {
                                               flags, &outcome, q->error);
     if (outcome.seq) q->seq = outcome.seq;
     for (size_t i = 0; status && i < x->count; i++) x->jobs[i].applied = false;
-    return status == VEL_MISMATCH && outcome.unmet == UNMET_PRESENT ? VEL_OK : status;
+    if (status == VEL_MISMATCH && outcome.unmet == UNMET_PRESENT) status = VEL_OK;
+    if (!status) q->progress = x->next;
+    return status;
+}
+
+static vel_status has_leases(vel_queue *q) {
+    if (mutex_acquire(&q->e->commit_lock, q->mode != MODE_BLOCKING)) return VEL_BUSY;
+    vel_status status = queue_open(q);
+    if (!status && q->c->queue->rules.lease_due == INT64_MAX) status = VEL_NOT_FOUND;
+    pthread_mutex_unlock(&q->e->commit_lock);
+    return status;
+}
+
+/* A replica cannot rely on the notes of the lease documents that have become unused. */
+static VEL_ONE_COPY vel_status remove_leases(vel_queue *q, const job_target *jobs, size_t count) {
+    char id[LEASE_ID_SIZE];
+    vel_status status = has_leases(q);
+    queue_mark(q, &q->progress);
+    clock_set_fixed(q->now = q->progress.clock + 1);
+    for (size_t i = 0; !status && i < count; i++)
+        status = upkeep_lease(q, lease_id_of(jobs[i].id, jobs[i].token, id));
+    return status == VEL_NOT_FOUND ? VEL_OK : status;
 }
 
 vel_status jobs_apply(vel_queue *q, const job_event *event, job_target *jobs, size_t count) {
     applying x;  /* too large to clear */
     vel_write few[SHORT_STEPS], *writes = few;
-    vel_status status;
-    int rounds = 0;
-    if (count > 1 && event->kind >= EVENT_EXTEND && event->kind != EVENT_PUT)
+    vel_status status = VEL_OK;
+    if (count > 1 && event->kind >= EVENT_CANCEL && event->kind != EVENT_PUT)
         return vel_fail(q->error, VEL_E_INVALID, 0, NULL, 0, "this event must have one job");
     if (count > SHORT_STEPS && q->mode != MODE_BLOCKING) return VEL_BUSY;
     if (count > SHORT_STEPS && !(writes = malloc(count * sizeof *writes))) return VEL_E_NOMEM;
@@ -216,12 +253,14 @@ vel_status jobs_apply(vel_queue *q, const job_event *event, job_target *jobs, si
     x.event = event;
     x.jobs = jobs;
     x.count = count;
-    do status = apply_round(&x, writes);
-    while (!status && x.r.repeats && ++rounds < ROUNDS_MAX);
+    for (int round = 0; !status && !q->progress.jobs && round < ROUNDS_MAX; round++)
+        if (!q->is_replica || !(status = replica_begin_step(q))) status = apply_round(&x, writes);
     resolver_close(&x.r);
     if (writes != few) free(writes);
-    if (!status) upkeep_follow(q, count);
-    return status;
+    if (status) return status;
+    if (q->is_replica) return event->kind == EVENT_PUT ? VEL_OK : remove_leases(q, jobs, count);
+    upkeep_follow(q, count);
+    return VEL_OK;
 }
 
 /* --- transactions ----------------------------------------------------------------------------- */
@@ -258,7 +297,7 @@ static vel_status resolve_write(resolver *r, const vel_write *given, size_t offs
     job_event event = given->kind == WRITE_DONE
                           ? (job_event){.kind = EVENT_DONE, .duration = second}
                           : (job_event){.kind = EVENT_PUT, .at = first, .ttl = second};
-    job_target job = {{given->id, given->id_size}, {given->body, given->body_size}, first, false};
+    job_target job = {{given->id, given->id_size}, {given->body, given->body_size}, first, 0, 0};
     vel_status status = queue_open(queue_of(r->q, given));
     if (!status)
         status = (given->kind == WRITE_DONE ? resolve : resolve_enqueue)(r, event, &job, offset, w);

@@ -13,11 +13,12 @@ typedef struct {
     job_bytes id;
     job_bytes fields;  /* a valid body: of a new job, or to store with the event. May be empty */
     int64_t token;
+    int64_t lease;     /* the length that EVENT_RENEW gives it */
     bool applied;      /* out */
 } job_target;
 
 /* Apply an event to each of at least one job, in one batch. A put applies to all or to none. Only a
- * put and a settlement can have more than one job. */
+ * put and an event that requires a token can have more than one job. */
 vel_status jobs_apply(vel_queue *q, const job_event *event, job_target *jobs, size_t count);
 
 /* engine_apply, for a batch that may have the kinds WRITE_DONE and WRITE_ENQUEUE. */

@@ -1,6 +1,8 @@
 /* queue.c: see queue.h. */
 #include "queue/queue.h"
 
+#include <stdio.h>
+
 #include "keydir/read.h"
 #include "queue/entries.h"
 #include "write/headroom.h"
@@ -15,6 +17,7 @@ static vel_status find_indexes(vel_queue *q) {
         else if (!q->topics && !strcmp(ix->name, "queue_topics")) q->topics = ix;
         else if (!q->timers && !strcmp(ix->name, "queue_timers")) q->timers = ix;
         else if (!strcmp(ix->name, "queue_keys")) q->keys = ix;
+        else if (!strcmp(ix->name, "queue_due")) q->timers = ix;  /* it has fewer ties */
     }
     return q->ready && q->topics && q->timers ? VEL_OK : VEL_MISMATCH;
 }
@@ -33,6 +36,7 @@ static vel_status load_settings(vel_queue *q, queue_rules *r) {
     r->keep = job_int(v, SETTING_KEEP);
     r->keep_dead = job_int_or(v, SETTING_KEEP_DEAD, KEEP_FOREVER);
     r->key_limit = job_int_or(v, SETTING_KEY_LIMIT, 1);
+    r->expires = !status && found.record.expiry;
     found_close(&found);
     return status == VEL_NOT_FOUND ? VEL_OK : status;
 }
@@ -63,7 +67,7 @@ static vel_status load_rules(vel_queue *q, queue_state *state) {
     if (status) return status;
     if (rules.key_limit > state->rules.key_limit) queue_request_sweep(state);
     state->rules = rules;
-    state->has_rules = !q->e->options.read_only;  /* whose documents change without notes */
+    state->has_rules = !q->e->options.read_only && !rules.expires;  /* else no note may follow */
     return VEL_OK;
 }
 
@@ -115,6 +119,13 @@ vel_status queue_read_link(vel_queue *q, const job_view *from, job_field link, f
     vel_status status = queue_read_id(q, (job_bytes){id.data, id.size}, out);
     return status || job_int(from, JOB_TOKEN) == job_int(&out->view, JOB_TOKEN) ? status
                                                                                 : VEL_NOT_FOUND;
+}
+
+job_bytes lease_id_of(job_bytes job_id, int64_t token, char bytes[LEASE_ID_SIZE]) {
+    int size = snprintf(bytes, LEASE_ID_SIZE, RESERVED_ID "lease/%016llx%016llx",
+                        (unsigned long long)token,
+                        (unsigned long long)xxh3_64(job_id.at, job_id.size, 0));
+    return (job_bytes){(const uint8_t *)bytes, (size_t)size};
 }
 
 void queue_change_open(const vel_queue *q, job_change *x, size_t added) {

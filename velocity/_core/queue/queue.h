@@ -15,6 +15,16 @@
 #include "index/index.h"
 #include "queue/states.h"
 
+/* How far a call has come. On a replica, each of its batches stores this, so that it can resume. */
+typedef struct {
+    int64_t clock;   /* the last time that it has used */
+    int64_t jobs;    /* that it has claimed, or applied its event to */
+    /* Only of a claim: */
+    int64_t size;    /* bytes of those jobs */
+    int64_t cost;    /* of the search for the next one */
+    int64_t states;  /* in which that search has looked for a due job of its topics */
+} queue_progress;
+
 typedef struct {
     vel_engine *e;
     vel_collection *c;
@@ -24,7 +34,21 @@ typedef struct {
     vel_error *error;
     uint64_t seq;      /* of its last write, for engine_wait_synced; 0: none */
     vel_index *ready, *topics, *timers, *keys;  /* `keys` may be NULL */
+    bool is_replica;   /* it is applied from a replicated log (replicated.h) */
+    queue_progress progress;
+    uint8_t *mark;     /* the place of the progress in the engine's marker, or NULL */
 } vel_queue;
+
+/* Have the next batch store this progress. */
+VEL_INLINE void queue_mark(const vel_queue *q, const queue_progress *p) {
+    if (vel_unlikely(q->mark)) memcpy(q->mark, p, sizeof *p);
+}
+
+/* Whether an error follows from the documents alone. */
+VEL_INLINE bool is_rejection(vel_status status) {
+    return status == VEL_E_UNIQUE || status == VEL_E_UNINDEXABLE || status == VEL_E_SCHEMA ||
+           status == VEL_E_TOO_LARGE;
+}
 
 /* A copy of a record. */
 typedef struct {
@@ -51,6 +75,9 @@ vel_status queue_read(vel_queue *q, uint64_t hash, job_test test, const void *co
 vel_status queue_read_id(vel_queue *q, job_bytes id, found_job *out);
 /* Follow the link between a job and its lease document, which must have the same token. */
 vel_status queue_read_link(vel_queue *q, const job_view *from, job_field link, found_job *out);
+#define LEASE_ID_SIZE 64u
+/* The id that the lease document of a claim would have. It is stored in `bytes`. */
+job_bytes lease_id_of(job_bytes job_id, int64_t token, char bytes[LEASE_ID_SIZE]);
 
 /* `added` is the size of the caller's fields. */
 void queue_change_open(const vel_queue *q, job_change *x, size_t added);

@@ -40,10 +40,10 @@ static vel_status improve(search *x, entries *s) {
             entries_skip(s, entries_through(s, PART_PRIORITY));
             continue;
         }
-        if (x->job) status = queue_read(x->q, s->hash, is_wanted, x, x->job);
+        if (x->job) status = entries_read_current(s, x->q, is_wanted, x, x->job);
         else x->seeks = 0;
         if ((x->is_read = !status)) {
-            memcpy(x->key, order.at, x->size = order.size);
+            memcpy(x->key, s->key.at + s->prefix_size, x->size = order.size);
             x->hash = s->hash;
             break;
         }
@@ -189,5 +189,10 @@ vel_status queue_find_turn(vel_queue *q, job_bytes key, found_job *out) {
     vel_status status = count_started(q, key, most, &started);
     if (status || started >= most) return status ? status : VEL_NOT_FOUND;
     entries_open_range(&s, q->keys, key, 0, 0);
-    return entries_read(&s, q, awaits_turn, &key, out);
+    if (!q->is_replica) return entries_read(&s, q, awaits_turn, &key, out);
+    /* No note follows the passing of time, so an expired job keeps its turn until it is removed. */
+    clock_set_fixed(1);
+    status = entries_read(&s, q, awaits_turn, &key, out);
+    clock_set_fixed(q->now);
+    return !status && out->record.expiry && out->record.expiry <= q->now ? VEL_NOT_FOUND : status;
 }

@@ -10,6 +10,8 @@
 #define MAX_ATTEMPTS_DEFAULT 5
 #define BACKOFF_MAX (3600 * SECOND)
 #define LEASE_SLACK (3600 * SECOND)  /* by which a job's `due` exceeds that of its lease document */
+#define LEASE_ENDED "the lease expired"
+#define TIME_ENDED "the time limit was exceeded"
 
 /* --- fields ----------------------------------------------------------------------------------- */
 
@@ -203,6 +205,7 @@ void lease_create(job_change *x, job_bytes job_id, const job_claim *claim) {
     x->kind = CHANGE_PUT;
     set_word(x, JOB_STATE, "lease");
     lease_set(x, first_lease_end(x, claim), false);
+    set_int(x, JOB_SEQUENCE, x->now);  /* for an index without ties */
     set_text(x, LEASE_JOB, job_id);
     set_int(x, JOB_TOKEN, claim->token);
 }
@@ -281,7 +284,7 @@ void job_promote(job_change *x, const job_view *job, int64_t due) {
     bool is_late = due >= job_int_or(job, JOB_DEADLINE, INT64_MAX);
     strip_if_tight(x, job);
     if (!x->is_tight) {
-        set_word(x, JOB_ERROR, is_late ? "the time limit was exceeded" : "the lease expired");
+        set_word(x, JOB_ERROR, is_late ? TIME_ENDED : LEASE_ENDED);
         unset(x, job, JOB_TRACEBACK);
     }
     if (is_exhausted(job)) finish(x, "dead", due, x->state->rules.keep_dead);
@@ -319,6 +322,22 @@ void job_settle(job_change *x, const job_view *job, const job_event *event, job_
         finish(x, "dead", x->now, x->state->rules.keep_dead);
     } else {
         go_last(x, job, retry_delay(x, job, event));
+    }
+}
+
+void job_unclaim(job_change *x, const job_view *job) {
+    value_parts error = job_value(job, JOB_ERROR);
+    bool has_ended = text_is(error, LEASE_ENDED, strlen(LEASE_ENDED)) ||
+                     text_is(error, TIME_ENDED, strlen(TIME_ENDED));
+    int64_t attempts = job_int(job, JOB_ATTEMPTS);
+    /* A dead job has given up its key, and only one without attempts waits for it again. */
+    bool revives = job_state_is(job, "dead") && (attempts == 1 || !job_has(job, JOB_KEY));
+    if (job_state_is(job, "held")) {
+        job_settle(x, job, &(job_event){.kind = EVENT_RETURN}, (job_bytes){0});
+    } else if (has_ended && attempts && (revives || job_state_is(job, "ready"))) {
+        set_int(x, JOB_ATTEMPTS, attempts - 1);
+        unset(x, job, JOB_ERROR);
+        return_to_position(x, job);
     }
 }
 

@@ -18,7 +18,7 @@ typedef struct { const uint8_t *at; size_t size; } job_bytes;
 /* The values are sent between processes. Those before EVENT_CANCEL require the claim's token. */
 typedef enum {
     EVENT_DONE, EVENT_RETRY, EVENT_FAIL, EVENT_RELEASE, EVENT_RETURN, EVENT_EXTEND, EVENT_RENEW,
-    EVENT_CANCEL, EVENT_CANCEL_RUNNING, EVENT_REVIVE, EVENT_PUT, EVENT_REPLACE,
+    EVENT_UNCLAIM, EVENT_CANCEL, EVENT_CANCEL_RUNNING, EVENT_REVIVE, EVENT_PUT, EVENT_REPLACE,
     EVENT_CHANGE  /* of 0.2.0: its fields determine the event */
 } job_event_kind;
 
@@ -78,6 +78,9 @@ void job_promote(job_change *x, const job_view *job, int64_t due);
 void job_reject_next(job_change *x, int64_t due);
 /* Apply an event before EVENT_EXTEND to a job that the caller holds. */
 void job_settle(job_change *x, const job_view *job, const job_event *event, job_bytes fields);
+/* Undo a claim whose lease has ended before its worker got the job, even if that has been promoted
+ * since. The kind stays CHANGE_NONE if it cannot be undone. */
+void job_unclaim(job_change *x, const job_view *job);
 /* The new end of a lease that lasts until `end`. */
 int64_t lease_prolonged(const job_view *job, const job_event *event, int64_t end, int64_t now);
 /* Set the end of a lease. With `slack`, in a job that has a lease document. */

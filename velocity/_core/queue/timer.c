@@ -24,7 +24,7 @@ static vel_status upkeep_due(vel_queue *q, int64_t *due) {
 }
 
 static int64_t schedule_due(const vel_queue *q) {
-    return does_upkeep(q->e) ? q->c->queue->rules.schedule_due : INT64_MAX;
+    return q->e->options.read_only ? INT64_MAX : q->c->queue->rules.schedule_due;
 }
 
 /* Returns VEL_NOT_FOUND, with the next due time in *due, if no job of these topics is ready. */

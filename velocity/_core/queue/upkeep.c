@@ -3,8 +3,6 @@
 
 #include "write/apply.h"
 
-#define STEP_BYTES ((size_t)16 << 10)  /* of a document, which cost as much as one step */
-
 void step_open(queue_step *s, vel_queue *q, step_plan plan) {
     s->q = q;
     s->plan = plan;
@@ -61,12 +59,17 @@ static vel_status promote_at(queue_step *s, int64_t due) {
 
 vel_status promotion_plan(queue_step *s) { return promote_at(s, job_int(&s->job.view, JOB_DUE)); }
 
+/* Read the held job of the lease document s->other. */
+static vel_status read_leased_job(queue_step *s) {
+    vel_status status = queue_read_link(s->q, &s->other.view, LEASE_JOB, &s->job);
+    return status || job_state_is(&s->job.view, "held") ? status : VEL_NOT_FOUND;
+}
+
 /* Examine the lease document s->other. */
 static vel_status lease_plan(queue_step *s) {
     int64_t due = job_int(&s->other.view, JOB_DUE);
-    vel_status status = queue_read_link(s->q, &s->other.view, LEASE_JOB, &s->job);
-    if (!status && job_state_is(&s->job.view, "held"))
-        return due > s->q->now ? VEL_NOT_FOUND : promote_at(s, due);
+    vel_status status = read_leased_job(s);
+    if (!status) return due > s->q->now ? VEL_NOT_FOUND : promote_at(s, due);
     s->id = found_id(&s->other);
     s->change.kind = CHANGE_DELETE;
     return status == VEL_NOT_FOUND ? VEL_OK : status;
@@ -132,6 +135,23 @@ vel_status upkeep_plan(queue_step *s) {
     return sweeps ? sweep_plan(s, state) : status;
 }
 
+static vel_status unused_lease_plan(queue_step *s) {
+    vel_status status = queue_read_id(s->q, s->id, &s->other);
+    if (status) return status;
+    status = read_leased_job(s);
+    s->change.kind = CHANGE_DELETE;
+    return !status ? VEL_NOT_FOUND : status == VEL_NOT_FOUND ? VEL_OK : status;
+}
+
+vel_status upkeep_lease(vel_queue *q, job_bytes id) {
+    queue_step s;
+    step_open(&s, q, unused_lease_plan);
+    s.id = id;
+    vel_status status = step_run(&s);
+    step_close(&s);
+    return status == VEL_NOT_FOUND ? VEL_OK : status;
+}
+
 vel_status upkeep_run(vel_queue *q, int duties) {
     queue_step s;
     vel_status status;
@@ -145,7 +165,7 @@ vel_status upkeep_run(vel_queue *q, int duties) {
 }
 
 void upkeep_follow(vel_queue *q, size_t count) {
-    if (!atomic_get_relaxed(&q->c->queue->has_notes)) return;
+    if (!atomic_get_relaxed(&q->c->queue->has_notes) || q->e->options.deterministic) return;
     bool may_wait = write_locks_may_wait();
     write_locks_decline_waits(true);  /* the call has succeeded, so it must not wait for long */
     while (count-- && upkeep_run(q, UPKEEP_NOTES) == VEL_END) {}

@@ -13,6 +13,7 @@
 
 #define UPKEEP_STEPS 256  /* of one call; a large document counts as several */
 #define SHORT_STEPS 16    /* of a call that must not block */
+#define STEP_BYTES ((size_t)16 << 10)  /* of a document, which cost as much as one step */
 
 enum { UPKEEP_NOTES = 1, UPKEEP_TIMERS = 2, UPKEEP_SWEEP = 4, UPKEEP_ALL = 7 };
 
@@ -44,6 +45,8 @@ vel_status step_run(queue_step *s);
 /* Plans: for s->duties, and for the promotion of s->job, which is due. */
 vel_status upkeep_plan(queue_step *s);
 vel_status promotion_plan(queue_step *s);
+/* Remove the lease document of this id, if its job is no longer held. */
+vel_status upkeep_lease(vel_queue *q, job_bytes id);
 /* Take a limited number of steps. Returns VEL_END if more may remain. */
 vel_status upkeep_run(vel_queue *q, int duties);
 /* Follow up on the caller's own writes of `count` jobs. The next claim repeats what fails. */

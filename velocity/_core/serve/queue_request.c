@@ -35,7 +35,9 @@ bool queue_job_read(queue_verb verb, message_list *jobs, job_target *out) {
         return false;
     span fields = parts[verb == QUEUE_PUT ? 1 : 2];
     *out = (job_target){.id = {id.at, size_of(id)}};
-    if (verb == QUEUE_PUT || (verb != QUEUE_RENEW && *fields.at != TAG_NULL))
+    if (verb == QUEUE_RENEW)
+        return read_int(parts[1], &out->token) && read_int(fields, &out->lease);
+    if (verb == QUEUE_PUT || *fields.at != TAG_NULL)
         out->fields = (job_bytes){fields.at, size_of(fields)};
     return verb == QUEUE_PUT || read_int(parts[1], &out->token);
 }
@@ -98,7 +100,7 @@ static bool read_arguments(span args, queue_request *r) {
         return read_elements(args, a, 5) && read_duration(a[3], &r->event.duration) &&
                read_duration(a[4], &r->event.ttl);
     default:
-        return read_elements(args, a, 3) && read_duration(a[2], &r->event.duration);
+        return read_elements(args, a, 3);
     }
 }
 

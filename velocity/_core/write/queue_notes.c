@@ -10,16 +10,31 @@ static bool id_begins(const vel_write *w, const char *prefix) {
     return w->id_size >= strlen(prefix) && !memcmp(w->id, prefix, strlen(prefix));
 }
 
+/* A write can block a job without changing its entry, and a replica must not miss that. */
+static void note_key(vel_collection *c, const write_plan *p) {
+    job_view job;
+    uint8_t few[INDEX_KEY_MAX];
+    vel_buffer key;
+    job_view_open(&job, &c->queue->names, c->names, p->record.body, p->record.body_size);
+    value_parts text = job_value(&job, JOB_KEY);
+    buffer_borrow(&key, few, sizeof few);
+    if (text.kind == KIND_STRING && job_int(&job, JOB_DUE) == DUE_BLOCKED &&
+        !value_key_text(KEY_STRING, text.data, text.size, sizeof few, &key))
+        queue_note_push(c->queue, (queue_note){NOTE_KEY, key.data, key.size});
+    buffer_free(&key);
+}
+
 static void note_write(vel_engine *e, const vel_write *w, const write_plan *p) {
     vel_collection *c = w->collection;
     job_view job;
+    if (e->options.deterministic && c->queue->key_index && !p->deletes) note_key(c, p);
     if (id_begins(w, RESERVED_ID)) {
         c->queue->has_rules = false;
         if (id_begins(w, RESERVED_ID "paused/")) waiters_wake_all(e, c);
         else waiters_lower_due(e, c, 0);
         return;
     }
-    bool keeps_expiry = p->record.expiry && p->old.expiry;
+    bool keeps_expiry = p->record.expiry && p->old.expiry && !e->options.deterministic;
     if (p->deletes || !(keeps_expiry || c->waiters.first)) return;
     job_view_open(&job, &c->queue->names, c->names, p->record.body, p->record.body_size);
     if (keeps_expiry && job_has(&job, JOB_CLAIMS))

@@ -15,7 +15,7 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Any, Literal, Protocol, get_args
 
 from velocity._core.document import Document
-from velocity._core.errors import ConfigError
+from velocity._core.errors import ConfigError, QueryError
 from velocity._core.foreign import Default, Fields, TimeToLive
 from velocity.py.api.methods import Call
 from velocity.py.config.settings import Config
@@ -65,10 +65,16 @@ _EMBEDDED = "velocity.py.embedded.backend:EmbeddedBackend"
 _SHARED = "velocity.py.shared.opening:open_shared"
 _NODE = "velocity.py.cluster.backend:NodeBackend"
 _OFFLINE_NODE = "velocity.py.cluster.offline:OfflineBackend"
+UNSUPPORTED = "unsupported_method"  # the code of `no_queue_rules`
 
 
-class NoQueueRulesError(Exception):
-    """The server's queues are not in its core, or it has an earlier release. Nothing was sent."""
+def no_queue_rules() -> QueryError:
+    """Return the error for a call that needs the core's queue. The caller then works without it."""
+    return QueryError(
+        "the database cannot apply the events of jobs",
+        code=UNSUPPORTED,
+        remedy="Upgrade the server, or all nodes of the cluster",
+    )
 
 
 @dataclass(frozen=True, repr=False, eq=False)

@@ -7,8 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from velocity._core.engine import Renewer
 from velocity._core.errors import DatabaseClosedError
-from velocity.py.api.backend import NoQueueRulesError
-from velocity.py.api.queue.events import Targets
+from velocity.py.api.queue.events import RENEW, Targets
 from velocity.py.api.queue.store import NO_KEYWORDS, VERBS, JobStore, call_fields
 from velocity.py.client.connection import SILENCE
 from velocity.py.client.fast_path import result_of
@@ -22,6 +21,10 @@ if TYPE_CHECKING:
     from velocity.py.client.remote import RemoteBackend
 
 SLICE_SHARE = 0.8  # of the time after which the client would probe a silent server
+
+
+class _NoEventsError(Exception):
+    """The server has an earlier release. Nothing was sent."""
 
 
 class RemoteJobStore(JobStore):
@@ -51,12 +54,13 @@ class RemoteJobStore(JobStore):
     def _write_or_translate(self, pool: Pool, verb: str, args: tuple[Any, ...]) -> Any:
         def payload(features: Features) -> bytes:
             if QUEUE_EVENTS not in features:
-                raise NoQueueRulesError
+                raise _NoEventsError
             return self._encode[verb](args, NO_KEYWORDS)
 
+        is_idempotent = verb == "enable" or (verb == "apply" and args[0] == RENEW)
         try:
-            return result_of(pool.exchange(CALL, payload, verb == "enable"))
-        except NoQueueRulesError:
+            return result_of(pool.exchange(CALL, payload, is_idempotent))
+        except _NoEventsError:
             pass
         finally:
             self._backend.writes.count += 1
@@ -71,8 +75,8 @@ class RemoteJobStore(JobStore):
     def apply(self, *args: Any) -> Any:
         return self._write_or_translate(self._pool, "apply", args)
 
-    def end_leases(self, event: int, jobs: Targets, duration: int) -> None:
-        self._write_or_translate(self._renewals, "apply", (event, jobs, duration, 0))
+    def change_leases(self, event: int, jobs: Targets, duration: int) -> Any:
+        return self._write_or_translate(self._renewals, "apply", (event, jobs, duration, 0))
 
     def put(self, *args: Any) -> Any:
         return self._write("put", args)
@@ -103,23 +107,26 @@ class RemoteJobStore(JobStore):
         else:
             self._renewals.keep(connection)
 
-    def run_renewer(self, renewer: Renewer) -> tuple[str, int, int] | None:
+    def run_renewer(self, renewer: Renewer) -> Targets | None:
         try:
             connection = self._renewals.take_idle()
         except DatabaseClosedError:
             return None
         if connection is None:
-            return renewer.run()
+            return renewer.run(batches=True)
+        batches = QUEUE_EVENTS in connection.server_info.features
         if connection.native is None:
             self._renewals.keep(connection)
-            return renewer.run()
-        head = self._encode["renew"]((), NO_KEYWORDS).removesuffix(encode_value([]))
-        lease = renewer.run(None, connection.native, head, max(connection.silence, SILENCE))
-        if lease is None:
-            self._renewals.keep(connection)  # for end_leases
+            return renewer.run(batches=batches)
+        call = self._encode["apply" if batches else "renew"]((), NO_KEYWORDS)
+        head = call.removesuffix(encode_value([]))
+        timeout = max(connection.silence, SILENCE)
+        leases = renewer.run(None, connection.native, head, timeout, batches)
+        if leases is None:
+            self._renewals.keep(connection)  # for change_leases
         else:
             connection.close()
-        return lease
+        return leases
 
     def close(self) -> None:
         self._renewals.close()

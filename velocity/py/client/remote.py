@@ -23,7 +23,7 @@ from velocity._core.errors import (
 )
 from velocity._core.foreign import Default
 from velocity._core.limits import remaining, timeout_error
-from velocity.py.api.backend import Admin, Capabilities, NoQueueRulesError, Op
+from velocity.py.api.backend import Admin, Capabilities, Op, no_queue_rules
 from velocity.py.api.batched_writes import has_progress
 from velocity.py.api.cluster import Cluster
 from velocity.py.api.collection import Collection
@@ -251,7 +251,7 @@ def _with_operations(
 ) -> Callable[[Features], bytes]:
     """Require the feature of a commit that completes jobs."""
     if any(op[0] == "done" for op in ops):
-        return partial(_with_feature, QUEUE_RULES, NoQueueRulesError, payload)
+        return partial(_with_feature, QUEUE_RULES, no_queue_rules, payload)
     return payload
 
 

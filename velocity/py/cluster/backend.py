@@ -86,6 +86,7 @@ class NodeBackend(EmbeddedBackend):
     """The backend of VelocityDB(Config(cluster=...))."""
 
     server: Server | None = None
+    has_queue_rules = True
 
     def __init__(self, config: Config) -> None:
         cluster, directory = _checked(config)
@@ -135,6 +136,7 @@ class NodeBackend(EmbeddedBackend):
             lambda name: self.part_of(name) is self._replicated,
             self.replicated.needs_extra_acks,
             self.replicated.writer.is_ready,
+            self.replicated.is_ready_for_queue,
         )
         self._hooks = NodeHooks(
             self._serve_call,
@@ -194,8 +196,7 @@ class NodeBackend(EmbeddedBackend):
             part = self._common_part(op[1][0] for op in call.args[0])
         else:
             part = None
-        # A queue's calls are not entries of the log, but consist of calls that are.
-        if part is self._replicated and not call.method.queue_verb:
+        if part is self._replicated:
             return self.replicated.serve(call, session)
         return execute(db, call, session)
 

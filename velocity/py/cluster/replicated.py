@@ -8,7 +8,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.document import Document
-from velocity._core.engine import check_write
 from velocity._core.errors import (
     DatabaseClosedError,
     NotFoundError,
@@ -18,17 +17,16 @@ from velocity._core.usage import forwarder
 from velocity._core.waiting import PendingRequest, TaskWait, steady_clock
 from velocity.py.api.backend import Admin, Capabilities
 from velocity.py.api.collection import Collection, Level
-from velocity.py.api.methods import METHODS, Access, Method
-from velocity.py.api.queue.documents import ORDER
-from velocity.py.api.queue.store import JobStore
+from velocity.py.api.methods import METHODS, WIRE_METHODS, Access, Method
 from velocity.py.api.watch import Watch
-from velocity.py.cluster.node.admission import admit, headroom
+from velocity.py.cluster.node.admission import admit
 from velocity.py.cluster.node.node import Node
+from velocity.py.cluster.queue import ReplicatedJobStore
 from velocity.py.cluster.state.replica import Failure
+from velocity.py.cluster.writes.completions import commit_jobs, has_jobs
 from velocity.py.cluster.writes.writer import Writer, arguments_of
 from velocity.py.config.settings import Config
 from velocity.py.embedded.collection import EmbeddedCollection, direct
-from velocity.py.embedded.queue import EngineJobStore
 from velocity.py.records.change_event import ChangeEvent
 from velocity.py.records.staleness import Stale, stale
 from velocity.py.rpc.backend import RpcBackend, RpcCollection
@@ -103,6 +101,7 @@ class ReplicatedCollection(RpcCollection):
         self._documents = LogWrites(backend, self)
         self._node = backend.node
         self._local: EmbeddedCollection | None = None
+        self._store: ReplicatedJobStore | None = None
 
     def get(self, id: str, default: Any = None, *, consistency: Level = None) -> Any:
         if consistency is None and self._node.can_read_locally():
@@ -142,8 +141,10 @@ class ReplicatedCollection(RpcCollection):
     def _transaction_scope(self) -> str:
         return "replicated"
 
-    def _job_store(self) -> JobStore:
-        return ReplicatedJobStore(self)
+    def _job_store(self) -> ReplicatedJobStore:
+        if self._store is None:
+            self._store = ReplicatedJobStore(self)
+        return self._store
 
     def _candidate_ids(self, filter: Mapping[str, Any]) -> Iterator[str]:
         self._node.before_read(self._backend.config.timeout)
@@ -158,38 +159,6 @@ class ReplicatedCollection(RpcCollection):
         if local is None or local._engine is not replica.engine:
             self._local = local = direct(handle_of(replica.db, self.name, self._number))
         return local
-
-
-class ReplicatedJobStore(JobStore):
-    """A queue whose writes are ordinary entries of the Raft log, with the cluster's time in their
-    arguments. A consumer waits on its own node's replica."""
-
-    jobs: ReplicatedCollection
-    wait_slice = EngineJobStore.wait_slice
-
-    claim = headroom()(JobStore.claim)
-    change = headroom()(JobStore.change)
-    renew = headroom()(JobStore.renew)
-
-    def time(self) -> int:
-        return self.jobs._node.now()
-
-    def _update_first(self, filter: dict[str, Any], update: dict[str, Any]) -> Document | None:
-        backend = self.jobs._backend
-        if not backend.writer.claims.accepts(filter, update):
-            return super()._update_first(filter, update)
-        check_write(self.jobs)
-        try:
-            return backend.writer.claims.claim(self.jobs, filter, ORDER, update, return_new=True)
-        finally:
-            backend.writes.count += 1
-
-    def wait(self, topics: Sequence[str], duration: int) -> int:
-        jobs = self.jobs
-        jobs._node.before_read(jobs._backend.config.timeout)  # fails on a partitioned node
-        return jobs._node.replica.reading(
-            lambda _: EngineJobStore(jobs._in_replica()).wait(topics, duration)
-        )
 
 
 class NodeConversation:
@@ -252,10 +221,17 @@ class ReplicatedBackend(RpcBackend):
     def conversation(self) -> NodeConversation:
         return NodeConversation(self)
 
+    def is_ready_for_queue(self, call: dict[str, Any], size: int) -> bool:
+        """As ReplicatedJobStore.is_ready."""
+        store = self._served(*call["collection"])._job_store()
+        return store.is_ready(WIRE_METHODS[call["method"]].queue_verb, call["args"], size)
+
     def serve(self, call: WireCall, session: Session) -> Any:
         """Run a client's call. Its collection may be newer than this node's replica, so its number
         is only checked when the call runs."""
         handle = None if call.collection is None else self._served(*call.collection)
+        if handle is not None and (verb := call.method.queue_verb):
+            return getattr(handle._job_store(), verb)(*call.args)
         if call.method.writes_documents and "batch_size" in call.kwargs:  # one entry for each batch
             return call.method.invoke(handle, *call.args, **call.kwargs)
         return self.send(call.method, handle, call.args, call.kwargs, session)
@@ -274,6 +250,8 @@ class ReplicatedBackend(RpcBackend):
         if remaining() is not None:
             args, kwargs = with_lists(args, kwargs)
         try:
+            if method.name in ("commit", "revalidate") and has_jobs(args[0]):
+                return commit_jobs(self.writer, method, args[0])
             return self.writer.write(method, collection, args, kwargs)
         finally:
             self.writes.count += 1  # this thread's scans see what it wrote

@@ -81,7 +81,7 @@ def supports_queue_rules(db: VelocityDB) -> bool:
     if isinstance(backend, RemoteBackend):
         backend.pool.keep(connection := backend.pool.take())
         return QUEUE_RULES in connection.server_info.features
-    return isinstance(backend, EmbeddedBackend) and backend.transaction_engine is not None
+    return isinstance(backend, EmbeddedBackend) and backend.has_queue_rules
 
 
 def _cluster_id(db: VelocityDB) -> int:

@@ -120,6 +120,11 @@ class EmbeddedBackend(Backend):
         """
         return self.engine if type(self) is EmbeddedBackend else None
 
+    @property
+    def has_queue_rules(self) -> bool:
+        """Whether the core executes the calls of its queues."""
+        return self.transaction_engine is not None
+
     def close(self) -> None:
         for server in list(self.admin.servers):
             server.close()

@@ -89,7 +89,7 @@ class EmbeddedCollection(MatchWriter, EmbeddedQueries, Collection):  # type: ign
     def _job_store(self) -> JobStore:
         from velocity.py.embedded.queue import DirectJobStore, EngineJobStore
 
-        return (DirectJobStore if self._backend.transaction_engine else EngineJobStore)(self)
+        return (DirectJobStore if self._backend.has_queue_rules else EngineJobStore)(self)
 
     def _sibling(self, name: str) -> Collection:
         """Return the handle of an earlier pipeline if it is still valid, since it has plans."""

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, Any
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
 
 from velocity._core.engine import (
     JobWaiter,
@@ -17,9 +17,9 @@ from velocity._core.limits import check, on_cancel
 from velocity.py.api.queue import events
 from velocity.py.api.queue.arguments import SECOND
 from velocity.py.api.queue.documents import KEY_INDEX
-from velocity.py.api.queue.schedules import enqueue_due
+from velocity.py.api.queue.ruled import RuledJobStore
 from velocity.py.api.queue.settings import store_settings
-from velocity.py.api.queue.store import NO_KEYWORDS, JobStore, Taken, call_fields, claimed_of
+from velocity.py.api.queue.store import NO_KEYWORDS, JobStore, call_fields
 from velocity.py.embedded.metadata import QUEUE_RULES, change_metadata, read_metadata
 from velocity.py.runtime.threads import BackgroundThread, wait_cooperatively
 from velocity.py.wire.frames import MESSAGE_MAX
@@ -63,40 +63,20 @@ class EngineJobStore(JobStore):
         return outcome
 
 
-class DirectJobStore(QueueCalls, EngineJobStore):
-    """For an engine that is the entire database."""
+def mark_rules(jobs: EmbeddedCollection) -> None:
+    """Keep the releases that would ignore the rules of a queue from opening it."""
+    if not read_metadata(jobs).get(QUEUE_RULES):
+        change_metadata(jobs, lambda metadata: metadata.update({QUEUE_RULES: True}))
 
-    has_rules = True
+
+class DirectJobStore(QueueCalls, RuledJobStore, EngineJobStore):
+    """For a collection whose backend passes all writes to its engine."""
 
     def enable(self, feature: str, keys: bool) -> None:
-        jobs = self.jobs
-        if not read_metadata(jobs).get(QUEUE_RULES):
-            change_metadata(jobs, lambda metadata: metadata.update({QUEUE_RULES: True}))
-        store_settings(jobs, {})
+        mark_rules(self.jobs)
+        store_settings(self.jobs, {})
         if keys:
-            jobs.create_index(**KEY_INDEX)
+            self.jobs.create_index(**KEY_INDEX)
 
-    def claim(self, *args: Any) -> Any:
-        """Only a client of 0.2.0 makes this call, and it knows no schedules."""
-        take: Callable[..., Taken | None] = self.take
-        if (claimed := take(*args, "", True)) is None:
-            enqueue_due(self)
-            return take(*args, "", False)
-        return claimed
-
-    def _taken_with(self, token: int, lease: int, worker: str) -> Taken:
-        """Return the result of `take` for the jobs that are held with a token, or an empty list."""
-        terms = self.take([], 0, lease, 0, 0, False, worker, False) or []
-        order = ["-priority", "position", "sequence"]
-        jobs = [
-            [*claimed_of(job), job.get("key")] if worker else claimed_of(job)
-            for job in self.jobs.find({"state": "held", "token": token}, order)
-            if self.renew(job.id, token, terms[0] if worker else lease)
-        ]
-        return jobs and terms + jobs
-
-    def renew(self, id: str, token: int, lease: int) -> bool:
-        return self.apply(events.RENEW, [[id, token, None]], lease, 0)[0]
-
-    def run_renewer(self, renewer: Renewer) -> tuple[str, int, int] | None:
+    def run_renewer(self, renewer: Renewer) -> events.Targets | None:
         return renewer.run(self.jobs)

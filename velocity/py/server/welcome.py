@@ -28,7 +28,7 @@ def welcome(db: VelocityDB, features: Sequence[str] = (), **more: Any) -> bytes:
 
     `features` are those that this connection has in addition to the ones of every server.
     """
-    if embedded_backend(db).transaction_engine is not None:
+    if embedded_backend(db).has_queue_rules:
         features = [*features, QUEUE_RULES]
     server_info = {
         "instance": instance_of(db),

@@ -177,7 +177,7 @@ cdef class _Batch:
             w = self.add(c, id, WRITE_DELETE, REQUIRE_NONE, None, None)
         elif kind == "check":
             w = self.add(c, id, WRITE_CHECK, REQUIRE_NONE, None, None)
-        elif (kind == "done" or kind == "enqueue") and not c.e.options.deterministic:
+        elif kind == "done" or kind == "enqueue":
             first, second = ttl
             return self.add_job(c, id, WRITE_DONE if kind == "done" else WRITE_ENQUEUE, fields,
                                 first, second)

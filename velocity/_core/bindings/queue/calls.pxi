@@ -6,7 +6,9 @@ cdef extern from "queue/events.h" nogil:
     enum:
         UNSET, WORKER_SIZE_MAX
     ctypedef enum job_event_kind:
-        EVENT_REVIVE, EVENT_PUT, EVENT_REPLACE, EVENT_CHANGE
+        EVENT_RENEW, EVENT_REVIVE, EVENT_PUT, EVENT_REPLACE, EVENT_CHANGE
+    ctypedef struct queue_progress:
+        int64_t clock
     ctypedef struct vel_queue:
         vel_engine *e
         vel_collection *c
@@ -15,6 +17,9 @@ cdef extern from "queue/events.h" nogil:
         call_mode mode
         vel_error *error
         uint64_t seq
+        c_bool is_replica
+        queue_progress progress
+        uint8_t *mark
     ctypedef struct job_bytes:
         const uint8_t *at
         size_t size
@@ -23,7 +28,7 @@ cdef extern from "queue/events.h" nogil:
         int64_t duration, backoff, at, ttl
     ctypedef struct job_target:
         job_bytes id, fields
-        int64_t token
+        int64_t token, lease
         c_bool applied
     int64_t engine_now(const vel_engine *e)
     int64_t backoff_delay(int64_t first, int64_t attempts, uint64_t seed)
@@ -43,6 +48,9 @@ cdef extern from "queue/claim.h" nogil:
         c_bool checks_schedules, for_message
     vel_status jobs_claim(vel_queue *q, const claim_options *options, vel_buffer *out)
 
+cdef extern from "queue/replicated.h" nogil:
+    vel_status replica_unblock(vel_queue *q)
+
 cdef extern from "db/calls.h" nogil:
     enum:
         CALL_PUT, CALL_SWAP, CALL_FIND_AND_UPDATE
@@ -52,6 +60,8 @@ cdef extern from "serve/message.h" nogil:
         const uint8_t *at
         const uint8_t *end
     ctypedef struct message_list:
+        const uint8_t *at
+        const uint8_t *end
         uint32_t left
     bint read_list(span value, message_list *out)
     bint read_element(message_list *list, span *out)
@@ -65,7 +75,7 @@ def retry_delay(int64_t first, int64_t attempts, uint64_t seed):
     return backoff_delay(first, attempts, seed)
 
 
-cdef struct queue_call:  # a claim, or else an event
+cdef struct queue_call:  # a claim, or else an event, or else replica_unblock
     vel_queue q
     const claim_options *claim
     vel_buffer *out
@@ -78,6 +88,8 @@ cdef vel_status execute_queue_call(queue_call *x) noexcept nogil:
     x.q.now = engine_now(x.q.e)
     if x.claim != NULL:
         return jobs_claim(&x.q, x.claim, x.out)
+    if x.event == NULL:
+        return replica_unblock(&x.q)
     return jobs_apply(&x.q, x.event, x.jobs, x.count)
 
 
@@ -90,11 +102,11 @@ cdef vel_status attempt_queue_call(void *context, uint64_t *seq) noexcept nogil:
 
 
 cdef int run_queue_call(CollectionBase c, queue_call *x, int metric, size_t size) except -1:
-    """Return VEL_OK or VEL_END. `size` is the bytes of the arguments."""
+    """Return VEL_OK or VEL_END. `size` is the bytes of the arguments. `metric` may be -1."""
     cdef vel_error error
     cdef vel_write w
     cdef vel_status status = VEL_BUSY
-    cdef int64_t begun = 0 if c.e.calls == NULL else clock_wall_ns()
+    cdef int64_t begun = 0 if c.e.calls == NULL or metric < 0 else clock_wall_ns()
     error.path[0] = error.what[0] = 0
     x.q.e, x.q.c, x.q.name, x.q.error, x.q.seq = c.e, c.c, c._name, &error, 0
     if size <= APPLY_ATTACHED_BYTES and not c.e.options.sync_writes and not engine_enter(c.e):
@@ -136,10 +148,23 @@ cdef object decode_lists(span value, vel_names *names, int levels):
     return items
 
 
+cdef job_topics encode_topics(CollectionBase c, topics, vel_buffer *out) except *:
+    for topic in topics:
+        if type(topic) is not str:
+            raise QueryError(f"topic must be a string, got {type(topic).__name__}")
+        value_encode(topic, c.c.names, out)
+    return job_topics(out.data, out.data + out.size)
+
+
 cdef class QueueCalls:
     """The writes of a JobStore, in the core."""
 
     cdef public CollectionBase jobs
+
+    cdef int execute(self, queue_call *x, int metric, size_t size) except -1:
+        x.q.is_replica, x.q.mark = False, NULL
+        memset(&x.q.progress, 0, sizeof(queue_progress))
+        return run_queue_call(self.jobs, x, metric, size)
 
     @cython.final
     cdef object apply_event(self, job_event event, object targets):
@@ -173,6 +198,9 @@ cdef class QueueCalls:
                     id, fields = target
                 else:
                     id, job.token, fields = target
+                if event.kind == EVENT_RENEW:
+                    job.lease, fields = fields, None
+                job.applied = False
                 job.id.at = <const uint8_t *>id_bytes(id, &size)
                 if puts or fields is not None:
                     document_encode(c, id, fields, &bodies)
@@ -181,7 +209,7 @@ cdef class QueueCalls:
             for i in range(x.count):
                 x.jobs[i].fields.at = bodies.data + at
                 at += x.jobs[i].fields.size
-            run_queue_call(c, &x, CALL_PUT if puts else CALL_SWAP, bodies.size)
+            self.execute(&x, CALL_PUT if puts else CALL_SWAP, bodies.size)
             if puts:
                 return <bint>x.jobs.applied
             return [<bint>x.jobs[i].applied for i in range(x.count)]
@@ -198,6 +226,9 @@ cdef class QueueCalls:
         if not 0 <= event <= EVENT_REVIVE:
             raise QueryError(f"malformed request: unknown event {event}")
         return self.apply_event(job_event(<job_event_kind>event, duration, backoff, 0, 0), jobs)
+
+    def renew(self, id, token, lease):
+        return self.apply(EVENT_RENEW, [(id, token, lease)], 0, 0)[0]
 
     def change(self, id, token, fields, int64_t delay, int64_t ttl):
         return self.apply_event(job_event(EVENT_CHANGE, delay, 0, 0, ttl), [(id, token, fields)])[0]
@@ -229,13 +260,9 @@ cdef class QueueCalls:
         buffer_borrow(&names, names_stack, sizeof(names_stack))
         buffer_borrow(&out, stack, sizeof(stack))
         try:
-            for topic in topics:
-                if type(topic) is not str:
-                    raise QueryError(f"topic must be a string, got {type(topic).__name__}")
-                value_encode(topic, c.c.names, &names)
-            o.topics.at, o.topics.end = names.data, names.data + names.size
+            o.topics = encode_topics(c, topics, &names)
             x.claim, x.out = &o, &out
-            if run_queue_call(c, &x, CALL_FIND_AND_UPDATE, names.size):
+            if self.execute(&x, CALL_FIND_AND_UPDATE, names.size):
                 return None
             return decode_lists(span(out.data, out.data + out.size), c.c.names, 2)
         finally:

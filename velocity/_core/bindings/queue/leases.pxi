@@ -8,12 +8,9 @@ cdef extern from "serve/renewal.h" nogil:
         const uint8_t *id
         uint32_t id_size
         int64_t token, length, valid_until, is_shared
-    ctypedef struct lease_copy:
-        uint8_t *id
-        uint32_t id_size
-        int64_t token, length
     ctypedef struct vel_renewer:
-        lease_copy copy
+        vel_buffer copies
+        uint32_t batch_size
         int64_t ahead
     ctypedef struct renewal_target:
         vel_engine *e
@@ -24,8 +21,9 @@ cdef extern from "serve/renewal.h" nogil:
         uint32_t request
         const uint8_t *head
         size_t head_size
-    ctypedef enum renewal_outcome:
-        RENEWAL_DONE, RENEWAL_LOST, RENEWAL_FAILED
+        c_bool takes_batches
+    enum:
+        HELD "TAG_TRUE"
     int64_t clock_steady_ns()
     int64_t time_get "atomic_get_relaxed"(int64_t *at)
     void flag_set "atomic_set_relaxed"(int64_t *at, int64_t value)
@@ -35,9 +33,9 @@ cdef extern from "serve/renewal.h" nogil:
     void renewer_advance(vel_renewer *r, int64_t ns)
     vel_status renewer_add(vel_renewer *r, vel_lease *lease, int64_t granted)
     bint renewer_remove(vel_renewer *r, vel_lease *lease)
-    bint renewer_give_up(vel_renewer *r)
+    uint32_t renewer_give_up(vel_renewer *r)
     bint renewer_run(vel_renewer *r, renewal_target *target)
-    void renewer_finish(vel_renewer *r, renewal_outcome outcome)
+    void renewer_finish(vel_renewer *r, const uint8_t *held)
     void renewer_wait_running(vel_renewer *r)
     void renewer_stop(vel_renewer *r)
 
@@ -64,13 +62,7 @@ cdef class Renewer:
             renewer_close(&self.r)
 
     def run(self, CollectionBase collection=None, tuple socket=None, bytes head not None=b"",
-            double timeout=0):
-        """Renew leases without the GIL: in a collection, or over a native socket with payloads
-        that begin with `head`, waiting `timeout` seconds for each reply.
-
-        Return None once the renewer is stopped. Otherwise return the id, token and length of a
-        lease that the caller must renew, followed by `finish`. The socket is then unusable.
-        """
+            double timeout=0, bint batches=False):
         cdef renewal_target target
         cdef bint failed
         memset(&target, 0, sizeof(target))
@@ -81,27 +73,32 @@ cdef class Renewer:
             unpack_socket(socket, &target.socket)
         target.timeout_ms = <int>(1000 * timeout)
         target.request = 1 << 31  # far from the ids that the connection has used
+        target.takes_batches = batches
         with nogil:
             failed = renewer_run(&self.r, &target)
-        return (self.current_id(), self.r.copy.token, self.r.copy.length) if failed else None
+        return self.copied(self.r.batch_size) if failed else None
 
-    cdef object current_id(self):
-        return PyUnicode_DecodeUTF8(<const char *>self.r.copy.id, self.r.copy.id_size, NULL)
+    cdef list copied(self, uint32_t count):
+        cdef message_list rest
+        cdef job_target job
+        cdef list leases = []
+        if not count:
+            return leases
+        rest.at, rest.left = self.r.copies.data, count
+        rest.end = rest.at + self.r.copies.size
+        while rest.left and queue_job_read(QUEUE_RENEW, &rest, &job):
+            id = PyUnicode_DecodeUTF8(<const char *>job.id.at, job.id.size, NULL)
+            leases.append([id, job.token, job.lease])
+        return leases
 
     def give_up(self):
-        """Mark the leases as lost, after `run`. Return the ids and tokens of those that were being
-        renewed, and of those whose jobs were freed unsettled. Shared leases are left out.
-        """
         cdef int64_t now = renewer_now(&self.r)
-        held = []
-        while renewer_give_up(&self.r):
-            held.append((self.current_id(), self.r.copy.token))
+        held = [(id, token) for id, token, _ in self.copied(renewer_give_up(&self.r))]
         return held, [(id, token) for id, token, end in self.dropped.copy() if end > now]
 
-    def finish(self, held):
-        """Report whether the lease was still held, or None to retry soon."""
-        renewer_finish(
-            &self.r, RENEWAL_FAILED if held is None else RENEWAL_DONE if held else RENEWAL_LOST)
+    def finish(self, list held):
+        cdef bytes tags = bytes([HELD if each else 0 for each in held or ()])
+        renewer_finish(&self.r, <const uint8_t *>tags if len(tags) == self.r.batch_size else NULL)
 
     def wait_running(self):
         """Wait until a thread is in `run`, where it needs the GIL no longer."""

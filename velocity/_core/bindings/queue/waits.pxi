@@ -23,12 +23,14 @@ cdef extern from "queue/timer.h" nogil:
 
 cdef extern from "serve/queue_request.h" nogil:
     enum:
-        QUEUE_WAIT
+        QUEUE_WAIT, QUEUE_PUT, QUEUE_CLAIM, QUEUE_TAKE, QUEUE_RENEW
     ctypedef struct queue_request:
         int verb
         claim_options claim
         int64_t duration
+        message_list jobs
     bint queue_request_read(const uint8_t *data, size_t size, queue_request *out)
+    bint queue_job_read(int verb, message_list *jobs, job_target *out)
 
 
 def is_queue_call(bytes payload not None):
@@ -94,6 +96,23 @@ cdef class JobWaiter:
             gil_request()
         gil_acquired()
         return get_acquire(&self.w.outcome)
+
+    def poll(self, topics):
+        cdef CollectionBase c = self.collection
+        cdef uint8_t stack[256]
+        cdef vel_buffer names
+        c._check()
+        buffer_borrow(&names, stack, sizeof(stack))
+        try:
+            self.w.waiter.topics, self.w.waiter.deadline = encode_topics(c, topics, &names), 0
+            if not job_wait_begin(c.e, c.c, &self.w.waiter, MODE_ATTACHED):
+                before_commit_wait()
+                with nogil:
+                    job_wait_begin(c.e, c.c, &self.w.waiter, MODE_BLOCKING)
+        finally:
+            buffer_free(&names)
+        PyThread_acquire_lock_timed(self.w.woken, 0, 0)
+        return self.w.outcome
 
     def interrupt(self):
         """End the current wait and all later ones. Thread-safe."""

@@ -27,6 +27,8 @@ KEY_INDEX: dict[str, Any] = {  # the arguments of create_index, at the first use
     "where": {"key": {"$gte": ""}, "state": {"$in": ["delayed", "ready", "held"]}},
     "name": "queue_keys",
 }
+# A replica reads all jobs with equal entries to order them, and those of queue_timers are many.
+DUE_INDEX: dict[str, Any] = {"fields": ["due", "sequence"], "where": TIMED, "name": "queue_due"}
 DUE_FIELDS = [
     "state", "due", "sequence", "position", "attempts", "max_attempts", "deadline", "cancelled",
     "next.state", "next.due",

@@ -24,6 +24,7 @@ from velocity.py.api.queue.defaults import Body
 from velocity.py.api.queue.documents import is_held
 from velocity.py.api.queue.events import DONE, EXTEND, FAIL, RELEASE, RETRY, RETURN
 from velocity.py.api.queue.info import lease_end
+from velocity.py.api.queue.late_claims import is_late
 from velocity.py.api.queue.settings import stored_settings
 from velocity.py.config.values import QUEUE_LEASE
 
@@ -181,9 +182,12 @@ class Job(JobBase, Generic[Body]):
         length = self._length if lease is None else duration("lease", lease, SECONDS_MIN)
         if self._lost is not None:
             return False
-        granted = steady_clock()
-        if not self._state.settle(EXTEND, [[self.id, self._token, None]], length, 0)[0]:
-            return self._ended(False)
+        for _ in range(2):  # a lease that has committed late starts again, or is found to be lost
+            granted = steady_clock()
+            if not self._state.settle(EXTEND, [[self.id, self._token, None]], length, 0)[0]:
+                return self._ended(False)
+            if not is_late(length, granted):
+                break
         self._begin_lease(length, granted)
         return True
 

@@ -3,17 +3,18 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from datetime import datetime, tzinfo
 from threading import Event
 from typing import TYPE_CHECKING, Any, Generic, NoReturn, overload
 
-from velocity._core.engine import QueueBase, make_jobs, new_job_id
-from velocity._core.errors import QueryError, SchemaError
+from velocity._core.engine import QueueBase, QueueCalls, Renewer, make_jobs, new_job_id
+from velocity._core.errors import QueryError, SchemaError, UnavailableError
 from velocity._core.limits import Limits
 from velocity._core.waiting import steady_clock
 from velocity.py.api.queue import events, inspection, listing, schedules, settings
 from velocity.py.api.queue.arguments import (
+    SECOND,
     SECONDS_MIN,
     Seconds,
     Topics,
@@ -32,6 +33,7 @@ from velocity.py.api.queue.arguments import (
 from velocity.py.api.queue.defaults import UNCHANGED, Body
 from velocity.py.api.queue.info import JobInfo
 from velocity.py.api.queue.job import Job, complete_all, job_of_receipt
+from velocity.py.api.queue.late_claims import confirmed
 from velocity.py.api.queue.listener import Listener
 from velocity.py.api.queue.purging import purge
 from velocity.py.api.queue.schedules import ScheduleInfo
@@ -42,6 +44,8 @@ from velocity.py.api.queue.worker import ThreadWorker
 
 if TYPE_CHECKING:
     from velocity.py.api.collection import Collection
+
+LATE_CLAIMS_MAX = 4  # whose leases have ended before their replies, in one call
 
 
 class Queue(Generic[Body]):
@@ -315,15 +319,35 @@ class Queue(Generic[Body]):
         end = deadline("wait", wait) if wait != 0 else 0.0
         renewer = state.renewer() if renew else None
         while True:
-            granted = steady_clock()
-            token, taken = state.claim(names, count, length, self._max_attempts)
-            jobs: list[Job] = make_jobs(self, taken, token, granted, renewer)
+            jobs = self._claim_now(names, count, length, renewer)
             if jobs or time.monotonic() >= end:
                 return jobs
             backoff, limits = backoff or Backoff(), limits or Limits()
             backoff.pause(end)
             if not state.wait(names, end, limits):
                 return []
+
+    def _claim_now(
+        self, topics: Sequence[str], count: int, length: int, renewer: Renewer | None
+    ) -> list[Job[Body]]:
+        state = self._state
+        for _ in range(LATE_CLAIMS_MAX):
+            granted = steady_clock()
+            token, taken = state.claim(topics, count, length, self._max_attempts)
+            if not (claimed := taken[3:]) or isinstance(state.store, QueueCalls):
+                return make_jobs(self, taken, token, granted, renewer)
+            lease, time_limit, keep = taken[:3]
+            held, began = confirmed(state.store, claimed, token, lease, granted)
+            if held:
+                if time_limit:  # which no renewal moves
+                    time_limit = max(1, time_limit - int((began - granted) * SECOND))
+                return make_jobs(self, [lease, time_limit, keep, *held], token, began, renewer)
+            count = max(1, len(claimed) // 8)
+        raise UnavailableError(
+            f"{LATE_CLAIMS_MAX} claims in {self.name!r} took longer than their lease of "
+            f"{lease / SECOND:g} s. Retry the call, or use a longer lease",
+            "not-applied",
+        )
 
     def done_many(
         self, jobs: Iterable[Job[Body]], results: Iterable[Any] | None = None

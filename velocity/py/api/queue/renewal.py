@@ -8,7 +8,7 @@ import threading
 
 from velocity._core.engine import Renewer
 from velocity._core.errors import DatabaseClosedError, NotFoundError, PermissionDeniedError
-from velocity.py.api.queue.events import EXTEND, RETURN
+from velocity.py.api.queue.events import EXTEND, RENEW, RETURN
 from velocity.py.api.queue.store import JobStore
 from velocity.py.runtime.shutdown import is_shutting_down
 from velocity.py.runtime.threads import BackgroundThread
@@ -51,12 +51,13 @@ class Renewal:
 
     def _renew(self, store: JobStore) -> None:
         failing = False
-        while (lease := store.run_renewer(self.renewer)) is not None:
-            held: bool | None = None
+        while (leases := store.run_renewer(self.renewer)) is not None:
+            held: list[bool] | None = None
             try:
-                held = store.renew(*lease)
+                held = store.change_leases(RENEW, leases, 0)
             except (DatabaseClosedError, NotFoundError, PermissionDeniedError) as error:
-                held = None if hasattr(error, "outcome") else False  # a node may resume
+                if not hasattr(error, "outcome"):  # otherwise a node may resume
+                    held = [False] * len(leases)
             except Exception as error:
                 if not failing:
                     logger.warning(
@@ -71,6 +72,6 @@ class Renewal:
         if self._has_failed:
             failed += held
         elif held:
-            store.end_leases(RETURN, [[id, token, None] for id, token in held], UNCOUNTED_MAX)
-        for id, token in failed:
-            store.end_leases(EXTEND, [[id, token, None]], 0)
+            store.change_leases(RETURN, [[id, token, None] for id, token in held], UNCOUNTED_MAX)
+        if failed:
+            store.change_leases(EXTEND, [[id, token, None] for id, token in failed], 0)

@@ -49,7 +49,8 @@ if TYPE_CHECKING:
     from velocity.py.api.watch import Watch
 
 Claimed = list[Any]  # id, topic, body, priority, attempts, fence
-Taken = list[Any]  # the lease, the time limit and `keep`; then a Claimed with the key for each job
+# The lease, the time limit and `keep`; then a Claimed with the key for each job. May be empty.
+Taken = list[Any]
 Change = tuple[Mapping[str, Any] | None, int, int]  # the last arguments of JobStore.change
 
 NOTHING, READY, DUE = range(3)  # the outcomes of a wait, as in db/waiters.h
@@ -77,8 +78,8 @@ class JobStore:
     def enable(self, feature: str, keys: bool) -> None:
         """Prepare the queue for rules, and for `keys`. Idempotent."""
         raise ConfigError(
-            f"{feature} requires an embedded, shared or served database of a release after 0.2.0. "
-            "Clusters, MongoDB and other storage backends do not support it"
+            f"{feature} requires VelocityDB's own engine, of a release after 0.2.0. MongoDB and "
+            "other storage backends do not support it"
         )
 
     def put(
@@ -212,7 +213,7 @@ class JobStore:
     def apply(self, event: int, jobs: events.Targets, duration: int, backoff: int) -> list[bool]:
         """Return for each job whether the event has applied to it.
 
-        `duration` is the time to keep a done job, the length of a lease, or the delay of a retry.
+        `duration` is the time to keep a done job, the length of an extension, or a retry's delay.
         If that is UNSET, `backoff` is the first delay, unless the queue has its own. For RETURN, it
         may be a number of uncounted claims, after which the lease ends instead.
         """
@@ -224,7 +225,7 @@ class JobStore:
         if event >= events.CANCEL:
             return self._control(event, id)
         if event == events.RENEW:
-            return self.renew(id, token, duration)
+            return self.renew(id, token, fields)
         if event == events.EXTEND:
             return self.change(id, token, {}, duration, 0)
         if event == events.DONE:
@@ -343,12 +344,12 @@ class JobStore:
     def prepare_renewals(self) -> None:
         """Open what the renewals use."""
 
-    def run_renewer(self, renewer: Renewer) -> tuple[str, int, int] | None:
+    def run_renewer(self, renewer: Renewer) -> events.Targets | None:
         """Call Renewer.run, with the means to renew leases in the core if there are any."""
         return renewer.run()
 
-    def end_leases(self, event: int, jobs: events.Targets, duration: int) -> None:
-        self.apply(event, jobs, duration, 0)
+    def change_leases(self, event: int, jobs: events.Targets, duration: int) -> list[bool]:
+        return self.apply(event, jobs, duration, 0)
 
     def close(self) -> None:
         """Release what the renewals use."""
@@ -366,8 +367,8 @@ def _return_of(
     attempts = job.get("attempts", 0)
     if event == events.RETURN and 0 < delay <= job.get("claims", 0) - attempts:
         return {}, 0, 0
-    if event in (events.RELEASE, events.RETURN):
-        place = {"position": position_of(job)} if event == events.RETURN else {}
+    if event in (events.RELEASE, events.RETURN, events.UNCLAIM):
+        place = {} if event == events.RELEASE else {"position": position_of(job)}
         return {"state": "ready", "attempts": attempts - 1, **place}, 0, 0
     if event == events.FAIL or 0 < job.get("max_attempts", 0) <= attempts:
         return {**fields, "state": "dead"}, 0, 0

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 from velocity._core.engine import new_job_id
 from velocity._core.errors import ConflictError, QueryError, VelocityError, lease_lost
 from velocity.py.api.attempts import Attempts
-from velocity.py.api.backend import NoQueueRulesError
+from velocity.py.api.backend import UNSUPPORTED
 from velocity.py.api.queue.arguments import SECOND, job_fields, own_id, timing
 from velocity.py.api.queue.job import Job, is_still_held
 from velocity.py.api.queue.queue import Queue
@@ -99,8 +99,11 @@ def commit(tx: Transaction, ops: list[Op], results: dict[Job, Any]) -> list[int]
     versions = None
     if all(job._state.store.has_rules for job in results):
         done = [_done_op(tx, job, result) for job, result in results.items()]
-        with contextlib.suppress(NoQueueRulesError):
+        try:
             versions = tx._apply_validated([*ops, *done, *tx._enqueued.values()])
+        except QueryError as error:
+            if error.code != UNSUPPORTED:
+                raise
     if versions is None:
         versions = _commit_conditionally(tx, ops, results)
     for job in results:

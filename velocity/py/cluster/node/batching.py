@@ -1,4 +1,4 @@
-"""Batching of the single-document requests that clients send to a node.
+"""Batching of the single-document requests and the queue calls that clients send to a node.
 
 The writes of all connections share log entries, without being encoded again. Their reads share read
 barriers.
@@ -10,7 +10,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
-from velocity._core.engine import Request
+from velocity._core.engine import Request, queue_call_jobs
 from velocity._core.errors import VelocityError
 from velocity._core.waiting import PendingRequest, steady_clock
 from velocity.py.api.methods import METHODS
@@ -35,6 +35,7 @@ class RequestBatcher:
         is_replicated: Whether a collection's writes go through the Raft log.
         needs_extra_acks: Whether they wait for more than a majority, which requires a thread.
         is_ready: Whether a method with these arguments may be proposed as it is.
+        is_ready_for_queue: Likewise, for a decoded call of a queue and its size.
     """
 
     def __init__(
@@ -44,7 +45,9 @@ class RequestBatcher:
         is_replicated: Callable[[str], bool],
         needs_extra_acks: Callable[[str], bool],
         is_ready: Callable[[str, list[Any], dict[str, Any]], bool],
+        is_ready_for_queue: Callable[[dict[str, Any], int], bool],
     ) -> None:
+        self._is_ready_for_queue = is_ready_for_queue
         self._needs_extra_acks, self._is_ready = needs_extra_acks, is_ready
         self._node, self._timeout, self._is_replicated = node, timeout, is_replicated
         # The replica's handles of replicated collections.
@@ -62,12 +65,10 @@ class RequestBatcher:
                 return False
             if method == "get" and len(args) == 1 and "kwargs" not in call:
                 return self._begin_read(name, number, args[0], request)
-            if method not in WRITES or self._find(name, number) is None:
+            if method not in WRITES and queue_call_jobs(payload) < 0:
                 return False
-            if not self._is_ready(method, args, call.get("kwargs", {})):
+            if self._find(name, number) is None or not self._may_propose(call, len(payload)):
                 return False
-            if not METHODS[method].removes:
-                admit(self._node, len(payload))
             if self._needs_extra_acks(name):
                 return False
         except (VelocityError, ValueError, TypeError, LookupError):
@@ -75,6 +76,13 @@ class RequestBatcher:
         write = PendingRequest(payload, request.server, request, self._deadline())
         self._node.submit(self._node.writes, write)
         return True
+
+    def _may_propose(self, call: dict[str, Any], size: int) -> bool:
+        if (method := call["method"]) not in WRITES:
+            return self._is_ready_for_queue(call, size)
+        if not METHODS[method].removes:
+            admit(self._node, size)
+        return self._is_ready(method, call["args"], call.get("kwargs", {}))
 
     def _deadline(self) -> float:
         return steady_clock() + bounded(self._timeout)

@@ -210,7 +210,7 @@ class _Feed:
                 f"collection {self._collection.name!r} was changed outside the Raft log on this "
                 f"node. {WATCH_AGAIN}"
             )
-        if "loads" in marker:  # the batch is one call, whose documents keep their own stamps
+        if "loads" in marker or "progress" in marker:  # one call, which has stamps of its own
             return last_begun(marker)
         return int(last_applied(marker) + marker["calls"] + stamp - marker["clock"])
 

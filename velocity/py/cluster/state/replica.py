@@ -47,6 +47,7 @@ from velocity.py.cluster.state.collections import ReplicaCollection
 from velocity.py.cluster.state.fences import count_fences, fenced_connections
 from velocity.py.cluster.state.history import History, Tip
 from velocity.py.cluster.state.operations import RECORDS, Operations, is_local
+from velocity.py.cluster.state.queues import QUEUE_CALLS, QUEUE_VERSION, Queues
 from velocity.py.cluster.state.replica_backend import (
     ReplicaBackend,
     ReplicaConfig,
@@ -200,6 +201,7 @@ class Replica:
         }
         self._operations = Operations(db, meta)
         self._marker = Marker(meta, APPLIED)
+        self.queues = Queues(db, self._marker, at.get("progress"))
         methods = {name: getattr(ReplicaCollection, name) for name in BY_ID}
         self._fast_apply = BatchApplier(self._marker, methods, db._handles, _decode_call, _failed)
         self.db, self.engine = db, engine
@@ -320,7 +322,7 @@ class Replica:
 
     def _execute(self, batch: CallBatch, supervisor: Supervisor | None) -> list[Reply]:
         """Execute the calls of a batch that are not applied yet."""
-        replies: list[Reply] = [None] * self._calls_done
+        replies: list[Reply] = [_lost_reply() for _ in range(self._calls_done)]
         if not replies and batch.version >= 2 and batch.time < self._clock - STEP_BACK:
             self._step_back(batch.time)
         self._clock = max(batch.time, self._clock)
@@ -336,13 +338,21 @@ class Replica:
                     execute = partial(self._execute_call, batch, len(replies))
                     replies.append(supervisor(len(replies), execute) if supervisor else execute())
                 self._clock += 1
-            with fixed_time(self._clock + 1):
-                if has_expired(self.engine):
-                    self._marker.set(self._state(len(replies), running=True))
-                    remove_expired(self.engine)
+            self._finish(batch)
         finally:
             self._marker.set(None)
         return replies
+
+    def _finish(self, batch: CallBatch) -> None:
+        """Remove the expired documents, and unblock the jobs whose turn has come."""
+        keyed = self.queues.keyed(batch.version)
+        with fixed_time(self._clock + 1):
+            if keyed or has_expired(self.engine):
+                self._marker.set(self._state(len(batch.calls), running=True))
+                remove_expired(self.engine)
+                for queue in keyed:
+                    queue.unblock()
+        self._clock += bool(keyed)  # the next call must not give those jobs the same timestamp
 
     def _step_back(self, time: int) -> None:
         """Return from a time that was ahead. Sessions from then must not outlast later ones."""
@@ -360,11 +370,22 @@ class Replica:
         call = _decode_call(batch.calls[done])
         if call["method"] == MERGE:
             return None
+        if call["method"] in QUEUE_CALLS and batch.version >= QUEUE_VERSION:
+            return self._execute_queue_call(call, done)
         self._set_marker(call, done)
         try:
             return self._operations.run(call, batch.version)
         except Exception as error:
             return _failed(error)
+
+    def _execute_queue_call(self, call: dict[str, Any], done: int) -> Reply:
+        marker, resumes = self._state(done, running=True), self.queues.progress is not None
+        try:
+            reply = self.queues.run(call, marker)
+        except Exception as error:
+            reply = _failed(error)
+        self._clock = marker["clock"]
+        return _lost_reply() if resumes else reply
 
     def _set_marker(self, call: dict[str, Any], done: int) -> None:
         """Set the marker for the batches of the call that follows `done` others."""
@@ -530,6 +551,11 @@ def _revert_metadata(db: VelocityDB, undo: list[Any] | None) -> bool:
     if changed:
         engine.set_metadata(collection, undo[1])
     return changed
+
+
+def _lost_reply() -> Failure:
+    """Return the reply to a call that a snapshot contains, in whole or in part."""
+    return Failure(UnavailableError("a snapshot has replaced the result of this call", "unknown"))
 
 
 def _failed(error: Exception) -> Failure:

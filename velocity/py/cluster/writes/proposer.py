@@ -58,6 +58,12 @@ class Proposer:
         """Whether all nodes support the operations of this protocol version."""
         return self.node.replica.members.version >= version
 
+    def reaches(self, version: int) -> bool:
+        """Like `supports`, but a result of False is current. Raises UnavailableError."""
+        if not self.supports(version):
+            self.node.before_read(self.timeout)
+        return self.supports(version)
+
     def encoder(self, method: Method, collection: Collection | None) -> EncodeCall:
         """Return an encoder for the calls of a method."""
         head: dict[str, Any] = {"method": method.wire}

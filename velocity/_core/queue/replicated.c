@@ -1,0 +1,66 @@
+/* replicated.c: see replicated.h. */
+#include "queue/replicated.h"
+
+#include "queue/upkeep.h"
+
+/* Returns VEL_NOT_FOUND if no key has to be examined. Requires: commit_lock. */
+static vel_status order_keys(vel_queue *q) {
+    vel_status status = queue_open(q);
+    if (status) return status;
+    queue_state *state = q->c->queue;
+    if (!state->sweeps) return state->has_notes ? queue_notes_sort(state) : VEL_NOT_FOUND;
+    while (state->has_notes) queue_note_pop(state);
+    state->swept.size = 0;
+    state->sweeps = 1;
+    return VEL_OK;
+}
+
+vel_status replica_unblock(vel_queue *q) {
+    if (mutex_acquire(&q->e->commit_lock, q->mode != MODE_BLOCKING)) return VEL_BUSY;
+    vel_status status = order_keys(q);
+    pthread_mutex_unlock(&q->e->commit_lock);
+    if (status) return status == VEL_NOT_FOUND || status == VEL_MISMATCH ? VEL_OK : status;
+    do status = upkeep_run(q, UPKEEP_NOTES | UPKEEP_SWEEP);
+    while (status == VEL_END);
+    return is_rejection(status) ? VEL_OK : status;  /* every node stops at this key */
+}
+
+vel_status replica_begin_step(vel_queue *q) {
+    queue_mark(q, &q->progress);
+    clock_set_fixed(q->now = q->progress.clock + 1);
+    vel_status status = replica_unblock(q);
+    clock_set_fixed(++q->now);
+    return status;
+}
+
+/* --- sizes ------------------------------------------------------------------------------------ */
+
+static size_t size_of_value(const uint8_t *p, const uint8_t *end, const vel_names *names);
+
+static size_t size_of_fields(const uint8_t *body, size_t size, const vel_names *names) {
+    vel_fields it;
+    vel_field f;
+    size_t sum = 1;
+    if (fields_begin(&it, body, size)) return sum;
+    while (!fields_next(&it, &f)) {
+        if (f.number) (void)names_bytes(names, f.number, &f.name_size);
+        sum += f.name_size + size_of_value(f.value, f.next, names);
+    }
+    return sum;
+}
+
+static size_t size_of_value(const uint8_t *p, const uint8_t *end, const vel_names *names) {
+    value_parts v = parts_read(p);
+    uint32_t count;
+    size_t sum = 1;
+    if (v.kind == KIND_OBJECT) return size_of_fields(v.data, v.size, names);
+    if (v.kind != KIND_LIST) return (size_t)(end - p);
+    p = varint_read(v.data, end, &count);
+    for (const uint8_t *next; p && (next = value_skip(p, end)); p = next)
+        sum += size_of_value(p, next, names);
+    return sum;
+}
+
+size_t replica_size(const vel_queue *q, const vel_record *r) {
+    return r->id_size + size_of_fields(r->body, r->body_size, q->c->names);
+}

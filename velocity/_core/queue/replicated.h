@@ -1,0 +1,21 @@
+/* replicated.h: makes the calls of a queue deterministic, for an engine that applies a replicated
+ * log. docs/internals/queue.md has the argument. Any change to the writes of a call requires a new
+ * version of the cluster's protocol.
+ *
+ * Threads: the one that applies the log. Requires: engine_enter. Results: as in queue.h.
+ */
+#ifndef VEL_QUEUE_REPLICATED_H
+#define VEL_QUEUE_REPLICATED_H
+
+#include "queue/queue.h"
+
+/* Unblock every job whose turn has come, in the order of their keys. The writes depend only on the
+ * documents, and not on the notes that this node has. Requires: q->is_replica. */
+vel_status replica_unblock(vel_queue *q);
+/* Do that at the time after q->progress.clock, and set the time of the call's next batch. */
+vel_status replica_begin_step(vel_queue *q);
+
+/* The size of a document on every node, whereas that of its record depends on the names. */
+size_t replica_size(const vel_queue *q, const vel_record *r);
+
+#endif

@@ -1,0 +1,224 @@
+"""The queues and locks of replicated collections. Each call is one operation of the Raft log."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from typing import TYPE_CHECKING, Any, TypeVar
+
+from velocity._core.document import Document
+from velocity._core.engine import JobWaiter, Renewer, check_write, queue_call_jobs
+from velocity._core.errors import MemoryLimitError, NotFoundError, QueryError
+from velocity._core.foreign import plain
+from velocity._core.waiting import steady_clock
+from velocity.py.api.dry_run import validate_ops
+from velocity.py.api.methods import METHODS
+from velocity.py.api.queue import events
+from velocity.py.api.queue.documents import DUE_INDEX, KEY_INDEX, ORDER
+from velocity.py.api.queue.late_claims import confirmed
+from velocity.py.api.queue.ruled import RuledJobStore
+from velocity.py.api.queue.settings import store_settings
+from velocity.py.api.queue.store import NO_KEYWORDS, VERBS, JobStore, Taken
+from velocity.py.cluster.node.admission import admit, headroom, result_size
+from velocity.py.cluster.state.queues import QUEUE_VERSION
+from velocity.py.embedded.collection import EmbeddedCollection
+from velocity.py.embedded.queue import EngineJobStore
+
+if TYPE_CHECKING:
+    from velocity.py.cluster.replicated import ReplicatedCollection
+
+T = TypeVar("T")
+
+CLAIM_GROWTH = 256  # bytes that a claim adds to a job and its indexes, at most
+
+
+class LegacyJobStore(JobStore):
+    """Until all nodes have protocol version 3, a call consists of ordinary reads and writes."""
+
+    jobs: ReplicatedCollection
+
+    claim = headroom()(JobStore.claim)
+    change = headroom()(JobStore.change)
+    renew = headroom()(JobStore.renew)
+
+    def time(self) -> int:
+        return self.jobs._node.now()
+
+    def _update_first(self, filter: dict[str, Any], update: dict[str, Any]) -> Document | None:
+        backend = self.jobs._backend
+        if not backend.writer.claims.accepts(filter, update):
+            return super()._update_first(filter, update)
+        check_write(self.jobs)
+        try:
+            return backend.writer.claims.claim(self.jobs, filter, ORDER, update, return_new=True)
+        finally:
+            backend.writes.count += 1
+
+
+class ReplicatedJobStore(RuledJobStore):
+    """A consumer waits on its own node's replica, and proposes a claim only if that has work."""
+
+    jobs: ReplicatedCollection
+    wait_slice = EngineJobStore.wait_slice
+
+    def __init__(self, jobs: ReplicatedCollection) -> None:
+        super().__init__(jobs)
+        self._node, self._proposer = jobs._node, jobs._backend.writer.proposer
+        self._encode = {verb: self._proposer.encoder(each, jobs) for verb, each in VERBS.items()}
+        self._legacy = LegacyJobStore(jobs)
+        self._has_due_index = False
+
+    def time(self) -> int:
+        return self._node.now()
+
+    def wait(self, topics: Sequence[str], duration: int) -> int:
+        self._catch_up()  # fails on a partitioned node
+        return self._read(lambda local: EngineJobStore(local).wait(topics, duration))
+
+    def run_renewer(self, renewer: Renewer) -> events.Targets | None:
+        return renewer.run(batches=self._proposer.supports(QUEUE_VERSION))
+
+    def _catch_up(self) -> None:
+        self._node.before_read(self._proposer.timeout)
+
+    def _read(self, function: Callable[[EmbeddedCollection], T]) -> T:
+        try:
+            return self._node.replica.reading(lambda _: function(self.jobs._in_replica()))
+        except NotFoundError:  # a client's collection may be newer than the replica
+            self._catch_up()
+        return self._node.replica.reading(lambda _: function(self.jobs._in_replica()))
+
+    # --- the calls ---
+
+    def enable(self, feature: str, keys: bool) -> None:
+        self._proposer.require_upgrade(QUEUE_VERSION, "store the rules of a queue")
+        self._propose(self._encode["enable"]((), NO_KEYWORDS))
+        store_settings(self.jobs, {})
+        if keys:
+            self._require_index(KEY_INDEX)
+
+    def put(self, jobs: Sequence[Sequence[Any]], *terms: Any) -> Any:  # type: ignore[override]
+        if not self._proposer.reaches(QUEUE_VERSION):
+            return self._legacy.put(jobs, *terms)
+        message = self._message("put", self._storable(jobs), *terms)
+        admit(self._node, len(message))
+        return self._propose(message)
+
+    def take(self, *args: Any) -> Taken | None:
+        if not self._proposer.reaches(QUEUE_VERSION):
+            return self._legacy.take(*args)
+        topics, count, lease, max_attempts, token, resent, worker, checks_schedules = args
+        if resent and (taken := self._taken_with(token, lease, worker)):
+            return taken
+        if not self._read(lambda local: _has_work(local, topics)):
+            self._catch_up()  # only this result must be current, because it is not in the log
+            if not self._read(lambda local: _has_work(local, topics)):
+                return []
+        if not self._has_due_index:
+            self._require_index(DUE_INDEX)
+            self._has_due_index = True
+        while count > 1 and not self._fits(count * CLAIM_GROWTH):
+            count //= 2
+        terms = lease, max_attempts, token, False, worker, checks_schedules
+        result: Taken | None = self._propose(self._message("take", list(topics), count, *terms))
+        return result
+
+    def claim(self, *args: Any) -> Any:
+        """A client of 0.2.0 does not notice that its claim has committed late."""
+        began, (_, _, lease, _, token, _) = steady_clock(), args
+        store = super() if self._proposer.reaches(QUEUE_VERSION) else self._legacy
+        return confirmed(self, store.claim(*args), token, lease, began)[0]
+
+    def apply(self, event: int, jobs: events.Targets, duration: int, backoff: int) -> Any:
+        if not self._proposer.reaches(QUEUE_VERSION):
+            return self._legacy.apply(event, jobs, duration, backoff)
+        targets = jobs if event == events.RENEW else self._storable(jobs)
+        message = self._message("apply", event, targets, duration, backoff)
+        if event == events.DONE:
+            self._admit_results(targets)
+        elif event in (events.RETRY, events.FAIL) and not self._fits(len(message)):
+            without_errors = [[id, token, None] for id, token, _ in jobs]
+            message = self._message("apply", event, without_errors, duration, backoff)
+        return self._propose(message)
+
+    def change(
+        self, id: str, token: int, fields: Mapping[str, Any] | None, delay: int, ttl: int
+    ) -> Any:
+        if not self._proposer.reaches(QUEUE_VERSION):
+            return self._legacy.change(id, token, fields, delay, ttl)
+        targets = self._storable([[id, token, fields]])
+        self._admit_results(targets)
+        return self._propose(self._message("change", *targets[0], delay, ttl))
+
+    def renew(self, id: str, token: int, lease: int) -> Any:
+        return self.apply(events.RENEW, [[id, token, lease]], 0, 0)[0]
+
+    def is_ready(self, verb: str | None, args: list[Any], size: int) -> bool:
+        """Whether a client's call may be proposed as it is. This does not wait.
+
+        Requires: `queue_call_jobs` accepts its payload, of `size` bytes.
+        """
+        if not self._proposer.supports(QUEUE_VERSION):
+            return False
+        if verb == "take":
+            fits = self._has_due_index and self._fits(args[1] * CLAIM_GROWTH)
+            return fits and _has_work(self.jobs._in_replica(), args[0])
+        if verb == "renew" or (verb == "apply" and args[0] == events.RENEW):
+            return True
+        admit(self._node, size)
+        return self._are_valid([args[:3]] if verb == "change" else args[verb == "apply"])
+
+    # --- proposing ---
+
+    def _are_valid(self, jobs: Sequence[Sequence[Any]]) -> bool:
+        puts = _puts(None, jobs)
+        return not puts or self._proposer.validator.accepts("commit", [puts], NO_KEYWORDS)
+
+    def _storable(self, jobs: Sequence[Sequence[Any]]) -> list[list[Any]]:
+        """Return jobs with their fields converted, or raise the error for an invalid one."""
+        if not self._are_valid(jobs):
+            jobs = [[*job[:-1], plain(job[-1], self._proposer.config.default)] for job in jobs]
+            self._read(lambda local: validate_ops(local._engine, *_puts(local, jobs)))
+        return list(map(list, jobs))
+
+    def _message(self, verb: str, *args: Any) -> bytes:
+        message = self._encode[verb](args, NO_KEYWORDS)
+        if queue_call_jobs(message) < 0:
+            raise QueryError(f"malformed request: invalid arguments for {VERBS[verb].wire}")
+        return message
+
+    def _fits(self, size: int) -> bool:
+        if self._node.replica.max_memory is None:
+            return True
+        try:
+            with headroom():
+                admit(self._node, min(size, self._node.replica.max_memory))
+        except MemoryLimitError:
+            return False
+        return True
+
+    def _admit_results(self, jobs: events.Targets) -> None:
+        if self._node.replica.max_memory is not None:
+            if size := sum(result_size(fields) for _, _, fields in jobs):
+                with headroom():
+                    admit(self._node, size)
+
+    def _require_index(self, index: dict[str, Any]) -> None:
+        """It is not subject to max_memory, because the queue must be drained."""
+        if all(each.name != index["name"] for each in self._read(lambda local: local.indexes)):
+            self._propose(self._proposer.encoder(METHODS["create_index"], self.jobs)((), index))
+
+    def _propose(self, message: bytes) -> Any:
+        check_write(self.jobs)
+        try:
+            return self._proposer.propose(message, [self.jobs.name])
+        finally:
+            self.jobs._backend.writes.count += 1
+
+
+def _has_work(local: EmbeddedCollection, topics: Sequence[str]) -> bool:
+    return bool(JobWaiter(local).poll(topics))
+
+
+def _puts(jobs: EmbeddedCollection | None, targets: Sequence[Sequence[Any]]) -> list[Any]:
+    """Return a write for each target that ends with fields."""
+    return [("put", jobs, each[0], each[-1], None, None) for each in targets if each[-1]]
