@@ -14,13 +14,11 @@ from operator import itemgetter
 from typing import Any
 
 from velocity._core.document import Document
-from velocity._core.engine import CollectionBase
 from velocity._core.errors import (
     ConfigError,
     ConsistencyError,
     CorruptionError,
     NotFoundError,
-    SchemaError,
 )
 from velocity.py.api.backend import Backend, Capabilities, Op
 from velocity.py.api.collection import Collection
@@ -28,6 +26,7 @@ from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import Call
 from velocity.py.cluster.backup import remove_temporary
 from velocity.py.cluster.bootstrap import bootstrap
+from velocity.py.cluster.local_names import LocalNames
 from velocity.py.cluster.monitoring import NodeAdmin
 from velocity.py.cluster.node.batching import RequestBatcher
 from velocity.py.cluster.node.join import enter_cluster
@@ -71,7 +70,7 @@ class LocalCollection(EmbeddedCollection):
 
     @property
     def _stale(self) -> bool:
-        """Another node may have created a replicated collection of this name, which hides it."""
+        """A replicated collection of this name hides it, until LocalNames has renamed it."""
         return super()._stale or self._backend.part_of(self.name) is not None
 
     def _transaction_scope(self) -> str:
@@ -106,7 +105,8 @@ class NodeBackend(EmbeddedBackend):
         except BaseException:
             super().close()
             raise
-        self.admin = NodeAdmin(self.engine, config, self.node, directory)
+        self._names = LocalNames(self.node, self.engine, super().rename_collection)
+        self.admin = NodeAdmin(self.engine, config, self.node, self._names, directory)
         level = self._default_level()
         self.capabilities = Capabilities(
             atomic=level is not Consistency.EVENTUAL,
@@ -118,7 +118,7 @@ class NodeBackend(EmbeddedBackend):
         self.eventual.backend.shadow = self._replicated._handle
         self.eventual.backend.whole = self
         self.node.replica.belong_to(self)
-        self.node.replica.history.check_serving = self.node.check_streaming
+        self.node.replica.history.check_serving = self.node.check_serving
         self.sequence_base = per_node_base(self.engine)
         self.sender, self._links = Sender(self.node), IncomingLinks(self.node, config.access)
         try:
@@ -150,6 +150,7 @@ class NodeBackend(EmbeddedBackend):
         if node.fatal:  # it failed before on_failure was set
             self._on_failure()
         enter_cluster(node, cluster, timeout)
+        node.start_thread("names", self._names.run)
 
     def serve_clients(self, listener: Listener) -> Server:
         """Serve clients, but not other nodes, on a further socket. The caller closes the server."""
@@ -223,23 +224,16 @@ class NodeBackend(EmbeddedBackend):
     def _current_part_of(self, name: object) -> VelocityDB | None:
         """Like `part_of`, but also finds a collection that another node has just created."""
         part = self.part_of(name)
-        if part is None and isinstance(name, str) and not self._is_local(name):
+        if part is None and isinstance(name, str) and not self._names.exists(name):
             self.node.read_barrier(self._config.timeout)
             return self.part_of(name)
         return part
-
-    def _is_local(self, name: str) -> bool:
-        try:
-            CollectionBase(self.engine, name)
-        except (NotFoundError, SchemaError):
-            return False
-        return True
 
     def _common_part(self, names: Iterable[Any]) -> VelocityDB | None:
         """Return the part that holds all these collections. That part reports a missing one."""
         names = list(dict.fromkeys(name for name in names if isinstance(name, str)))
         parts = set(map(self._current_part_of, names))
-        if len(parts) > 1 and not any(map(self._is_local, names)):
+        if len(parts) > 1 and not any(map(self._names.exists, names)):
             for name in filter(is_internal, names):
                 self.collection(name)  # raises NotFoundError, whereas a part would find its own
             parts.discard(None)
@@ -259,8 +253,9 @@ class NodeBackend(EmbeddedBackend):
 
     def list_collections(self) -> list[str]:
         self.node.read_barrier(self._config.timeout)
+        self._names.rename_displaced()
         replicated = set(self.node.replica.reading(VelocityDB.list_collections)) - {REPLICA_META}
-        return sorted([*super().list_collections(), *replicated])
+        return sorted({*super().list_collections(), *replicated})
 
     def _default_level(self) -> Consistency:
         own = self._config.default_consistency
@@ -271,23 +266,33 @@ class NodeBackend(EmbeddedBackend):
     ) -> bool:
         level = level or self._default_level()
         if level is Consistency.LOCAL:
-            return self.part_of(name) is None and super().create_collection(name, schema, level)
+            if self.part_of(name) is not None or self._names.exists(name):
+                return False
+            with self._names.changing(new=name):
+                return self.part_of(name) is None and super().create_collection(name, schema, level)
         if level is Consistency.EVENTUAL:
             reject_unique(name, schema)
             reject_reserved(name)
-        return not self._is_local(name) and self.replicated.create_collection(name, schema, level)
+        return not self._names.exists(name) and self.replicated.create_collection(
+            name, schema, level
+        )
 
     def rename_collection(self, name: str, new_name: str) -> bool:
         if self._current_part_of(name) is None:
             self.local_collection(name)  # a missing collection is reported first
-            is_free = self._current_part_of(new_name) is None
-            return is_free and super().rename_collection(name, new_name)
+            if self._current_part_of(new_name) is not None:
+                return False
+            with self._names.changing(name, new_name):
+                return self.part_of(new_name) is None and super().rename_collection(name, new_name)
         self.replicated.writer.proposer.require_upgrade(2, "rename a replicated collection")
-        return not self._is_local(new_name) and self.replicated.rename_collection(name, new_name)
+        return not self._names.exists(new_name) and self.replicated.rename_collection(
+            name, new_name
+        )
 
     def drop_collection(self, name: str) -> None:
         if self._current_part_of(name) is None:
-            super().drop_collection(name)
+            with self._names.changing(name):
+                super().drop_collection(name)
         else:
             self._replicated.drop_collection(name)
 

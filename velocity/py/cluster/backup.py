@@ -5,6 +5,7 @@ Restoring it yields a standalone directory, which can become the first node of a
 
 from __future__ import annotations
 
+import logging
 import os
 import shutil
 import tempfile
@@ -21,6 +22,7 @@ from velocity.py.backup.restore import create_collections, restore
 from velocity.py.cluster.raft.members import is_internal
 from velocity.py.cluster.skipped import Skipping
 from velocity.py.cluster.state.replica_backend import stage
+from velocity.py.cluster.state.reservations import displaced
 from velocity.py.config.settings import Config
 from velocity.py.config.values import path_setting
 from velocity.py.embedded.backend import engine_of
@@ -28,20 +30,23 @@ from velocity.py.embedded.follower import refresh
 from velocity.py.records.enums import StorageMode
 from velocity.py.runtime.files import retry_interrupted
 
+logger = logging.getLogger("velocity")
+
 TEMPORARY_PREFIX = ".backup-"  # of the working directories of backups in progress
 
 
 @contextmanager
 def merged_database(engines: Iterable[Engine], directory: str | None) -> Iterator[VelocityDB]:
-    """Yield a temporary database with the collections of all `engines`.
+    """Yield a temporary database with the collections of all `engines`, the local one first.
 
     It requires space for two more copies of the data in `directory`.
     """
     with tempfile.TemporaryDirectory(prefix=TEMPORARY_PREFIX, dir=directory) as work:
         settings = Config(os.path.join(work, "all"), storage_mode=StorageMode.PERSISTENT)
         with VelocityDB(settings) as db:
-            for engine in engines:
-                _add(db, engine, os.path.join(work, "part"))
+            local, *replicated = engines
+            for engine in (*replicated, local):
+                _add(db, engine, os.path.join(work, "part"), engine is local)
             yield db
 
 
@@ -105,9 +110,15 @@ def backup_node(
         return backup(engine, path, None, progress)
 
 
-def _add(db: VelocityDB, engine: Engine, part: str) -> None:
+def _add(db: VelocityDB, engine: Engine, part: str, is_local: bool) -> None:
     backup(engine, part)
     with open_backup(part) as reader:
         public = [each for each in reader.collections() if not is_internal(each[1])]
+        renamed = displaced([each[1] for each in public], db.list_collections()) if is_local else {}
+        for names in renamed.items():
+            logger.warning(
+                "local collection %r is saved as %r, because a replicated one has its name", *names
+            )
+        public = [(id, renamed.get(name, name), level, data) for id, name, level, data in public]
         reader.load(engine_of(db), create_collections(engine_of(db), public))
     retry_interrupted(os.unlink, part)

@@ -13,6 +13,7 @@ from velocity.py.api.cluster import Cluster
 from velocity.py.backup.create import BackupReport, Summary
 from velocity.py.cluster.admin import ClusterAdmin
 from velocity.py.cluster.backup import backup_node, merged_engine, reject_incremental
+from velocity.py.cluster.local_names import LocalNames
 from velocity.py.cluster.node.lifecycle import ManagedNode
 from velocity.py.cluster.raft.settings import settings_alert
 from velocity.py.cluster.state.sequences import per_node_base
@@ -30,9 +31,11 @@ BARRIER_TIMEOUT = 0.8  # seconds; Kubernetes gives a probe one second by default
 class NodeAdmin(EmbeddedAdmin):
     """The Admin of a node. `directory` is the absolute path of its data directory."""
 
-    def __init__(self, local: Engine, config: Config, node: ManagedNode, directory: str) -> None:
+    def __init__(
+        self, local: Engine, config: Config, node: ManagedNode, names: LocalNames, directory: str
+    ) -> None:
         super().__init__(local, config)
-        self._node, self._directory = node, directory
+        self._node, self._names, self._directory = node, names, directory
 
     def engines(self) -> Sequence[Engine]:
         return (self._engine, *self._node.state.engines)
@@ -144,6 +147,7 @@ class NodeAdmin(EmbeddedAdmin):
         alerts["clock"] = alerts["clock"] or clocks_alert(self._node.peers.clock_offsets())
         if self._config.max_memory is not None:
             alerts["memory"] = memory_alert(self._node.state.engines, self._config.max_memory)
+        alerts["collections"] = self._names.alert()
         alerts["settings"] = settings_alert(self._node.members)
         members = self.cluster().members()
         dead = {each.node_id: each.error for each in members if each.state == "dead"}

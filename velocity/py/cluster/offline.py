@@ -28,6 +28,7 @@ from velocity.py.cluster.backup import (
 from velocity.py.cluster.node.log_store import BASE, last_position
 from velocity.py.cluster.raft.members import APPLIED, EVENTUAL_META, MEMBERS, REPLICA_META, Members
 from velocity.py.cluster.skipped import Skipping
+from velocity.py.cluster.state.reservations import displaced
 from velocity.py.cluster.status import merged_checks, merged_stats
 from velocity.py.config.settings import Config
 from velocity.py.config.values import path_setting
@@ -109,6 +110,10 @@ class OfflineAdmin(EmbeddedAdmin):
         self.refresh(math.inf)
         return True
 
+    def hides_collections(self) -> bool:
+        """Whether a local collection has the name of a replicated one."""
+        return bool(displaced(*(each.list_collections() for each in self.engines()[:2])))
+
     def is_running(self) -> bool:
         """Whether a process has the directory open, even one whose pid is unknown here."""
         return any(directory_owner(self._engine))
@@ -167,7 +172,7 @@ class OfflineBackend(EmbeddedBackend):
         return call.run()
 
     def list_collections(self) -> list[str]:
-        return sorted([*super().list_collections(), *self._replicated_names()])
+        return sorted({*super().list_collections(), *self._replicated_names()})
 
     def _replicated_names(self) -> list[str]:
         return [name for name in self._replicated.list_collections() if name != REPLICA_META]
@@ -188,13 +193,14 @@ def offline_admin(db: VelocityDB) -> OfflineAdmin | None:
 
 @contextmanager
 def with_complete_log(db: VelocityDB) -> Iterator[VelocityDB]:
-    """Yield `db`, or a copy with the missing entries if it is a stopped node that has some."""
+    """Yield `db`, or a copy if it is a node with unapplied entries or hidden collections."""
     admin = offline_admin(db)
-    if admin is None or admin.is_running():
+    if admin is None:
         yield db
         return
-    with admin.replayed_engines(None) as replayed:
-        with nullcontext(db) if replayed is None else merged_database(replayed, None) as complete:
+    with nullcontext() if admin.is_running() else admin.replayed_engines(None) as replayed:
+        engines = replayed or (admin.engines() if admin.hides_collections() else None)
+        with nullcontext(db) if engines is None else merged_database(engines, None) as complete:
             yield complete
 
 

@@ -94,12 +94,6 @@ class ManagedNode(Node):
             f"{seconds:.0f} seconds. Check its disk and its load, or use another node"
         )
 
-    def check_streaming(self) -> None:
-        """Like `check_serving`, but also fail if the others may commit while the disk hangs."""
-        self.check_serving()
-        if not self._consensus.log.synced and self.leader is None and self.describe_stall():
-            raise self.unavailable("not-applied")
-
     def describe_outage(self) -> str:
         return self.describe_stall() or super().describe_outage()
 

@@ -16,11 +16,13 @@ from velocity.py.backup.restore import building
 from velocity.py.cluster.raft.members import APPLIED, REPLICA_META
 from velocity.py.cluster.state.collections import ReplicaCollection
 from velocity.py.cluster.state.history import History, ReplicaReader
+from velocity.py.cluster.state.reservations import reject_if_reserved
 from velocity.py.config.settings import Config
 from velocity.py.embedded.backend import EmbeddedBackend
 from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.records.enums import Consistency
 from velocity.py.runtime.files import retry_interrupted, sync_directory
+from velocity.py.schema.definition import Schema
 
 
 class ReplicaConfig(Config):
@@ -47,12 +49,26 @@ class ReplicaBackend(EmbeddedBackend):
         elsewhere = name == REPLICA_META or found.consistency is Consistency.EVENTUAL
         return super().sibling(name) if elsewhere else found
 
+    def create_collection(
+        self, name: str, schema: Schema | None, level: Consistency | None
+    ) -> bool:
+        if name != REPLICA_META:
+            self._check_new_name(name)
+        return super().create_collection(name, schema, level)
+
+    def _check_new_name(self, name: str) -> None:
+        try:
+            CollectionBase(self.engine, name)
+        except NotFoundError:
+            reject_if_reserved(self.collection(REPLICA_META), name)
+
     def rename_collection(self, name: str, new_name: str) -> bool:
         if self.collection(name).consistency is Consistency.EVENTUAL:
             raise ConsistencyError(
                 f"eventual collection {name!r} cannot be renamed, because nodes may hold writes to "
                 "it that they have not sent yet. Copy its documents to a new collection"
             )
+        self._check_new_name(new_name)
         return super().rename_collection(name, new_name)
 
     def change_reader(
