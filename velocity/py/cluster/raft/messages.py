@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from functools import lru_cache
 from typing import Any, TypedDict, get_origin, get_type_hints
 
 from velocity.py.wire.values import decoded, encoded_plain
@@ -130,18 +131,17 @@ pack: Callable[[Any], bytes] = encoded_plain
 def unpack(payload: bytes) -> Message:
     """Decode a message. Raises ValueError if it is malformed."""
     message = decoded(payload)
-    schema = _SCHEMAS.get(str(message.get("type")))
-    if schema is None:
-        raise ValueError(f"unknown message type {message.get('type')!r:.80}")
-    _check_types(message["type"], message, schema)
-    if len(message) > len(schema) + 1:
-        _check_optional(message)
-    for name in ("echo", "last", "at"):
-        if name in schema and not _is_pair(message[name]):
-            raise ValueError(f"{message['type']}: {name} must be a pair of numbers")
-    if message["type"] == Kind.APPEND_ENTRIES:
+    kind = str(message.get("type"))
+    for name in _checked_shape(kind, *message, *map(type, message.values())):
+        if not _is_pair(message[name]):
+            raise ValueError(f"{kind}: {name} must be a pair of numbers")
+    if "checksum" in message:
+        _check_checksum(kind, message["checksum"])
+    if "replica" in message:
+        _check_report(kind, message["replica"])
+    if kind == Kind.APPEND_ENTRIES:
         message["entries"] = [*map(_checked_entry, message["entries"])]
-    if message["type"] == Kind.LOG_END:
+    elif kind == Kind.LOG_END:
         end = message["end"]
         names = end.get("voters")
         if not _is_pair(end.get("last")) or not isinstance(names, list):
@@ -149,30 +149,37 @@ def unpack(payload: bytes) -> Message:
     return message  # type: ignore[return-value]  # validated above
 
 
-def _check_types(where: str, fields: dict[str, Any], schema: dict[str, Any]) -> None:
+@lru_cache(64)
+def _checked_shape(kind: str, *shape: Any) -> list[str]:
+    """Check the names of a message's fields, which their types follow. Return the names of those
+    that must be pairs."""
+    schema, types = _SCHEMAS.get(kind), dict(zip(shape, shape[len(shape) // 2 :]))
+    if schema is None:
+        raise ValueError(f"unknown message type {kind!r:.80}")
+    schema = schema | {name: each for name, each in _OPTIONAL.items() if name in types}
+    _check_types(kind, types, schema)
+    return [name for name in ("echo", "last", "at", "until") if name in schema]
+
+
+def _check_types(where: str, types: dict[str, type], schema: dict[str, Any]) -> None:
     for name, kind in schema.items():
-        if type(fields.get(name)) is not kind:
+        if (found := types.get(name, type(None))) is not kind:
             raise ValueError(
-                f"{where}: {name} must be of type {kind.__name__}, got "
-                f"{type(fields.get(name)).__name__}"
+                f"{where}: {name} must be of type {kind.__name__}, got {found.__name__}"
             )
 
 
-def _check_optional(message: dict[str, Any]) -> None:
-    where = message["type"]
-    _check_types(where, message, {name: _OPTIONAL[name] for name in message.keys() & _OPTIONAL})
-    if "until" in message and not _is_pair(message["until"]):
-        raise ValueError(f"{where}: until must be a pair of numbers")
-    pairs = [message["checksum"]] if "checksum" in message else []
-    if "replica" in message:
-        report = message["replica"]
-        _check_types(where, report, _REPORT)
-        if any(type(index) is not int for index in report["wanted"]):
-            raise ValueError(f"{where}: wanted must be a list of log indexes")
-        pairs += report["checksums"]
-    for pair in pairs:
-        if type(pair) is not list or [*map(type, pair)] != [int, int]:
-            raise ValueError(f"{where}: a checksum must be a pair of integers")
+def _check_report(where: str, report: dict[str, Any]) -> None:
+    _check_types(where, {name: type(each) for name, each in report.items()}, _REPORT)
+    if any(type(index) is not int for index in report["wanted"]):
+        raise ValueError(f"{where}: wanted must be a list of log indexes")
+    for pair in report["checksums"]:
+        _check_checksum(where, pair)
+
+
+def _check_checksum(where: str, pair: Any) -> None:
+    if type(pair) is not list or len(pair) != 2 or not (type(pair[0]) is type(pair[1]) is int):
+        raise ValueError(f"{where}: a checksum must be a pair of integers")
 
 
 def _is_pair(value: Any) -> bool:

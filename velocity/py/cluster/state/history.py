@@ -76,14 +76,17 @@ class History:
 
     def __init__(self, reading: Callable[[Callable[[Any], bool]], bool]) -> None:
         self.reading = reading
-        self.changed = threading.Condition(threading.Lock())
+        self._lock = threading.Lock()
+        self.changed = threading.Condition(self._lock)
+        self.is_watched = False  # a reader has waited for `changed`
         self.closed = False
         self.check_serving: Callable[[], object] = no_op  # raises if changes must not be delivered
 
     def advance(self, tip: Tip) -> None:
-        with self.changed:
+        with self._lock:
             self.tip = tip
-            self.changed.notify_all()
+            if self.is_watched:
+                self.changed.notify_all()
 
     def close(self) -> None:
         with self.changed:
@@ -309,6 +312,7 @@ class ReplicaReader:
         history = self._history
         history.check_serving()
         with history.changed:
+            history.is_watched = True
             return history.changed.wait_for(
                 lambda: history.tip.applied > sequence or self._stopped or history.closed, seconds
             )

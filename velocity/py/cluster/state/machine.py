@@ -66,6 +66,7 @@ class DocumentStateMachine:
         self._catalog_version = 0
         # The last merge call from this node: catalog version, call, arguments without writes.
         self._last_sent: tuple[int, bytes, list[Any]] = 0, b"", []
+        self._unpacked: tuple[bytes | None, CallBatch | None] = None, None  # by `is_quick`
         self.release_snapshot()
         self.replica = Replica(
             os.path.join(data_dir, "replicated"), settings, members, start, self._on_batch_applied
@@ -156,7 +157,9 @@ class DocumentStateMachine:
         members: Members,
         supervisor: Supervisor | None = None,
     ) -> None:
-        batch = None if data is None else unpack(data)
+        known, batch = self._unpacked
+        if data is not known:
+            batch = None if data is None else unpack(data)
         if index > self.merger.applied[0]:
             same = self.merger.applied == self.replica.applied
             # A cheap filter; few entries have merges.
@@ -243,7 +246,8 @@ class DocumentStateMachine:
             return True
         if len(data) > QUICK_BYTES or not self.replica.queues.is_current:
             return False
-        jobs = [*map(queue_call_jobs, filterfalse(_BY_ID.match, unpack(data).calls))]
+        self._unpacked = data, (batch := unpack(data))
+        jobs = [*map(queue_call_jobs, filterfalse(_BY_ID.match, batch.calls))]
         return -1 not in jobs and sum(jobs) <= QUICK_JOBS
 
     def checksum_at(self, index: int) -> int | None:

@@ -12,8 +12,7 @@ have expired, so the state at an index does not depend on when a node happened t
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from typing import Any, NamedTuple, TypeVar
 
@@ -204,7 +203,7 @@ class Replica:
         self.queues = Queues(db, self._marker, at.get("progress"))
         methods = {name: getattr(ReplicaCollection, name) for name in BY_ID}
         self._fast_apply = BatchApplier(self._marker, methods, db._handles, _decode_call, _failed)
-        self.db, self.engine = db, engine
+        self.db, self.engine, self._applying = db, engine, _applying(db)
         self._set_engine_time()
         self._sequence = last_applied(at)
         self._numbering = Numbering(**meta[NUMBERING].to_dict() if NUMBERING in meta else {})
@@ -229,7 +228,7 @@ class Replica:
     def clear(self, names: Iterable[str]) -> None:
         """Remove the documents that predate the cluster. This must be the only node."""
         for name in names:
-            with _applying(self.db), fixed_time(self._clock + 1):
+            with self._applying, fixed_time(self._clock + 1):
                 self.db.collection(name).clear()
 
     def age(self, now: int) -> float:
@@ -253,7 +252,7 @@ class Replica:
     ) -> None:
         if batch is not None and self.skips(batch):
             batch = None
-        with _applying(self.db):
+        with self._applying:
             if batch is not None and members.version >= SPANS_VERSION:
                 self._enter_span(members.cluster, term, batch.time)
             replies = [] if batch is None else self._execute(batch, supervisor)
@@ -527,17 +526,19 @@ def _convert_for_read(default: Default, value: Any) -> Any:
     return plain(value) if _thread.applies else default(value)
 
 
-@contextmanager
-def _applying(db: VelocityDB) -> Iterator[None]:
-    """Allow this thread to change a replica within the block."""
-    engine = engine_of(db)
-    set_applying(engine, True)
-    _thread.applies = True
-    try:
-        yield
-    finally:
+class _applying:
+    """Allows this thread to change a replica within a `with` block. Reusable."""
+
+    def __init__(self, db: VelocityDB) -> None:
+        self._engine = engine_of(db)
+
+    def __enter__(self) -> None:
+        set_applying(self._engine, True)
+        _thread.applies = True
+
+    def __exit__(self, *_: object) -> None:
         _thread.applies = False
-        set_applying(engine, False)
+        set_applying(self._engine, False)
 
 
 def _revert_metadata(db: VelocityDB, undo: list[Any] | None) -> bool:
