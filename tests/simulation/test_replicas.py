@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import json
+import math
 import os
+import struct
 import subprocess
 import sys
 from importlib.util import find_spec
@@ -15,10 +17,14 @@ from support.cluster.unequal_nodes import (
     use_own_random_numbers,
 )
 from support.waiting import DEADLINE
+from velocity import Queue
 from velocity.py.api.methods import METHODS
-from velocity.py.cluster.state import operations
+from velocity.py.cluster.raft.entries import NO_DEADLINE
+from velocity.py.cluster.state import operations, replica
 from velocity.py.cluster.state.replica import Replica
 from velocity.py.cluster.writes import proposer
+from velocity.py.cluster.writes.validation import Validator
+from velocity.py.simulation import queue_workload
 from velocity.py.simulation.disks import InvariantViolation
 from velocity.py.simulation.replica_node import ReplicaNode
 from velocity.py.simulation.replicas import ReplicaWorld
@@ -27,24 +33,30 @@ from velocity.py.simulation.workload import DRAWN, EXEMPT, OF_A_NODE
 
 def test_every_method_is_drawn_or_exempt():
     assert sorted([*DRAWN, *EXEMPT]) == sorted(METHODS)
+    of_a_queue = {name for name, it in vars(Queue).items() if callable(it) and name[0] != "_"}
+    assert {*queue_workload.OF_A_QUEUE, *queue_workload.EXEMPT, "job"} == of_a_queue
 
 
 @pytest.mark.slow
-def test_a_schedule_completes_every_method_and_meets_every_rejection():
-    world = ReplicaWorld(3, 4)
-    world.run(750)
-    missing = set(DRAWN) - set(OF_A_NODE) - set(world.workload.completed)
-    has_extras = all(map(find_spec, ("numpy", "pyarrow", "tantivy")))
-    assert missing <= (set() if has_extras else {"column", "put_arrow", "search", "to_arrow"})
-    assert set(world.workload.rejected) >= {
-        "ConsistencyError", "DuplicateKeyError", "MemoryLimitError", "NotFoundError", "QueryError",
-        "SchemaError", "UniqueError",
-    }  # fmt: skip
-    assert all(world.count[name] for name in ("crashes", "snapshots", "events"))
+def test_schedules_complete_every_method_and_meet_every_rejection_and_fault():
+    missing = {
+        *DRAWN, "ConsistencyError", "DistortedCallError", "DuplicateKeyError", "MemoryLimitError",
+        "NotFoundError", "QueryError", "SchemaError", "UniqueError", "crashes", "snapshots",
+        "events", "skipped entries", "resent entries", "lost replies",
+    } - set(OF_A_NODE)  # fmt: skip
+    if not all(map(find_spec, ("numpy", "pyarrow", "tantivy"))):
+        missing -= {"column", "put_arrow", "search", "to_arrow"}
+    for seed in range(20):
+        world = ReplicaWorld(3, seed)
+        world.run(750)
+        missing -= set(world.workload.completed + world.workload.rejected + world.count)
+        if not missing:
+            break
+    assert not missing
 
 
 def test_effects_in_several_parts(monkeypatch):
-    monkeypatch.setattr(proposer, "PART_SIZE", 300)
+    monkeypatch.setattr(proposer, "PART_SIZE", 100)
     world = ReplicaWorld(3, 2)
     world.run(200)
     assert any(operations.PART.encode() in entry for entry in world.log)
@@ -114,6 +126,45 @@ def retried_proposals_are_applied_again(monkeypatch):
     monkeypatch.setattr(ReplicaWorld, "check_replies", lambda *arguments: None)
 
 
+def deadlines_are_ignored(monkeypatch):
+    skips = Replica.skips
+    monkeypatch.setattr(
+        Replica, "skips", lambda self, batch: skips(self, batch._replace(deadline=NO_DEADLINE))
+    )
+
+
+def fences_are_ignored(monkeypatch):
+    monkeypatch.setattr(Replica, "count_fences", lambda *arguments: 0)
+
+
+def a_late_batch_counts_as_applied(monkeypatch):
+    skips = Replica.skips
+
+    def record(self, batch):
+        if is_skipped := skips(self, batch):
+            self._sessions = self._record_batch(batch)[0]
+        return is_skipped
+
+    monkeypatch.setattr(Replica, "skips", record)
+
+
+def an_extreme_argument_stops_the_node(monkeypatch):
+    execute = Replica._execute
+
+    def fail_on_infinity(self, batch):
+        if any(struct.pack("<d", math.inf) in call for call in batch.calls):
+            raise OverflowError("cannot convert float infinity to integer")
+        return execute(self, batch)
+
+    monkeypatch.setattr(Replica, "_execute", fail_on_infinity)
+
+
+def each_node_calls_its_default(monkeypatch):
+    monkeypatch.setattr(Validator, "accepts", lambda *arguments: True)
+    monkeypatch.setattr(replica, "_convert_for_read", lambda default, value: default(value))
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("inject", "symptom"),
     [
@@ -122,9 +173,12 @@ def retried_proposals_are_applied_again(monkeypatch):
         (only_the_contents_reveal_the_random_numbers, "luck"),
         (searches_are_not_guarded, "upserts have inserted"),
         (effects_have_no_conditions, "counters must sum"),
-        pytest.param(
-            retried_proposals_are_applied_again, "counters must sum", marks=pytest.mark.slow
-        ),
+        (retried_proposals_are_applied_again, "counters must sum|effects|leases"),
+        (deadlines_are_ignored, "after its deadline"),
+        (fences_are_ignored, "after its deadline or fence"),
+        (a_late_batch_counts_as_applied, "was in time"),
+        (an_extreme_argument_stops_the_node, "stops n"),
+        (each_node_calls_its_default, "reply|checksum"),
     ],
 )
 def test_an_injected_bug_is_detected(monkeypatch, inject, symptom):

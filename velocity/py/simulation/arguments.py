@@ -8,16 +8,24 @@ from __future__ import annotations
 
 import random
 import re
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
+from velocity._core.errors import VelocityError
 from velocity.py.records.operation import BatchOperation
 from velocity.py.records.results import Compare
 from velocity.py.schema.definition import Schema
+from velocity.py.simulation.extremes import ARGUMENT_ERRORS, UNSUPPORTED, distorted
 
 JOBS, LOCKS, SCRATCH = "jobs", "locks", "scratch"  # only the last is ever dropped
 IDS = 24
 LARGE = 600_000  # bytes of a document that exceeds the memory limit of the smallest node
 RAND: dict[str, Any] = {"$rand": {}}
+DISTORTED = 0.15  # the share of calls with an extreme or invalid argument
+
+
+class DistortedCallError(VelocityError):
+    """A call with an extreme argument has raised one of ARGUMENT_ERRORS."""
 
 
 class Arguments:
@@ -31,6 +39,22 @@ class Arguments:
 
     def rarely(self, rare: Any, usual: Any, chance: float = 0.05) -> Any:
         return rare if self.random.random() < chance else usual
+
+    def shuffled(self, deck: Sequence[str]) -> Iterator[str]:
+        """Yield every item before the deck is reshuffled, endlessly."""
+        while True:
+            yield from self.random.sample(deck, len(deck))
+
+    def call(self, function: Callable[..., Any], args: Any, kwargs: dict[str, Any]) -> None:
+        """Call a function, sometimes with an extreme value in one of these arguments."""
+        if not (args or kwargs) or self.random.random() >= DISTORTED:
+            function(*args, **kwargs)
+            return
+        values = distorted([*args, *kwargs.values()], self.random)
+        try:
+            function(*values[: len(args)], **dict(zip(kwargs, values[len(args) :])))
+        except ARGUMENT_ERRORS as error:
+            raise DistortedCallError(str(error)) from error
 
     def collection(self) -> Any:
         return self.one_of(JOBS, JOBS, JOBS, LOCKS, SCRATCH)
@@ -63,6 +87,8 @@ class Arguments:
         }
         if self.random.random() < 0.1:
             del fields[self.one_of(*fields)]
+        elif self.random.random() < 0.02:
+            fields["other"] = self.one_of(*UNSUPPORTED)
         return fields
 
     def document(self) -> dict[str, Any]:
@@ -113,6 +139,7 @@ class Arguments:
             {"$set": {"tags.$[]": tag}},
             {"$mul": {"n": -1}, "$rename": {"luck": "former"}},
             {"$inc": {"state": 1}},
+            {self.one_of("$set", "$addToSet"): {"other": self.one_of(*UNSUPPORTED)}},
             [{"$set": {"luck": RAND}}],
             [{"$set": {"luck": RAND, "at": "$$NOW"}}],
             [{"$set": {"hour": {"$hour": {"date": "$$NOW", "timezone": zone}}}}],

@@ -6,6 +6,7 @@ import os
 import shutil
 from typing import Any, cast
 
+from velocity._core.errors import UnavailableError
 from velocity._core.waiting import PendingRequest
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
@@ -15,6 +16,7 @@ from velocity.py.cluster.replicated import ReplicatedBackend
 from velocity.py.cluster.state.operations import Pause
 from velocity.py.cluster.state.replica import Failure, Replica, Reply
 from velocity.py.config.settings import Config
+from velocity.py.simulation.disks import InvariantViolation
 
 START = 1  # the applied index of a new replica
 
@@ -60,14 +62,18 @@ class ReplicaNode:
         self.replica = Replica(
             self._directory, self._settings, self.members, START, self._on_applied
         )
-        self.db = VelocityDB(backend=ModelledBackend(cast(Node, self), Config()))
+        config = Config(default=self._settings["default"])
+        self.db = VelocityDB(backend=ModelledBackend(cast(Node, self), config))
 
     def apply(self, count: int | None = None) -> None:
         """Apply `count` more entries, or all."""
         with self.world.outside_calls():
             for data in self.world.log[self.replica.applied[0] - START :][:count]:
                 index = self.replica.applied[0] + 1
-                self.replica.apply(index, 1, unpack(data), self.members)
+                try:
+                    self.replica.apply(index, 1, unpack(data), self.members)
+                except Exception as error:  # it must not pass for the rejection of a call
+                    raise InvariantViolation(f"entry {index} stops {self.name}: {error}") from error
                 self.check_checksum()
 
     def check_checksum(self) -> None:
@@ -103,6 +109,12 @@ class ReplicaNode:
 
     # --- the interface of Node ---
 
+    def now(self) -> int:
+        return int(self.world.now)
+
+    def unavailable(self, outcome: str) -> UnavailableError:
+        return UnavailableError("the call has timed out", outcome)
+
     def can_read_locally(self) -> bool:
         return False
 
@@ -114,10 +126,17 @@ class ReplicaNode:
 
     def write(self, payload: bytes, timeout: float) -> Reply:
         self.world.interleave()  # between the evaluation and the proposal
+        if self.world.injects("skipped entries"):
+            self.world.commit_too_late(payload)
+            raise self.unavailable("unknown")
         place = self.world.propose(payload)
         self.world.interleave()  # these calls join the entry
         self.world.commit()
         self.apply()
+        if place not in self._replies:
+            raise InvariantViolation(f"batch {place[0]} was in time, but was skipped")
+        if self.world.injects("lost replies"):
+            raise self.unavailable("unknown")
         reply = self._replies[place]
         if type(reply) is Failure:
             raise reply.error

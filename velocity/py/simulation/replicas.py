@@ -17,18 +17,25 @@ from unittest.mock import patch
 
 from velocity._core.engine import set_fixed_time
 from velocity.py.api.database import VelocityDB
+from velocity.py.api.queue import queue, state, transactional
+from velocity.py.api.queue.arguments import SECONDS_MAX
 from velocity.py.cluster.node.proposals import EXPIRE
 from velocity.py.cluster.raft.entries import NEWEST_VERSION, CallBatch, pack
 from velocity.py.cluster.raft.members import Members
+from velocity.py.cluster.state.fences import FENCE
 from velocity.py.cluster.state.operations import Pause
 from velocity.py.cluster.state.replica import Failure, Reply
 from velocity.py.cluster.writes import contention
 from velocity.py.simulation.contents import compare, contents_of
 from velocity.py.simulation.disks import InvariantViolation
+from velocity.py.simulation.extremes import DEFAULTS
+from velocity.py.simulation.job_ledger import LEASE, JobLedger
 from velocity.py.simulation.ledger import Ledger
+from velocity.py.simulation.queue_workload import QueueWorkload
 from velocity.py.simulation.replica_node import ReplicaNode
 from velocity.py.simulation.workload import OF_A_NODE, Workload, create_collections
 from velocity.py.values.clock import fixed_time
+from velocity.py.wire.values import encoded
 
 SECOND = 1_000_000_000
 EPOCH = 1_700_000_000 * SECOND
@@ -39,6 +46,8 @@ SETTINGS: tuple[dict[str, Any], ...] = (
     {"storage_mode": "persistent", "cache_size": 1},
 )
 OVERLAP = 0.2  # the probability that the world takes another step while a call waits
+FAULT_RATE = 0.02  # of each way in which a proposal fails
+SESSION, FENCED_SESSION = 1, 2
 COMPARE_INTERVAL = 250  # steps between two comparisons of all contents
 
 
@@ -57,7 +66,7 @@ class ReplicaWorld:
         self._pending: list[bytes] = []  # the calls of the next entry
         self._nodes: list[ReplicaNode] = []
         self._calling: list[ReplicaNode] = []  # the nodes in a call; the last one is running
-        self._ready = False  # whether the collections exist
+        self._has_faults = False  # also whether calls overlap
         self._steps = 0
 
     def run(self, steps: int) -> None:
@@ -68,18 +77,47 @@ class ReplicaWorld:
             stack.callback(random.setstate, random.getstate())
             random.seed(self._seed)
             stack.enter_context(patch.object(contention, "steady_clock", lambda: self.now / SECOND))
+            self._seed_queues(stack)
             stack.callback(self._close)
             for number, name in enumerate(self.members.voters):
                 settings, skew = SETTINGS[number % len(SETTINGS)], self._random.choice(SKEWS)
+                settings = {**settings, "default": DEFAULTS[(number + self._seed) % len(DEFAULTS)]}
                 self._nodes.append(ReplicaNode(self, name, settings, skew))
-            self._call(self._nodes[0], create_collections)
-            self._ledger: Ledger = self._call(self._nodes[0], Ledger)
-            self._ready = True
+            self._call(self._nodes[0], self._create)
+            self._has_faults = True
             while self._steps < steps:
                 end = min(steps, self._steps + COMPARE_INTERVAL)
                 while self._steps < end:
                     self._step()
                 self._compare()
+            self._finish()
+
+    def _seed_queues(self, stack: ExitStack) -> None:
+        """Replace their random ids, and the thread for schedules, which claims also enqueue."""
+        replacements = {
+            "new_token": lambda: self._random.getrandbits(63),
+            "new_job_id": lambda: self._random.randbytes(16).hex(),
+            "keep_timer": lambda state: None,
+        }
+        for module in queue, state, transactional:
+            for name in vars(module).keys() & replacements:
+                stack.enter_context(patch.object(module, name, replacements[name]))
+
+    def _create(self, db: VelocityDB) -> None:
+        create_collections(db)
+        self._ledger = Ledger(db)
+        self._jobs = JobLedger(db, self._random, lambda: self.now)
+        self.queue_workload = QueueWorkload(db, self._seed)
+
+    def _finish(self) -> None:
+        """End the faults. Once all leases and delays have passed, every job must finish."""
+        self._has_faults = False
+        for drain, seconds in (self._jobs.drain, LEASE), (self.queue_workload.drain, SECONDS_MAX):
+            self.now += (seconds + 1) * SECOND
+            if unfinished := self._call(self._nodes[0], drain):
+                raise InvariantViolation(f"{unfinished} did not finish after all faults ended")
+        self._call(self._nodes[0], self._jobs.check)
+        self._compare()
 
     def _close(self) -> None:
         for node in self._nodes:
@@ -90,8 +128,11 @@ class ReplicaWorld:
         self.now += self._random.randrange(SECOND // 50)
         node = self._random.choice([each for each in self._nodes if each not in self._calling])
         roll = self._random.random()
-        if roll < 0.7:
-            self._call(node, self.workload.call)
+        if roll < 0.01 and not self._calling:
+            self.now += self._random.randrange(2 * LEASE * SECOND)
+        elif roll < 0.74:
+            calls = self.workload.call, self.queue_workload.call, self._jobs.call
+            self._call(node, self._random.choices(calls, (3, 2, 1))[0])
             self.count["calls"] += 1
         elif roll < 0.87:
             self._call(node, lambda db: self._ledger.increment(db, self._random))
@@ -155,7 +196,7 @@ class ReplicaWorld:
     def interleave(self) -> None:
         """Let other nodes act while a call waits, unless it has paused their proposals."""
         idle = len(self._calling) < len(self._nodes)
-        if self._ready and idle and not self._calling[-1].writes.holder:
+        if self._has_faults and idle and not self._calling[-1].writes.holder:
             with self.outside_calls():
                 while self._random.random() < OVERLAP:
                     self._step()
@@ -172,11 +213,37 @@ class ReplicaWorld:
             self.count["entries"] += 1
             self.now += 1000
             number, calls, self._pending = self.count["entries"], self._pending, []
-            self.log.append(pack(CallBatch(1, number, number, self.now, calls, NEWEST_VERSION)))
+            if self.injects("resent entries"):
+                self._append(SESSION, number, calls, is_late=True)
+            self._append(SESSION, number, calls)
+
+    def commit_too_late(self, call: bytes) -> None:
+        """Append a call after its deadline, or after a fence of its session."""
+        if is_fenced := self._random.random() < 0.5:
+            self.propose(encoded({"method": FENCE, "args": [FENCED_SESSION, 0]}))
+        self.commit()
+        self.count["entries"] += 1
+        session = FENCED_SESSION if is_fenced else SESSION
+        self._append(session, self.count["entries"], [call], is_late=not is_fenced)
+
+    def _append(self, session: int, number: int, calls: list[bytes], is_late: bool = False) -> None:
+        margin = self._random.choice([0, -SECOND] if is_late else [1, SECOND])
+        batch = CallBatch(session, number, number, self.now, calls, NEWEST_VERSION)
+        self.log.append(pack(batch._replace(deadline=self.now + margin)))
+
+    def injects(self, fault: str) -> bool:
+        """Decide whether a proposal has this fault, and count it."""
+        is_injected = self._has_faults and self._random.random() < FAULT_RATE
+        self.count[fault] += is_injected
+        return is_injected
 
     # --- invariants ---
 
     def check_replies(self, node: str, batch: CallBatch, replies: list[Reply]) -> None:
+        if batch.time >= batch.deadline or batch.session == FENCED_SESSION:
+            raise InvariantViolation(
+                f"batch {batch.number} was applied after its deadline or fence"
+            )
         for position, reply in enumerate(replies):
             if type(reply) is not Pause:
                 value = type(reply.error).__name__ if type(reply) is Failure else reply

@@ -24,7 +24,7 @@ EXEMPT = {
     "read_cursor": "a step of cursor",
     "commit": "a step of transaction",
     "revalidate": "a step of a transaction with queries, which replicated collections reject",
-    **dict.fromkeys(["queue", "lock", "list_queues"], "it uses threads, and calls that are drawn"),
+    **dict.fromkeys(["queue", "lock"], "queue_workload.py and job_ledger.py draw their calls"),
     **{name: "a step of queue" for name, method in METHODS.items() if method.queue_verb},
     "add_many": "calls insert_many",
     "run_transaction": "repeats a transaction",
@@ -44,7 +44,7 @@ OF_A_NODE = (
 _WITHOUT_ARGUMENTS = (
     *OF_A_NODE, "__iter__", "__len__", "capabilities", "change_count", "clear", "closed", "config",
     "consistency", "indexes", "items", "keys", "level", "list_collections", "name", "popitem",
-    "schema", "values",
+    "list_queues", "schema", "values",
 )  # fmt: skip
 
 Given = tuple[tuple[Any, ...], dict[str, Any]]
@@ -162,16 +162,14 @@ class Workload:
 
     def __init__(self, seed: int, without: Collection[str] = ()) -> None:
         self._arguments = Arguments(seed)
-        self._deck = [name for name in DRAWN if name not in without for _ in range(_weight(name))]
-        self._remaining: list[str] = []  # every method is drawn before the deck is reshuffled
+        deck = [name for name in DRAWN if name not in without for _ in range(_weight(name))]
+        self._names = self._arguments.shuffled(deck)
         self.completed: Counter[str] = Counter()
         self.rejected: Counter[str] = Counter()
 
     def call(self, db: VelocityDB) -> None:
         """Make the next call. Only errors that indicate a damaged node are raised."""
-        if not self._remaining:
-            self._remaining = self._arguments.random.sample(self._deck, len(self._deck))
-        name = self._remaining.pop()
+        name = next(self._names)
         try:
             self._invoke(name, db)
         except (CorruptionError, StorageError):
@@ -188,9 +186,13 @@ class Workload:
             return
         args, kwargs = _ARGUMENTS[name](arguments)
         handle = db if method.target is Target.DATABASE else db[arguments.collection()]
-        result = method.invoke(handle, *args, **kwargs)
-        if name in _LAZY:
-            list(result)
+
+        def invoke(*args: Any, **kwargs: Any) -> None:
+            result = method.invoke(handle, *args, **kwargs)
+            if name in _LAZY:
+                list(result)
+
+        arguments.call(invoke, args, kwargs)
 
 
 def _weight(name: str) -> int:
