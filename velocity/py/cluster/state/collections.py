@@ -4,19 +4,15 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import suppress
 from itertools import islice
 from operator import attrgetter
 from typing import Any
 
 from velocity._core.document import Document
-from velocity._core.engine import write_ids
 from velocity._core.errors import ConsistencyError
 from velocity.py.api.attempts import Attempts
 from velocity.py.api.collection import Collection
-from velocity.py.api.filtered_writes import EDIT_FAILURES, CompiledUpdate, FilteredWrite
 from velocity.py.embedded.collection import EmbeddedCollection
-from velocity.py.embedded.filtered_writes import Matches
 from velocity.py.embedded.planner.plan import Plan
 from velocity.py.language.arguments import Sort
 from velocity.py.language.conditions import has_document_operator
@@ -55,19 +51,6 @@ class ReplicaCollection(EmbeddedCollection):
     ) -> list[Document]:
         """Run a query in the fastest way. Ties may be in another order on each node."""
         return super()._query(filter, order, order, 0, limit)[0]
-
-    def write_all(self, filter: Mapping[str, Any], update: Mapping[str, Any] | None) -> int:
-        """Update or delete the matches of a deterministic filter, in the order of their ids."""
-        matches = Matches(self, filter, None, locked=True)
-        matches.refresh()
-        if not (stamps := matches.stamps()):
-            return 0
-        ids = sorted(stamps)
-        stamps = dict(zip(ids, map(stamps.__getitem__, ids)))
-        with suppress(*EDIT_FAILURES):
-            return write_ids(self, filter, update, None, stamps, matches.point, False)
-        compiled = None if update is None else CompiledUpdate(self, update, filter, None)
-        return self._write_matches(FilteredWrite(self, filter, compiled, None))
 
     def _planned(
         self, filter: Mapping[str, Any], order: Sort, skip: int, limit: int | None

@@ -30,6 +30,7 @@ from velocity.py.cluster.state.closed import is_deterministic
 from velocity.py.cluster.state.collections import ReplicaCollection
 from velocity.py.cluster.state.effects import decode_ops
 from velocity.py.cluster.state.fences import FENCE, add_fence
+from velocity.py.cluster.state.filtered_writes import write_matches
 from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.language.arguments import Sort
 from velocity.py.rpc.dispatch import execute, parse
@@ -137,7 +138,7 @@ class Operations:
         self, named: Named, filter: Mapping[str, Any], update: Mapping[str, Any] | None
     ) -> int:
         """Update all matches, or delete them if `update` is None."""
-        return self._collection(named).write_all(filter, update)
+        return write_matches(self._collection(named), filter, update)
 
     def _part(self, id: str, data: bytes) -> None:
         """Store a part of the writes of a later EFFECTS or RECORDS."""
