@@ -30,6 +30,7 @@ from velocity.py.records.enums import StorageMode
 from velocity.py.wire.values import decoded
 
 SETTINGS = {"storage_mode": StorageMode.PERSISTENT}  # the data may be larger than memory
+TIME_MAX = (1 << 63) - (1 << 40)  # ns; the replica's clock would overflow soon after it
 _INVALID = ValueError, TypeError, LookupError
 
 
@@ -88,7 +89,7 @@ class _EntryReplay:
         except Exception as error:
             if self._call is not None or not _is_inherent(error):
                 raise self._undecided(error) from error
-            self._skip(_reason(error))  # its head is invalid, such as its time
+            self._skip(_reason(error))  # its head is invalid, such as its number
             state.reload()
             state.apply(index, term, None, members)
 
@@ -97,10 +98,14 @@ class _EntryReplay:
         if data is None or self._skip_if_requested():
             return None
         try:
-            self._calls = unpack(data).calls
+            batch = unpack(data)
         except CorruptionError as error:
             self._skip(_reason(error))
             return None
+        if batch.time > TIME_MAX:
+            self._skip("its timestamp is out of range")
+            return None
+        self._calls = batch.calls
         return data
 
     def _supervise(self, position: int, execute: Callable[[], Reply]) -> Reply:
