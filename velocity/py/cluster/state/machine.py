@@ -12,6 +12,7 @@ import os
 import re
 import shutil
 from collections.abc import Callable, Sequence
+from contextlib import closing
 from functools import partial
 from glob import escape as glob_escape
 from glob import glob
@@ -105,10 +106,9 @@ class DocumentStateMachine:
         self.replica.clear(self.eventual.numbers)
 
     def close(self) -> None:
-        if not self.eventual.closed:
-            self.merger.store()
-        self.eventual.close()
-        self.replica.close()
+        with closing(self.replica), closing(self.eventual):
+            if not self.eventual.closed:
+                self.merger.store()
 
     @property
     def engines(self) -> tuple[Engine, Engine]:
