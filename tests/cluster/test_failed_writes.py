@@ -87,6 +87,7 @@ def test_other_calls_of_the_entry_are_still_retried(tmp_path):
         with paused_raft(node):  # so that it does not notice the loss of its leader
             cluster.stop(leader)
             node.submit(node.writes, failed, kept)
+            node._consensus.election.last_contact = node._consensus.clock()
             node.writes.propose(node._consensus, node.replica)
             node.writes.fail([failed])
         cluster.start(leader)

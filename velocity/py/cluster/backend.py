@@ -141,6 +141,7 @@ class NodeBackend(EmbeddedBackend):
         self._hooks = NodeHooks(
             self._serve_call,
             lambda: node.replica.members.cluster,
+            node.writes.ticket,
             batcher.begin,
             node.drive_if_pending,
             self._links.add,

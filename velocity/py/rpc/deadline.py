@@ -1,25 +1,43 @@
-"""Bounds a node's waits by the timeout of the client whose call it is executing."""
+"""The client whose call a node's thread is executing, and the time limit of that call's waits."""
 
 from __future__ import annotations
 
 import math
+import os
 import threading
+from collections.abc import Mapping
+from typing import Any, NamedTuple
+
+from velocity._core.limits import remaining
 
 REPLY_SHARE, REPLY_MAX = 0.1, 0.25  # of a client's timeout, and seconds: kept for the reply
 
 
-class _Client(threading.local):
-    timeout = math.inf
+class Caller(NamedTuple):
+    """One connection of a client. The defaults describe a caller in this process."""
+
+    connection: int = 0  # a random id, which a fence may name
+    timeout: float = math.inf  # of each wait
+    fails_over: bool = False  # it has the addresses of other nodes
 
 
-_client = _Client()
+def caller_of(options: Mapping[str, Any]) -> Caller:
+    """Describe a new connection whose HELLO has these options."""
+    timeout = options.get("timeout", math.inf)
+    return Caller(
+        int.from_bytes(os.urandom(8), "little") >> 1,
+        timeout - min(timeout * REPLY_SHARE, REPLY_MAX),
+        options.get("fails_over") is True,
+    )
 
 
-def serve_client(timeout: float | None) -> None:
-    """Make this thread work for a client with this timeout, until the next call."""
-    _client.timeout = timeout - min(timeout * REPLY_SHARE, REPLY_MAX) if timeout else math.inf
+class _Served(threading.local):
+    caller = Caller()
+
+
+served = _Served()
 
 
 def bounded(timeout: float) -> float:
-    """Return `timeout`, or less if this thread's client does not wait that long."""
-    return min(timeout, _client.timeout)
+    """Return `timeout`, or less if this thread's client or call does not wait that long."""
+    return min(timeout, served.caller.timeout, remaining() or timeout)

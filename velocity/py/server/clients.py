@@ -14,6 +14,7 @@ from velocity._core.engine import Engine, Request, Roles, TLSContext
 from velocity._core.errors import PermissionDeniedError, VelocityError
 from velocity.py.api.database import VelocityDB
 from velocity.py.config.tls import TLSConfig, endpoint_of
+from velocity.py.rpc.deadline import Caller, caller_of
 from velocity.py.rpc.dispatch import Execute, execute, reply_of
 from velocity.py.rpc.session import Session
 from velocity.py.runtime.threads import BackgroundThread
@@ -38,6 +39,7 @@ class NodeHooks(NamedTuple):
     Attributes:
         execute: Runs a client's call.
         cluster_id: Returns the id of its cluster, or 0.
+        ticket: Returns the ticket of the connection with this id.
         batch: Accepts a CALL and answers it later, or returns False. It must not block.
         flush: Submits the accepted calls: no further one is ready.
         link: Takes over the connection of another node, with its handshake, its certificate's
@@ -46,17 +48,18 @@ class NodeHooks(NamedTuple):
 
     execute: Execute
     cluster_id: Callable[[], int]
+    ticket: Callable[[int], str]
     batch: Callable[[bytes, Request], bool]
     flush: Callable[[], None]
     link: Callable[[FramedSocket, bytes, list[str] | None, Callable[[str], None]], None] | None
 
 
 class Client(NamedTuple):
-    """The state of an admitted connection. `timeout` is how long the client waits for a reply."""
+    """The state of an admitted connection."""
 
     session: Session
     guard: Guard
-    timeout: float | None = None
+    caller: Caller = Caller()
 
 
 def connection_limits(relayed: bool) -> tuple[int, int]:
@@ -135,13 +138,14 @@ class Clients:
             permissions = authenticate(self._db.config, options.get("token"), names or ())
             self._check_capacity(names is not None)
             guard = Guard(self._db, permissions, self._node.execute if self._node else execute)
-            description = self._welcome()
+            caller = caller_of(options)
+            description = self._welcome(caller)
         except (VelocityError, ConnectionError) as error:
             self._warning(request)(str(error))
             request.answer(*reply_of(error, failed=True))
             return
         request.restrict(Roles(permissions.roles))
-        client = Client(Session(self._engine), guard, options.get("timeout"))
+        client = Client(Session(self._engine), guard, caller)
         self._admitted[request.connection] = client
         request.answer(WELCOME, description)
 
@@ -173,7 +177,13 @@ class Clients:
         if len(self._admitted) >= limit:
             raise ConnectionError(f"the server has reached its limit of {limit:,} connections")
 
-    def _welcome(self) -> bytes:
+    def _welcome(self, caller: Caller) -> bytes:
         if self._node is None:
             return core_welcome(self._db) if self._engine else welcome(self._db)
-        return welcome(self._db, gathers=True, gathers_reads=True, cluster=self._node.cluster_id())
+        return welcome(
+            self._db,
+            gathers=True,
+            gathers_reads=True,
+            cluster=self._node.cluster_id(),
+            ticket=self._node.ticket(caller.connection),
+        )

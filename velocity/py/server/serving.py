@@ -27,7 +27,7 @@ from velocity._core.waiting import Wait
 from velocity.py.api.database import VelocityDB
 from velocity.py.config.tls import TLSConfig
 from velocity.py.embedded.backend import embedded_backend
-from velocity.py.rpc.deadline import serve_client
+from velocity.py.rpc.deadline import served
 from velocity.py.rpc.dispatch import reply_of
 from velocity.py.rpc.session import QueueIsIdle, Session
 from velocity.py.rpc.watches import WatchIsIdle
@@ -275,7 +275,7 @@ class Server:
 
     def _handle_burst(self, client: Client, burst: Request) -> None:
         """Begin a connection's requests in order. Those that a node batches finish later."""
-        serve_client(client.timeout)
+        served.caller = client.caller
         node, allows = self._node, client.guard.allows
         for position, request in enumerate(iter(burst.next_member, None)):
             kind, payload = request.kind, request.payload

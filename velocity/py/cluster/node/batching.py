@@ -12,15 +12,15 @@ from typing import Any
 
 from velocity._core.engine import Request, queue_call_jobs
 from velocity._core.errors import VelocityError
-from velocity._core.waiting import PendingRequest, steady_clock
+from velocity._core.waiting import steady_clock
 from velocity.py.api.methods import METHODS
 from velocity.py.cluster.node.admission import admit
 from velocity.py.cluster.node.node import CALL_MAX, Node
 from velocity.py.cluster.node.readers import ServedRead
-from velocity.py.cluster.node.replies import encode_reply
+from velocity.py.cluster.node.replies import ClientRequest, encode_reply
 from velocity.py.cluster.state.replica import Failure, Reply, is_merge
 from velocity.py.embedded.collection import EmbeddedCollection, direct
-from velocity.py.rpc.deadline import bounded
+from velocity.py.rpc.deadline import bounded, served
 from velocity.py.rpc.requests import WRITES
 from velocity.py.rpc.session import handle_of
 from velocity.py.wire.values import decoded
@@ -73,7 +73,8 @@ class RequestBatcher:
                 return False
         except (VelocityError, ValueError, TypeError, LookupError):
             return False  # the ordinary path raises the proper error
-        write = PendingRequest(payload, request.server, request, self._deadline())
+        write = ClientRequest(payload, request.server, request, self._deadline())
+        write.caller = served.caller
         self._node.submit(self._node.writes, write)
         return True
 
@@ -114,7 +115,7 @@ class RequestBatcher:
             return True
         document = self._node.replica.quorum_read_key(name, id)
         call = ServedRead(document, request.server, request, self._deadline())
-        call.read = partial(self._read, name, number, id)
+        call.caller, call.read = served.caller, partial(self._read, name, number, id)
         self._node.submit(self._node.reads, call)
         return True
 

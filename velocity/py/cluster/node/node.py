@@ -20,14 +20,17 @@ from velocity._core.errors import (
     VelocityError,
     database_closed,
 )
+from velocity._core.limits import check as check_limits
 from velocity._core.waiting import PendingRequest, Wait, steady_clock
 from velocity.py.cluster.node.clock import ClusterClock
 from velocity.py.cluster.node.driver import Driver
 from velocity.py.cluster.node.identity import Identity
+from velocity.py.cluster.node.leaderless import Leaderless
 from velocity.py.cluster.node.log_store import EngineLogStore
 from velocity.py.cluster.node.peers import Peers
 from velocity.py.cluster.node.proposals import EXPIRE, RETRY_INTERVAL, ProposalQueue
 from velocity.py.cluster.node.readers import ReadQueue
+from velocity.py.cluster.node.replies import ClientRequest
 from velocity.py.cluster.node.request_scope import current
 from velocity.py.cluster.node.transport import PeerRejectedError, Transport
 from velocity.py.cluster.raft.consensus import STEP_KINDS, Consensus
@@ -42,7 +45,7 @@ from velocity.py.cluster.raft.versions import check_version, supported_versions
 from velocity.py.cluster.state.machine import DocumentStateMachine
 from velocity.py.cluster.state.replica import Failure, Reply
 from velocity.py.config.cluster import ClusterConfig
-from velocity.py.rpc.deadline import bounded
+from velocity.py.rpc.deadline import bounded, served
 from velocity.py.runtime.threads import no_op
 from velocity.py.values.clock import commit_time
 from velocity.py.wire.errors import OUTCOME_TEXT
@@ -138,6 +141,7 @@ class Node(Driver):
             max_voters=shared["replication_factor"],
             stamp=lambda data, remaining: with_time(data, commit_time(self.now()), remaining),
         )
+        self._leaderless = Leaderless(self._consensus, self.peers.may_be_running)
         self.checksums = self._consensus.checksums
         self._consensus.membership.node_info[self.name] = self.peers.info
         # Whether this node is known to have every acknowledged write, so a read needs no barrier.
@@ -357,7 +361,8 @@ class Node(Driver):
 
         `payload` has at most CALL_MAX bytes. Raises UnavailableError.
         """
-        call = PendingRequest(payload, None, Wait(), steady_clock() + bounded(timeout))
+        call = ClientRequest(payload, None, Wait(), steady_clock() + bounded(timeout))
+        call.caller = served.caller
         self.submit(self.writes, call)
         self.writes.wake_if_due()
         reply = _wait_for(call, self.writes, timeout)
@@ -403,7 +408,7 @@ class Node(Driver):
         """Return the error for a call that failed with this outcome."""
         if self._stopped is not None and not (self.left or self.failure):
             effect = OUTCOME_TEXT[outcome] if outcome == "unknown" else None
-            return DatabaseClosedError(self._stopped, effect=effect)
+            return DatabaseClosedError(self._stopped, effect=effect, ticket=self.writes.ticket())
         return self.unavailable(outcome)
 
     def read_barrier(self, timeout: float, document: Any = None) -> None:
@@ -443,10 +448,12 @@ class Node(Driver):
                 f"time{self.transport.describe_errors()}. Restore the missing nodes, or lower "
                 "quorum_size with `velocity cluster settings`",
                 "unknown",
+                ticket=self.writes.ticket(),
             ) from None
 
     def _wait_for_barrier(self, key: Any, timeout: float) -> None:
-        call = PendingRequest(key, None, Wait())
+        call = ClientRequest(key, None, Wait())
+        call.caller = served.caller
         self.submit(self.reads, call)
         self._driver_wakeup.end()
         _wait_for(call, self.reads, timeout)
@@ -458,7 +465,9 @@ class Node(Driver):
     def unavailable(self, outcome: str) -> UnavailableError:
         """Return the error for a call that the cluster could not complete."""
         kind = NodeFailedError if self.failure else UnavailableError
-        return kind(self.describe_outage(), outcome, effect=OUTCOME_TEXT[outcome])
+        error = kind(self.describe_outage(), outcome, effect=OUTCOME_TEXT[outcome])
+        is_early = self._leaderless.is_confirmed and not (self.left or self.failure)
+        return error.amend(ticket=self.writes.ticket(), _is_early=is_early)
 
     def describe_outage(self) -> str:
         """Return why this node cannot complete calls, and the remedy."""
@@ -492,9 +501,10 @@ class Node(Driver):
             self.reads.serve()
             if (now := steady_clock()) >= last_check + TIMEOUT_CHECK_INTERVAL:
                 last_check = now
+                self._leaderless.check()
                 for queue in (self.writes, self.reads):
                     queue.waiters.wake_next()  # in case a thread died before waking the next one
-                    queue.fail([c for c in queue.calls() if c.deadline < now and not c.answered])
+                    queue.fail(self._leaderless.overdue(queue.calls(), now))
             if now >= last_update + CLOCK_INTERVAL:
                 last_update = now
                 self._update_clock()
@@ -660,5 +670,7 @@ def _wait_for(call: PendingRequest, queue: ProposalQueue | ReadQueue, timeout: f
         if not call.answered:  # after the timeout, or an exception from a signal handler
             queue.fail([call])
     if type(call.reply) is Failure:
+        if getattr(call.reply.error, "outcome", None) == "not-applied":
+            check_limits()  # the call's own timeout has its own error
         raise call.reply.error
     return call.reply

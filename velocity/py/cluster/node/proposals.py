@@ -18,12 +18,13 @@ from velocity._core.errors import VelocityError
 from velocity._core.waiting import PendingRequest, take_calls
 from velocity.py.api.methods import METHODS
 from velocity.py.cluster.node.pauses import Pauses
-from velocity.py.cluster.node.replies import Replies
+from velocity.py.cluster.node.replies import ClientRequest, Replies
 from velocity.py.cluster.raft.consensus import Consensus
 from velocity.py.cluster.raft.entries import KEY_SIZE, CallBatch
 from velocity.py.cluster.raft.versions import CODECS
 from velocity.py.cluster.state.operations import Pause
 from velocity.py.cluster.state.replica import Failure, Replica, Reply
+from velocity.py.wire.tickets import ticket_for
 from velocity.py.wire.values import encoded
 
 RETRY_INTERVAL = 0.5  # seconds until an entry is proposed again
@@ -38,11 +39,11 @@ EXPIRE = encoded({"method": METHODS["expire"].wire, "args": []})
 _Epoch = tuple[str | None, int, int]
 
 
-class ClientWrite(PendingRequest):
-    """A write that has arrived on the connection with this id, which a fence may name."""
-
-    __slots__ = ("connection",)
-    connection: int
+def _reaches_leader(consensus: Consensus) -> bool:
+    if not consensus.is_leader:
+        if consensus.clock() > consensus.election.last_contact + consensus.timing.election_timeout:
+            return False
+    return consensus.accepts_proposals
 
 
 class _Proposal:
@@ -80,7 +81,7 @@ class ProposalQueue:
         self._lock = threading.Lock()  # held to remove calls from `waiting`
         self._failing = threading.RLock()  # of two threads, only the first learns the outcome
         self._in_flight: dict[int, _Proposal] = {}
-        self.session, self._number = secrets.randbits(63), 0
+        self._session, self._number = secrets.randbits(63), 0
         self._fences = 0  # of this session, as far as they are applied
         self._fenced: set[int] = set()  # the connections that they have named
         self._replies = Replies(self.wake_if_due)
@@ -102,6 +103,10 @@ class ProposalQueue:
             and in_flight < IN_FLIGHT_MAX
             and not self.waiters.should_delay(count, in_flight > 0)
         )
+
+    def ticket(self, connection: int = 0) -> str:
+        """Return the ticket of the calls that this queue fails, and of all from a connection."""
+        return ticket_for(self._session, connection)
 
     def wake_if_due(self) -> None:
         if self.is_due():
@@ -138,19 +143,19 @@ class ProposalQueue:
         if self._pauses.held:
             with self._lock:
                 self.waiting.extendleft(reversed(self._pauses.release()))
-        if self.waiting and consensus.accepts_proposals:  # queued calls can still be withdrawn
+        if self.waiting and _reaches_leader(consensus):  # queued calls can still be withdrawn
             with self._lock:
                 while self.is_due():
                     self._make_batch()
         if not self._in_flight:
             return
-        now, fences = consensus.clock(), replica.count_fences(self.session)
+        now, fences = consensus.clock(), replica.count_fences(self._session)
         if fences != self._fences:
-            self._fences, self._fenced = fences, set(replica.fenced_connections(self.session))
+            self._fences, self._fenced = fences, set(replica.fenced_connections(self._session))
         epoch = consensus.leader, consensus.term, fences
         for number, proposal in list(self._in_flight.items()):
             # If it was applied as part of a snapshot, its replies are lost.
-            if replica.is_duplicate(self.session, number):
+            if replica.is_duplicate(self._session, number):
                 self.fail(self._in_flight.pop(number).calls)
                 continue
             if all(call.answered for call in proposal.calls):
@@ -171,7 +176,7 @@ class ProposalQueue:
         proposal, now = self._in_flight[number], consensus.clock()
         live = {call for call in proposal.calls if now < call.deadline and not call.answered}
         if self._fenced:
-            live = {call for call in live if getattr(call, "connection", 0) not in self._fenced}
+            live = {call for call in live if not self._is_fenced(call)}
         if len(live) < len(proposal.calls):  # before they can get the reply to EXPIRE
             self.fail([call for call in proposal.calls if call not in live and not call.answered])
         if not live:
@@ -184,13 +189,16 @@ class ProposalQueue:
         payloads = [call.payload if call in live else EXPIRE for call in proposal.calls]
         floor, deadline = min(self._in_flight), min(call.deadline for call in live)
         batch = CallBatch(
-            self.session, number, floor, time.time_ns(), payloads, version, fences=self._fences
+            self._session, number, floor, time.time_ns(), payloads, version, fences=self._fences
         )
         data = CODECS[version].pack_batch(batch)
         if consensus.propose(data, deadline):
             if len(data) > consensus.timing.fragment_size:
                 proposal.key, proposal.live = data[:KEY_SIZE], live
             proposal.mark_sent(epoch, now, deadline, consensus.is_leader)
+
+    def _is_fenced(self, call: PendingRequest) -> bool:
+        return isinstance(call, ClientRequest) and call.caller.connection in self._fenced
 
     def _make_batch(self) -> None:
         calls = take_calls(self.waiting, BATCH_BYTES)
@@ -202,7 +210,7 @@ class ProposalQueue:
     def on_applied(self, batch: CallBatch, replies: list[Reply]) -> None:
         if Pause in map(type, replies):
             replies = [self._on_pause(each) if type(each) is Pause else each for each in replies]
-        if batch.session == self.session and batch.number in self._in_flight:
+        if batch.session == self._session and batch.number in self._in_flight:
             self._replies.deliver(self._in_flight.pop(batch.number).calls, replies)
 
     def _on_pause(self, request: Pause) -> Pause:

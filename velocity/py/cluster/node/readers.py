@@ -16,13 +16,13 @@ from typing import Any
 
 from velocity._core.errors import VelocityError
 from velocity._core.waiting import PendingRequest
-from velocity.py.cluster.node.replies import Replies
+from velocity.py.cluster.node.replies import ClientRequest, Replies
 from velocity.py.cluster.raft.consensus import Consensus
 from velocity.py.cluster.state.replica import Failure, Reply
 from velocity.py.runtime.threads import no_op
 
 
-class ServedRead(PendingRequest):
+class ServedRead(ClientRequest):
     """A client's read that has no waiting thread. `read` computes its reply."""
 
     __slots__ = ("read",)
@@ -93,7 +93,7 @@ class ReadQueue:
 
     def _on_barrier(self, calls: list[PendingRequest]) -> None:
         self._replies.deliver(
-            [call for call in calls if type(call) is PendingRequest], repeat(None)
+            [call for call in calls if type(call) is not ServedRead], repeat(None)
         )
         if served := [call for call in calls if isinstance(call, ServedRead)]:
             self._ready.append(served)

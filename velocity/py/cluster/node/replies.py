@@ -8,7 +8,15 @@ from collections.abc import Callable, Iterable
 from velocity._core.engine import SocketServer
 from velocity._core.waiting import PendingRequest, WakeQueue, answer_calls, wake_tasks
 from velocity.py.cluster.state.replica import Failure, Reply
+from velocity.py.rpc.deadline import Caller
 from velocity.py.rpc.dispatch import reply_of
+
+
+class ClientRequest(PendingRequest):
+    """A request that may be made for a client."""
+
+    __slots__ = ("caller",)
+    caller: Caller
 
 
 class Replies:
