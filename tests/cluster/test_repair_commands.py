@@ -1,4 +1,4 @@
-"""`velocity cluster check`, `resync` and `transfer-leader`."""
+"""`velocity cluster check`, `position`, `resync`, `settings` and `transfer-leader`."""
 
 from __future__ import annotations
 
@@ -45,6 +45,22 @@ def test_check_prints_lines_or_a_table(run, monkeypatch):
     monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
     monkeypatch.setenv("NO_COLOR", "1")
     assert run("check")[1].split()[:5] == ["node", "status", "index", "checksum", "detail"]
+
+
+def test_settings_are_shown_and_changed(run):
+    assert json.loads(run("settings", "--quorum-size", "3", "--json")[1])["quorum_size"] == 3
+    code, _, err = run("settings", "--replication-factor", "2")
+    assert code and "quorum_size" in err
+    run("settings", "--quorum-size", "majority", "--default-consistency", "strong")
+    shown = "replication_factor: 3\nquorum_size: majority\ndefault_consistency: strong\n"
+    assert run("settings") == (0, shown, "")
+
+
+def test_position_of_a_running_node(cluster, run):
+    before = cluster.nodes["n1"].cluster.position()
+    shown = json.loads(run("position", "--json")[1])
+    assert (shown["node_id"], shown["cluster_id"]) == ("n1", before.cluster_id)
+    assert shown["index"] >= before.index and not shown["diverged"]
 
 
 def test_check_finds_a_diverged_node_and_resync_repairs_it(cluster, run, tmp_path):

@@ -1,7 +1,8 @@
 """Issues UsageWarning for calls that are valid, but probably do not do what was intended.
 
-Only a direct call by the application warns. The library makes the same calls for servers and for
-the Raft log, where a filter that turns warnings into errors must have no effect.
+Only a direct call by the application, or a call of a client, warns. The library makes the same
+calls for servers and for the Raft log, where a filter that turns warnings into errors must have no
+effect.
 """
 
 from __future__ import annotations
@@ -84,6 +85,20 @@ def warn_outside_transaction(name: str) -> None:
         f"this write to {name!r} is not part of the open transaction, and is not rolled back with "
         f"it. Use the transaction's methods, such as tx.put({name!r}, id, fields), or write "
         "outside the block"
+    )
+
+
+def warn_of_local_default(name: str) -> None:
+    """Warn a cluster's client of a new local collection, also if the library has created it."""
+    frame, level = sys._getframe(), 1
+    while frame.f_back and str(frame.f_globals.get("__name__")).startswith("velocity."):
+        frame, level = frame.f_back, level + 1
+    warnings.warn(
+        f"created collection {name!r} with the default consistency level 'local', so it exists on "
+        "one node only and disappears at failover. Create it with consistency='strong' to "
+        "replicate it, or with consistency='local' if that is intended",
+        UsageWarning,
+        stacklevel=level,
     )
 
 

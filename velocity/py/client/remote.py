@@ -18,11 +18,13 @@ from velocity._core.errors import (
     NotFoundError,
     QueryError,
     QueryTimeoutError,
+    VelocityError,
     database_closed,
     revisions_unsupported,
 )
 from velocity._core.foreign import Default
 from velocity._core.limits import remaining, timeout_error
+from velocity._core.usage import warn_of_local_default
 from velocity.py.api.backend import Admin, Capabilities, Op, no_queue_rules
 from velocity.py.api.batched_writes import has_progress
 from velocity.py.api.cluster import Cluster
@@ -39,6 +41,7 @@ from velocity.py.client.watch import RemoteWatch
 from velocity.py.config.cluster import ClusterConfig
 from velocity.py.config.settings import NAME_LEASE, Config
 from velocity.py.records.change_event import ChangeEvent
+from velocity.py.records.enums import Consistency
 from velocity.py.records.results import Health, Stats, known_fields
 from velocity.py.rpc.backend import RpcBackend, RpcCollection, named_ops
 from velocity.py.rpc.requests import with_lists
@@ -60,6 +63,7 @@ from velocity.py.wire.values import encoded
 
 if TYPE_CHECKING:
     from velocity.py.api.queue.store import JobStore
+    from velocity.py.schema.definition import Schema
 
 
 class RemoteBackend(RpcBackend):
@@ -183,6 +187,16 @@ class RemoteBackend(RpcBackend):
         handle = RemoteCollection(self, name, self.call("collection", None, name))
         handle._lease_end = start + NAME_LEASE
         return handle
+
+    def create_collection(
+        self, name: str, schema: Schema | None, level: Consistency | None
+    ) -> bool:
+        created, server = super().create_collection(name, schema, level), self.pool._cluster.known
+        if created and level is None and server is not None and server.is_node:
+            with suppress(VelocityError):  # the collection was created nevertheless
+                if self.collection(name).consistency is Consistency.LOCAL:
+                    warn_of_local_default(name)
+        return created
 
     def load(self, collection: Collection, documents: Sequence[Document]) -> None:
         try:

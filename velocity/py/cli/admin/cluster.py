@@ -6,6 +6,8 @@ import argparse
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager
+from dataclasses import astuple
+from functools import partial
 from typing import Any
 
 from velocity._core.errors import ConfigError
@@ -46,6 +48,7 @@ def add_commands(commands: Any) -> None:
     actions = parser.add_commands("action", help="the action to run")
     _add_init_action(actions)
     _add_membership_actions(actions)
+    _add_settings_action(actions)
     _add_repair_actions(actions)
     _add_certificate_actions(actions)
 
@@ -113,6 +116,33 @@ def _add_membership_actions(actions: Any) -> None:
     add_json(parser)
 
 
+def _add_settings_action(actions: Any) -> None:
+    parser = add_command(
+        actions,
+        "settings",
+        run_settings,
+        "show or change the settings of the whole cluster",
+        ["cluster settings --replication-factor 5 --connect 127.0.0.1:7001"],
+    )
+    _add_node_connection(parser)
+    add = partial(parser.add_argument, default=argparse.SUPPRESS)
+    add("--replication-factor", type=int, metavar="N", help="number of voters")
+    add(
+        "--quorum-size",
+        type=_quorum_size,
+        metavar="N",
+        help="acknowledgements per write to a quorum collection, or 'majority'",
+    )
+    add("--default-consistency", metavar="LEVEL", help="consistency level of new collections")
+    add_json(parser)
+
+
+def _quorum_size(text: str) -> int | None:
+    if text != "majority" and not text.isdecimal():
+        raise argparse.ArgumentTypeError(f"expected a number or 'majority', got {text!r}")
+    return None if text == "majority" else int(text)
+
+
 def _add_repair_actions(actions: Any) -> None:
     parser = add_command(
         actions,
@@ -143,11 +173,12 @@ def _add_repair_actions(actions: Any) -> None:
         actions,
         "position",
         run_position,
-        "show the term and index of a stopped node's last entry",
+        "show the term and index of a node's last entry",
         ["cluster position -d survivor"],
         "Use it to choose the node to recover: the one with the highest term, and among those the "
-        "one with the highest index. It does not change the directory.",
+        "one with the highest index. It does not change the directory, and needs no majority.",
     )
+    add_connection(parser, "address of the node, if it is running")
     add_data_dir(parser, "data directory of the stopped node ($VELOCITY_DATA_DIR by default)")
     parser.set_defaults(storage_mode=None)
     add_json(parser)
@@ -254,6 +285,16 @@ def run_transfer_leader(options: argparse.Namespace) -> int:
     return 0
 
 
+def run_settings(options: argparse.Namespace) -> int:
+    with _connect_to_node(options) as db:
+        settings = db.cluster.settings()
+        if changes := {name: getattr(options, name) for name in settings if name in options}:
+            settings = db.cluster.configure(**changes)
+    lines = (f"{name}: {value or 'majority'}" for name, value in settings.items())
+    print_result(options, settings, *lines)
+    return 0
+
+
 def run_check(options: argparse.Namespace) -> int:
     with _connect_to_node(options) as db:
         checks = db.cluster.check()
@@ -306,12 +347,23 @@ def run_init(options: argparse.Namespace) -> int:
     return 0
 
 
-def run_position(options: argparse.Namespace) -> int:
-    from velocity.py.cluster.recover import position_of
+def _position(options: argparse.Namespace) -> tuple[Any, ...]:
+    """Return the fields of `position_of`, for a running or a stopped node."""
+    if address_of_server(options) is None:
+        from velocity.py.cluster.recover import position_of
 
-    path = data_dir(options)
-    check_exists(path)
-    name, cluster, term, index, diverged = position_of(path)
+        path = data_dir(options)
+        check_exists(path)
+        return position_of(path)
+    if options.data_dir is not None:
+        raise InputError("--connect and --data-dir cannot be used together")
+    with _connect_to_node(options) as db:
+        name, _ = db.cluster._ask("identify")
+        return name, *astuple(db.cluster.position()), bool(db.stats().extra["diverged"])
+
+
+def run_position(options: argparse.Namespace) -> int:
+    name, cluster, term, index, diverged = _position(options)
     print_result(
         options,
         {

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import re
+import warnings
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from typing import Any
@@ -164,7 +165,9 @@ def collection_of(db: VelocityDB, name: str) -> Collection:
 def warn_if_unreplicated(options: argparse.Namespace, db: VelocityDB, name: str) -> Iterator[None]:
     """Print a warning if the block creates `name` as a `local` collection on a cluster node."""
     new_on_node = _is_missing_on_node(db, name)
-    yield
+    with warnings.catch_warnings():  # the library's advice is for programs
+        warnings.filterwarnings("ignore", "created collection")
+        yield
     if new_on_node and db.collection(name).consistency is Consistency.LOCAL:
         warn(
             options,
