@@ -27,6 +27,8 @@ class AsyncCluster(AsyncWrapper[Cluster]):
     """Return the cluster's settings. See `Cluster.settings`."""
     configure = never_inline(Cluster.configure)
     """Change the cluster's settings. See `Cluster.configure`."""
+    settle = never_inline(Cluster.settle)
+    """Make the outcome of a failed write final. See `Cluster.settle`."""
     add_node = never_inline(Cluster.add_node)
     """Add a node to the cluster. See `Cluster.add_node`."""
     remove_node = never_inline(Cluster.remove_node)

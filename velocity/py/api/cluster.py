@@ -8,7 +8,7 @@ import threading
 from collections.abc import Callable
 from typing import Any
 
-from velocity._core.errors import DatabaseClosedError, UnavailableError
+from velocity._core.errors import ConfigError, DatabaseClosedError, UnavailableError, VelocityError
 from velocity.py.config.cluster import Member
 from velocity.py.records.position import Position
 from velocity.py.records.replica_check import ReplicaCheck
@@ -69,6 +69,29 @@ class Cluster:
             UnavailableError: A majority of the nodes is not available.
         """
         return dict(self._ask("configure", settings))
+
+    def settle(self, error: VelocityError | str) -> None:
+        """Make the outcome of a failed write to quorum or strong collections final.
+
+        Once this returns, the write has been applied or never will be, and a read shows which. The
+        node that received the write need not be reachable.
+
+        Args:
+            error: The error that the write raised, or its `ticket`.
+
+        Raises:
+            UnavailableError: A majority of the nodes is not available. Repeat the call.
+            ConfigError: A node runs a release before 0.3.0, or the error has no ticket.
+        """
+        if not isinstance(error, VelocityError):
+            self._ask("settle", error)
+        elif getattr(error, "outcome", None) != "not-applied":
+            if error.ticket is None:
+                raise ConfigError(
+                    "cannot settle an error without a ticket. It must come from a write on a node "
+                    "that runs VelocityDB 0.3.0 or later"
+                )
+            self._ask("settle", error.ticket)
 
     def add_node(self, node_id: str, address: str) -> None:
         """Add a node to the cluster. Then start it with `ClusterConfig(join=...)`.

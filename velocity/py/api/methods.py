@@ -289,6 +289,7 @@ _CLUSTER_TABLE = (
     _database("position", _READ),
     _database("settings", _READ),
     _database("number", _READ),
+    _database("settle", _READ),  # it may be sent twice, but only by a writer (server/guard.py)
     _database("identify", _READ, needs_admin=True),
     _database("check", _READ, needs_admin=True),
     _database("add", _ADMIN),

@@ -13,9 +13,12 @@ from velocity.py.cluster.node.lifecycle import ManagedNode
 from velocity.py.cluster.node.peers import SUSPECT_AFTER
 from velocity.py.cluster.node.transport import PeerRejectedError
 from velocity.py.cluster.raft.settings import Settings, changed, is_valid, settings_of
+from velocity.py.cluster.state.fences import FENCE
 from velocity.py.config.cluster import checked_name
 from velocity.py.rpc.deadline import bounded
 from velocity.py.wire.addresses import address_of
+from velocity.py.wire.tickets import parse_ticket
+from velocity.py.wire.values import encoded
 
 
 class ClusterAdmin:
@@ -28,6 +31,7 @@ class ClusterAdmin:
             "position": lambda: asdict(node.log_position()),
             "settings": self.settings,
             "configure": self.configure,
+            "settle": self.settle,
             "add": self.add,
             "remove": self.remove,
             "leave": self.leave,
@@ -76,6 +80,18 @@ class ClusterAdmin:
             node.request_change("configure", "", changes, deadline)
             node.pause()
         return dict(settings)
+
+    def settle(self, ticket: str) -> None:
+        """Commit a fence. No write of this ticket can follow it in the log and take effect."""
+        node, deadline = self._node, steady_clock() + bounded(self._timeout)
+        fence = encoded({"method": FENCE, "args": list(parse_ticket(ticket))})
+        node.read_barrier(self._timeout)
+        if node.replica.members.version < 3:
+            raise ConfigError(
+                "all nodes must run VelocityDB 0.3.0 or later to settle a write. Finish the "
+                "upgrade of the cluster, or start its missing nodes"
+            )
+        node.write(fence, max(0.0, deadline - steady_clock()))
 
     def add(self, name: str, info: dict[str, Any]) -> dict[str, Any]:
         """Add a node as a learner, and return the addresses of all members.

@@ -10,6 +10,7 @@ from velocity._core.engine import FastPathHandler
 from velocity._core.errors import NotFoundError, PermissionDeniedError
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
+from velocity.py.api.methods import operation_of
 from velocity.py.config.access import Role
 from velocity.py.records.results import Health, level_of
 from velocity.py.rpc.dispatch import (
@@ -67,6 +68,8 @@ class Guard:
         return handle_documents(handler, kind, payload)
 
     def _authorize(self, call: WireCall) -> None:
+        if operation_of(call.method, call.args).name == "settle":
+            self._permissions.require_anywhere("settle", Role.READ_WRITE)
         for role, collection in requirements(call, self._default):
             self._permissions.require(call.method.name, role, collection)
 

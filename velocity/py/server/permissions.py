@@ -52,6 +52,11 @@ class Permissions:
                 f"{self._client}"
             )
 
+    def require_anywhere(self, action: str, role: Role) -> None:
+        """Like `require`, but the role on any one collection suffices."""
+        if not any(each >= role for each in self.roles.values()):
+            self.require(action, role)
+
     def _needed(self, role: Role, collection: str | None) -> Role:
         internal = self._on_node and (collection or "").startswith(INTERNAL_PREFIX)
         return Role.ADMIN if internal else role
