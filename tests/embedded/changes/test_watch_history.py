@@ -8,6 +8,7 @@ import pytest
 
 import velocity
 from support.store import contents
+from support.waiting import eventually
 from support.watching import drain, places, plain, replay
 from velocity import HistoryLostError
 from velocity._core.engine import with_commit_lock
@@ -30,6 +31,24 @@ def test_since_zero_replays_everything_after_a_restart(durable):
     again = drain(users.watch(since=0))
     assert plain(again) == plain(first) and places(again) == places(first)
     assert replay(again) == contents(users)
+
+
+@pytest.mark.slow
+@pytest.mark.needs("single_node", "watch")
+@pytest.mark.parametrize("count", [0, 5000])
+def test_dropping_a_collection_keeps_the_history_of_others(durable, count):
+    db = durable.open()
+    users = db.create_collection("users")
+    write(users)
+    before = places(drain(users.watch(since=0)))
+    db.create_collection("staging").put_many((str(n), {"pad": "x" * 1000}) for n in range(count))
+    db.drop_collection("staging")
+    for passes in (1, 2, 3):  # of the background thread that also starts compactions
+        users.put("timer", {}, ttl=0.05)
+        eventually(lambda passes=passes: db.stats().expired >= passes)
+    assert places(drain(users.watch(since=0)))[: len(before)] == before
+    db.compact()
+    assert db.stats().garbage_bytes < 100_000
 
 
 @pytest.mark.needs("watch")
