@@ -6,11 +6,11 @@ import errno
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
-from datetime import datetime, timezone
 
 import pytest
 
 import velocity
+from support.cluster.followers import MEMBERS, SECOND, THEN, Follower, call, create, described
 from support.crash.files import cut, image, segments, used_size
 from support.faults import fault
 from support.waiting import DEADLINE, repeat_until
@@ -19,29 +19,13 @@ from velocity._core.codec import sized_join
 from velocity.py.backup.create import open_backup
 from velocity.py.backup.restore import building
 from velocity.py.cluster.raft.entries import CallBatch
-from velocity.py.cluster.raft.members import Members
-from velocity.py.cluster.state.replica import Failure, Replica
+from velocity.py.cluster.state.replica import Failure
 from velocity.py.schema.definition import Schema
 from velocity.py.values.clock import fixed_time
 from velocity.py.wire.values import encoded
 
-SECOND = 10**9
-THEN = int(datetime(2001, 1, 1, tzinfo=timezone.utc).timestamp()) * SECOND
-MEMBERS = Members(("n1",))
 OLD = Schema().add_field("n", "int", indexed=True).add_field("m", "int", indexed=True)
 NEW = Schema().add_field("n", "int", unique=True).add_field("state", "string", default="new")
-
-
-def create(name, schema=None):
-    kwargs = {"consistency": "strong"}
-    return encoded({"method": "_create_collection", "args": [name, schema], "kwargs": kwargs})
-
-
-def call(method, *args, on=("jobs", 3), **kwargs):
-    named = {} if on is None else {"collection": list(on)}
-    return encoded(
-        {"method": method, **named, "args": list(args)} | ({"kwargs": kwargs} if kwargs else {})
-    )
 
 
 def jobs(prefix, count, first=0):
@@ -70,57 +54,12 @@ LOG = [
 ]  # fmt: skip
 
 
-class Follower:
-    """A replica that applies a list of entries."""
-
-    def __init__(self, path, **settings):
-        self.path, self.replies = path, []
-        # A drop starts a compaction, so history is pinned for as long as the replica is open.
-        # The first pin has no effect on a new replica, whose directory does not exist yet.
-        with closing(engine.HistoryPin(str(path))):
-            self.replica = Replica(
-                str(path), settings, MEMBERS, 1, lambda _, replies: self.replies.extend(replies)
-            )
-            self.pin = engine.HistoryPin(str(path))
-
-    def close(self):
-        self.replica.close()
-        self.pin.close()
-
-    def apply(self, log, version=1):
-        """Apply the entries that are missing, and return the checksum after each."""
-        checksums = {}
-        for index, (seconds, calls) in enumerate(log, 2):
-            if index > self.replica.applied[0]:
-                batch = CallBatch(1, index, index, THEN + seconds * SECOND, calls, version)
-                self.replica.apply(index, 1, batch, MEMBERS)
-                checksums[index] = self.replica.checksum()
-        return checksums
-
-    def watch(self, since=None, filter=None):
-        return self.replica.db["jobs"].watch(filter, since)
-
-    def events(self, since=0, filter=None):
-        with self.watch(since, filter) as watch:
-            return list(iter(lambda: watch.next(0), None))
-
-    def install_from(self, other):
-        backup = other.path.with_suffix(".backup")
-        other.replica.db.backup(backup)
-        self.replica.install(str(backup))
-        self.pin = engine.HistoryPin(str(self.path))
-
-
 @pytest.fixture
 def follower(tmp_path):
     with ExitStack() as stack:
         yield lambda name, **settings: stack.enter_context(
             closing(Follower(tmp_path / name, **settings))
         )
-
-
-def described(events):
-    return [(e.kind, e.id, e.version, e.sequence, e.position) for e in events]
 
 
 def test_checksums_and_events_agree_in_every_mode_and_across_restarts(follower):

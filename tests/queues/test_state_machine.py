@@ -49,6 +49,7 @@ def history(db, seed):
             else:
                 event, job = rng.randint(0, events.REVIVE), [*rng.choice(claims[-3:]), None]
                 duration = {events.RETRY: UNSET, events.DONE: 0}.get(event, 4 * SECOND)
+                job[2] = duration if event == events.RENEW else None
                 results.append(store.apply(event, [job], duration, 0))
         return results, {job.id: job.to_dict() for job in queue.jobs.scan()}
     finally:

@@ -29,6 +29,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 CLAIM_GROWTH = 256  # bytes that a claim adds to a job and its indexes, at most
+CLAIMS_WHEN_FULL = 64  # a claim of this many jobs needs no free memory
 
 
 class LegacyJobStore(JobStore):
@@ -116,7 +117,7 @@ class ReplicatedJobStore(RuledJobStore):
         if not self._has_due_index:
             self._require_index(DUE_INDEX)
             self._has_due_index = True
-        while count > 1 and not self._fits(count * CLAIM_GROWTH):
+        while count > CLAIMS_WHEN_FULL and not self._fits(count * CLAIM_GROWTH):
             count //= 2
         terms = lease, max_attempts, token, False, worker, checks_schedules
         result: Taken | None = self._propose(self._message("take", list(topics), count, *terms))

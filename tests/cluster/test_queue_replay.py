@@ -1,0 +1,129 @@
+"""A queue's calls have the same effects on every replica, wherever one is interrupted."""
+
+from __future__ import annotations
+
+import random
+from contextlib import closing
+
+import pytest
+
+from support.cluster.followers import SECOND, THEN, Follower, call, create, described
+from support.crash.files import cut, image, segments, used_size
+from velocity.py.api.queue import events
+from velocity.py.api.queue.documents import BLOCKED, DUE_INDEX, INDEXES, KEY_INDEX, SETTINGS
+from velocity.py.cluster.raft.members import APPLIED, REPLICA_META
+from velocity.py.cluster.state.replica import Failure
+
+JOBS = "jobs", 2
+ENTRIES = 60
+
+
+def queue_call(method, *args, **kwargs):
+    return call(method, *args, on=JOBS, **kwargs)
+
+
+def first_entry(has_due_index):
+    indexes = [{"fields": it[0], "where": it[1], "name": name} for name, it in INDEXES.items()]
+    indexes += [KEY_INDEX, DUE_INDEX][: 1 + has_due_index]
+    return 0, [create("jobs"), *(queue_call("create_index", **each) for each in indexes)]
+
+
+def draw_put(draw, seconds, ids):
+    def fields():
+        key = {"key": draw.choice("abcde")} if draw.random() < 0.5 else {}
+        body = {"padding": "x" * draw.choice([1] * 15 + [16_300, 20_000])}
+        return {"topic": draw.choice("tu"), "priority": 0, "attempts": 0, "body": body, **key}
+
+    at = draw.choice([0, 0, THEN + (seconds + 2) * SECOND])
+    times = 0, at, draw.choice([0, 0, 0, 5, 2 * SECOND])
+    if draw.random() < 0.3:
+        return queue_call("_queue_put", [[draw.choice(ids), fields()]], *times, True)
+    jobs = [[f"{draw.getrandbits(32):x}", fields()] for _ in range(draw.choice([1, 4, 20]))]
+    return queue_call("_queue_put", jobs, *times)
+
+
+def draw_event(draw, held):
+    event = draw.choice([events.DONE] * 6 + list(range(events.REVIVE + 1)))
+    count = 1 if event >= events.CANCEL else draw.randint(1, len(held))
+    last = draw.choice([2, 4000]) * SECOND if event == events.RENEW else None
+    targets = [[job.id, job["token"], last] for job in draw.sample(held, count)]
+    return queue_call("_queue_apply", event, targets, draw.choice([0, SECOND]), 0)
+
+
+def draw_call(draw, seconds, documents):
+    ids = [each.id for each in documents if "topic" in each] or ["none"]
+    held = [each for each in documents if each["state"] in ("held", "dead")]
+    kind = draw.choice(["put"] * 3 + ["take"] * 4 + ["event"] * 4 * bool(held) + ["plain"] * 2)
+    if kind == "put":
+        return draw_put(draw, seconds, ids)
+    if kind == "event":
+        return draw_event(draw, held)
+    if kind == "take":
+        terms = draw.choice([0, 1, 1, 30]), 3 * SECOND, 2, draw.getrandbits(60), False, "w", True
+        return queue_call("_queue_take", draw.choice([[], ["t"], ["u", "t"]]), *terms)
+    tied = {"state": "ready", "topic": "t", "priority": 0, "attempts": 0, "due": 1, "sequence": 1}
+    return draw.choice([
+        queue_call("delete_many", draw.choices(ids, k=4)),
+        queue_call("update", draw.choice(ids), {"state": "delayed", "due": BLOCKED}),
+        queue_call("put", SETTINGS, {"state": "settings", "key_limit": draw.randint(1, 3)}),
+        queue_call("put_many", [(f"tied{n}", {**tied, "key": "ab"[n % 2]}) for n in range(6)]),
+    ])  # fmt: skip
+
+
+def record(reference, draw, has_due_index):
+    """Return a log, and the checksum after each entry."""
+    log = [first_entry(has_due_index)]
+    checksums = reference.apply(log, 3)
+    for _ in range(ENTRIES):
+        seconds = log[-1][0] + draw.choice([0, 0, 1])
+        documents = list(reference.replica.db["jobs"].scan())
+        calls = [draw_call(draw, seconds, documents) for _ in range(draw.randint(1, 4))]
+        log.append((seconds, calls))
+        checksums |= reference.apply(log, 3)
+    return log, checksums
+
+
+def crashed(follower, log, draw, path):
+    """Apply the last entry, and return a replica that has only a random part of it."""
+    before = used_size(segment := segments(follower.path)[-1])
+    follower.apply(log, 3)
+    if segments(follower.path)[-1] != segment:
+        return follower
+    cut(segments(image(follower.path, path))[-1], draw.randint(before, used_size(segment)))
+    follower.close()
+    return Follower(path, flush_interval=600)
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_replicas_with_other_caches_and_names_agree(tmp_path, seed):
+    cold = {"storage_mode": "persistent", "cache_size": "1MB"}
+    with closing(Follower(tmp_path / "a")) as one, closing(Follower(tmp_path / "b", **cold)) as two:
+        log, checksums = record(one, random.Random(seed), seed % 2)
+        two.apply(log[:1], 3)
+        jobs = two.replica.db["jobs"]
+        jobs._backend.validate(("put", jobs, "a", {f"n{n}": 0 for n in range(300)}, None, None))
+        assert two.apply(log, 3).items() <= checksums.items()
+        assert repr(two.replies) == repr(one.replies)
+        assert sum(type(each) is Failure for each in one.replies) < 10
+        assert described(two.events()) == described(one.events())
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(4))
+def test_a_call_resumes_after_a_crash_or_from_a_snapshot(tmp_path, seed):
+    draw, resumed = random.Random(seed), 0
+    with closing(Follower(tmp_path / "a")) as one, closing(Follower(tmp_path / "b")) as copy:
+        log, checksums = record(one, draw, seed % 2)
+        crashing = Follower(tmp_path / "crashing", flush_interval=600)
+        crashing.apply(log[:1], 3)
+        for end in range(2, len(log) + 1):
+            crashing = crashed(crashing, log[:end], draw, tmp_path / f"crash{end}")
+            resumed += "progress" in crashing.replica.db[REPLICA_META][APPLIED]
+            if end % 5 == 0:
+                copy.install_from(crashing)
+            for each in (crashing, copy):
+                each.apply(log[:end], 3)
+                assert each.replica.checksum() == checksums[end + 1], (each.path, end)
+        with closing(crashing):
+            assert described(crashing.events()) == described(one.events())
+    assert resumed > ENTRIES // 4
