@@ -27,7 +27,7 @@ def test_a_client_has_the_capabilities_of_its_server(tmp_path):
     with Cluster(tmp_path, 1, default_consistency="strong") as nodes:
         with velocity.connect(nodes.addresses["n1"]) as client:
             assert client.capabilities == nodes.nodes["n1"].capabilities
-            assert client.capabilities.atomic and not client.capabilities.queries_in_transactions
+            assert client.capabilities.atomic and client.capabilities.queries_in_transactions
     with velocity.open() as db, velocity.serve(db, f"unix:{tmp_path}/socket") as server:
         with velocity.connect(*server.addresses) as client:
             assert client.capabilities.reads_may_wait and not db.capabilities.reads_may_wait

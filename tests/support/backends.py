@@ -73,6 +73,7 @@ USUAL = {
     "all_permissions": "a client that may use any collection and administer the database",
     "cached_plans": "cached query plans that apply from one call to the next",
     "history": "a log that is not compacted between calls",
+    "pipeline_outputs": "$out and $merge to any collection",
     "stats": "statistics that count only the test's collections and documents",
     "sole_writer": "a database in which only the test writes",
     "space": "memory and disk space for large calls, and for indirect writes",
@@ -108,7 +109,7 @@ NODE_LACKS = MISSING | {
     "directory",
     "internals",
     "live_scans",
-    "queries_in_transactions",
+    "pipeline_outputs",
     "sequence_numbers",
     "single_node",
 }
@@ -116,7 +117,8 @@ LEVEL_LACKS = {
     "local": MISSING | {"directory", "internals", "single_node"},
     "strong": NODE_LACKS | {"direct_writes", "large_writes"},
     "quorum": NODE_LACKS | {"direct_writes", "large_writes"},
-    "eventual": NODE_LACKS | {"atomic", "no_outbox", "queue_rules", "unique_indexes"},
+    "eventual": NODE_LACKS
+    | {"atomic", "no_outbox", "queries_in_transactions", "queue_rules", "unique_indexes"},
 }
 BACKENDS = {
     backend.name: replace(backend, lacks=backend.lacks | {"storage_primitives"})

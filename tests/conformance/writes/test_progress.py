@@ -10,7 +10,7 @@ from velocity.py.api import attempts, batch
 
 FAILED = {"state": "failed"}
 in_this_process = pytest.mark.needs("internals")
-outputs = pytest.mark.needs("queries_in_transactions")  # not on replicated collections
+outputs = pytest.mark.needs("queries_in_transactions", "pipeline_outputs")
 
 
 @pytest.fixture

@@ -189,6 +189,8 @@ class Transaction:
             except ConflictError:
                 if handle._validates_searches:
                     raise
+            except ConsistencyError:
+                pass  # replicated collections have no common change count
         conditions = [
             each.described(kind, self._written.get(name, ())) for name, each in searched.items()
         ]

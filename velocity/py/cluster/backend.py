@@ -111,7 +111,7 @@ class NodeBackend(EmbeddedBackend):
         self.capabilities = Capabilities(
             atomic=level is not Consistency.EVENTUAL,
             unique_indexes=level is not Consistency.EVENTUAL,
-            queries_in_transactions=level is Consistency.LOCAL,
+            queries_in_transactions=level is not Consistency.EVENTUAL,
         )
         self._replicated = VelocityDB(backend=(replicated := ReplicatedBackend(self.node, config)))
         self.replicated, self.eventual = replicated, self.node.state.eventual
@@ -194,7 +194,7 @@ class NodeBackend(EmbeddedBackend):
     def _serve_call(self, db: VelocityDB, call: WireCall, session: Session) -> Any:
         if call.collection is not None:
             part = self._current_part_of(call.collection[0])
-        elif call.method.name == "commit":
+        elif call.method.name in ("commit", "revalidate"):
             part = self._common_part(op[1][0] for op in call.args[0])
         else:
             part = None

@@ -15,7 +15,7 @@ from velocity._core.errors import (
 from velocity._core.limits import remaining
 from velocity._core.usage import forwarder
 from velocity._core.waiting import PendingRequest, TaskWait, steady_clock
-from velocity.py.api.backend import Admin, Capabilities
+from velocity.py.api.backend import Admin, Capabilities, Op
 from velocity.py.api.collection import Collection, Level
 from velocity.py.api.methods import METHODS, WIRE_METHODS, Access, Method
 from velocity.py.api.watch import Watch
@@ -29,7 +29,7 @@ from velocity.py.config.settings import Config
 from velocity.py.embedded.collection import EmbeddedCollection, direct
 from velocity.py.records.change_event import ChangeEvent
 from velocity.py.records.staleness import Stale, stale
-from velocity.py.rpc.backend import RpcBackend, RpcCollection
+from velocity.py.rpc.backend import RpcBackend, RpcCollection, named_ops
 from velocity.py.rpc.dispatch import WireCall, execute
 from velocity.py.rpc.requests import WRITES, method_arguments, with_lists
 from velocity.py.rpc.session import Session, handle_of
@@ -141,6 +141,10 @@ class ReplicatedCollection(RpcCollection):
     def _transaction_scope(self) -> str:
         return "replicated"
 
+    def _revalidate(self, ops: Sequence[Op]) -> list[int]:
+        results: list[int] = self._backend.call("revalidate", None, named_ops(ops))
+        return results
+
     def _job_store(self) -> ReplicatedJobStore:
         if self._store is None:
             self._store = ReplicatedJobStore(self)
@@ -178,7 +182,7 @@ class NodeConversation:
 class ReplicatedBackend(RpcBackend):
     """The part of NodeBackend for quorum and strong collections."""
 
-    capabilities = Capabilities(queries_in_transactions=False)
+    capabilities = Capabilities()
     admin = Admin()  # NodeBackend has the one for all parts
 
     def __init__(self, node: Node, config: Config) -> None:

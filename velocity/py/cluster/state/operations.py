@@ -48,6 +48,8 @@ Named = list[Any]  # the name and the number of a collection
 # A collection, a deterministic filter, a sort, and a key. With a sort, only matches before
 # that key count.
 Search = tuple[Named, Mapping[str, Any], Sort, bytes]
+# A collection, a deterministic filter or the two bounds of a scan, and a number of documents.
+Count = tuple[Named, Mapping[str, Any] | list[Any], int]
 RECURSION_LIMIT = 1000  # Python's default, which suffices for any value that can be stored
 
 # These depend on the disk, the memory, the threads, the installation or the warning filters.
@@ -145,16 +147,18 @@ class Operations:
         self._meta.put(id, {"bytes": data}, ttl=PART_TTL)
 
     def _effects(
-        self, since: int, searches: list[Search], parts: list[str], rest: bytes
+        self, since: int, searches: list[Search], parts: list[str], rest: bytes, *counts: Count
     ) -> Effects:
         """Apply the conditions and writes of an evaluated call as one batch.
 
         They are encoded in the stored `parts`, followed by `rest`. No document that one of
-        `searches` matches may have been written after `since`.
+        `searches` matches may have been written after `since`, and all `counts` must hold.
         """
         with self._assembled(parts, rest) as (data, cleanup):
             for search in searches:
                 self._check_search(search, since)
+            for count in counts:
+                self._check_count(count)
             ops = self._decoded(data)
             first = list(islice(ops, 1))
             reply = Effects(self._db._backend.apply(chain(cleanup, first, ops))[len(cleanup) :])
@@ -196,6 +200,16 @@ class Operations:
             found = [*found, loaded]
         now = applied_time()  # before `since` if the cluster's clock has stepped back
         if now < since or any(since < each <= now for each in map(attrgetter("_stamp"), found)):
+            raise ConflictError(f"collection {collection.name!r} was modified concurrently")
+
+    def _check_count(self, count: Count) -> None:
+        named, what, expected = count
+        collection = self._collection(named)
+        if isinstance(what, list):
+            found = sum(1 for _ in self._db._backend.scan(collection, what[0], what[1], ids=True))
+        else:
+            found = collection.count(what)
+        if found != expected:
             raise ConflictError(f"collection {collection.name!r} was modified concurrently")
 
     def _decoded(self, data: bytes) -> Iterator[Op]:

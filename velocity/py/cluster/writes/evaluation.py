@@ -25,7 +25,7 @@ from velocity.py.cluster.node.node import CALL_MAX
 from velocity.py.cluster.raft.members import APPLIED, REPLICA_META
 from velocity.py.cluster.state.claims import key_of
 from velocity.py.cluster.state.closed import deterministic_part
-from velocity.py.cluster.state.operations import WRITE_MATCHES, Effects, Search
+from velocity.py.cluster.state.operations import WRITE_MATCHES, Count, Effects, Search
 from velocity.py.cluster.writes.claims import Claims
 from velocity.py.cluster.writes.contention import Attempts
 from velocity.py.cluster.writes.proposer import Proposer, named
@@ -51,19 +51,22 @@ class EffectsBackend(RpcBackend):
 
     Attributes:
         guards_searches: Whether a batch requires that the searches before it have no new matches.
+        validates_reads: Whether a batch without operations is proposed too.
         written: The document that the last batch has stored, if that had one operation.
     """
 
     capabilities = Capabilities()
     admin = Admin()
+    validates_reads = False
 
     def __init__(self, proposer: Proposer, claims: Claims, attempts: Attempts) -> None:
+        super().__init__()
         self.proposer, self.claims, self._attempts = proposer, claims, attempts
         self.default = proposer.config.default
         self.guards_searches = False
         self.written: Document | None = None
         self._since: int | None = None  # the replica's time when the current attempt began
-        self._searches: list[Search] = []
+        self._forget_searches()
         self._applied = False
 
     @property
@@ -100,7 +103,11 @@ class EffectsBackend(RpcBackend):
             self.proposer.node.before_read(self.proposer.timeout)
             replica = self.proposer.node.replica
             self._since = replica.reading(lambda db: db[REPLICA_META][APPLIED]["clock"])
-            self._searches = []
+            self._forget_searches()
+
+    def _forget_searches(self) -> None:
+        self._searches: list[Search] = []
+        self._counts: list[Count] = []
 
     def send(
         self,
@@ -153,7 +160,7 @@ class EffectsBackend(RpcBackend):
         given = [self._storable(op) for op in ops]
         kept = [op for op in given if op[0] not in SEARCH_CONDITIONS]
         try:
-            reply = self._propose(kept) if kept else []
+            reply = self._propose(kept) if kept or self.validates_reads else []
         except ConflictError:
             self._since = None
             raise
@@ -167,7 +174,7 @@ class EffectsBackend(RpcBackend):
     ) -> int | None:
         """Have every node write the matches, so that nothing can conflict. Requires: the arguments
         are deterministic. Returns None if the call must be evaluated here after all."""
-        count = self.call("count", collection, filter)
+        count = self.count(collection, filter)
         hold(count * MATCH_BYTES)
         head = {"method": WRITE_MATCHES, "collections": [collection.name]}
         try:
@@ -202,7 +209,9 @@ class EffectsBackend(RpcBackend):
             admit(proposer.node, len(data))
         if proposer.supports(2):
             since, holder = self._since or 0, self._attempts.holder
-            return proposer.propose_effects(data, since, self._searches, written, holder)
+            return proposer.propose_effects(
+                data, since, self._searches, self._counts, written, holder
+            )
         if self._searches and any(op[0] == "insert" for op in ops):  # an upsert must be guarded
             raise NeedsUpgradeError
         # Release 0.1.0 lacks these kinds. With the plain ones, a removed document is a conflict.
@@ -217,6 +226,11 @@ class EffectsBackend(RpcBackend):
         versions: list[int] = proposer.propose(message, written)
         return versions
 
+    def count(self, collection: Collection, filter: Mapping[str, Any]) -> int:
+        """Return the number of matches."""
+        count: int = self.call("count", collection, filter)
+        return count
+
 
 class EffectsCollection(CollectionHandle):
     """A collection of an EffectsBackend. Claims that every node can evaluate never conflict."""
@@ -226,6 +240,9 @@ class EffectsCollection(CollectionHandle):
     _stale = False
     _validates_searches = True
     _first_match = first_match
+
+    def _count(self, filter: Mapping[str, Any]) -> int:
+        return self._backend.count(self, filter)
 
     def _as_written(self, op: Op, version: int) -> Document:
         written = self._backend.written

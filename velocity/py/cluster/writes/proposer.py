@@ -18,7 +18,7 @@ from velocity.py.cluster.node.admission import admit
 from velocity.py.cluster.node.node import CALL_MAX, Node
 from velocity.py.cluster.raft.settings import in_effect
 from velocity.py.cluster.state.effects import encode_ops
-from velocity.py.cluster.state.operations import EFFECTS, PART, PAUSE, RECORDS, Named, Search
+from velocity.py.cluster.state.operations import EFFECTS, PART, PAUSE, RECORDS, Count, Named, Search
 from velocity.py.cluster.writes.validation import Validator
 from velocity.py.config.settings import Config
 from velocity.py.records.enums import Consistency
@@ -105,12 +105,13 @@ class Proposer:
         ops: bytes,
         since: int,
         searches: list[Search],
+        counts: list[Count],
         written: Iterable[str],
         holder: str | None,
     ) -> list[int]:
         """Apply encoded operations atomically, in as many entries as their size requires."""
         parts = self._propose_parts(ops, holder)
-        message = _call(EFFECTS, since, searches, *parts, collections=sorted(written))
+        message = _call(EFFECTS, since, searches, *parts, *counts, collections=sorted(written))
         versions: list[int] = self.propose(message, written, holder)
         return versions
 

@@ -22,6 +22,7 @@ from velocity.py.cluster.writes.evaluation import (
     NeedsUpgradeError,
 )
 from velocity.py.cluster.writes.proposer import Proposer
+from velocity.py.cluster.writes.transactions import CommitBackend
 from velocity.py.cluster.writes.validation import check_catalog_change
 from velocity.py.config.settings import Config
 from velocity.py.language.projections import returned_part
@@ -49,11 +50,16 @@ class Writer:
         kwargs: Mapping[str, Any],
     ) -> Any:
         """Return the result of a call. `collection` is None for a call of the database."""
-        if method.name == "commit" and any(op[0] in SEARCH_CONDITIONS for op in args[0]):
-            raise ConsistencyError(
-                "a transaction on replicated collections can read documents only by id. Use "
-                "scan, find and count outside the transaction, or on local collections"
-            )
+        if method.name in ("commit", "revalidate") and any(
+            op[0] in SEARCH_CONDITIONS for op in args[0]
+        ):
+            # The change counts of a commit differ between nodes. A newer client then revalidates.
+            if method.name == "commit" or not self.proposer.reaches(3):
+                raise ConsistencyError(
+                    "a transaction on replicated collections can read documents only by id, unless "
+                    "the client and all nodes run VelocityDB 0.3.0 or later. Upgrade them, or use "
+                    "scan, find and count outside the transaction"
+                )
         if method.name == "load" and collection is not None:
             return self.proposer.propose_records(collection, *args, **kwargs)
         if is_deterministic(method.name, args, kwargs):
@@ -130,7 +136,8 @@ class Writer:
     ) -> Any:
         names = _names_in(method, collection, args, kwargs)
         attempts = Attempts(self.proposer, method.name, names, self._turns)
-        with closing(EffectsBackend(self.proposer, self.claims, attempts)) as backend:
+        backend_type = CommitBackend if method.name == "revalidate" else EffectsBackend
+        with closing(backend_type(self.proposer, self.claims, attempts)) as backend:
             if collection is None:
                 call = WireCall(method, None, [*args], {**kwargs})
                 return execute(VelocityDB(backend=backend), call, Session())
