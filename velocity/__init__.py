@@ -127,6 +127,7 @@ if TYPE_CHECKING:
     from velocity.py.records.search_hit import SearchHit
     from velocity.py.schema.definition import Field, Schema
     from velocity.py.schema.field_type import FieldType
+    from velocity.py.server.access import set_access
     from velocity.py.server.serve import serve
     from velocity.py.shared.ownership import delegate_ownership
 
@@ -210,6 +211,7 @@ __all__ = [
     "repair",
     "restore",
     "serve",
+    "set_access",
     "verify",
 ]
 
@@ -263,6 +265,7 @@ _MODULE_OF = {
     "repair": "backup.repair",
     "restore": "backup.restore",
     "serve": "server.serve",
+    "set_access": "server.access",
     "verify": "backup.verify",
 }
 

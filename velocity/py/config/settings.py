@@ -156,8 +156,9 @@ def read_settings(path: str) -> dict[str, Any]:
     else:
         import tomli as tomllib
 
+    checked = path_setting("path", path)
     try:
-        with open(path_setting("path", path), "rb") as file:
+        with open(checked, "rb") as file:
             data = file.read()
         is_utf16 = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
         return dict(tomllib.loads(data.decode("utf-16" if is_utf16 else "utf-8-sig")))
@@ -165,7 +166,7 @@ def read_settings(path: str) -> dict[str, Any]:
         raise ConfigError(
             f"{path}: cannot read the configuration file: {error.strerror}"
         ) from error
-    except (tomllib.TOMLDecodeError, UnicodeDecodeError) as error:
+    except (ValueError, RecursionError) as error:
         raise ConfigError(f"{path}: invalid TOML: {error}") from error
 
 

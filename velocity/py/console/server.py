@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import hmac
 import ipaddress
+import json
 import logging
 import re
 import socket
@@ -19,7 +20,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 from urllib.parse import parse_qsl, urlsplit
 
-from velocity._core.errors import ConfigError, PermissionDeniedError, StorageError
+from velocity._core.errors import ConfigError, StorageError
 from velocity._core.suggestions import did_you_mean
 from velocity.py.api.database import VelocityDB
 from velocity.py.config.access import Role
@@ -30,9 +31,10 @@ from velocity.py.console.routes import ACTIONS, QUERIES, ROUTES, exposition, res
 from velocity.py.console.sampler import Sampler
 from velocity.py.console.sources import Source
 from velocity.py.console.subject import Access
-from velocity.py.server.permissions import UNRESTRICTED, Permissions, authenticate
+from velocity.py.server.permissions import UNRESTRICTED, Credentials, Permissions, permissions_of
+from velocity.py.server.rejections import RejectionLog
 from velocity.py.tls.certificates import HTTPSCertificate
-from velocity.py.wire.addresses import Address
+from velocity.py.wire.addresses import Address, host_and_port
 
 logger = logging.getLogger("velocity")
 
@@ -50,7 +52,7 @@ HEADERS = {
 
 
 class PageServer:
-    """Serves the web UI and its endpoints until it is closed."""
+    """Serves the web UI and its endpoints until it is closed. `token` and `grants` may change."""
 
     def __init__(
         self,
@@ -79,9 +81,10 @@ class PageServer:
                 "certificate, its key and a token"
             )
         self.certificate = None if certificate is None else HTTPSCertificate(*certificate, "web UI")
+        self.token, self.grants = token, config.access
         self._certificate_path = certificate and certificate[0]
         try:
-            self._server = _Server(config, address, token, self.certificate, may_write)
+            self._server = _Server(self, config, address, may_write)
         except OSError as error:
             raise StorageError(error.errno, f"{address.text}: {error.strerror}") from None
         if not isinstance(db, Config):
@@ -131,23 +134,23 @@ class _Server(ThreadingHTTPServer):
     block_on_close = False  # browsers keep idle connections open
     request_queue_size = socket.SOMAXCONN  # a burst of connections must not displace a probe
 
-    def __init__(
-        self,
-        config: Config,
-        address: Address,
-        token: str | None,
-        certificate: HTTPSCertificate | None,
-        may_write: bool,
-    ) -> None:
-        self.config, self.token, self.certificate = config, token, certificate
+    def __init__(self, page: PageServer, config: Config, address: Address, may_write: bool) -> None:
+        self.page, self.config, self.certificate = page, config, page.certificate
         self.sampler: Sampler | None = None
         self.stopping, self.may_write = False, may_write
         self.collectors: list[Any] = []
-        self.requires_token = token is not None or config.access is not None
+        self.denials = RejectionLog("requests to the web UI were denied")
         self.host = address.host
         self.address_family = address.family
         self.connections, self.queries = Connections(), QuerySlots()
         super().__init__((address.host, address.port), _Handler)
+
+    @property
+    def requires_token(self) -> bool:
+        return self.page.token is not None or self.page.grants is not None
+
+    def service_actions(self) -> None:
+        self.denials.end_period_if_due()
 
     def server_bind(self) -> None:
         """Bind like HTTPServer, but without its DNS lookup of the host name."""
@@ -214,6 +217,11 @@ class _Handler(BaseHTTPRequestHandler):
         connections = self.server.connections
         with connections.busy(self.connection):
             response = self._response(body)
+        if response.status in (401, 403):  # the URL and the headers may have secrets
+            origin = host_and_port(self.client_address)
+            self.server.denials.warn(
+                f"web UI: client {origin}: request denied", json.loads(response.body)["error"]
+            )
         connections.sending(self.connection, len(response.body))
         self._send(response, body=self.command != "HEAD")
         connections.sending(self.connection, 0)
@@ -300,17 +308,18 @@ class _Handler(BaseHTTPRequestHandler):
             return UNRESTRICTED
         header = self.headers.get("Authorization", "")
         presented = header.removeprefix("Bearer ").encode("latin-1")
-        if server.token is not None and hmac.compare_digest(presented, server.token.encode()):
-            if server.config.access is None:
+        token, grants = server.page.token, server.page.grants
+        on_node = server.config.cluster is not None
+        if token is not None and hmac.compare_digest(presented, token.encode()):
+            if grants is None:
                 return UNRESTRICTED
-            on_node = server.config.cluster is not None
             return Permissions("the web UI's token", [(Role.READ_ONLY, None)], on_node)
-        if server.config.access is None or not presented:
+        if grants is None or not presented:
             return None
-        try:
-            return authenticate(server.config, presented.decode("utf-8", "replace"))
-        except PermissionDeniedError:
-            return None
+        found = permissions_of(
+            Credentials.of(presented.decode("utf-8", "replace")), grants, on_node
+        )
+        return found if found.roles else None
 
     def _send(self, response: Response, body: bool) -> None:
         self.send_response(response.status)

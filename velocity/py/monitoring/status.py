@@ -34,6 +34,8 @@ class Monitoring:
         self._engine, self._config = engine, config
         self._opened = time.monotonic()
         self.servers: list[Any] = []  # the servers of this database
+        self.access = config.access  # the grants that they currently apply
+        self.alerts: dict[str, str | None] = {}  # further ones of the process, by health check
         self._certificates: set[str] = set()  # the paths of their certificates
         self._logged: dict[str, Level] = {}  # the state of each alert in the log output
         self._clock = ClockWatch()
@@ -100,7 +102,7 @@ class Monitoring:
             alerts["replica_lag"] = lag_alert(self.stats().lag)
         if self._certificates:
             alerts["certificate"] = certificate_alert(self._certificates, now)
-        return alerts
+        return alerts | self.alerts
 
     def calls(self) -> dict[str, dict[str, Any]]:
         return calls_of(self.engines())

@@ -88,9 +88,11 @@ def _config(db: VelocityDB, session: Session, with_limits: bool = False) -> dict
     if not with_limits:  # the client's release lacks these settings
         del settings["query_timeout"], settings["query_memory"]
     if isinstance(cluster := settings["cluster"], ClusterConfig):
-        # Clients of 0.1.0 reject any other field, and more than one join address.
-        released = {name: getattr(cluster, name) for name in RELEASED_CLUSTER_SETTINGS}
-        settings["cluster"] = {**released, "join": next(iter(cluster.seeds), None)}
+        sent = {each.name: getattr(cluster, each.name) for each in fields(cluster)}
+        if not with_limits:  # 0.1.0 rejects any other field, and more than one join address
+            sent = {name: sent[name] for name in RELEASED_CLUSTER_SETTINGS}
+            sent["join"] = next(iter(cluster.seeds), None)
+        settings["cluster"] = sent
     return {
         name: value for name, value in settings.items() if value is not None and not callable(value)
     }
@@ -208,7 +210,12 @@ def _watch(
     collection: Collection, session: Session, filter: Any, since: Any, seconds: float
 ) -> Changes:
     """Wait for the changes after `since`."""
-    if session.watch is None or since != session.watch.position:
+    if (
+        session.watch is None
+        or since != session.watch.position
+        or session.watch.collection.name != collection.name
+        or (session.watch.closed and not session.closed)
+    ):
         if session.watch is not None:
             session.watch.close()
         session.watch = ServedWatch(direct(collection), filter, since)

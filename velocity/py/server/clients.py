@@ -10,16 +10,18 @@ from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
-from velocity._core.engine import Engine, Request, Roles, TLSContext
+from velocity._core.engine import Engine, Request, TLSContext
 from velocity._core.errors import PermissionDeniedError, VelocityError
 from velocity.py.api.database import VelocityDB
+from velocity.py.config.access import Role
 from velocity.py.config.tls import TLSConfig, endpoint_of
 from velocity.py.rpc.deadline import Caller, caller_of
 from velocity.py.rpc.dispatch import Execute, execute, reply_of
 from velocity.py.rpc.session import Session
 from velocity.py.runtime.threads import BackgroundThread
 from velocity.py.server.guard import Guard
-from velocity.py.server.permissions import UNRESTRICTED, authenticate
+from velocity.py.server.identities import Identities, Identity
+from velocity.py.server.permissions import UNRESTRICTED
 from velocity.py.server.rejections import RejectionLog
 from velocity.py.server.welcome import core_welcome, welcome
 from velocity.py.wire.frames import WELCOME, FramedSocket
@@ -72,7 +74,7 @@ def connection_limits(relayed: bool) -> tuple[int, int]:
 
 
 class Clients:
-    """One thread passes it the events of the `control` queue. Any may call `of` and `all`.
+    """One thread passes it the events of the `control` queue. Any may call the other methods.
 
     `engine` is the one on which the core executes requests, or None if it forwards them.
     """
@@ -88,12 +90,22 @@ class Clients:
         self._db, self._engine, self._node, self._shared = db, engine, node, shared
         self._tls = None if tls is None else endpoint_of(tls, server=True)
         self.relayed = self._tls is not None and not self._tls.in_core
-        self.rejections = RejectionLog()
+        self.rejections = RejectionLog("connections failed or were rejected")
+        self.denials = RejectionLog("calls were denied")
+        self._identities = Identities(db)
         self._admitted: dict[int, Client] = {}  # by connection
         self._relays: weakref.WeakValueDictionary[int, Relay] = weakref.WeakValueDictionary()
 
     def all(self) -> list[Client]:
         return list(self._admitted.values())
+
+    def apply_access(self) -> None:
+        """Apply changed grants, and end the waits for changes that they no longer allow."""
+        self._identities.refresh()
+        for client in self.all():
+            watch, allows = client.session.watch, client.guard.permissions.allows
+            if watch is not None and not allows(Role.READ_ONLY, watch.collection.name):
+                watch.close()
 
     def relay_threads(self) -> list[BackgroundThread]:
         return [relay.thread for each in self._relays.valuerefs() if (relay := each())]
@@ -102,7 +114,8 @@ class Clients:
         """Return None if the client has disconnected, and so has reported the request as failed."""
         client = self._admitted.get(request.connection)
         if client is None and self._shared:  # the core has admitted it
-            created = Client(Session(self._engine), Guard(self._db, UNRESTRICTED))
+            guard = self._guard(Identity(UNRESTRICTED), "a local process")
+            created = Client(Session(self._engine), guard)
             client = self._admitted.setdefault(request.connection, created)
             if not request.connected:  # `end` may have missed it
                 self.end(request)
@@ -135,16 +148,16 @@ class Clients:
         """Answer a HELLO."""
         try:
             options, names = check_hello(request.payload), self._names(request)
-            permissions = authenticate(self._db.config, options.get("token"), names or ())
+            identity = self._identities.authenticate(options.get("token"), names or ())
             self._check_capacity(names is not None)
-            guard = Guard(self._db, permissions, self._node.execute if self._node else execute)
+            guard = self._guard(identity, request.origin)
             caller = caller_of(options)
             description = self._welcome(caller)
         except (VelocityError, ConnectionError) as error:
             self._warning(request)(str(error))
             request.answer(*reply_of(error, failed=True))
             return
-        request.restrict(Roles(permissions.roles))
+        request.restrict(identity.roles)
         client = Client(Session(self._engine), guard, caller)
         self._admitted[request.connection] = client
         request.answer(WELCOME, description)
@@ -163,6 +176,10 @@ class Clients:
 
             connected = TLSSocket(connected, filter)
         self._node.link(FramedSocket(connected), request.payload, names, self._warning(request))
+
+    def _guard(self, identity: Identity, origin: str) -> Guard:
+        warn = partial(self.denials.warn, f"{origin}: call denied")
+        return Guard(self._db, identity, warn, self._node.execute if self._node else execute)
 
     def _names(self, request: Request) -> list[str] | None:
         relay = self._relays.get(request.connection)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from typing import Any
 
@@ -23,6 +23,7 @@ from velocity.py.rpc.dispatch import (
     reply_of,
 )
 from velocity.py.rpc.session import Session
+from velocity.py.server.identities import Identity
 from velocity.py.server.limits import RunningQueries
 from velocity.py.server.permissions import Permissions
 from velocity.py.server.requirements import requirements
@@ -31,20 +32,27 @@ from velocity.py.wire.values import decoded
 
 
 class Guard:
-    """Answers the requests of one connection. Thread-safe."""
+    """Answers the requests of one connection. `warn` logs why one was denied. Thread-safe."""
 
     def __init__(
-        self, db: VelocityDB, permissions: Permissions, execute: Execute = execute
+        self,
+        db: VelocityDB,
+        identity: Identity,
+        warn: Callable[[str], None],
+        execute: Execute = execute,
     ) -> None:
         self.queries = RunningQueries(db.config)
-        self._db, self._permissions, self._execute = db, permissions, execute
-        self._is_admin = permissions.allows(Role.ADMIN)
+        self._db, self._identity, self._warn, self._execute = db, identity, warn, execute
         self._default = db._backend.default
         self._handles: dict[int, Collection] = {}  # by their numbers, which are not reused
 
+    @property
+    def permissions(self) -> Permissions:
+        return self._identity.permissions
+
     def allows(self, payload: bytes) -> bool:
         """Return whether a CALL frame is allowed. If not, `handle_call` returns the reason."""
-        if self._is_admin:
+        if self._identity.permissions.is_admin:
             return True
         try:
             self._authorize(parse(decoded(payload)))
@@ -60,44 +68,58 @@ class Guard:
         self, handler: FastPathHandler, kind: int, payload: bytes
     ) -> tuple[int, bytes]:
         """Like `handle_call`, for a READ or an APPLY frame."""
-        if not self._permissions.allows(Role.READ_ONLY if kind == READ else Role.READ_WRITE):
+        if not self.permissions.allows(Role.READ_ONLY if kind == READ else Role.READ_WRITE):
             try:
-                self._authorize_documents(kind, int.from_bytes(payload[:4], "little"))
+                self._enforce(
+                    self._authorize_documents, kind, int.from_bytes(payload[:4], "little")
+                )
             except Exception as error:
                 return reply_of(error, failed=True)
         return handle_documents(handler, kind, payload)
 
+    def _enforce(self, authorize: Callable[..., None], *request: Any) -> None:
+        try:
+            authorize(*request)
+        except PermissionDeniedError as error:
+            self._warn(str(error))
+            raise
+
     def _authorize(self, call: WireCall) -> None:
+        self.permissions.require_any()
         if operation_of(call.method, call.args).name == "settle":
-            self._permissions.require_anywhere("settle", Role.READ_WRITE)
+            self.permissions.require_anywhere("settle", Role.READ_WRITE)
         for role, collection in requirements(call, self._default):
-            self._permissions.require(call.method.name, role, collection)
+            self.permissions.require(call.method.name, role, collection)
 
     def _execute_limited(self, db: VelocityDB, call: WireCall, session: Session) -> Any:
-        run = self._execute if self._is_admin else self._execute_restricted
+        run = self._execute if self._identity.permissions.is_admin else self._execute_restricted
         if call.method.bounded:
             return self.queries.run(call, run, db, call, session)
         return run(db, call, session)
 
     def _execute_restricted(self, db: VelocityDB, call: WireCall, session: Session) -> Any:
-        self._authorize(call)
-        with hiding_names(self._permissions):
+        self._enforce(self._authorize, call)
+        with hiding_names(self.permissions):
             result = self._execute(db, call, session)
         if call.method.name == "list_collections":
-            return visible_collections(self._permissions, result)
-        return visible_health(self._permissions, result) if call.method.name == "health" else result
+            return visible_collections(self.permissions, result)
+        return visible_health(self.permissions, result) if call.method.name == "health" else result
 
     def _authorize_documents(self, kind: int, number: int) -> None:
+        self.permissions.require_any()
         handle = self._handles.get(number)
         if handle is None or handle._stale:
             self._handles = handles = _handles_by_number(self._db)
             if (handle := handles.get(number)) is None:
                 raise NotFoundError("the collection was dropped", code="collection_dropped")
         name = handle.name
-        if not self._permissions.allows(Role.READ_ONLY, name):  # the error must not name it
-            raise PermissionDeniedError("permission denied: no role is granted on this collection")
+        if not self.permissions.allows(Role.READ_ONLY, name):  # the error must not name it
+            raise PermissionDeniedError(
+                "permission denied: no role is granted on this collection to "
+                f"{self.permissions.client}"
+            )
         if kind != READ:
-            self._permissions.require("a write", Role.READ_WRITE, name)
+            self.permissions.require("a write", Role.READ_WRITE, name)
 
 
 def _handles_by_number(db: VelocityDB) -> dict[int, Collection]:

@@ -5,12 +5,13 @@ from __future__ import annotations
 import hashlib
 import hmac
 from collections.abc import Iterable, Sequence
+from typing import NamedTuple
 
 from velocity._core.errors import PermissionDeniedError
 from velocity.py.config.access import ROLES, Grant, Role, grants_of_certificate
-from velocity.py.config.settings import Config
 
 INTERNAL_PREFIX = "."  # of the names of a cluster node's internal collections
+HASH_SHOWN = len("sha256:") + 8  # characters that identify a token's grant in messages
 
 
 class Permissions:
@@ -20,6 +21,7 @@ class Permissions:
         client: A description of the client, for error messages.
         roles: Each role, with the collections to which it is limited.
         on_node: Whether the database has internal collections, which require the admin role.
+        refusal: Why the client has no role, if it has none.
     """
 
     def __init__(
@@ -27,12 +29,19 @@ class Permissions:
         client: str,
         roles: Iterable[tuple[Role, Sequence[str] | None]],
         on_node: bool = False,
+        refusal: str = "",
     ) -> None:
-        self._client, self._on_node = client, on_node
+        self.client, self._on_node, self._refusal = client, on_node, refusal
         self.roles: dict[str | None, Role] = {}
         for role, collections in roles:
             for name in [None] if collections is None else collections:
                 self.roles[name] = max(role, self.roles.get(name, role))
+        self.is_admin = self.allows(Role.ADMIN)
+
+    def require_any(self) -> None:
+        """Raise PermissionDeniedError if the client has no role at all."""
+        if not self.roles:
+            raise PermissionDeniedError(f"permission denied: {self._refusal}")
 
     def allows(self, role: Role, collection: str | None = None) -> bool:
         """Return whether the client has at least this role."""
@@ -49,7 +58,7 @@ class Permissions:
             raise PermissionDeniedError(
                 f"permission denied: {action} requires the role "
                 f"{self._needed(role, collection).text!r} on {where}, which is not granted to "
-                f"{self._client}"
+                f"{self.client}"
             )
 
     def require_anywhere(self, action: str, role: Role) -> None:
@@ -70,34 +79,39 @@ def token_hash(token: str) -> str:
     return f"sha256:{hashlib.sha256(token.encode('utf-8', 'surrogatepass')).hexdigest()}"
 
 
-def authenticate(config: Config, token: str | None, names: Sequence[str] = ()) -> Permissions:
-    """Return the permissions of a client. Raises PermissionDeniedError if it has none.
+class Credentials(NamedTuple):
+    """The hash of a client's token or, if it presents none, the names of its certificate."""
 
-    `names` are those of its certificate. They count only if it presents no token.
-    """
-    if config.access is None:
+    token_hash: str | None
+    names: tuple[str, ...] = ()
+
+    @classmethod
+    def of(cls, token: str | None, names: Sequence[str] = ()) -> Credentials:
+        return cls(None, tuple(names)) if token is None else cls(token_hash(token))
+
+
+def permissions_of(
+    credentials: Credentials, access: Sequence[Grant] | None, on_node: bool
+) -> Permissions:
+    """Return the permissions that the grants give to a client, which may be none."""
+    if access is None:
         return UNRESTRICTED
-    if token is not None:
-        client, grants = "this token", _grants_of_token(config.access, token)
+    hashed, names = credentials
+    if hashed is not None:
+        client, grants = f"this token ({hashed[:HASH_SHOWN]})", _grants_of_token(access, hashed)
         refusal = "the server does not accept this token"
     elif names:
-        client, grants = (
-            f"certificate {names[0]!r:.80}",
-            grants_of_certificate(config.access, names),
-        )
+        client, grants = f"certificate {names[0]!r:.80}", grants_of_certificate(access, names)
         refusal = f"no role is granted to {client}. Use a token, or another certificate"
     else:
-        client, grants = "", []
+        client, grants = "the client", []
         refusal = "the server requires a token, or a client certificate that is granted a role"
-    if not grants:
-        raise PermissionDeniedError(f"permission denied: {refusal}")
     roles = [(ROLES[grant.role], grant.collections) for grant in grants]
-    return Permissions(client, roles, config.cluster is not None)
+    return Permissions(client, roles, on_node, refusal)
 
 
-def _grants_of_token(grants: Sequence[Grant], token: str) -> list[Grant]:
-    """Compares the token with every hash, in constant time."""
-    presented = token_hash(token)
+def _grants_of_token(grants: Sequence[Grant], presented: str) -> list[Grant]:
+    """Compares a token's hash with every granted one, in constant time."""
     return [
         grant
         for grant in grants

@@ -1,4 +1,4 @@
-"""Logs failed and rejected connections at a limited rate, so that they cannot flood the log."""
+"""Logs rejected connections and calls at a limited rate, so that they cannot flood the log."""
 
 from __future__ import annotations
 
@@ -16,9 +16,13 @@ MESSAGES_MAX = 100  # messages in a period
 
 
 class RejectionLog:
-    """Counts the messages that exceed the limits, and logs their number. Thread-safe."""
+    """Counts the messages that exceed the limits, and logs their number. Thread-safe.
 
-    def __init__(self) -> None:
+    `summary` is the text that follows this number.
+    """
+
+    def __init__(self, summary: str) -> None:
+        self._summary = summary
         self._lock = native_lock()
         self._logged: Counter[str] = Counter()  # by cause, in the current period
         self._suppressed = 0
@@ -46,4 +50,4 @@ class RejectionLog:
             suppressed, self._suppressed = self._suppressed, 0
             self._logged.clear()
         if suppressed:
-            logger.warning("%d more connections failed or were rejected", suppressed)
+            logger.warning("%d more %s", suppressed, self._summary)

@@ -43,16 +43,22 @@ def serve(
     """
     from velocity.py.server.serving import Server  # imported lazily, to speed up startup
 
-    if isinstance(db, VelocityDB) and (backend := db._backend.for_serving()) is not db._backend:
+    if (backend := owned_backend(db)) is not db._backend:
         db = VelocityDB(backend=backend)
-    if not isinstance(db, VelocityDB) or not isinstance(db._backend, EmbeddedBackend):
-        raise ConfigError(f"db must be an embedded database that this process owns, got {db!r:.80}")
     if db.config.cluster is not None:
         raise ConfigError(
             "cannot serve a cluster node on additional addresses. Connect to its listen address, "
             f"{db.config.cluster.listen}"
         )
     return Server(db, checked_addresses(addresses, tls, insecure), tls)
+
+
+def owned_backend(db: VelocityDB) -> EmbeddedBackend:
+    """Return the backend that the servers of a database use. Raises ConfigError for a client."""
+    backend = db._backend.for_serving() if isinstance(db, VelocityDB) else None
+    if not isinstance(backend, EmbeddedBackend):
+        raise ConfigError(f"db must be an embedded database that this process owns, got {db!r:.80}")
+    return backend
 
 
 def checked_addresses(

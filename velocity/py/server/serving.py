@@ -180,6 +180,9 @@ class Server:
         join_all(threads + self._idle_watches.close() + self._clients.relay_threads(), GRACE)
         self._queries.statements.clear()
 
+    def _apply_access(self) -> None:
+        self._clients.apply_access()
+
     def _start(self, work: Callable[[], None], limited: bool = False) -> None:
         registered = Wait()
 
@@ -200,10 +203,12 @@ class Server:
 
     def _handle_control(self) -> None:
         """Handle handshakes and disconnects, which must not queue behind calls."""
-        rejections = self._clients.rejections
+        rejections, denials = self._clients.rejections, self._clients.denials
         while True:
             stopped = self._core.stopped  # then all events are in the queue
-            request = self._core.take(control=True, timeout=rejections.next_summary())
+            timeout = min(rejections.next_summary(), denials.next_summary())
+            request = self._core.take(control=True, timeout=timeout)
+            denials.end_period_if_due()
             rejections.end_period_if_due()
             if request is not None:
                 try:

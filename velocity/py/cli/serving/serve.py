@@ -26,7 +26,7 @@ def add_commands(commands: Any) -> None:
             "serve -d n2 --node-id n2 --listen 127.0.0.1:7002 --join 127.0.0.1:7001",
         ],
         "Runs until it receives SIGINT or SIGTERM, or until its node fails or is removed from the "
-        "cluster. SIGHUP reloads the TLS certificates.",
+        "cluster. SIGHUP reloads the TLS certificates, the grants in --config, and --http-token.",
     )
     add_server_options(parser)
 

@@ -16,7 +16,6 @@ from contextlib import (
     suppress,
 )
 from dataclasses import dataclass
-from pathlib import Path
 from typing import Any
 
 from velocity._core.errors import ConfigError, StorageError
@@ -24,6 +23,7 @@ from velocity.py.api.database import VelocityDB
 from velocity.py.cli.common.console import print_notice
 from velocity.py.cli.common.settings import warn
 from velocity.py.cli.common.values import print_result
+from velocity.py.cli.serving.access import http_token, reload_access
 from velocity.py.cli.serving.options import server_tls
 from velocity.py.cli.serving.signals import Signals, handling_signals
 from velocity.py.config.settings import Config
@@ -88,7 +88,7 @@ class Service:
         """Check the database's health periodically, until a signal or until the node has ended.
 
         Returns the exit code. The removal of a node is a success, so that a supervisor does not
-        restart it. SIGHUP reloads the certificates.
+        restart it. SIGHUP reloads the certificates and the grants.
         """
         page, signals = self.page, self.signals
         checked_at = time.monotonic()
@@ -98,6 +98,7 @@ class Service:
 
                 signals.reload = False
                 reload_certificates()
+                reload_access(self.options, self.db, page)
             if time.monotonic() >= checked_at + HEALTH_CHECK_INTERVAL:
                 self.db.health()  # logs new warnings
                 checked_at = time.monotonic()
@@ -159,21 +160,6 @@ def web_ui(options: argparse.Namespace, config: Config) -> AbstractContextManage
     return PageServer(
         config, address_of(options.http), http_token(options), certificate, options.http_write
     )
-
-
-def http_token(options: argparse.Namespace) -> str | None:
-    """Return the token in the file of --http-token, or None without that option."""
-    if options.http_token is None:
-        return None
-    try:
-        token = Path(options.http_token).read_text(encoding="utf-8").strip()
-    except OSError as error:
-        raise InputError(f"{options.http_token}: {error.strerror}") from None
-    except UnicodeDecodeError:
-        raise InputError(f"{options.http_token}: the token file must be UTF-8 text") from None
-    if not token:
-        raise InputError(f"{options.http_token}: the token file is empty")
-    return token
 
 
 def prepare_process() -> None:

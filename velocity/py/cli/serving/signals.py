@@ -1,4 +1,4 @@
-"""The signals that stop a server or reload its certificates."""
+"""The signals that stop a server or reload its certificates and grants."""
 
 from __future__ import annotations
 

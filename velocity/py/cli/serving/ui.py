@@ -26,8 +26,9 @@ from velocity.py.cli.common.options import (
     token_of,
 )
 from velocity.py.cli.common.values import print_result
+from velocity.py.cli.serving.access import http_token, reload_access
 from velocity.py.cli.serving.options import add_http_write
-from velocity.py.cli.serving.service import SIGNAL_POLL, http_token, prepare_process, web_ui
+from velocity.py.cli.serving.service import SIGNAL_POLL, prepare_process, web_ui
 from velocity.py.cli.serving.signals import handling_signals
 from velocity.py.config.settings import Config
 from velocity.py.formats.errors import InputError
@@ -111,13 +112,20 @@ def _listen(options: argparse.Namespace, token: str | None) -> PageServer:
 
 
 def _serve(
-    options: argparse.Namespace, page: PageServer, report_ready: Callable[[Source], None]
+    options: argparse.Namespace,
+    page: PageServer,
+    report_ready: Callable[[Source], None],
+    **target: object,
 ) -> int:
-    """Attach to the database in the options, and serve until a signal. This closes `page`."""
+    """Attach to the database in the options, and serve until a signal. This closes `page`.
+
+    `target` overrides the options that select the database.
+    """
     from velocity.py.console.sources import AttachedSource
 
     with ExitStack() as last, page:
-        source = AttachedSource(partial(attach, options), address_of_server(options))
+        selected = argparse.Namespace(**vars(options) | target)
+        source = AttachedSource(partial(attach, selected), address_of_server(selected))
         last.callback(source.close)
         on_hangup = signal.getsignal(signal.SIGHUP)
         signals = last.enter_context(handling_signals())
@@ -126,7 +134,9 @@ def _serve(
         page.attach(source)
         report_ready(source)
         while not signals.wait_for_shutdown(SIGNAL_POLL):
-            pass
+            if signals.reload:
+                signals.reload = False
+                reload_access(options, None, page)
     return 0
 
 
@@ -156,5 +166,4 @@ def serve_console_only(options: argparse.Namespace, config: Config) -> int:
         ready = {"ready": True, **facts, "storage_mode": mode}
         print_result(options, ready, f"ready {address} {page.url}")
 
-    target = {"data_dir": directory, "config": None, "storage_mode": None}
-    return _serve(argparse.Namespace(**vars(options) | target), page, report_ready)
+    return _serve(options, page, report_ready, data_dir=directory, config=None, storage_mode=None)

@@ -1,0 +1,82 @@
+"""Reads a server's grants and the token of its web UI, and reloads them on SIGHUP."""
+
+from __future__ import annotations
+
+import argparse
+from dataclasses import fields
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from velocity._core.errors import ConfigError
+from velocity.py.api.database import VelocityDB
+from velocity.py.cli.common.console import print_notice
+from velocity.py.cli.common.settings import warn
+from velocity.py.config.access import access_setting
+from velocity.py.config.settings import Config, read_settings
+from velocity.py.formats.errors import InputError
+from velocity.py.server.access import set_access
+from velocity.py.server.serve import owned_backend
+
+if TYPE_CHECKING:
+    from velocity.py.console.server import PageServer
+
+
+def http_token(options: argparse.Namespace) -> str | None:
+    """Return the token in the file of --http-token, or None without that option."""
+    if options.http_token is None:
+        return None
+    try:
+        token = Path(options.http_token).read_text(encoding="utf-8").strip()
+    except OSError as error:
+        raise InputError(f"{options.http_token}: {error.strerror}") from None
+    except UnicodeDecodeError:
+        raise InputError(f"{options.http_token}: the token file must be UTF-8 text") from None
+    if not token:
+        raise InputError(f"{options.http_token}: the token file is empty")
+    return token
+
+
+def reload_access(
+    options: argparse.Namespace, db: VelocityDB | None, page: PageServer | None
+) -> None:
+    """Reload --config and --http-token. An invalid file changes nothing, and causes a warning."""
+    problems = []
+    if options.config is not None:
+        try:
+            _reload_grants(options, db, page)
+        except ConfigError as error:
+            problems.append(f"the previous grants stay in use: {error}")
+    if page is not None and options.http_token is not None:
+        try:
+            page.token = http_token(options)
+            print_notice(f"velocity {options.command}: reloaded the token in {options.http_token}")
+        except InputError as error:
+            problems.append(f"the web UI's previous token stays in use: {error}")
+    if db is not None:
+        alert = f"warning: {'; '.join(problems)}" if problems else None
+        owned_backend(db).admin.alerts["access"] = alert
+    for problem in problems:
+        warn(options, problem)
+
+
+def _reload_grants(
+    options: argparse.Namespace, db: VelocityDB | None, page: PageServer | None
+) -> None:
+    settings = read_settings(options.config)
+    try:
+        unknown = settings.keys() - {field.name for field in fields(Config)}
+        Config.from_dict(dict.fromkeys(unknown))  # a misspelt [[access]] must not revoke a grant
+        if not settings.get("access"):
+            if (page and page.grants) or (db is not None and owned_backend(db).admin.access):
+                raise ConfigError(
+                    "the file has no grant. To allow every client, restart the server"
+                )
+            return
+        grants = access_setting(settings["access"])
+        if db is not None:
+            set_access(db, grants)
+    except ConfigError as error:
+        raise ConfigError.from_error(error, f"{options.config}: ") from None
+    if page is not None:
+        page.grants = grants
+    print_notice(f"velocity {options.command}: reloaded the grants in {options.config}")
