@@ -16,6 +16,7 @@ from velocity import BatchOperation, ClusterConfig, Grant, PermissionDeniedError
 from velocity.py.server import clients
 from velocity.py.wire.addresses import address_of
 from velocity.py.wire.frames import PEER, FramedSocket
+from velocity.py.wire.tickets import ticket_for
 from velocity.py.wire.values import decoded, encoded
 
 ACCESS = [*GRANTS, Grant("admin", ["n*"]), Grant("read-write", ["app"])]
@@ -52,6 +53,13 @@ def cluster(tmp_path_factory):
             cluster.n1.create_collection(name, consistency="strong").put("a", {"of": name})
         cluster.start("n2", join=cluster.addresses["n1"])
         yield cluster
+
+
+@pytest.mark.slow
+def test_settling_requires_a_writer_of_any_collection(cluster):
+    cluster.connect("reporter").cluster.settle(ticket_for(1))
+    with pytest.raises(PermissionDeniedError, match="settle requires the role 'read-write'"):
+        cluster.connect("read-only").cluster.settle(ticket_for(1))
 
 
 @pytest.mark.slow

@@ -19,6 +19,7 @@ from support.pauses import paused_raft
 from support.waiting import DEADLINE, eventually
 from velocity import QueryTimeoutError, UnavailableError
 from velocity._core.waiting import PendingRequest, Wait, steady_clock
+from velocity.py.api.outcomes import add_attempt, add_progress
 from velocity.py.cluster.raft.entries import NO_DEADLINE, CallBatch, pack, unpack, with_time
 from velocity.py.cluster.raft.members import Members
 from velocity.py.cluster.state import fences
@@ -196,6 +197,35 @@ def test_node_without_a_leader_does_not_hold_a_client_with_other_addresses(nodes
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("role", ["leader", "follower"])
+@pytest.mark.parametrize("fault", ["cut off", "paused"])
+def test_lock_outlasts_the_loss_of_its_node(nodes, role, fault):
+    faulty, *others = names = ordered(nodes, role)
+    with connect(nodes, *names, timeout=PATIENT) as db, connect(nodes, *others) as rivals:
+        held, rival = db.lock(role + fault, lease=10), rivals.lock(role + fault)
+        assert held.acquire(wait=DEADLINE)
+        (nodes.pause if fault == "paused" else nodes.links.isolate)(faulty)
+        is_taken = retried(lambda: rival.acquire(wait=12))
+        final_balance(nodes)
+        assert not is_taken
+
+
+@pytest.mark.slow
+def test_ticket_covers_every_attempt_and_no_completed_step(tmp_path):
+    error, repeated = (UnavailableError("down", ticket=ticket_for(each)) for each in (1, 2))
+    add_attempt(error, repeated)
+    partial = UnavailableError("down", "not-applied")
+    add_progress(partial, "One batch was written")
+    with Cluster(tmp_path, 1, timeout=DEADLINE) as cluster:
+        db = cluster.nodes["n1"]
+        replica = db._backend.node.replica
+        eventually(lambda: replica.members.version >= 3)
+        db.cluster.settle(error)
+        db.cluster.settle(partial)
+        assert list(map(replica.count_fences, (1, 2))) == [1, 1]
+
+
+@pytest.mark.slow
 def test_client_waits_for_a_leader_while_no_node_has_one(nodes):
     with ThreadPoolExecutor() as pool, connect(nodes, *ordered(nodes, "follower")) as db:
         accounts = db["accounts"]
@@ -293,7 +323,7 @@ def test_settle_requires_a_ticket_and_an_upgraded_cluster(tmp_path):
             db.cluster.settle(UnavailableError("down", "not-applied"))
             with pytest.raises(velocity.ConfigError, match="without a ticket"):
                 db.cluster.settle(UnavailableError("down"))
-            for ticket in (None, 1, "", ticket_for(1 << 63), ticket_for(1) + "\n"):
+            for ticket in ("1-0", ticket_for(1 << 63), ticket_for(1) + "0"):
                 with pytest.raises(velocity.QueryError, match="or its ticket"):
                     db.cluster.settle(ticket)
             with pytest.raises(velocity.ConfigError, match="Finish the upgrade"):

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any
 
 from velocity._core.errors import NOTHING_CHANGED, QueryError, UnavailableError, VelocityError
 from velocity._core.limits import check, checked
+from velocity.py.api.outcomes import add_progress
 from velocity.py.language.arguments import checked_count
 from velocity.py.language.id_field import ID
 
@@ -157,7 +158,6 @@ def _report_progress(error: VelocityError, count: int) -> None:
     """The error describes only the last batch."""
     progress = f"Earlier batches have written {count:,} of the documents"
     if isinstance(error, UnavailableError):
-        last = f"{error.effect}. " if error.effect and error.outcome == "unknown" else ""
-        error.amend(outcome="unknown", effect=last + progress)
+        add_progress(error, progress)
     else:
         error.amend(problem=error.problem.removesuffix(f". {NOTHING_CHANGED}"), effect=progress)

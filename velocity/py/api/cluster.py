@@ -83,15 +83,16 @@ class Cluster:
             UnavailableError: A majority of the nodes is not available. Repeat the call.
             ConfigError: A node runs a release before 0.3.0, or the error has no ticket.
         """
-        if not isinstance(error, VelocityError):
-            self._ask("settle", error)
-        elif getattr(error, "outcome", None) != "not-applied":
-            if error.ticket is None:
-                raise ConfigError(
-                    "cannot settle an error without a ticket. It must come from a write on a node "
-                    "that runs VelocityDB 0.3.0 or later"
-                )
-            self._ask("settle", error.ticket)
+        if getattr(error, "outcome", None) == "not-applied":
+            return
+        ticket = getattr(error, "ticket", error)
+        if not isinstance(ticket, str):
+            raise ConfigError(
+                "cannot settle a write without a ticket. Pass the error of a write on a node that "
+                "runs VelocityDB 0.3.0 or later"
+            )
+        for attempt in dict.fromkeys(ticket.split()):
+            self._ask("settle", attempt)
 
     def add_node(self, node_id: str, address: str) -> None:
         """Add a node to the cluster. Then start it with `ClusterConfig(join=...)`.

@@ -11,6 +11,8 @@ from contextlib import contextmanager
 from velocity._core.errors import UnavailableError
 from velocity._core.limits import unlimited
 
+SETTLED = ""  # the ticket of a call that has no step in flight
+
 
 @contextmanager
 def preparing() -> Iterator[None]:
@@ -32,6 +34,19 @@ def finishing(progress: str) -> Iterator[None]:
         with unlimited():
             yield
     except UnavailableError as error:
-        earlier = f"{error.effect}. " if error.effect and error.outcome == "unknown" else ""
-        error.amend(outcome="unknown", effect=earlier + progress)
+        add_progress(error, progress)
         raise
+
+
+def add_progress(error: UnavailableError, progress: str) -> None:
+    """Make the error of a step describe a call whose earlier steps took effect."""
+    if error.outcome == "unknown":
+        error.amend(effect=f"{error.effect}. {progress}" if error.effect else progress)
+    else:
+        error.amend(outcome="unknown", effect=progress, ticket=SETTLED)
+
+
+def add_attempt(error: UnavailableError, repeated: UnavailableError) -> None:
+    """Make an error's ticket also cover a later attempt whose outcome is unknown."""
+    first, second = error.ticket, repeated.ticket
+    error.ticket = None if first is None or second is None else f"{first} {second}"

@@ -6,6 +6,7 @@ If an address fails, the next one is tried until the timeout.
 from __future__ import annotations
 
 import contextlib
+import math
 import os
 import threading
 import time
@@ -41,6 +42,7 @@ from velocity.py.wire.handshake import hello, read_welcome
 from velocity.py.wire.values import decoded
 
 SILENCE_SHORT = 0.1  # used instead of SILENCE if the timeout is below it
+RENEWAL_PATIENCE = 1.5  # seconds; a lease must outlast two such waits for a silent node
 PAUSE = 0.05  # seconds between rounds of connection attempts
 ATTEMPT_MIN = 0.01  # seconds that a connection attempt gets even after the deadline
 _NOT_LISTENING = ConnectionRefusedError, FileNotFoundError
@@ -83,6 +85,7 @@ class Pool:
 
     directory: str | None = None  # the absolute path of a data directory that this process shares
     waits_for_start = True  # whether an address at which nothing listens is tried again
+    _patience = math.inf  # seconds of silence after which the next address is tried
 
     def __init__(
         self,
@@ -114,9 +117,11 @@ class Pool:
             self._idle.pop().close()
 
     def separate(self) -> Pool:
-        """Return a new pool for the same servers. The caller closes it."""
+        """Return a pool for renewals, which soon leaves a silent node. The caller closes it."""
         pool = Pool(self.addresses, self.timeout, self._tls_config, self._token)
         pool._cluster = self._cluster
+        if self._has_nodes and len(self.addresses) > 1:
+            pool._patience = RENEWAL_PATIENCE
         return pool
 
     def close(self) -> None:
@@ -271,6 +276,8 @@ class Pool:
         """Try the addresses in turn. They share the time, since one may never respond."""
         for index, address in enumerate(addresses):
             timeout = max((end - time.monotonic()) / (len(addresses) - index), ATTEMPT_MIN)
+            if index < len(addresses) - 1:
+                timeout = min(timeout, self._patience)
             result: Connection | Exception
             try:
                 result = self.open_checked(address, timeout)
@@ -317,7 +324,7 @@ class Pool:
             _, kind, payload = connection.receive()
             server_info = server_info_of(read_welcome(kind, payload))
             self._has_nodes = server_info.is_node
-            connection.establish(server_info, silence_for(self.timeout))
+            connection.establish(server_info, silence_for(min(self.timeout, self._patience)))
         except BaseException:
             connection.close()
             raise
@@ -326,7 +333,7 @@ class Pool:
     def _probe(self, address: Address) -> None:
         """Raise UnavailableError if the server at this address no longer responds."""
         try:
-            self._connect(time.monotonic() + self.timeout, address).close()
+            self._connect(time.monotonic() + min(self.timeout, self._patience), address).close()
         except UnavailableError:
             self.leave(address.text)
             raise

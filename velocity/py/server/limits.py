@@ -10,6 +10,7 @@ from typing import Any
 from velocity._core.errors import QueryTimeoutError, UnavailableError
 from velocity._core.limits import Limits
 from velocity.py.api.batched_writes import has_progress
+from velocity.py.api.outcomes import SETTLED
 from velocity.py.config.settings import Config
 from velocity.py.rpc.dispatch import WireCall
 from velocity.py.wire.handshake import shutting_down
@@ -52,7 +53,9 @@ class RunningQueries:
                 raise
             if has_progress(error):
                 problem = "the server stopped the call because it is shutting down"
-                raise UnavailableError(problem, "unknown", effect=error.effect) from None
+                raise UnavailableError(
+                    problem, "unknown", effect=error.effect, ticket=SETTLED
+                ) from None
             raise shutting_down() from None  # a client that is still connected resends the call
         finally:
             self._running.discard(limits)

@@ -21,6 +21,7 @@ from velocity._core.errors import (
     database_closed,
 )
 from velocity._core.limits import Limits
+from velocity.py.api.outcomes import add_attempt
 from velocity.py.api.queue import events
 from velocity.py.api.queue.arguments import SECOND
 from velocity.py.api.queue.renewal import Renewal
@@ -245,4 +246,5 @@ def _resend(error: UnavailableError, call: Callable[..., T], *args: Any) -> T:
         except UnavailableError as next_error:
             if next_error.outcome != "unknown":
                 break
+            add_attempt(error, next_error)
     raise error
