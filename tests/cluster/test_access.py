@@ -11,7 +11,7 @@ import pytest
 import velocity
 from support.access import GRANTS, issue_certificates
 from support.cluster.clusters import free_ports
-from support.waiting import DEADLINE
+from support.waiting import DEADLINE, eventually
 from velocity import BatchOperation, ClusterConfig, Grant, PermissionDeniedError
 from velocity.py.server import clients
 from velocity.py.wire.addresses import address_of
@@ -116,6 +116,22 @@ def test_a_client_certificate_cannot_act_as_a_node(cluster):
         channel.send(0, PEER, encoded({**hello, "from": "app", "to": "n1"}))
         assert "not granted to app" in decoded(channel.receive().payload)["refused"]
     assert [each.node_id for each in cluster.n1.cluster.members()] == ["n1", "n2"]
+
+
+@pytest.mark.slow
+def test_links_in_both_directions_follow_the_grants(tmp_path):
+    with SecuredCluster(tmp_path) as cluster:
+        n1 = cluster.start("n1")
+        jobs = n1.create_collection("jobs", consistency="strong")
+        n2 = cluster.start("n2", join=cluster.addresses["n1"])
+        with pytest.raises(velocity.ConfigError, match="certificate of each node"):
+            velocity.set_access(n1, GRANTS)
+        velocity.set_access(n1, [Grant("admin", ["n1"])])
+        eventually(lambda: "not granted to n2" in n1.cluster.members()[1].error)
+        eventually(lambda: "not granted to n2" in n2.cluster.members()[0].error)
+        velocity.set_access(n1, ACCESS)
+        jobs.put("a", {})
+        assert "a" in n2["jobs"]
 
 
 def test_nodes_connect_when_clients_have_used_up_the_limit(tmp_path, monkeypatch):

@@ -120,7 +120,8 @@ class NodeBackend(EmbeddedBackend):
         self.node.replica.belong_to(self)
         self.node.replica.history.check_serving = self.node.check_serving
         self.sequence_base = per_node_base(self.engine)
-        self.sender, self._links = Sender(self.node), IncomingLinks(self.node, config.access)
+        self.node.grants = lambda: self.admin.access
+        self.sender, self._links = Sender(self.node), IncomingLinks(self.node)
         try:
             self._start(cluster, listener)
         except BaseException:

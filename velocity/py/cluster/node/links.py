@@ -7,13 +7,12 @@ messages through the server's queue would add a thread switch to every step of a
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 
 from velocity._core.errors import VelocityError
 from velocity.py.cluster.node.node import Node
-from velocity.py.cluster.node.transport import PeerRejectedError, check_certificate
+from velocity.py.cluster.node.transport import PeerRejectedError, check_certificate, check_granted
 from velocity.py.cluster.raft.versions import CODECS, supported_versions
-from velocity.py.config.access import Grant, may_be_node
 from velocity.py.runtime.threads import BackgroundThread, join_all
 from velocity.py.tls.errors import without_internals
 from velocity.py.wire.frames import PEER, FramedSocket, FrameError
@@ -25,8 +24,8 @@ CLOSE_TIMEOUT = 5.0  # seconds that closing waits for the threads
 class IncomingLinks:
     """Thread-safe."""
 
-    def __init__(self, node: Node, grants: Sequence[Grant] | None) -> None:
-        self._node, self._grants = node, grants
+    def __init__(self, node: Node) -> None:
+        self._node = node
         self._lock = threading.Lock()  # guards the next two
         self._threads: dict[FramedSocket, BackgroundThread] = {}
         self._closed = False
@@ -63,7 +62,7 @@ class IncomingLinks:
         info = decoded(hello)
         peer = str(info.get("from"))
         try:
-            self._authorize(names or [])
+            check_granted(names, grants := self._node.grants())
             check_certificate(names, peer)
             codec = CODECS[self._node.accept_peer(info)]
         except PeerRejectedError as rejection:
@@ -72,6 +71,8 @@ class IncomingLinks:
         link.send(0, PEER, encoded({"refused": "", "speaks": supported_versions()}))
         while not self._closed:
             _, kind, payload = link.receive()
+            if self._node.grants() is not grants:
+                check_granted(names, grants := self._node.grants())
             if kind != PEER:
                 raise FrameError(
                     f"protocol error: node {peer!r} must send PEER frames, got kind {kind}"
@@ -80,10 +81,3 @@ class IncomingLinks:
                 self._node.receive(info, codec.unpack(payload))
             except ValueError as error:
                 raise FrameError(f"invalid message from node {peer!r}: {error}") from None
-
-    def _authorize(self, names: list[str]) -> None:
-        if self._grants is not None and not may_be_node(self._grants, names):
-            raise PeerRejectedError(
-                "permission denied: a node's certificate requires the role 'admin' on the entire "
-                f"database, which is not granted to {', '.join(names) or 'this certificate':.80}"
-            )

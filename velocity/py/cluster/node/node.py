@@ -32,7 +32,7 @@ from velocity.py.cluster.node.proposals import EXPIRE, RETRY_INTERVAL, ProposalQ
 from velocity.py.cluster.node.readers import ReadQueue
 from velocity.py.cluster.node.replies import ClientRequest
 from velocity.py.cluster.node.request_scope import current
-from velocity.py.cluster.node.transport import PeerRejectedError, Transport
+from velocity.py.cluster.node.transport import Grants, PeerRejectedError, Transport
 from velocity.py.cluster.raft.consensus import STEP_KINDS, Consensus
 from velocity.py.cluster.raft.entries import CallBatch, unpack, with_time
 from velocity.py.cluster.raft.log import RaftLog
@@ -77,6 +77,7 @@ class Node(Driver):
         replicated engines.
         """
         super().__init__()
+        self.grants: Grants = lambda: None  # the backend sets it
         self.name, voters = cluster.node_id, shared["replication_factor"]
         empty = Members(version=supported_versions()[0])
         initial = empty._replace(voters=cluster.names[:voters], learners=cluster.names[voters:])
@@ -129,6 +130,7 @@ class Node(Driver):
             self._hello,
             self.peers.negotiate_version,
             on_refused=lambda answer: self._enqueue(self._on_refused, answer),
+            grants=lambda: self.grants(),
         )
         self._consensus = Consensus(
             self.name,

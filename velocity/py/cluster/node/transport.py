@@ -16,6 +16,7 @@ from typing import Any, cast
 from velocity.py.client.connection import connected_to
 from velocity.py.cluster.raft.messages import Kind, Message
 from velocity.py.cluster.raft.versions import CODECS
+from velocity.py.config.access import Grant, may_be_node
 from velocity.py.config.tls import TLSConfig, endpoint_of
 from velocity.py.tls.errors import without_internals
 from velocity.py.wire.addresses import address_of
@@ -30,6 +31,8 @@ KEEPALIVE_INTERVAL = 0.5  # seconds; a keepalive also carries the wall clock
 IO_TIMEOUT = 5.0  # seconds that a peer may stall in the middle of a message
 TCP_TIMEOUT_MS = 3000  # unacknowledged data closes the connection after this long
 _DISCARDED = "discarded"  # the key that marks a queued message as not to be sent
+
+Grants = Callable[[], Sequence[Grant] | None]  # returns those that are currently in use
 
 
 class PeerRejectedError(FrameError):
@@ -47,6 +50,7 @@ class Transport:
         hello: Returns this node's handshake for a peer.
         negotiate: Returns the protocol version for a peer, or raises PeerRejectedError.
         on_refused: Called with the answer of a peer that rejects this node.
+        grants: A peer receives messages only while these allow it to be a node.
     """
 
     def __init__(
@@ -56,8 +60,9 @@ class Transport:
         hello: Callable[[str], dict[str, Any]],
         negotiate: Callable[[str, dict[str, Any]], int],
         on_refused: Callable[[dict[str, Any]], None],
+        grants: Grants,
     ) -> None:
-        self._name, self._hello = name, hello
+        self._name, self._hello, self.grants = name, hello, grants
         self._negotiate, self._on_refused = negotiate, on_refused
         self._tls = None if tls is None else endpoint_of(tls, server=False)
         self._connections: dict[str, _PeerConnection] = {}
@@ -128,6 +133,7 @@ class Transport:
             connected = self._tls.wrap_socket(connected, server_hostname=connection.address.host)
         channel = FramedSocket(connected)
         check_certificate(channel.peer_names(), connection.peer)
+        check_granted(channel.peer_names(), self.grants())
         hello = {**self._hello(connection.peer), "from": self._name, "to": connection.peer}
         channel.send(0, PEER, encoded(hello))
         answer = decoded(channel.receive().payload)
@@ -150,6 +156,7 @@ class _PeerConnection:
         self._send_lock = threading.Lock()  # guards the following attributes
         self._channel: FramedSocket | None = None
         self._version = 0  # protocol version of the channel
+        self._grants = transport.grants()  # against which it was last checked
         self._unsent = b""  # the remainder of a partially sent message
         self._wakeup = threading.Event()
         self._stopped = False
@@ -216,6 +223,9 @@ class _PeerConnection:
             try:
                 if self._channel is None:
                     self._channel, self._version = self._transport.connect(self)
+                if (grants := self._transport.grants()) is not self._grants:
+                    check_granted(self._channel.peer_names(), grants)
+                    self._grants = grants
                 self.error, self.objects = None, False
                 if self._unsent:
                     self._channel.socket.sendall(self._unsent)
@@ -240,6 +250,15 @@ class _PeerConnection:
         if self._channel is not None:
             self._channel.close()
         self._channel, self._unsent = None, b""
+
+
+def check_granted(names: list[str] | None, grants: Sequence[Grant] | None) -> None:
+    """Raise PeerRejectedError unless the holder of a certificate may replicate."""
+    if grants is not None and not may_be_node(grants, names or []):
+        raise PeerRejectedError(
+            "permission denied: a node's certificate requires the role 'admin' on the entire "
+            f"database, which is not granted to {', '.join(names or ['this certificate']):.80}"
+        )
 
 
 def check_certificate(names: list[str] | None, peer: str) -> None:
