@@ -153,12 +153,14 @@ def seed_queues():
         "change": ["a", 7, {"state": "done", "result": fields}, 0, 10**9],
         "take": [["default"], 2, -1, -1, 2**62, False, "host:1", True],
         "apply": [1, [["a", 7, {"error": fields}], ["é", 7, None]], -1, 10**9],
+        "apply-renewals": [6, [["a", 7, 10**9], ["é", 7, 1]], 0, 0],
+        "apply-unclaim": [7, [["a", 7, None]], 0, 0],
         "renew": ["a", 7, 10**9],
         "wait": [[], 10**9],
         "time": [],
     }
     for name, args in calls.items():
-        call = {"method": f"_queue_{name}", "collection": ["jobs", 1], "args": args}
+        call = {"method": "_queue_" + name.split("-")[0], "collection": ["jobs", 1], "args": args}
         corpus_file.add("queue", name, encoded(call))
 
 

@@ -97,7 +97,7 @@ class ReplicatedJobStore(RuledJobStore):
         if keys:
             self._require_index(KEY_INDEX)
 
-    def put(self, jobs: Sequence[Sequence[Any]], *terms: Any) -> Any:  # type: ignore[override]
+    def put(self, jobs: Sequence[Sequence[Any]], *terms: Any) -> Any:
         if not self._proposer.reaches(QUEUE_VERSION):
             return self._legacy.put(jobs, *terms)
         message = self._message("put", self._storable(jobs), *terms)
@@ -126,8 +126,8 @@ class ReplicatedJobStore(RuledJobStore):
     def claim(self, *args: Any) -> Any:
         """A client of 0.2.0 does not notice that its claim has committed late."""
         began, (_, _, lease, _, token, _) = steady_clock(), args
-        store = super() if self._proposer.reaches(QUEUE_VERSION) else self._legacy
-        return confirmed(self, store.claim(*args), token, lease, began)[0]
+        claim = super().claim if self._proposer.reaches(QUEUE_VERSION) else self._legacy.claim
+        return confirmed(self, claim(*args), token, lease, began)[0]
 
     def apply(self, event: int, jobs: events.Targets, duration: int, backoff: int) -> Any:
         if not self._proposer.reaches(QUEUE_VERSION):
