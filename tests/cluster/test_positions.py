@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import shutil
+import threading
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 
 import pytest
@@ -62,6 +64,21 @@ def test_the_only_node_is_unhealthy_while_its_disk_hangs(tmp_path):
                 prices.put("pen", {})
             eventually(lambda: not db.health().ok)
         eventually(lambda: db.health().ok)
+
+
+def test_a_leader_that_cannot_apply_entries_is_unhealthy(tmp_path):
+    with Cluster(tmp_path, 1, timeout=DEADLINE) as cluster, ThreadPoolExecutor(1) as pool:
+        db, resume = cluster.nodes["n1"], threading.Event()
+        prices = db.create_collection("prices", consistency="strong")
+        node = db._backend.node
+        node._enqueue(node._consensus.applier.submit, lambda: resume.wait(DEADLINE))
+        try:
+            configured = pool.submit(db.cluster.configure, replication_factor=5)
+            eventually(lambda: "entries have been waiting" in db.health().checks["cluster"])
+            assert not db.health().ok and prices.find({}, consistency="local").staleness > 9
+        finally:
+            resume.set()
+        assert configured.result(DEADLINE) and eventually(lambda: db.health().ok)
 
 
 def test_all_nodes_are_replaced_in_turn_from_snapshots(tmp_path):

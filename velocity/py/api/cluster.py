@@ -58,7 +58,7 @@ class Cluster:
         """
         return dict(self._ask("settings"))
 
-    def configure(self, **settings: Any) -> dict[str, Any]:
+    def configure(self, /, **settings: Any) -> dict[str, Any]:
         """Change settings of the whole cluster, and return all of them.
 
         Args:

@@ -11,8 +11,9 @@ from velocity._core.waiting import steady_clock
 from velocity.py.cluster import replicas
 from velocity.py.cluster.node.lifecycle import ManagedNode
 from velocity.py.cluster.node.peers import SUSPECT_AFTER
+from velocity.py.cluster.node.settings import changed
 from velocity.py.cluster.node.transport import PeerRejectedError
-from velocity.py.cluster.raft.settings import Settings, changed, is_valid, settings_of
+from velocity.py.cluster.raft.settings import Settings, is_valid, settings_of
 from velocity.py.cluster.state.fences import FENCE
 from velocity.py.config.cluster import checked_name
 from velocity.py.rpc.deadline import bounded

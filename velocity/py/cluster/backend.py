@@ -33,9 +33,10 @@ from velocity.py.cluster.node.join import enter_cluster
 from velocity.py.cluster.node.lifecycle import ManagedNode
 from velocity.py.cluster.node.links import IncomingLinks
 from velocity.py.cluster.node.sender import Sender
+from velocity.py.cluster.node.settings import settings_in
 from velocity.py.cluster.raft.log import REPLACE_NODE
 from velocity.py.cluster.raft.members import REPLICA_META, is_internal
-from velocity.py.cluster.raft.settings import in_effect, settings_in
+from velocity.py.cluster.raft.settings import in_effect
 from velocity.py.cluster.replicated import ReplicatedBackend
 from velocity.py.cluster.state.collections import replicated_output
 from velocity.py.cluster.state.eventual import reject_reserved, reject_unique

@@ -11,45 +11,22 @@ from collections import Counter
 from collections.abc import Mapping
 from typing import Any
 
-from velocity._core.errors import ConfigError
 from velocity.py.cluster.raft.members import Members
-from velocity.py.config.settings import Config
 
 Settings = Mapping[str, Any]
 
 SETTINGS_VERSION = 3  # the first protocol version whose leaders preserve them
+DEFAULTS: Settings = {"replication_factor": 3, "quorum_size": None, "default_consistency": "local"}
 _LEVELS = "local", "eventual", "quorum", "strong"
 
 
-def settings_in(config: Config) -> Settings:
-    """Return a node's own values."""
-    return {
-        "replication_factor": config.replication_factor,
-        "quorum_size": config.quorum_size,
-        "default_consistency": config.default_consistency.value,
-    }
-
-
-DEFAULTS = settings_in(Config())
-
-
-def changed(settings: Settings, changes: Settings) -> Settings:
-    """Return a copy with these changes. Raises ConfigError if the result is invalid."""
-    for name in changes:
-        if name not in DEFAULTS:
-            raise ConfigError(
-                f"{name!r:.80} is not a cluster setting: expected one of {', '.join(DEFAULTS)}"
-            )
-    return settings_in(Config(**{**settings, **changes}))
-
-
-def is_valid(reported: Any) -> bool:
-    """Whether a peer has reported valid settings. A later release may have more of them."""
-    try:
-        known = {name: reported[name] for name in DEFAULTS}
-        return changed(DEFAULTS, known) == known
-    except (ConfigError, LookupError, TypeError):
+def is_valid(settings: Any) -> bool:
+    """Whether a peer has sent valid settings. A later release may have more of them."""
+    if not isinstance(settings, dict) or not settings.keys() >= DEFAULTS.keys():
         return False
+    factor, quorum, level = (settings[name] for name in DEFAULTS)
+    least = 1 if quorum is None else quorum
+    return type(factor) is type(least) is int and 1 <= least <= factor and level in _LEVELS
 
 
 def settings_of(members: Members) -> Settings:
@@ -80,10 +57,8 @@ def with_settings(before: Members, members: Members) -> Members:
 
 def with_changes(members: Members, changes: Settings) -> Members:
     """Return a copy with changed settings, or `members` if they would be invalid."""
-    try:
-        return members._replace(settings=changed(members.settings, changes))
-    except ConfigError:
-        return members
+    settings = {**members.settings, **changes}
+    return members._replace(settings=settings) if is_valid(settings) else members
 
 
 def settings_alert(members: Members) -> str | None:
