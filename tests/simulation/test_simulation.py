@@ -66,6 +66,21 @@ def test_common_faults_are_caught_by_random_schedules(name):
             world_with(name)(3, seed).run(1500)
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("name", "symptom"),
+    [
+        ("large_entries_are_sent_whole", "slow links"),
+        ("keepalive_counts_as_heartbeat", "hung disk"),
+        ("deadline_not_forwarded", "after its deadline"),
+    ],
+)
+def test_a_late_or_stuck_write_is_detected(name, symptom):
+    with pytest.raises(InvariantViolation, match=symptom):
+        for seed in range(40):
+            world_with(name)(3, seed).run(1000)
+
+
 def test_simulate_command(capsys):
     assert main(["simulate", "--seed", "5", "--schedules", "2", "--steps", "800"]) == 0
     out = capsys.readouterr().out

@@ -7,11 +7,12 @@ from velocity.py.cluster.raft.divergence import Divergence
 from velocity.py.cluster.raft.install_snapshot import SnapshotTransfer
 from velocity.py.cluster.raft.log import RaftLog
 from velocity.py.cluster.raft.membership import Membership
+from velocity.py.cluster.raft.messages import Kind
 from velocity.py.cluster.raft.pre_vote import Election
 from velocity.py.cluster.raft.read_index import ReadIndex
 from velocity.py.simulation.disks import SimulatedStateMachine
 from velocity.py.simulation.site import ShortBacklog, SimulatedConsensus, SimulatedNode
-from velocity.py.simulation.world import World
+from velocity.py.simulation.world import SLOW_RATE, World
 
 
 class Parts:
@@ -302,6 +303,23 @@ def uncommitted_conflict_is_a_fork(parts):
         return index if known and log.term_at(index) != m["prevLogTerm"] else None
 
     parts.divergence._contradicted_index = contradicted
+
+
+def large_entries_are_sent_whole(parts):
+    parts.world.timing = type("Timing", (World.timing,), {"fragment_size": 2 * SLOW_RATE})
+
+
+def keepalive_counts_as_heartbeat(parts):
+    def keepalive(self, peer, m):
+        if peer == self.leader:
+            self.follow(peer, self.term)
+        Consensus._on_keepalive(self, peer, m)
+
+    parts.consensus.HANDLERS = {**Consensus.HANDLERS, Kind.KEEPALIVE: keepalive}
+
+
+def deadline_not_forwarded(parts):
+    parts.consensus.to_leader = lambda self, request, *_: Consensus.to_leader(self, request)
 
 
 ALL = {

@@ -12,7 +12,7 @@ from typing import Any
 from velocity.py.cluster.raft.log import LogEntry, PersistentState
 from velocity.py.cluster.raft.members import Members
 
-REQUEST = struct.Struct("<IIBi")  # client, request number, key, amount to add
+REQUEST = struct.Struct("<IIBi")  # client, request number, key, amount to add; then padding
 
 Step = Callable[[], None]
 
@@ -28,6 +28,7 @@ class SimulatedLogStore:
         self.image = PersistentState(0, None, [LogEntry(b"", start, 0)], members)
         self.unsynced: list[Callable[[PersistentState], PersistentState]] = []
         self.step: Step = lambda: None
+        self.on_sync: Step = lambda: None
         self.divergence = "", ""
 
     def _write(self, change: Callable[[PersistentState], PersistentState]) -> None:
@@ -69,6 +70,7 @@ class SimulatedLogStore:
 
     def sync(self) -> None:
         if self.unsynced:
+            self.on_sync()
             self.step()
             self.persist_first(len(self.unsynced))
             self.step()
@@ -105,7 +107,7 @@ class State:
         self.applied, self.members = (index, term), members
         if data is None:
             return None
-        client, number, key, amount = REQUEST.unpack(data)
+        client, number, key, amount = REQUEST.unpack_from(data)
         last, result = self.sessions.get(client, (0, None))
         if number < last:
             return "too old"
@@ -159,7 +161,7 @@ class SimulatedStateMachine:
         self.on_applied(index, term, data, members, result)
 
     def is_quick(self, data: bytes | None) -> bool:
-        return data is None or REQUEST.unpack(data)[3] % 2 == 1
+        return data is None or REQUEST.unpack_from(data)[3] % 2 == 1
 
     def checksum_at(self, index: int) -> int:
         return hash((*sorted(self.live.sums.items()), *sorted(self.live.stamps.items())))
@@ -168,7 +170,7 @@ class SimulatedStateMachine:
         found = [
             (entry.term, entry.log_index)
             for entry in entries
-            if (data := entry.data()) and REQUEST.unpack(data)[2] == document
+            if (data := entry.data()) and REQUEST.unpack_from(data)[2] == document
         ]
         return found[-1] if found else None
 

@@ -301,6 +301,9 @@ class EventualWorld(World):
     def _read(self, site: SimulatedNode, mode: str) -> None:
         """Do nothing: eventual reads are local, and EventualStateMachine.write checks them."""
 
+    def _check_progress(self) -> None:
+        """Do nothing: eventual writes complete locally."""
+
     def _corrupt_and_rebuild(self) -> None:
         """Do nothing: eventual collections have no checksum."""
 

@@ -56,7 +56,7 @@ class Invariants:
             self._acknowledge(site, index, data)
 
     def _acknowledge(self, site: SimulatedNode, index: int, data: bytes) -> None:
-        client, number, key, _ = REQUEST.unpack(data)
+        client, number, key, _ = REQUEST.unpack_from(data)
         request = client, number
         position = self.applied_at.setdefault(request, index)
         pending = self.pending.get(request)

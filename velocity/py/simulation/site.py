@@ -36,14 +36,16 @@ class SimulatedNode:
     def __init__(self, world: Any, name: str, members: Members, start: int) -> None:
         self.world, self.name = world, name
         self.log_store = SimulatedLogStore(members, start)
-        self.log_store.step = self.step
+        self.log_store.step, self.log_store.on_sync = self.step, self._on_sync
         self.machine = self.machine_type(members, start, self.step, self._applied)
         self.node: Consensus | None = None
         self.crash_countdown = 0  # steps until it crashes; 0 for never
-        self.speed = world.random.uniform(0.96, 1.04)  # clock rate
+        self.speed = 1 + world.random.uniform(-world.drift, world.drift)  # clock rate
         self.offset = world.random.uniform(0, 1000)
         self.paused_until = 0.0
         self.stalled_until = 0.0  # the applying thread is busy with a long task
+        self.hung_until = 0.0  # no sync returns earlier
+        self.blocked_until = 0.0  # Raft is waiting for such a sync
         self.held: list[Any] = []  # messages that arrived during a pause
         self.stopped = False  # removed and stopped permanently
 
@@ -68,7 +70,17 @@ class SimulatedNode:
             rng,
             self.world.timing,
             self.world.size,
+            self.world.stamp,
         )
+
+    def hang_disk(self, seconds: float) -> None:
+        self.hung_until = self.stalled_until = self.world.now + seconds
+
+    def _on_sync(self) -> None:
+        """The step continues at once, but its later messages leave only when the sync returns."""
+        if self.hung_until > self.world.now:
+            self.paused_until = self.blocked_until = self.hung_until
+            self.world.count["hung syncs"] += 1
 
     def apply(self, count: int) -> None:
         """Let the applying thread run up to `count` tasks."""

@@ -4,24 +4,35 @@ A node can crash at any write or message and lose any suffix of its unsynced dat
 dropped, duplicated, reordered and delayed. Links fail in one direction, nodes pause, clocks drift
 and jump, and all nodes restart at once. Logs are compacted and snapshots installed. Members are
 added, removed and rebuilt, and leadership is transferred. Entries and snapshots are applied with a
-delay. At the end one replica is corrupted, which the cluster must detect and repair.
+delay. Links are slow, and disks hang. At the end writes must complete despite either of those, and
+one replica is corrupted, which the cluster must detect and repair.
 """
 
 from __future__ import annotations
 
+import math
 import random
 from collections.abc import Callable
+from itertools import permutations
 from typing import Any
 
+from velocity.py.cluster.raft import fragments
+from velocity.py.cluster.raft.entries import NEWEST_VERSION
+from velocity.py.cluster.raft.lag import DRIFT
 from velocity.py.cluster.raft.members import Members
+from velocity.py.cluster.raft.messages import Kind
 from velocity.py.cluster.raft.timing import Timing
 from velocity.py.simulation.disks import REQUEST, InvariantViolation
 from velocity.py.simulation.invariants import Invariants, pick
+from velocity.py.simulation.links import SlowLinks
 from velocity.py.simulation.site import SimulatedNode
 
-FAULTS = ("crash", "partition", "pause", "jump", "power", "stall", "resync")
+FAULTS = ("crash", "partition", "pause", "jump", "power", "stall", "resync", "slow", "hang")
 CLIENTS = 6
 KEYS = 4
+SLOW_RATE = 100_000  # bytes per second
+KEEPALIVE_INTERVAL = 0.2
+ROUNDS, ROUND = 1500, 0.02  # the longest wait for progress, and its step in seconds
 
 
 class FastTiming(Timing):
@@ -31,6 +42,7 @@ class FastTiming(Timing):
     failure_timeout = 1.0
     report_interval = 0.2
     dispute_timeout = 1.6
+    fragment_size = 4000
 
 
 class World(Invariants):
@@ -40,13 +52,18 @@ class World(Invariants):
 
     def __init__(self, nodes: int, seed: int, changes: bool = True) -> None:
         names = tuple(f"n{number}" for number in range(1, nodes + 1))
-        super().__init__(Members(names, cluster=self.cluster))
         self.random = choose = random.Random(seed)
+        version = NEWEST_VERSION - (seed % 4 == 0)
+        super().__init__(Members(names, cluster=self.cluster, version=version))
         self.now = 0.0
         self.changes, self.size, self.next = changes, nodes, nodes + 1
         self.in_flight: list[Any] = []  # (sender, to, message)
         self.delayed: list[Any] = []  # messages that may be delivered again much later
         self.severed: set[tuple[str, str]] = set()  # links that drop every message
+        self.slow = SlowLinks()
+        self.drift = choose.choice([DRIFT / 4, 0.04, 0.04])  # of each clock's rate
+        self.large_share = choose.choice([0, 0, 0.1])  # of the entries
+        self.deadlines: dict[bytes, float] = {}  # by request, the latest of its proposals
         self.loss = choose.choice([0, 0, 0.02, 0.15])
         self.fault_rate = choose.choice([0.05, 0.2, 0.5])
         # Each schedule has its own weights: some bugs appear only when other faults are rare.
@@ -67,6 +84,7 @@ class World(Invariants):
         for _ in range(steps):
             self._act()
         self._finish()
+        self._check_progress()
         self._corrupt_and_rebuild()
 
     # --- the network ---
@@ -76,12 +94,25 @@ class World(Invariants):
             return
         if self.random.random() < self.loss:
             return
+        sent = max(self.now, self.sites[sender].blocked_until)
+        if sent > self.now or (sender, to) in self.slow.rates:
+            self.slow.add((sender, to, message), sent)
+            return
         self.in_flight.append((sender, to, message))
         roll = self.random.random()
         if roll < 0.03:
             self.in_flight.append((sender, to, message))
         elif roll < 0.05:
             self.delayed = [*self.delayed[-40:], (sender, to, message)]
+
+    def _advance(self, seconds: float) -> None:
+        """Let time pass. A node whose disk hangs still sends keepalives, from other threads."""
+        self.now += seconds
+        self.in_flight += self.slow.arrivals(self.now)
+        if self.now % KEEPALIVE_INTERVAL < seconds:
+            for link in permutations(self.sites, 2):
+                if self.sites[link[0]].blocked_until > self.now and link not in self.severed:
+                    self.in_flight.append((*link, {"type": Kind.KEEPALIVE}))
 
     def _deliver(self, any_order: bool = True) -> None:
         if not self.in_flight:
@@ -118,7 +149,7 @@ class World(Invariants):
             for _ in range(1 + len(self.in_flight) // 8):
                 self._deliver()
         elif roll < 0.74:
-            self.now += self.random.choice(self.pace)
+            self._advance(self.random.choice(self.pace))
             if site := self._pick():
                 self.in_flight += site.held
                 site.held = []
@@ -163,13 +194,24 @@ class World(Invariants):
             number += 1
             key, amount = self.random.randrange(KEYS), self.random.randrange(1, 100)
             data = REQUEST.pack(client, number, key, amount)
+            if self.random.random() < self.large_share:
+                data += bytes(self.random.randrange(4 * self.timing.fragment_size))
             self.clients[client] = number, data
             self.pending[client, number] = site.node, self.completed_index
         elif roll < 0.4:  # retry on this node
             self.pending[client, number] = site.node, self.pending[client, number][1]
         else:
             return
-        site.do(site.node.propose, data)
+        timeout = self.random.choice([0.05, 0.5, 5, math.inf])
+        self.deadlines[data] = max(self.deadlines.get(data, 0), self.now + timeout / site.speed)
+        site.do(site.node.propose, data, site.clock() + timeout)
+
+    def stamp(self, data: bytes, remaining: float) -> bytes:
+        """Check that no leader accepts a request after its deadline, if the clocks are accurate."""
+        is_late = self.now > self.deadlines.get(data, math.inf)
+        if is_late and remaining > 0 and self.drift < DRIFT and not self.count["clock jumps"]:
+            raise InvariantViolation("a request was accepted after its deadline")
+        return data
 
     def _read(self, site: SimulatedNode, mode: str) -> None:
         assert site.node is not None
@@ -210,6 +252,11 @@ class World(Invariants):
         choose = self.random
         if kind == "partition":
             self.severed = set() if self.severed else self._some_links()
+        elif kind == "slow":
+            links = () if self.slow.rates else self._some_links()
+            self.slow.rates = dict.fromkeys(links, SLOW_RATE / choose.choice([1, 10]))
+        elif site and kind == "hang":
+            site.hang_disk(choose.choice([0.1, 0.5, 2]))
         elif kind == "power":
             for each in self.sites.values():
                 if each.node:
@@ -245,12 +292,15 @@ class World(Invariants):
 
     def _finish(self) -> None:
         """End all faults, and check that the members soon converge on the correct state."""
-        self.severed, self.loss = set(), 0
+        self.severed, self.loss, self.slow.rates = set(), 0, {}
+        self.in_flight += self.slow.arrivals(math.inf)
         for name in self.removed:
             self._stop(name)
         for site in self.sites.values():
             site.crash_countdown, site.paused_until, site.stalled_until = 0, 0.0, 0.0
+            site.hung_until = site.blocked_until = 0.0
             self.in_flight += site.held
+            site.held = []
             if not site.node and not site.stopped:
                 site.start()
         self._run_until(
@@ -260,12 +310,39 @@ class World(Invariants):
         self.count["snapshots"] = sum(site.machine.installed for site in self.sites.values())
         self.check_convergence(self.sites)
 
+    def _check_progress(self) -> None:
+        """A write must complete if it takes a second on each link, and if one disk hangs."""
+        if self.members.version >= fragments.VERSION:
+            self.slow.rates = dict.fromkeys(permutations(self.sites, 2), SLOW_RATE)
+            self._complete_write(self.random.choice(self.members.all), SLOW_RATE, "slow links")
+            self._finish()
+        if len(self.members.voters) >= 3:
+            hung, other = self.random.sample(self.members.voters, 2)
+            self.sites[hung].hang_disk(math.inf)
+            self._complete_write(other, 0, f"a hung disk on {hung}")
+            self._finish()
+
+    def _complete_write(self, name: str, size: int, fault: str) -> None:
+        """Like a node, propose it again to each new leader, and after a while."""
+        site, request = self.sites[name], (0, self.commit)
+        data, attempts = REQUEST.pack(*request, 0, 1) + bytes(size), set()
+        self.pending[request] = site.node, self.completed_index
+
+        def is_complete() -> bool:
+            assert site.node is not None
+            attempt = site.node.term, self.now // 5
+            if attempt not in attempts and site.do(site.node.propose, data):
+                attempts.add(attempt)
+            return request not in self.pending
+
+        self._run_until(is_complete, f"a write on {name} did not complete with {fault}")
+
     def _run_until(self, condition: Callable[[], bool], violation: str) -> None:
-        """Run without faults until the condition holds."""
-        for _ in range(1500):
-            self.now += 0.02
+        """Run without new faults until the condition holds."""
+        for _ in range(ROUNDS):
+            self._advance(ROUND)
             for site in self.sites.values():
-                if site.node:
+                if site.node and site.paused_until <= self.now:
                     site.do(site.node.tick)
                     site.apply(100)
             for _ in range(len(self.in_flight)):
