@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import math
 import os
+import random
 import struct
 import subprocess
 import sys
@@ -17,15 +18,18 @@ from support.cluster.unequal_nodes import (
     use_own_random_numbers,
 )
 from support.waiting import DEADLINE
-from velocity import Queue
+from velocity import Queue, Transaction
 from velocity.py.api.methods import METHODS
+from velocity.py.cluster.queue import ReplicatedJobStore
 from velocity.py.cluster.raft.entries import NO_DEADLINE
 from velocity.py.cluster.state import operations, replica
+from velocity.py.cluster.state.queues import Queues
 from velocity.py.cluster.state.replica import Replica
 from velocity.py.cluster.writes import proposer
 from velocity.py.cluster.writes.validation import Validator
 from velocity.py.simulation import queue_workload
 from velocity.py.simulation.disks import InvariantViolation
+from velocity.py.simulation.job_ledger import JobLedger
 from velocity.py.simulation.replica_node import ReplicaNode
 from velocity.py.simulation.replicas import ReplicaWorld
 from velocity.py.simulation.workload import DRAWN, EXEMPT, OF_A_NODE
@@ -46,10 +50,12 @@ def test_schedules_complete_every_method_and_meet_every_rejection_and_fault():
     } - set(OF_A_NODE)  # fmt: skip
     if not all(map(find_spec, ("numpy", "pyarrow", "tantivy"))):
         missing -= {"column", "put_arrow", "search", "to_arrow"}
+    missing |= {f"queue.{name}" for name in queue_workload.CALLS}
     for seed in range(20):
         world = ReplicaWorld(3, seed)
         world.run(750)
         missing -= set(world.workload.completed + world.workload.rejected + world.count)
+        missing -= {f"queue.{name}" for name in world.queue_workload.completed}
         if not missing:
             break
     assert not missing
@@ -164,6 +170,45 @@ def each_node_calls_its_default(monkeypatch):
     monkeypatch.setattr(replica, "_convert_for_read", lambda default, value: default(value))
 
 
+def queues_use_the_clock_of_each_node(monkeypatch):
+    run = Queues.run
+
+    def run_later(self, call, marker):
+        marker["clock"] += random.randrange(100)
+        return run(self, call, marker)
+
+    monkeypatch.setattr(Queues, "run", run_later)
+
+
+def jobs_are_done_outside_their_transaction(monkeypatch):
+    monkeypatch.setattr(Transaction, "done", lambda self, job, result=None: job.done())
+
+
+def keys_are_ignored(monkeypatch):
+    put = Queue.put
+    monkeypatch.setattr(Queue, "put", lambda *args, key=None, **rest: put(*args, **rest))
+
+
+def leases_are_too_short(monkeypatch):
+    take = ReplicatedJobStore.take
+    monkeypatch.setattr(
+        ReplicatedJobStore,
+        "take",
+        lambda self, topics, count, lease, *rest: take(self, topics, count, lease // 100, *rest),
+    )
+
+
+def only_a_second_holder_reveals_the_short_leases(monkeypatch):
+    leases_are_too_short(monkeypatch)
+    monkeypatch.setattr(JobLedger, "_extend", lambda *arguments: None)
+
+
+def due_jobs_are_overlooked(monkeypatch):
+    monkeypatch.setattr(
+        "velocity.py.cluster.queue._has_work", lambda jobs, topics: jobs.count({"state": "ready"})
+    )
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("inject", "symptom"),
@@ -179,6 +224,12 @@ def each_node_calls_its_default(monkeypatch):
         (a_late_batch_counts_as_applied, "was in time"),
         (an_extreme_argument_stops_the_node, "stops n"),
         (each_node_calls_its_default, "reply|checksum"),
+        (queues_use_the_clock_of_each_node, "reply|checksum"),
+        (jobs_are_done_outside_their_transaction, "effects"),
+        (keys_are_ignored, "overtaken"),
+        (leases_are_too_short, "ended early|overlap"),
+        (only_a_second_holder_reveals_the_short_leases, "overlap"),
+        (due_jobs_are_overlooked, "did not finish"),
     ],
 )
 def test_an_injected_bug_is_detected(monkeypatch, inject, symptom):

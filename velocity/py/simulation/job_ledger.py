@@ -65,7 +65,7 @@ class JobLedger:
 
     def _put(self, db: VelocityDB) -> None:
         choice, number = self._random.choice, len(self._puts)
-        self._puts.append(put := _Put(choice([None, None]), self._now()))
+        self._puts.append(put := _Put(choice([None, "k", "l"]), self._now()))
         try:
             _orders(db).put(number, key=put.key, priority=choice([0, 1]), delay=choice([0, 0, 1]))
         except _FAILURES as error:

@@ -6,11 +6,13 @@ from collections import Counter, deque
 from typing import Any
 
 from velocity._core.errors import CorruptionError, StorageError, VelocityError
+from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.queue.job import Job
 from velocity.py.api.queue.queue import Queue
 from velocity.py.simulation.arguments import JOBS, Arguments
 from velocity.py.simulation.extremes import UNSUPPORTED
+from velocity.py.values.clock import now
 
 TASKS = "tasks"
 HELD_MAX = 8  # older claims are abandoned
@@ -59,7 +61,12 @@ OF_A_JOB = {
     "release": (2, "", "keep_position"),
     "extend": (2, "", "lease"),
 }
-CALLS = {**OF_A_QUEUE, **OF_A_JOB, "transaction": (5, "body", f"id {_OF_A_PUT}")}
+CALLS = {
+    **OF_A_QUEUE,
+    **OF_A_JOB,
+    "transaction": (5, "body", f"id {_OF_A_PUT}"),
+    "jobs": (3, "", ""),
+}
 
 
 def through(queue: Queue, job: Job) -> Job:
@@ -85,6 +92,8 @@ class QueueWorkload:
         kwargs = {each: a.one_of(*_VALUES[each]) for each in chosen}
         if name == "schedule" and a.flag():
             kwargs.update(every=None, cron="* * * * *", timezone=a.one_of(None, "Asia/Kolkata"))
+        elif "delay" in kwargs and name != "retry" and a.flag():  # these times tie
+            kwargs.update(delay=None, at=round(now().timestamp(), -1))
         try:
             if self._held or name not in OF_A_JOB:
                 a.call(lambda **given: self._invoke(db, name, given), (), kwargs)
@@ -109,9 +118,22 @@ class QueueWorkload:
                     transaction.done(job, kwargs["body"])
                 transaction.enqueue(queue, **kwargs)
                 transaction.put(JOBS, self._arguments.id(), self._arguments.fields())
+        elif name == "jobs":
+            self._edit(queue.jobs)
         else:
             for target in self._some_jobs(queue, 1) if name in OF_A_JOB else [queue]:
                 getattr(target, name)(**kwargs)
+
+    def _edit(self, jobs: Collection) -> None:
+        """Change jobs as documents. The next job of a key must still start."""
+        a = self._arguments
+        filter = {name: a.one_of(*_VALUES[name]) for name in ("state", a.one_of("key", "topic"))}
+        a.one_of(
+            lambda: jobs.delete(a.one_of(*_VALUES["id"])),
+            lambda: jobs.delete_where(filter, limit=a.limit()),
+            lambda: jobs.update_where(filter, {"priority": 2}),
+            lambda: jobs.find_one_and_update(filter, {"body": 0}, ttl=0.5),
+        )()
 
     def _some_jobs(self, queue: Queue, most: int) -> list[Job]:
         """Some stay in the list, and so are settled again."""

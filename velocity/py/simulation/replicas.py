@@ -17,7 +17,7 @@ from unittest.mock import patch
 
 from velocity._core.engine import set_fixed_time
 from velocity.py.api.database import VelocityDB
-from velocity.py.api.queue import queue, state, transactional
+from velocity.py.api.queue import job, late_claims, queue, state, transactional
 from velocity.py.api.queue.arguments import SECONDS_MAX
 from velocity.py.cluster.node.proposals import EXPIRE
 from velocity.py.cluster.raft.entries import NEWEST_VERSION, CallBatch, pack
@@ -93,13 +93,14 @@ class ReplicaWorld:
             self._finish()
 
     def _seed_queues(self, stack: ExitStack) -> None:
-        """Replace their random ids, and the thread for schedules, which claims also enqueue."""
+        """Replace their random ids, real time and timer thread. Claims also run the schedules."""
         replacements = {
             "new_token": lambda: self._random.getrandbits(63),
             "new_job_id": lambda: self._random.randbytes(16).hex(),
+            "is_late": lambda lease, began: self.injects("late claims"),
             "keep_timer": lambda state: None,
         }
-        for module in queue, state, transactional:
+        for module in job, late_claims, queue, state, transactional:
             for name in vars(module).keys() & replacements:
                 stack.enter_context(patch.object(module, name, replacements[name]))
 
