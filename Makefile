@@ -19,7 +19,7 @@ quietly = output=$$($(1) 2>&1) || { printf '%s\n' "$$output" >&2; exit 1; }
 # Container images often set this. Each of the tests' many interpreters would recompile the package.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: build demo cluster-demo sharded-demo colonyos-demo test test-all test-sharded test-workers test-integrations conformance handles crash debug asan tsan oldest newest freethreaded coverage analyze fuzz soak soak-frameworks replacing procedures upgrade simulate bench lint portability docs wheel sdist clean
+.PHONY: build demo cluster-demo sharded-demo colonyos-demo test test-all test-sharded test-workers test-integrations conformance handles crash debug asan tsan oldest newest freethreaded coverage analyze fuzz soak soak-frameworks soak-cluster replacing procedures upgrade simulate bench lint portability docs wheel sdist clean
 
 build: $(BUILT)
 
@@ -163,6 +163,10 @@ soak: build $(VENV)/.test
 soak-frameworks: build $(VENV)/.test
 	PYTHONPATH=tests $(PY) -m support.sites $(ARGS)
 
+# Runs jobs and locks on a cluster under faults for 30 minutes. See docs/internals/testing.md.
+soak-cluster: build $(VENV)/.test
+	PYTHONPATH=tests $(PY) -m support.cluster.scheduler.soak $(ARGS)
+
 # Kills and replaces cluster nodes for ten minutes. Requires Go. See docs/internals/testing.md.
 replacing: build $(VENV)/.test build/porcupine
 	PYTHONPATH=tests $(PY) -m support.cluster.replacing $(ARGS)
@@ -171,7 +175,7 @@ replacing: build $(VENV)/.test build/porcupine
 procedures: build $(VENV)/.test
 	$(PYTEST) tests/cluster tests/procedures -m slow $(ARGS)
 
-# Upgrades a cluster from release 0.1.0 under load, and shares queues with 0.2.0. Requires the git
+# Upgrades clusters of 0.1.0 and 0.2.0 under load, and shares queues with 0.2.0. Requires the git
 # history.
 COMMIT_0.1.0 := da95c57
 COMMIT_0.2.0 := e8932e9

@@ -1,4 +1,4 @@
-"""A rolling upgrade from a real build of release 0.1.0. `make upgrade` builds it and runs these."""
+"""Rolling upgrades from real builds of earlier releases. `make upgrade` builds them and runs these."""
 
 from __future__ import annotations
 
@@ -6,30 +6,52 @@ import os
 import re
 import sys
 from datetime import datetime, timedelta, timezone
+from functools import partial
 
 import pytest
 
 import velocity
 from support.cluster.deployment import Deployment, retried
 from support.cluster.load import under_load
-from support.waiting import after_expiry, eventually, repeat_until
-from velocity.py.cluster.raft.members import CONFIGURATION, unpack_members
+from support.cluster.scheduler.traffic import Traffic
+from support.queues import HOUR, counted
+from support.waiting import DEADLINE, after_expiry, eventually, repeat_until
+from velocity.py.cluster.node.log_store import last_position
+from velocity.py.cluster.raft.members import CONFIGURATION, Members, unpack_members
 
 OLD_PYTHON = os.environ.get("VELOCITY_OLD_PYTHON")
 OLD = OLD_PYTHON, "-m", "velocity"
+PYTHON_0_2 = os.environ.get("VELOCITY_0_2_PYTHON")
 ALARM = re.compile("has diverged|differs from")
 
 pytestmark = [
     pytest.mark.slow,
-    pytest.mark.skipif(not OLD_PYTHON, reason="VELOCITY_OLD_PYTHON is not set: run `make upgrade`"),
+    pytest.mark.skipif(not (OLD_PYTHON and PYTHON_0_2), reason="run it with `make upgrade`"),
 ]
 
 
 def protocol_version(nodes, name):
-    """Return the version in the newest membership entry of a node's Raft log, or 1 without one."""
+    """Return the version of the newest membership in a node's Raft log."""
     with velocity.open(nodes.directory / name / "journal", read_only=True) as journal:
         entries = [each["data"] for each in journal["log"].scan(start="e")]
-    return [1, *(unpack_members(each).version for each in entries if each[:1] == CONFIGURATION)][-1]
+        base = Members.from_dict(journal["log"]["base"]["members"])
+    return [base, *(unpack_members(it) for it in entries if it[:1] == CONFIGURATION)][-1].version
+
+
+def log_range(nodes, name):
+    """Return the index that precedes a node's Raft log, and its last one."""
+    with velocity.open(nodes.directory / name / "journal", read_only=True) as journal:
+        return journal["log"]["base"]["index"], last_position(journal)[1]
+
+
+def discard_log(nodes, index):
+    """Write until the running nodes have replaced the entries up to `index` by a snapshot."""
+    with nodes.connect() as db:
+        for _ in repeat_until(
+            lambda: all(log_range(nodes, it)[0] > index for it in nodes.processes)
+        ):
+            for _ in range(35):
+                retried(lambda: db["ballast"].put("a", {"data": bytes(1 << 20)}))
 
 
 @pytest.mark.parametrize("leader_first", [True, False], ids=["leader-first", "leader-last"])
@@ -52,6 +74,83 @@ def test_upgrade_under_load_loses_nothing(tmp_path, leader_first):
                     nodes.wait_for_check(name, 3, **dict.fromkeys(old, "unsupported"))
             eventually(lambda: {protocol_version(nodes, each) for each in nodes.addresses} == {3})
         nodes.wait_until_replicas_agree()
+        for name in nodes.addresses:
+            assert not ALARM.search(nodes.log(name))
+
+
+def restart(nodes, traffic, name, python, needs_snapshot):
+    """Steps 1 and 2 of the guide."""
+
+    def is_alive():
+        listed = nodes.administer(other, "members").stdout
+        return re.search(rf"^{name}\b.*\balive\b", listed, re.MULTILINE)
+
+    nodes.stop(name)
+    other = min(nodes.processes)
+    traffic.wait_for_progress()
+    if needs_snapshot:
+        discard_log(nodes, log_range(nodes, name)[1])
+    nodes.start(name, program=(python, "-m", "velocity"))
+    eventually(is_alive)
+
+
+def use_queue_rules(queue, receipt):
+    """The queue has the ready job "old", and the held job of the receipt."""
+    queue.configure(keep=HOUR, max_attempts=1)
+    held = queue.job(receipt)
+    assert queue.cancel(held.id, running=True) and held.cancelled and held.retry()
+    assert queue.get(held.id) is None
+    queue.pause()
+    assert queue.put("replaced", id="old", replace=True)
+    queue.put_many(["first", "second"], key="k")
+    assert queue.claim() is None
+    queue.resume()
+    jobs = queue.claim_many(9)
+    assert [job.body for job in jobs] == ["replaced", "first"]
+    assert queue.done_many(jobs, [1, 2]) == [True, True] and queue.get("old").result == 1
+    assert queue.claim().retry() and counted(queue) == {"done": 2, "dead": 1}
+    queue.schedule("often", "scheduled", every=0.1)
+    assert queue.claim(wait=DEADLINE).body == "scheduled" and queue.unschedule("often")
+
+
+@pytest.mark.parametrize("leader_first", [True, False], ids=["leader-first", "leader-last"])
+def test_workers_keep_their_jobs_and_locks_during_an_upgrade_from_0_2(tmp_path, leader_first):
+    with Deployment(tmp_path) as nodes:
+        nodes.start(program=(PYTHON_0_2, "-m", "velocity"))
+        with (
+            Traffic(nodes, seed=1, rate=6, lease=20, keys=False, holds=True) as traffic,
+            nodes.connect() as db,
+        ):
+            db.create_collection("ballast", consistency="strong")
+            queue = db.queue("rules", lease=HOUR)
+            queue.put("held")
+            receipt = queue.claim(renew=False).receipt
+            queue.put("ready", id="old")
+            traffic.start(PYTHON_0_2)
+            traffic.start(sys.executable)
+            traffic.wait_for_progress()
+
+            old = set(nodes.addresses)
+            while old:
+                leader = nodes.leader()
+                name = min(old, key=lambda each: ((each == leader) != leader_first, each))
+                assert protocol_version(nodes, name) == 2
+                with pytest.raises(velocity.ConfigError):
+                    retried(queue.pause)
+                if len(old) == 1:  # a node of 0.2.0 installs the snapshot of an upgraded one
+                    restart(nodes, traffic, name, PYTHON_0_2, needs_snapshot=True)
+                    nodes.wait_until_replicas_agree()
+                restart(nodes, traffic, name, sys.executable, needs_snapshot=len(old) == 3)
+                old.remove(name)
+                for holder in traffic.clients:
+                    assert not retried(partial(db.lock(holder).acquire, wait=0))
+            nodes.wait_until_replicas_agree()
+            eventually(lambda: {protocol_version(nodes, each) for each in nodes.addresses} == {3})
+
+            use_queue_rules(queue, receipt)
+            traffic.start(sys.executable, keys=True)
+            traffic.wait_for_progress()
+            traffic.finish()
         for name in nodes.addresses:
             assert not ALARM.search(nodes.log(name))
 

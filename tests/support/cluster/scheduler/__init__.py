@@ -1,0 +1,1 @@
+"""Queue, lock and transaction traffic on a cluster, for its soak test and the rolling upgrade."""
