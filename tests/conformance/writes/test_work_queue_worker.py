@@ -15,7 +15,7 @@ import pytest
 import velocity
 from support.queues import BRIEF, HOUR, counted
 from support.waiting import DEADLINE, attempts, run_async, wait_until_set
-from velocity.py.api.queue import slots
+from velocity.py.api.queue import isolation
 
 pytestmark = pytest.mark.needs("atomic")
 
@@ -99,6 +99,19 @@ def test_each_job_of_the_topics_runs_once_and_has_its_result(run):
     run(test)
 
 
+def test_slow_handlers_delay_no_other_job_and_none_is_claimed_ahead(run):
+    async def test(scene):
+        async def handler(job):
+            if job.body == "slow":
+                await until(scene.stop.is_set)
+
+        scene.queue.put_many(["fast", "slow", "fast"] * 5)
+        await scene.work_until(scene.has(done=7, held=4, ready=4), handler, concurrency=4)
+        assert counted(scene.queue) == {"done": 11, "ready": 4}
+
+    run(test)
+
+
 def test_a_stop_finishes_the_running_jobs_and_starts_no_others(run):
     async def test(scene):
         scene.queue.put_many(range(5))
@@ -162,14 +175,15 @@ def test_a_stored_backoff_replaces_the_default(run):
     run(test, max_attempts=15)
 
 
-def test_a_result_that_cannot_be_stored_makes_only_its_job_dead(run):
+@pytest.mark.parametrize("concurrency", [1, 5])
+def test_a_result_that_cannot_be_stored_makes_only_its_job_dead(run, concurrency):
     async def test(scene):
         async def handler(job):
             return results[job.body]
 
         results = [object(), 2**70, "\ud800", bytes(17 << 20), "fine"]
         ids = scene.queue.put_many(range(5))
-        await scene.work_until(scene.has(dead=4, done=1), handler)
+        await scene.work_until(scene.has(dead=4, done=1), handler, concurrency=concurrency)
         assert {scene.queue.get(id).attempts for id in ids} == {1}
         assert "object" in scene.queue.get(ids[0]).error
 
@@ -210,7 +224,7 @@ def test_long_suspects_do_not_stall_the_worker(run, short_sleeps, monkeypatch):
         await scene.work_until(lambda: len(started) >= 7, handler, concurrency=3)
         assert counted(scene.queue) == {"done": 7}
 
-    monkeypatch.setattr(slots, "ISOLATION", 0.2)
+    monkeypatch.setattr(isolation, "ISOLATION", 0.2)
     run(test, max_attempts=2)
 
 

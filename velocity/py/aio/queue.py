@@ -253,7 +253,12 @@ class AsyncQueue(AsyncWrapper[Queue], Generic[Body]):
         if not (jobs := await claim()) and time.monotonic() < end:
             waiters = waiters_of(queue._state, ready_topics, runner)
             jobs = await waiters.until(claim, names or [ANY_TOPIC], end)
-        return [AsyncJob(job, runner) for job in jobs]
+        return [self._wrap(job) for job in jobs]
+
+    def _wrap(self, held: Job[Body]) -> AsyncJob[Body]:
+        job = _allocate(AsyncJob)
+        job._sync, job._runner = held, self._runner
+        return job
 
     async def work(
         self,

@@ -1,22 +1,27 @@
-"""The worker of AsyncQueue.work. Its slots are tasks, and each job has a task of its own."""
+"""The worker of AsyncQueue.work. Its runners are tasks, and each job has a task of its own."""
 
 from __future__ import annotations
 
 import asyncio
 import inspect
+from collections.abc import Coroutine
 from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from velocity._core.errors import VelocityError
 from velocity.py.aio.claims import revocable_claim
 from velocity.py.api.queue.job import Job
-from velocity.py.api.queue.settlement import Settlement, release_all
-from velocity.py.api.queue.slots import Slot
+from velocity.py.api.queue.settlement import (
+    Settlement,
+    complete_batch,
+    give_up,
+    release_all,
+)
+from velocity.py.api.queue.slots import Claim, Step, Wake
 from velocity.py.api.queue.worker import LINGER, Worker, is_async
 
 if TYPE_CHECKING:
-    from velocity.py.aio.queue import AsyncJob, AsyncQueue
+    from velocity.py.aio.queue import AsyncQueue
 
 
 class TaskWorker(Worker):
@@ -25,6 +30,8 @@ class TaskWorker(Worker):
         self._async_queue, self._in_thread = queue, queue._runner.wait
         self._loop, self._wakeup = asyncio.get_running_loop(), asyncio.Event()
         self._stop_task: asyncio.Task[None] | None = None
+        self._runners: set[asyncio.Task[None]] = set()
+        self._steps: dict[asyncio.Task[None], Claim | Job] = {}  # those that may be cancelled
 
     async def run(self, signals: bool) -> None:
         with self._supervising(signals):
@@ -37,19 +44,19 @@ class TaskWorker(Worker):
                     self._wakeup.clear()
                     alarm.cancel()
             finally:
-                await revocable_claim(partial(self._give_up, self._end()))
+                self._end()
+                await revocable_claim(self._give_up)
 
-    async def _give_up(self, unfinished: dict[Slot, Job]) -> None:
-        tasks = [slot.runner for slot in self._slots.all]
+    async def _give_up(self) -> None:
+        tasks = list(self._runners)
         if self._stop_task is not None:
             self._stop_task.cancel()
             tasks.append(self._stop_task)
-        for slot in unfinished:
-            slot.runner.cancel()
+        self._cancel_jobs(self._slots.held)
         if tasks:
             await asyncio.wait(tasks, timeout=LINGER)
-        if unfinished:
-            await self._in_thread(release_all, unfinished.values())
+        if self._slots.held:
+            await self._in_thread(give_up, *self._slots.unsettled())
 
     async def _await_stop(self) -> None:
         await self._stop.wait()
@@ -59,60 +66,109 @@ class TaskWorker(Worker):
         with suppress(RuntimeError):  # the loop is closed
             self._loop.call_soon_threadsafe(self._wakeup.set)
 
-    def _start(self, slot: Slot) -> None:
-        slot.runner = asyncio.create_task(self._run_slot(slot))
-        slot.runner.add_done_callback(lambda _: self._remove(slot))
+    def _start_runner(self) -> None:
+        def remove(runner: asyncio.Task[None]) -> None:
+            self._runners.remove(runner)
+            self._slots.remove_runner(wake)
+            self._wakeup.set()
+
+        wake = (woken := asyncio.Event()).set
+        self._runners.add(runner := asyncio.create_task(self._run_steps(woken, wake)))
+        runner.add_done_callback(remove)
 
     def _cancel_claims(self) -> None:
-        for slot in self._slots.active():
-            if slot.job is None and (self._is_stopping or not slot.claims_alone):
-                slot.runner.cancel()
+        for runner, step in self._steps.items():
+            if isinstance(step, Claim) and (step.waits or self._slots.is_stopping):
+                runner.cancel()
 
-    def _abandon(self, slot: Slot, job: Job) -> None:
-        super()._abandon(slot, job)
-        slot.runner.cancel()
+    def _cancel_jobs(self, jobs: set[Job]) -> None:
+        for runner, step in self._steps.items():
+            if isinstance(step, Job) and step in jobs:
+                runner.cancel()
 
-    async def _run_slot(self, slot: Slot) -> None:
+    def _abandon(self, jobs: set[Job]) -> None:
+        super()._abandon(jobs)
+        self._cancel_jobs(jobs)
+
+    async def _run_steps(self, woken: asyncio.Event, wake: Wake) -> None:
+        runner: Any = asyncio.current_task()
+        step: Step | None = None
+        while not self._has_ended:
+            if step is None and self._should_stop():
+                self._wakeup.set()
+            step = step or self._slots.take(wake)
+            if isinstance(step, Claim):
+                step = await self._claim(runner, step)
+            elif isinstance(step, Job):
+                step = await self._in_task(runner, step, self._run_job(step))
+            elif isinstance(step, Settlement):
+                step = await self._in_task(runner, step.job, self._settle(step))
+            elif step is not None:
+                with self._completing(step):
+                    await self._in_thread(complete_batch, step)
+                step = None
+            else:
+                await woken.wait()
+                woken.clear()
+
+    async def _claim(self, runner: asyncio.Task[None], claim: Claim) -> Job | None:
+        queue, jobs = self._async_queue, []
+        self._steps[runner], (count, wait) = claim, self._terms_of(claim)
         try:
-            while self._may_claim(slot):
-                await self._run_next(slot)
+            if count > 1:
+                jobs = [job._sync for job in await queue.claim_many(count, self._topics, wait=wait)]
+            elif job := await queue.claim(self._topics, wait=wait):
+                jobs = [job._sync]
+            self._outage.end()
+            if self._needs_admission(claim, jobs):
+                admit = partial(self._in_thread, self._admit, claim, jobs)
+                jobs = []  # a cancellation releases them
+                jobs = await revocable_claim(admit, undo=partial(self._in_thread, release_all))
         except Exception as error:
-            self._request_stop(error)
+            await asyncio.sleep(self._delay_after(error))
+        finally:
+            del self._steps[runner]
+            first = self._slots.end_claim(claim, jobs)
+        if len(jobs) > 1:  # all at once, so that handlers that do not wait also finish together
+            self._slots.wake(len(jobs) - 1)
+        return first
 
-    async def _run_next(self, slot: Slot) -> None:
-        wait = 0 if self._outage.is_ongoing or slot.claims_alone else None
+    async def _in_task(
+        self, runner: asyncio.Task[None], job: Job, step: Coroutine[None, None, bool]
+    ) -> Claim | None:
+        """`step` returns False if it leaves the job for a batch or for the supervisor."""
+        self._steps[runner] = job
         try:
-            job = await self._async_queue.claim(self._topics, wait=wait)
-        except VelocityError as error:
-            if not self._should_stop():
-                await asyncio.sleep(self._outage.delay_after(error))
-            return
-        self._outage.end()
-        if job is not None:
-            slot.job = held = job._sync  # a cancellation leaves it for the supervisor
-            if held.attempts > 1 and not await self._in_thread(self._slots.admit_retry, slot, held):
-                job = None
-        if self._slots.end_claim(slot):
-            self._wake()
-        if job is not None:
-            await asyncio.create_task(self._run_job(job))
-        slot.job = None
+            if await self._loop.create_task(step):
+                return self._slots.free(job, not self._should_stop())
+        except (Exception, asyncio.CancelledError) as error:
+            if isinstance(error, Exception):
+                self._request_stop(error)
+            if not self._has_ended:
+                self._slots.free(job)
+        finally:
+            del self._steps[runner]
+        return None
 
-    async def _run_job(self, job: AsyncJob) -> None:
+    async def _run_job(self, held: Job) -> bool:
         if self._should_stop():
-            return await self._in_thread(release_all, [job._sync])
+            await self._in_thread(release_all, [held])
+            return True
+        job = self._async_queue._wrap(held)
         try:
             if inspect.isawaitable(result := self._handler(job)):
                 result = await result
         except (Exception, SystemExit, asyncio.CancelledError) as error:
             await asyncio.sleep(0)  # if all tasks were cancelled, the supervisor now ends
-            if self._has_ended:
-                return
-            settlement = Settlement(job._sync, error=error)
-        else:
-            with suppress(Exception):  # the usual case needs no thread
-                if await job.done(result) or not job.lost:
-                    return
-            settlement = Settlement(job._sync, result)
+            return not self._has_ended and await self._settle(Settlement(held, error=error))
+        if self._batch > 1 and self._join_batch(held, result):
+            return False
+        with suppress(Exception):  # the usual case needs no thread
+            if await job.done(result) or not job.lost:
+                return True
+        return await self._settle(Settlement(held, result))
+
+    async def _settle(self, settlement: Settlement) -> bool:
         while delay := await self._in_thread(settlement.attempt, self._memory_waits):
             await asyncio.sleep(delay)
+        return True

@@ -1,4 +1,4 @@
-"""Settlement: stores the outcome of a worker's handler."""
+"""Settlement: stores the outcomes of a worker's handlers, separately or in batches."""
 
 from __future__ import annotations
 
@@ -6,18 +6,23 @@ import logging
 import math
 import time
 from collections.abc import Iterable
-from typing import TYPE_CHECKING, Any
+from contextlib import suppress
+from typing import Any, NoReturn
 
+from velocity._core.codec import message_decode, message_encode
 from velocity._core.errors import MemoryLimitError, VelocityError
+from velocity._core.foreign import plain
 from velocity.py.api.queue.arguments import SECOND
-from velocity.py.api.queue.events import DONE
+from velocity.py.api.queue.events import DONE, RETURN
+from velocity.py.api.queue.job import Job, complete_all
 from velocity.py.api.queue.outages import Outage, is_transient
-
-if TYPE_CHECKING:
-    from velocity.py.api.queue.job import Job
 
 logger = logging.getLogger("velocity")
 
+Results = dict[Job, Any]
+
+BATCH_MAX = 128  # jobs of one claim or completion
+BATCHED_SIZE_MAX = 32 << 10  # bytes of a result, so that a batch fits in a call of a cluster
 BACKOFF = 1.0  # seconds before the second attempt, unless the queue has a stored backoff
 NO_MEMORY = "no memory for the result"  # short enough to be stored in a full database
 MEMORY_WAIT = 5.0  # seconds for which a result waits for memory
@@ -42,7 +47,7 @@ class Settlement:
     """The handler has returned `result` or raised `error`. It may have settled the job itself."""
 
     def __init__(self, job: Job, result: Any = None, error: BaseException | None = None) -> None:
-        self._job, self._result, self._error = job, result, error
+        self.job, self._result, self._error = job, result, error
         self._outage: Outage | None = None
         self._full_since = math.inf
         if error is not None:
@@ -50,7 +55,7 @@ class Settlement:
 
     def attempt(self, waits: MemoryWaits) -> float:
         """Return the seconds until the next attempt, or 0 if there is nothing more to do."""
-        job = self._job
+        job = self.job
         try:
             if self._error is None:
                 self._complete(waits)
@@ -64,37 +69,76 @@ class Settlement:
             logger.error("cannot settle %s, so it may run again: %s", named(job), error)
         else:
             if job.lost:
-                logger.warning("%s has lost its lease, so it may run again", named(job))
+                _report_lost(job)
         return 0
 
     def _complete(self, waits: MemoryWaits) -> None:
         """An invalid result makes the job dead: a retry would repeat its effects."""
         try:
-            self._job.done(self._result)
+            self.job.done(self._result)
         except MemoryLimitError as error:
             self._full_since = min(self._full_since, time.monotonic())
-            if self._result is None or waits.may_continue(self._job, self._full_since):
+            if self._result is None or waits.may_continue(self.job, self._full_since):
                 raise
-            if self._job._settle(DONE, {"error": NO_MEMORY}, self._job._keep, 0):
-                logger.error("%s is done without its result: %s", named(self._job), error)
+            if self.job._settle(DONE, {"error": NO_MEMORY}, self.job._keep, 0):
+                logger.error("%s is done without its result: %s", named(self.job), error)
         except Exception as error:  # also of the program's own conversions
             if is_transient(error):
                 raise
-            if self._job.fail(error):
-                logger.error("cannot store the result of %s: %s", named(self._job), error)
+            if self.job.fail(error):
+                logger.error("cannot store the result of %s: %s", named(self.job), error)
+
+
+def batched_result(job: Job, result: Any) -> Any:
+    """Return a copy for a batch, because the thread's next handler may modify the original.
+
+    Raises if the result is large or invalid, or needs `default`, which may consume it.
+    """
+    if job._state.jobs._backend.default is None:
+        result = plain(result)
+    return message_decode(message_encode({"": result}, _reject, BATCHED_SIZE_MAX, False), _reject)[
+        ""
+    ]
+
+
+def _reject(value: Any) -> NoReturn:
+    raise TypeError(type(value))
+
+
+def complete_batch(results: Results) -> None:
+    jobs = list(results)
+    for job, is_done in zip(jobs, complete_all(jobs[0]._state, jobs, list(results.values()))):
+        if not is_done and job.lost:
+            _report_lost(job)
 
 
 def release_all(jobs: Iterable[Job]) -> None:
-    """Return jobs to their positions. After an error, the rest return when their leases end."""
-    is_failing = False
-    for job in jobs:
+    """Return jobs to their positions. After an error, they return when their leases end."""
+    if not (held := [job for job in jobs if job._lost is None]):
+        return
+    for job in held:
         job._stop_renewal()
-        try:
-            if not is_failing and job.release(keep_position=True):
-                logger.info("released %s", named(job))
-        except VelocityError as error:
-            is_failing = True
+    try:
+        applied = held[0]._state.settle(RETURN, [[job.id, job._token, None] for job in held], 0, 0)
+    except VelocityError as error:
+        for job in held:
             logger.warning("cannot release %s: %s", named(job), error)
+        return
+    for job, is_applied in zip(held, applied):
+        if job._ended(is_applied):
+            logger.info("released %s", named(job))
+
+
+def give_up(results: Results, held: set[Job]) -> None:
+    """Make one attempt to complete the finished jobs of a worker, and release the others."""
+    if results:
+        with suppress(VelocityError):
+            complete_batch(results)
+    release_all(held)
+
+
+def _report_lost(job: Job) -> None:
+    logger.warning("%s has lost its lease, so it may run again", named(job))
 
 
 def named(job: Job) -> str:

@@ -1,96 +1,198 @@
-"""Slots: decides which slots of a worker may claim, so that one job cannot harm the others.
+"""Slots: assigns the steps of a worker to its runners, which are threads or tasks.
 
-A *suspect* is a job that may have crashed a worker. A crash costs every held job an attempt, so
-suspects cannot wait for their turn while held. The slot that claims one releases it and begins an
-*isolation*, in which slots end instead of claiming. Then one new slot at a time claims alone.
+A job occupies one of `concurrency` slots from its claim until it is settled. A step is a claim for
+the free slots, a handler, or the completion of the finished jobs. Batches form while the previous
+call is in progress, so none waits for a handler or a timer. Only full ones run concurrently.
+
+Every step occupies a slot, so there is a runner for each. A runner that leaves a step behind wakes
+one other, which does the same. Handlers that do not block thus run without thread switches.
 """
 
 from __future__ import annotations
 
-import time
+import threading
+from collections import deque
+from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from velocity._core.errors import VelocityError
-from velocity.py.api.queue.settlement import release_all
-
-if TYPE_CHECKING:
-    from velocity.py.api.queue.job import Job
-
-ISOLATION = 5.0  # seconds after which claims resume, although a suspect is still running
-SUSPECT_ATTEMPT = 3  # so that one kill does not isolate jobs that have attempts to spare
-_EXPIRED = "the lease expired"
+from velocity.py.api.queue.isolation import Isolation
+from velocity.py.api.queue.job import Job
+from velocity.py.api.queue.settlement import Results, Settlement
 
 
-@dataclass(eq=False)
-class Slot:
-    claims_alone: bool = False  # in its first claim
-    is_claiming: bool = True  # until its job is admitted or released
-    has_suspect: bool = False
-    job: Job | None = None
-    runner: Any = None  # its thread or task
-    is_abandoned: bool = False  # its job was lost, and another slot has replaced it
+@dataclass(slots=True)
+class Claim:
+    count: int
+    waits: bool  # one claim at a time does, because a wait takes a connection
+    is_isolated: bool
+
+
+NEXT = Claim(1, False, False)  # for a slot that its runner keeps
+
+Step = Claim | Job | Results | Settlement
+Wake = Callable[[], None]
 
 
 class Slots:
-    """Needs no lock: only the supervisor adds slots, and a slot announces a claim before it checks
-    for an isolation.
-    """
+    """Thread-safe. It never calls the database. `batch` is the most jobs of one call."""
 
-    def __init__(self, concurrency: int) -> None:
-        self.all: set[Slot] = set()
-        self._concurrency, self._isolation_end = concurrency, 0.0
+    def __init__(self, concurrency: int, batch: int) -> None:
+        self.held: set[Job] = set()
+        self.abandoned: set[Job] = set()  # lost jobs, which have a runner but no slot
+        self.isolation = Isolation(self.held)
+        self.is_stopping = False
+        self._concurrency, self._batch = concurrency, batch
+        self._lock = threading.Lock()
+        self._ready: deque[Job | Settlement] = deque()
+        self._finished: deque[Job] = deque()
+        self._results: Results = {}  # of the finished jobs, until their completion has ended
+        self._claims = self._completions = 0  # in progress
+        self._reserved = 0  # slots of those claims
+        self._claims_max = 1  # grows while claims find jobs
+        self._is_waiting = self._is_claims_turn = False
+        self._runners = 0
+        self._idle: list[Wake] = []
+        self._woken: Wake | None = None  # until it takes a step
 
-    @property
-    def is_isolating(self) -> bool:
-        return time.monotonic() < self._isolation_end
+    # --- runners ---
 
-    def active(self) -> list[Slot]:
-        return [slot for slot in self.all.copy() if not slot.is_abandoned]
+    def add_runners(self) -> int:
+        """Return the number of runners that the supervisor must start."""
+        with self._lock:
+            missing = max(0, self._concurrency + len(self.abandoned) - self._runners)
+            self._runners += missing
+            return missing
 
-    def running(self) -> dict[Slot, Job]:
-        return {slot: job for slot in self.active() if (job := slot.job) is not None}
+    def remove_runner(self, wake: Wake) -> None:
+        with self._lock:
+            self._runners -= 1
+            if wake is self._woken:
+                self._woken = None
+            elif wake in self._idle:
+                self._idle.remove(wake)
+            self._offer()
 
-    def missing(self) -> list[Slot]:
-        """Return the slots that the supervisor must start."""
-        is_isolating, active = self.is_isolating, self.active()
-        free = self._concurrency - len(active)
-        if not is_isolating:
-            return [Slot() for _ in range(free)]
-        must_wait = not free or any(slot.is_claiming or slot.has_suspect for slot in active)
-        return [] if must_wait else [Slot(claims_alone=True)]
+    def take(self, wake: Wake) -> Step | None:
+        """Return a runner's next step. After None, it must sleep until `wake` is called."""
+        step: Step
+        with self._lock:
+            if wake is self._woken:
+                self._woken = None
+            if self._ready:
+                step = self._ready.popleft()
+            elif claim := self._next_claim():
+                step, self._is_claims_turn = claim, False
+                self._claims += 1
+                self._reserved += claim.count
+                self._is_waiting |= claim.waits
+            elif count := self._next_completion():
+                jobs = [self._finished.popleft() for _ in range(count)]
+                step = {job: self._results[job] for job in jobs}
+                self._completions += 1
+            else:
+                self._idle.append(wake)
+                return None
+            if self._idle:
+                self._offer()
+            return step
 
-    def begin_claim(self, slot: Slot) -> bool:
-        """Return False if the slot must end instead."""
-        slot.is_claiming, slot.has_suspect = True, False
-        return not slot.is_abandoned and (slot.claims_alone or not self.is_isolating)
+    def offer(self) -> None:
+        """Wake a runner if there is a step. Call it after a change that no `take` follows."""
+        with self._lock:
+            self._offer()
 
-    def admit_retry(self, slot: Slot, job: Job) -> bool:
-        """Return whether a job may run again now, or else release it. This calls the database."""
-        if self._concurrency == 1 or not _is_suspect(job):
-            return True
-        if not self.is_isolating and any(each.has_suspect for each in self.active()):
-            return True  # waiting for that long one would stall the queue
-        self._isolation_end = time.monotonic() + ISOLATION
-        slot.has_suspect = slot.claims_alone
-        if not slot.claims_alone:
-            release_all([job])
-        return slot.claims_alone
+    def _offer(self) -> None:
+        if self._woken is None and self._idle:
+            if self._ready or self._next_completion() or self._next_claim():
+                self._woken = self._idle.pop()
+                self._woken()
 
-    def end_claim(self, slot: Slot) -> bool:
-        """Return whether to wake the supervisor."""
-        concerns_isolation = slot.claims_alone or self.is_isolating
-        if slot.claims_alone and not slot.has_suspect:
-            self._isolation_end = 0.0
-        slot.is_claiming = slot.claims_alone = False
-        return concerns_isolation
+    def wake(self, count: int) -> None:
+        with self._lock:
+            for _ in range(min(count, len(self._idle))):
+                self._idle.pop()()
 
+    # --- claims ---
 
-def _is_suspect(job: Job) -> bool:
-    try:
-        stored = job._state.jobs.find_one({"_id": job.id}, fields=["error", "max_attempts"])
-    except VelocityError:
-        return True
-    if stored is None or stored.get("error", _EXPIRED) != _EXPIRED:  # a full database stores none
-        return False
-    return job.attempts >= SUSPECT_ATTEMPT or job.attempts == stored.get("max_attempts")
+    def _next_claim(self) -> Claim | None:
+        free = self._concurrency - len(self.held) - self._reserved
+        if not free or self.is_stopping:
+            return None
+        if self.isolation.is_ongoing():
+            return None if self._claims or self.isolation.has_suspect() else Claim(1, False, True)
+        if free >= self._batch:
+            may_begin, free = self._claims < self._claims_max, self._batch
+        else:  # it waits for one completion, or else batches would split and never merge
+            may_begin = not self._claims and (self._is_claims_turn or not self._results)
+        return Claim(free, not self._is_waiting, False) if may_begin else None
+
+    def end_claim(self, claim: Claim, jobs: list[Job]) -> Job | None:
+        """Return the first job, which is the caller's next step."""
+        with self._lock:
+            self._claims -= 1
+            self._reserved -= claim.count
+            if claim.waits:
+                self._is_waiting = False
+            self._claims_max = self._claims + 2 if len(jobs) == claim.count else 1
+            if not jobs:
+                return None
+            self.held.update(jobs)
+            if claim is not NEXT or self._idle:
+                self._ready += jobs[1:]
+                self._offer()
+            return jobs[0]
+
+    # --- completions ---
+
+    def finish(self, job: Job, result: Any) -> None:
+        """Leave a job for the next completion."""
+        with self._lock:
+            self._finished.append(job)
+            self._results[job] = result
+
+    def _next_completion(self) -> int:
+        if (count := len(self._finished)) >= self._batch:
+            return self._batch
+        return 0 if self._completions else count
+
+    def end_completion(self, results: Results, has_succeeded: bool) -> None:
+        """After a failure each job is settled separately, because one may be the cause."""
+        with self._lock:
+            self._completions -= 1
+            self._is_claims_turn = not self._claims
+            for job in results:
+                del self._results[job]
+            if has_succeeded:
+                self.held.difference_update(results)
+                self.abandoned.difference_update(results)
+            else:
+                self._ready += [Settlement(*each) for each in results.items()]
+
+    def free(self, job: Job, may_claim: bool = False) -> Claim | None:
+        """Without batches, return the claim that refills the slot, as the caller's next step."""
+        with self._lock:
+            if job not in self.held:
+                self.abandoned.discard(job)
+                return None
+            self.held.remove(job)
+            if not may_claim or self._batch > 1 or self._is_waiting or self.isolation.is_ongoing():
+                return None
+            self._claims += 1
+            self._reserved += 1
+            return NEXT
+
+    # --- for the supervisor ---
+
+    def abandon_lost(self) -> set[Job]:
+        """Free the slots of the lost jobs, and return those."""
+        with self._lock:
+            lost = {job for job in self.held if job.lost}
+            self.held -= lost
+            self.abandoned |= lost
+            return lost
+
+    def unsettled(self) -> tuple[Results, set[Job]]:
+        """Return the results that are not stored yet, and all held jobs."""
+        with self._lock:
+            return self._results.copy(), self.held.copy()

@@ -1,7 +1,7 @@
 """The worker of Queue.work, and the part that it shares with the one for asyncio.
 
-A worker has `concurrency` slots, each of which claims, runs and settles one job at a time. The
-caller of `work` only supervises them, so that it can act on a signal while all of them are busy.
+A worker has `concurrency` runners, which take their steps from slots.py. The caller of `work` only
+supervises them, so that it can act on a signal while all of them are busy.
 """
 
 from __future__ import annotations
@@ -9,25 +9,37 @@ from __future__ import annotations
 import inspect
 import logging
 import math
+import sys
 import threading
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from queue import Empty, SimpleQueue
+from types import CoroutineType
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.errors import QueryError, QueryTimeoutError, VelocityError
 from velocity._core.limits import Limits
 from velocity.py.api.queue.arguments import SECOND, checked_topics, duration, integer
-from velocity.py.api.queue.outages import Outage
-from velocity.py.api.queue.settlement import MemoryWaits, Settlement, named, release_all
-from velocity.py.api.queue.slots import Slot, Slots
+from velocity.py.api.queue.job import Job
+from velocity.py.api.queue.outages import Outage, is_transient
+from velocity.py.api.queue.settlement import (
+    BATCH_MAX,
+    MemoryWaits,
+    Results,
+    Settlement,
+    batched_result,
+    complete_batch,
+    give_up,
+    named,
+    release_all,
+)
+from velocity.py.api.queue.slots import NEXT, Claim, Slots, Step
 from velocity.py.api.queue.timer import Timer
 from velocity.py.runtime.stop_signals import on_stop_signals
 
 if TYPE_CHECKING:
-    from velocity.py.api.queue.job import Job
     from velocity.py.api.queue.queue import Queue
 
 logger = logging.getLogger("velocity")
@@ -41,6 +53,15 @@ SLEEP_MAX = 1.0
 
 def is_async(handler: object) -> bool:
     return any(map(inspect.iscoroutinefunction, [handler, type(handler).__call__]))
+
+
+def _gains_from_batches(queue: Queue) -> bool:
+    """Batches save waits for a disk or a network, but only the core runs one as a single write.
+
+    MongoDB, also behind a server, takes a round trip for each job.
+    """
+    backend = queue.jobs._backend.capabilities
+    return backend.writes_may_wait and backend.long_batches and queue._state.store.has_rules
 
 
 class Worker(ABC):
@@ -58,12 +79,14 @@ class Worker(ABC):
         if self._concurrency > CONCURRENCY_MAX:
             raise QueryError(f"concurrency must be at most {CONCURRENCY_MAX:,}, got {concurrency}")
         self._queue, self._handler, self._stop = queue, handler, stop
-        self._topics = checked_topics(topics) or None
+        names = checked_topics(topics)
+        self._topics = names[0] if len(names) == 1 else names or None  # a string is faster
         self._grace = math.inf if grace is None else duration("grace", grace) / SECOND
         self._outage = Outage(f"claim jobs of {queue.name!r}")
-        self._slots, self._memory_waits = Slots(self._concurrency), MemoryWaits()
+        self._batch = min(self._concurrency, BATCH_MAX) if _gains_from_batches(queue) else 1
+        self._slots, self._memory_waits = Slots(self._concurrency, self._batch), MemoryWaits()
         self._signals = 0
-        self._is_stopping = self._has_ended = False
+        self._has_ended = False
         self._failure: BaseException | None = None
 
     @abstractmethod
@@ -71,51 +94,88 @@ class Worker(ABC):
         """End the supervisor's sleep. Any thread or signal handler may call this."""
 
     @abstractmethod
-    def _start(self, slot: Slot) -> None:
-        """Start the slot's runner, which calls `_remove` at its end."""
+    def _start_runner(self) -> None:
+        """Start a thread or a task that takes steps until the worker has ended."""
 
     @abstractmethod
     def _cancel_claims(self) -> None:
-        """End the waits of the slots that have no job."""
+        """End the waits of the claims in progress."""
 
-    def _remove(self, slot: Slot) -> None:
-        self._slots.all.discard(slot)
-        self._wake()
+    def _terms_of(self, claim: Claim) -> tuple[int, float | None]:
+        """Return the count and the wait. A full database may have memory for only one claim."""
+        if claim is NEXT or self._outage.is_ongoing:
+            return 1, 0
+        return claim.count, None if claim.waits and not self._slots.isolation.is_ongoing() else 0
 
-    def _may_claim(self, slot: Slot) -> bool:
-        return not self._should_stop() and self._slots.begin_claim(slot)
+    def _delay_after(self, error: BaseException) -> float:
+        """Return the pause after a failed claim. A permanent error stops the worker."""
+        if isinstance(error, VelocityError):
+            if self._should_stop():
+                return 0
+            if is_transient(error):
+                return self._outage.delay_after(error)
+        self._request_stop(error)
+        return 0
 
-    def _abandon(self, slot: Slot, job: Job) -> None:
-        slot.is_abandoned = True
-        job._stop_renewal()
-        logger.warning(
-            "abandoning the handler of %s: its lease or time limit has ended", named(job)
-        )
+    def _needs_admission(self, claim: Claim, jobs: list[Job]) -> bool:
+        for job in jobs:
+            if job.attempts > 1:
+                return self._concurrency > 1
+        return claim.is_isolated
 
-    def _abandon_lost(self) -> None:
-        for slot, job in self._slots.running().items():
-            if job.lost and slot.job is job:
-                self._abandon(slot, job)
+    def _admit(self, claim: Claim, jobs: list[Job]) -> list[Job]:
+        admitted = self._slots.isolation.admit(jobs, claim.is_isolated)
+        if len(admitted) < len(jobs):
+            self._wake()  # another claim may be waiting
+        return admitted
 
-    def _adjust_slots(self) -> None:
-        abandoned = sum(slot.is_abandoned for slot in self._slots.all.copy())
+    def _join_batch(self, job: Job, result: Any) -> bool:
+        """Leave a job for the next completion. Return False if the caller must settle it."""
+        if job._lost is not None:
+            return False
+        try:
+            result = batched_result(job, result) if job._keep and result is not None else None
+        except Exception:
+            return False
+        self._slots.finish(job, result)
+        return True
+
+    @contextmanager
+    def _completing(self, results: Results) -> Iterator[None]:
+        has_succeeded = False
+        try:
+            with suppress(Exception):  # the separate settlements report it
+                yield
+                has_succeeded = True
+        finally:
+            self._slots.end_completion(results, has_succeeded)
+
+    def _abandon(self, jobs: set[Job]) -> None:
+        for job in jobs:
+            job._stop_renewal()
+            logger.warning(
+                "abandoning the handler of %s: its lease or time limit has ended", named(job)
+            )
+
+    def _adjust_runners(self) -> None:
+        abandoned = len(self._slots.abandoned)
         if abandoned > self._concurrency + ABANDONED_MAX:
             problem = f"{abandoned} handlers of lost jobs of {self._queue.name!r} have not returned"
             self._request_stop(QueryTimeoutError(f"{problem}. Restart the worker's process"))
             return
-        if self._slots.is_isolating:
+        if self._slots.isolation.is_ongoing():
             self._cancel_claims()
-        for slot in self._slots.missing():
-            self._slots.all.add(slot)
-            self._start(slot)
+        for _ in range(self._slots.add_runners()):
+            self._start_runner()
+        self._slots.offer()
 
     def _should_stop(self) -> bool:
-        if not self._is_stopping and self._stop is not None and self._stop.is_set():
+        if not self._slots.is_stopping and self._stop is not None and self._stop.is_set():
             self._request_stop()
-        return self._is_stopping
+        return self._slots.is_stopping
 
     def _request_stop(self, failure: BaseException | None = None) -> None:
-        self._is_stopping, self._failure = True, self._failure or failure
+        self._slots.is_stopping, self._failure = True, self._failure or failure
         self._wake()
 
     def _on_signal(self) -> None:
@@ -123,13 +183,13 @@ class Worker(ABC):
         self._request_stop()
 
     def _watch_stop(self) -> None:
-        while not self._is_stopping:
+        while not self._slots.is_stopping:
             if self._stop.wait(SLEEP_MAX):
                 self._request_stop()
 
     @contextmanager
     def _supervising(self, signals: bool) -> Iterator[None]:
-        """Enclose the life of the slots. Raises the error that has ended one of them."""
+        """Enclose the life of the runners. Raises the error that has ended one of them."""
         with ExitStack() as stack:
             if signals:
                 stack.enter_context(on_stop_signals(self._on_signal))
@@ -145,22 +205,21 @@ class Worker(ABC):
     def _sleeps(self) -> Iterator[float]:
         """Yield the length of each sleep of the supervisor, until the worker has drained."""
         while not self._should_stop():
-            self._adjust_slots()
+            self._adjust_runners()
             yield SLEEP_MAX
-            self._abandon_lost()
+            self._abandon(self._slots.abandon_lost())
         self._cancel_claims()
-        running = self._slots.running
-        logger.info("stopping work on %r. Running jobs: %d", self._queue.name, len(running()))
+        held = self._slots.held
+        logger.info("stopping work on %r. Running jobs: %d", self._queue.name, len(held))
         end = time.monotonic() + self._grace
-        while running() and self._signals < 2 and (left := end - time.monotonic()) > 0:
+        while held and self._signals < 2 and (left := end - time.monotonic()) > 0:
             yield min(left, SLEEP_MAX)
-            self._abandon_lost()
+            self._abandon(self._slots.abandon_lost())
 
-    def _end(self) -> dict[Slot, Job]:
-        """Return the jobs that are still running, which the supervisor must release."""
-        self._is_stopping = self._has_ended = True
+    def _end(self) -> None:
+        self._slots.is_stopping = self._has_ended = True
         self._cancel_claims()
-        return self._slots.running()
+        self._slots.wake(sys.maxsize)
 
 
 class ThreadWorker(Worker):
@@ -176,7 +235,8 @@ class ThreadWorker(Worker):
         # Not an Event: `set` deadlocks if a signal handler interrupts `wait`.
         self._wakeups: SimpleQueue[None] = SimpleQueue()
         self._limits, self._stopped = Limits(), threading.Event()
-        self._turn = threading.Lock()  # one slot waits at a time, because that takes a connection
+        self._threads: list[threading.Thread] = []
+        self._busy: set[threading.Thread] = set()  # with one job, so the end does not wait for them
 
     def run(self, signals: bool) -> None:
         with self._supervising(signals):
@@ -187,70 +247,103 @@ class ThreadWorker(Worker):
                     for _ in range(self._wakeups.qsize()):
                         self._wakeups.get()
             finally:
-                unfinished = self._end()
-                release_all(unfinished.values())
+                self._end()
+                give_up(*self._slots.unsettled())
                 end = time.monotonic() + LINGER
-                for slot in self._slots.active():
-                    if slot.runner is not None and slot not in unfinished:
-                        slot.runner.join(max(0, end - time.monotonic()))
+                for thread in self._threads:
+                    if thread not in self._busy:
+                        thread.join(max(0, end - time.monotonic()))
 
     def _wake(self) -> None:
         self._wakeups.put(None)
 
-    def _start(self, slot: Slot) -> None:
-        slot.runner = _start_thread("velocity-worker", lambda: self._run_slot(slot))
+    def _start_runner(self) -> None:
+        self._threads.append(_start_thread("velocity-worker", self._run_steps))
 
     def _cancel_claims(self) -> None:
         limits, self._limits = self._limits, Limits()
         limits.cancel()
-        if self._is_stopping:
+        if self._slots.is_stopping:
             self._stopped.set()
 
-    def _run_slot(self, slot: Slot) -> None:
+    def _run_steps(self) -> None:
+        thread, sleep = threading.current_thread(), threading.Lock()
+        sleep.acquire()
+        wake = sleep.release
+        step: Step | None = None
+        while True:
+            if self._should_stop():
+                self._wake()
+            try:
+                step = step or self._slots.take(wake)
+                if isinstance(step, Claim):
+                    step = self._claim(step)
+                elif isinstance(step, Job):
+                    self._busy.add(thread)
+                    step = self._run_job(step)
+                elif isinstance(step, Settlement):
+                    self._busy.add(thread)
+                    step = self._settle(step)
+                elif step is not None:
+                    with self._completing(step):
+                        complete_batch(step)
+                    step = None
+                elif self._has_ended:
+                    return self._slots.remove_runner(wake)
+                else:
+                    sleep.acquire()
+            except BaseException as error:
+                step = None
+                self._request_stop(error)
+            self._busy.discard(thread)
+
+    def _claim(self, claim: Claim) -> Job | None:
+        jobs: list[Job] = []
+        limits = self._limits  # before the checks, or a cancellation could miss them
+        if self._slots.is_stopping:
+            return self._slots.end_claim(claim, jobs)
         try:
-            while self._may_claim(slot):
-                self._run_next(slot)
+            if claim is not NEXT:
+                count, wait = self._terms_of(claim)
+                jobs = self._queue._claim(count, self._topics, wait, None, True, limits)
+            elif job := self._queue.claim(self._topics):  # entirely in the core, if embedded
+                jobs = [job]
+            self._outage.end()
+            if self._slots.is_stopping:
+                release_all(jobs)
+                jobs = []
+            elif self._needs_admission(claim, jobs):
+                jobs = self._admit(claim, jobs)
         except BaseException as error:
-            self._request_stop(error)
-        self._remove(slot)
+            if limits is self._limits or not isinstance(error, QueryTimeoutError):  # not cancelled
+                self._stopped.wait(self._delay_after(error))
+        return self._slots.end_claim(claim, jobs)
 
-    def _run_next(self, slot: Slot) -> None:
-        if (job := self._claim(0, None)) is None and not slot.claims_alone:
-            with self._turn:
-                limits = self._limits  # before the check, or a cancellation could miss them
-                while job is None and not limits.cancelled and self._may_claim(slot):
-                    job = self._claim(0 if self._outage.is_ongoing else None, limits)
-        slot.job = job  # before the check for a stop, or the supervisor could miss it
-        if job is not None and job.attempts > 1 and not self._slots.admit_retry(slot, job):
-            job = None
-        if self._slots.end_claim(slot):
-            self._wake()
-        if job is not None:
-            self._run_job(job)
-        slot.job = None
-
-    def _claim(self, wait: float | None, limits: Limits | None) -> Job | None:
+    def _run_job(self, job: Job) -> Claim | None:
+        if self._slots.is_stopping:
+            release_all([job])
+            return self._slots.free(job)
         try:
-            jobs = self._queue._claim(1, self._topics, wait, None, True, limits)
-        except VelocityError as error:
-            if not self._should_stop() and (limits is None or not limits.cancelled):
-                self._stopped.wait(self._outage.delay_after(error))
-            return None
-        self._outage.end()
-        return jobs[0] if jobs else None
-
-    def _run_job(self, job: Job) -> None:
-        if self._should_stop():
-            return release_all([job])
-        try:
-            if inspect.iscoroutine(result := self._handler(job)):
+            if isinstance(result := self._handler(job), CoroutineType):
                 result.close()
                 raise TypeError("the handler returned a coroutine. Define it with `async def`")
+            if self._batch > 1 and not self._has_ended and self._join_batch(job, result):
+                return None
             settlement = Settlement(job, result)
         except BaseException as error:
             settlement = Settlement(job, error=error)
-        while not self._has_ended and (delay := settlement.attempt(self._memory_waits)):
-            time.sleep(delay)
+        return self._settle(settlement)
+
+    def _settle(self, settlement: Settlement) -> Claim | None:
+        try:
+            while not self._has_ended:
+                if not (delay := settlement.attempt(self._memory_waits)):
+                    return self._slots.free(settlement.job, True)
+                time.sleep(delay)
+        except BaseException:
+            self._slots.free(settlement.job)
+            raise
+        return None
 
 
 def _start_thread(name: str, run: Callable[[], None]) -> threading.Thread:
