@@ -124,6 +124,33 @@ def test_malformed_entries_are_skipped(node, count, capsys, command):
     assert counted(command, node) == len(bad)
 
 
+@pytest.mark.parametrize("command", COMMANDS)
+def test_entry_that_a_repair_has_lost_is_skipped(node, count, capsys, command):
+    index = append(node, entry_of(count), entry_of(count), entry_of(count)) + 1
+    with velocity.open(node / "journal") as journal:
+        del journal["log"][f"e{index:016x}"]
+    assert run(command, node) == 0
+    assert f"skipped Raft log entry {index}: it is missing" in capsys.readouterr().err
+    assert counted(command, node) == 2
+
+
+def test_queue_calls_before_a_skipped_entry_are_applied(node):
+    shutil.copytree(node / "replicated", node.parent / "early")
+    with Cluster(node.parent, 1, timeout=DEADLINE) as cluster:
+        queue = cluster.nodes["n1"].queue("mail")
+        for number in range(3):
+            queue.put(number, key="k")
+        queue.claim().done()
+    shutil.rmtree(node / "replicated")
+    (node.parent / "early").rename(node / "replicated")
+    append(node, entry_of(UNKNOWN_CALL))
+    recover(str(node))
+    assert saved(node) == [UNKNOWN_CALL]
+    with Cluster(node.parent, 1, timeout=DEADLINE) as cluster:
+        with cluster.nodes["n1"].queue("mail").claim() as job:
+            assert job.body == 1
+
+
 def test_backup_in_python_logs_the_skipped_calls(node, count, caplog):
     index = append(node, entry_of(UNKNOWN_CALL, count))
     with velocity.open(node) as db:

@@ -18,7 +18,7 @@ from velocity._core.errors import CorruptionError, SchemaError, VelocityError
 from velocity.py.api.database import VelocityDB
 from velocity.py.cluster.node.log_store import BASE, EngineLogStore
 from velocity.py.cluster.raft.entries import unpack
-from velocity.py.cluster.raft.log import DATA, LogEntry, PersistentState, RaftLog
+from velocity.py.cluster.raft.log import DATA, LogEntry, RaftLog
 from velocity.py.cluster.raft.members import CONFIGURATION, Members, unpack_members
 from velocity.py.cluster.raft.versions import check_version
 from velocity.py.cluster.skipped import Skipped, Skipping
@@ -35,17 +35,20 @@ _INVALID = ValueError, TypeError, LookupError
 
 
 class _TolerantStore(EngineLogStore):
-    """Loads a malformed configuration as a malformed batch, which the replay skips."""
+    """Loads a lost entry or a malformed configuration without data, so that it is skipped."""
 
-    def load(self) -> PersistentState:
-        state = super().load()
-        for position, entry in enumerate(state.entries):
+    def _entries_after(self, start: LogEntry) -> Iterator[LogEntry]:
+        last = start
+        for entry in super()._entries_after(start):
+            for lost in range(last.log_index + 1, entry.log_index):  # as after `velocity repair`
+                yield LogEntry(DATA, lost, last.term)
+            last = entry
             if entry.command[:1] == CONFIGURATION:
                 try:
                     unpack_members(entry.command)
                 except _INVALID:
-                    state.entries[position] = entry._replace(command=DATA)
-        return state
+                    last = entry._replace(command=DATA)
+            yield last
 
 
 @contextmanager
@@ -100,7 +103,7 @@ class _EntryReplay:
         try:
             batch = unpack(data)
         except CorruptionError as error:
-            self._skip(_reason(error))
+            self._skip(_reason(error) if data else "it is missing or unreadable")
             return None
         if batch.time > TIME_MAX:
             self._skip("its timestamp is out of range")

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import os
 import secrets
+from collections.abc import Iterator
 from typing import Any
 
 from velocity._core.errors import ConfigError, CorruptionError
@@ -99,8 +100,8 @@ class EngineLogStore:
     def load(self) -> PersistentState:
         base = self._log[BASE]
         entries = [LogEntry(b"", base["index"], base["before"])]
-        for document in self._log.scan(start="e"):
-            entries.append(LogEntry(document["data"], int(document.id[1:], 16), document["term"]))
+        for entry in self._entries_after(entries[0]):
+            entries.append(entry)
             if entries[-1].log_index != entries[-2].log_index + 1:
                 path, missing = self._db.config.data_dir, entries[-2].log_index + 1
                 raise CorruptionError(
@@ -110,6 +111,10 @@ class EngineLogStore:
         return PersistentState(
             base["term"], base["vote"], entries, Members.from_dict(base["members"])
         )
+
+    def _entries_after(self, start: LogEntry) -> Iterator[LogEntry]:
+        for document in self._log.scan(start=_key(start.log_index + 1)):
+            yield LogEntry(document["data"], int(document.id[1:], 16), document["term"])
 
     def append(self, entry: LogEntry) -> None:
         fields = {"term": entry.term, "data": entry.command}

@@ -268,6 +268,7 @@ class Replica:
         end = frame, self._sequence, self._sequence, self._numbering
         self.history.advance(Tip(self.db, self._meta, self.history.tip.first, *end))
         self.members, self.applied, self._calls_done = members, (index, term), 0
+        self.queues.progress = None
         if batch is not None:
             self._on_applied(batch, replies)
         self._sessions = sessions  # last: a proposer fails the calls of a batch that is a duplicate
@@ -337,6 +338,7 @@ class Replica:
                     execute = partial(self._execute_call, batch, len(replies))
                     replies.append(supervisor(len(replies), execute) if supervisor else execute())
                 self._clock += 1
+                self.queues.progress = None  # also if the interrupted call was skipped
             self._finish(batch)
         finally:
             self._marker.set(None)
