@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import random
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
+from concurrent.futures import ThreadPoolExecutor, wait
+from contextlib import ExitStack, closing
 
 import pytest
 
@@ -13,7 +13,12 @@ from support.cluster.clusters import Cluster
 from support.threads import repeating
 from support.waiting import DEADLINE, eventually
 from velocity import BatchOperation
+from velocity.py.cluster.raft.entries import CallBatch
+from velocity.py.cluster.raft.members import Members
 from velocity.py.cluster.state import filtered_writes
+from velocity.py.cluster.state.replica import Replica
+from velocity.py.cluster.writes import evaluation
+from velocity.py.wire.values import encoded
 
 ADD = {"$inc": {"n": 1}}
 PIPELINE = [{"$set": {"n": {"$add": ["$n", 1]}}}]
@@ -121,6 +126,37 @@ def test_a_write_by_filter_is_atomic_and_has_the_same_events_everywhere(cluster,
         assert users.update_where({"tags": {"$gt": 0}}, ADD) == users.count({"n": 1}) == 300
         for stream in streams:
             assert [stream.next(DEADLINE).id for _ in ids] == sorted(ids)
+
+
+@pytest.mark.slow
+def test_a_bulk_write_may_take_longer_to_apply_than_the_timeout(cluster, other, monkeypatch):
+    monkeypatch.setattr(evaluation, "APPLY_TIME", DEADLINE)
+    with velocity.connect(cluster.addresses["n1"], timeout=2) as db, ThreadPoolExecutor(1) as pool:
+        users = db["users"]
+        with other._backend.node._apply_lock:
+            written = pool.submit(users.update_where, {}, ADD)
+            assert not wait([written], timeout=2.5).done
+        assert written.result(DEADLINE) == 1
+
+
+def test_a_write_by_filter_finds_what_had_not_expired_at_the_time_of_its_entry(tmp_path):
+    members, replies = Members(("n1",), version=3), []
+    replica = Replica(str(tmp_path / "r"), {}, members, 1, lambda _, some: replies.extend(some))
+
+    def apply(second, method, *args, **head):
+        call = encoded({"method": method, **head, "args": [*args]})
+        index = replica.applied[0] + 1
+        replica.apply(index, 1, CallBatch(1, index, 0, second * 10**9, [call], 3), members)
+        return replies[-1]
+
+    with closing(replica):
+        apply(1, "_create_collection", "c")
+        named = ["c", replica.db["c"]._number]
+        for ttl in (10, 100):
+            pairs = [[f"{ttl}/{n}", {"n": 0}] for n in range(10_000)]
+            apply(1, "put_many", pairs, collection=named, kwargs={"ttl": ttl})
+        assert apply(50, "_write_matches", named, {"n": 0}, ADD) == 10_000
+        assert apply(200, "_write_matches", named, {}, None) == 0
 
 
 @pytest.mark.parametrize("count", [0, 1, 1024, 20_000])

@@ -5,7 +5,8 @@ from __future__ import annotations
 import math
 import os
 import threading
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from typing import Any, NamedTuple
 
 from velocity._core.limits import remaining
@@ -33,11 +34,22 @@ def caller_of(options: Mapping[str, Any]) -> Caller:
 
 class _Served(threading.local):
     caller = Caller()
+    extension = 0.0  # seconds
 
 
 served = _Served()
 
 
+@contextmanager
+def extended(seconds: float) -> Iterator[None]:
+    """Allow for work in the waits of this block. A client waits as long as its server responds."""
+    served.extension = seconds
+    try:
+        yield
+    finally:
+        served.extension = 0.0
+
+
 def bounded(timeout: float) -> float:
     """Return `timeout`, or less if this thread's client or call does not wait that long."""
-    return min(timeout, served.caller.timeout, remaining() or timeout)
+    return min(timeout, served.caller.timeout + served.extension, remaining() or timeout)

@@ -36,10 +36,13 @@ from velocity.py.embedded.filtered_writes import MATCH_BYTES, find_unless_none
 from velocity.py.language.arguments import sort_of
 from velocity.py.language.id_field import ID
 from velocity.py.rpc.backend import RpcBackend, first_match
+from velocity.py.rpc.deadline import extended
 from velocity.py.rpc.dispatch import WireCall, execute
 from velocity.py.rpc.session import Session, handle_of
 from velocity.py.wire.frames import MESSAGE_MAX
 from velocity.py.wire.values import call_encoder, encoded
+
+APPLY_TIME = 50e-6  # seconds beyond `timeout` that a call waits for each document that it writes
 
 
 class NeedsUpgradeError(Exception):
@@ -160,7 +163,8 @@ class EffectsBackend(RpcBackend):
         given = [self._storable(op) for op in ops]
         kept = [op for op in given if op[0] not in SEARCH_CONDITIONS]
         try:
-            reply = self._propose(kept) if kept or self.validates_reads else []
+            with extended(len(kept) * APPLY_TIME):
+                reply = self._propose(kept) if kept or self.validates_reads else []
         except ConflictError:
             self._since = None
             raise
@@ -186,7 +190,8 @@ class EffectsBackend(RpcBackend):
             return None
         if update is not None:
             admit(self.proposer.node, growth)
-        written: int = self.proposer.propose(message, [collection.name], self._attempts.holder)
+        with extended(count * APPLY_TIME):
+            written: int = self.proposer.propose(message, [collection.name], self._attempts.holder)
         return written
 
     def _storable(self, op: Op) -> Op:

@@ -22,7 +22,7 @@ from velocity.py.cluster.state.operations import EFFECTS, PART, PAUSE, RECORDS, 
 from velocity.py.cluster.writes.validation import Validator
 from velocity.py.config.settings import Config
 from velocity.py.records.enums import Consistency
-from velocity.py.rpc.deadline import bounded
+from velocity.py.rpc.deadline import bounded, served
 from velocity.py.wire.frames import MESSAGE_MAX
 from velocity.py.wire.values import EncodeCall, call_encoder, encoded
 
@@ -47,7 +47,7 @@ class Proposer:
     @property
     def timeout(self) -> float:
         """The seconds that this thread's call may wait for other nodes."""
-        return bounded(self.config.timeout)
+        return bounded(self.config.timeout + served.extension)
 
     @property
     def quorum_size(self) -> int | None:
@@ -115,12 +115,16 @@ class Proposer:
         versions: list[int] = self.propose(message, written, holder)
         return versions
 
-    def require_upgrade(self, version: int, purpose: str) -> None:
-        """Raise ConfigError unless the cluster reaches this protocol version soon."""
+    def await_upgrade(self, version: int) -> bool:
+        """Return whether the cluster reaches this protocol version soon."""
         deadline = steady_clock() + min(self.timeout, UPGRADE_WAIT)
         while not self.supports(version) and steady_clock() < deadline:
             time.sleep(UPGRADE_POLL)
-        if not self.supports(version):
+        return self.supports(version)
+
+    def require_upgrade(self, version: int, purpose: str) -> None:
+        """Raise ConfigError unless the cluster reaches this protocol version soon."""
+        if not self.await_upgrade(version):
             raise ConfigError(
                 f"all nodes must run VelocityDB {RELEASES[version]} or later to {purpose}. Finish "
                 "the upgrade of the cluster, or start its missing nodes"

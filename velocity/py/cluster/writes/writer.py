@@ -54,7 +54,7 @@ class Writer:
             op[0] in SEARCH_CONDITIONS for op in args[0]
         ):
             # The change counts of a commit differ between nodes. A newer client then revalidates.
-            if method.name == "commit" or not self.proposer.reaches(3):
+            if method.name == "commit" or not self.proposer.await_upgrade(3):
                 raise ConsistencyError(
                     "a transaction on replicated collections can read documents only by id, unless "
                     "the client and all nodes run VelocityDB 0.3.0 or later. Upgrade them, or use "
