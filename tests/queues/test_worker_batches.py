@@ -123,6 +123,25 @@ def test_results_that_fit_are_stored_although_their_batch_does_not(queue, workin
     }
 
 
+def test_a_full_database_is_drained_in_batches(queue, working, calls, caplog):
+    queue.configure(keep=0)
+    with pytest.raises(velocity.MemoryLimitError):
+        for _ in range(10**5):
+            queue.put(bytes(12_000))
+    count = queue.counts()["ready"]
+    with working(lambda job: None, 128):
+        eventually(lambda: not counted(queue))
+    assert calls.total() < count / 4 and "cannot" not in caplog.text
+
+
+def test_the_end_of_a_worker_completes_its_finished_jobs_and_releases_the_others(queue):
+    slots, ids = Slots(3, 3), queue.put_many(range(3))
+    slots.finish(slots.end_claim(slots.take(print), queue.claim_many(3)), "result")
+    settlement.give_up(*slots.unsettled())
+    assert queue.get(ids[0]).result == "result"
+    assert [(job.body, job.attempts) for job in queue.claim_many(3)] == [(1, 1), (2, 1)]
+
+
 @pytest.mark.parametrize("batch", [1, 3, 8])
 @pytest.mark.parametrize("seed", range(10))
 def test_any_order_of_steps_finishes_the_jobs_beside_stuck_handlers(queue, batch, seed):

@@ -10,7 +10,7 @@ from contextlib import suppress
 from typing import Any, NoReturn
 
 from velocity._core.codec import message_decode, message_encode
-from velocity._core.errors import MemoryLimitError, VelocityError
+from velocity._core.errors import MemoryLimitError, UnavailableError, VelocityError
 from velocity._core.foreign import plain
 from velocity.py.api.queue.arguments import SECOND
 from velocity.py.api.queue.events import DONE, RETURN
@@ -116,14 +116,10 @@ def release_all(jobs: Iterable[Job]) -> None:
     """Return jobs to their positions. After an error, they return when their leases end."""
     if not (held := [job for job in jobs if job._lost is None]):
         return
-    for job in held:
-        job._stop_renewal()
     try:
         applied = held[0]._state.settle(RETURN, [[job.id, job._token, None] for job in held], 0, 0)
     except VelocityError as error:
-        for job in held:
-            logger.warning("cannot release %s: %s", named(job), error)
-        return
+        return _leave_to_expire(held, error)
     for job, is_applied in zip(held, applied):
         if job._ended(is_applied):
             logger.info("released %s", named(job))
@@ -131,10 +127,19 @@ def release_all(jobs: Iterable[Job]) -> None:
 
 def give_up(results: Results, held: set[Job]) -> None:
     """Make one attempt to complete the finished jobs of a worker, and release the others."""
-    if results:
-        with suppress(VelocityError):
-            complete_batch(results)
+    with suppress(VelocityError):
+        try:
+            if results:
+                complete_batch(results)
+        except UnavailableError as error:  # a release would wait for another timeout
+            return _leave_to_expire(held, error)
     release_all(held)
+
+
+def _leave_to_expire(jobs: Iterable[Job], error: VelocityError) -> None:
+    for job in jobs:
+        job._stop_renewal()
+        logger.warning("cannot release %s: %s", named(job), error)
 
 
 def _report_lost(job: Job) -> None:
