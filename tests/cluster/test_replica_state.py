@@ -13,7 +13,8 @@ import velocity
 from support.cluster.followers import MEMBERS, SECOND, THEN, Follower, call, create, described
 from support.crash.files import cut, image, segments, used_size
 from support.faults import fault
-from support.waiting import DEADLINE, repeat_until
+from support.pauses import paused
+from support.waiting import DEADLINE, repeat_until, wait_until_set
 from velocity._core import engine
 from velocity._core.codec import sized_join
 from velocity.py.backup.create import open_backup
@@ -223,6 +224,19 @@ def test_a_stream_resumes_after_any_event(follower):
     with pytest.raises(velocity.HistoryLostError, match="compaction") as lost:
         one.watch(events[0])
     assert one.events(lost.value.floor) == [e for e in events if e.sequence > lost.value.floor]
+
+
+def test_a_stream_that_a_compaction_overtakes_reports_a_usable_floor(follower):
+    one = follower("one")
+    one.apply(LOG)
+    one.pin.close()
+    with ThreadPoolExecutor(1) as thread, paused("write", "0000000002.seg") as reached:
+        thread.submit(one.replica.db.compact)
+        wait_until_set(reached)
+        watch = one.watch(0)
+    with watch, pytest.raises(velocity.HistoryLostError) as lost:
+        watch.next(0)
+    assert lost.value.floor and one.events(lost.value.floor) == []
 
 
 def test_a_stream_continues_after_a_snapshot_or_reports_the_gap(follower):

@@ -107,11 +107,7 @@ class History:
             return tip.frame
         low, floor = self._oldest(tip)
         if sequence <= floor:
-            raise HistoryLostError(
-                "this node no longer has the requested changes, because of compaction or a "
-                f"snapshot (the lowest valid value of since is {floor}). {WATCH_AGAIN}",
-                floor,
-            )
+            raise self.lost(tip)
         high = tip.frame
         while high - low > SEEK_PRECISION:
             middle = (low + high) // 2
@@ -120,6 +116,15 @@ class History:
             else:
                 high = middle
         return low
+
+    def lost(self, tip: Tip) -> HistoryLostError:
+        """Return the error for discarded changes. The engine's own has a frame as its floor."""
+        floor = self._oldest(tip)[1]
+        return HistoryLostError(
+            "this node no longer has the requested changes, because of compaction or a "
+            f"snapshot (the lowest valid value of since is {floor}). {WATCH_AGAIN}",
+            floor,
+        )
 
     def _oldest(self, tip: Tip) -> tuple[int, int]:
         """Return `_next_marker` for the start of the retained history."""
@@ -163,13 +168,12 @@ class _Feed:
     ) -> None:
         self.db, self._collection = tip.db, collection
         self._filter = None if filter is None else collection._filter(filter)
-        frame = history.seek(tip, sequence)
         try:
+            frame = history.seek(tip, sequence)
             self._changes = ChangeReader(collection, frame, stamped=True)
             self._marker_reader = history.markers(tip, frame)
-        except HistoryLostError:  # a compaction has just ended
-            history.seek(tip, sequence)  # reports the floor as a sequence number, not as a frame
-            raise
+        except HistoryLostError:  # a compaction may end at any time
+            raise history.lost(tip) from None
         self._markers: dict[int, Marker] = {}  # by frame
         self._deletes: dict[int, Deletes] = {}  # by frame
         self.pending: list[Change] = []  # changes that are read but not yet numbered
@@ -279,7 +283,10 @@ class ReplicaReader:
         if tip.db is not self._feed.db:
             self._feed = self._open(tip)
         feed = self._feed
-        feed.fill()
+        try:
+            feed.fill()
+        except HistoryLostError:
+            raise self._history.lost(self._history.tip) from None
         self._history.check_serving()
         pending, last, used = feed.pending, feed.last, 0
         events: list[ChangeEvent] = []
