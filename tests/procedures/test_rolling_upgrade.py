@@ -118,7 +118,7 @@ def test_workers_keep_their_jobs_and_locks_during_an_upgrade_from_0_2(tmp_path, 
     with Deployment(tmp_path) as nodes:
         nodes.start(program=(PYTHON_0_2, "-m", "velocity"))
         with (
-            Traffic(nodes, seed=1, rate=6, lease=20, keys=False, holds=True) as traffic,
+            Traffic(nodes, seed=1, rate=6, lease=20, upgraded=False, holds=True) as traffic,
             nodes.connect() as db,
         ):
             db.create_collection("ballast", consistency="strong")
@@ -148,7 +148,7 @@ def test_workers_keep_their_jobs_and_locks_during_an_upgrade_from_0_2(tmp_path, 
             eventually(lambda: {protocol_version(nodes, each) for each in nodes.addresses} == {3})
 
             use_queue_rules(queue, receipt)
-            traffic.start(sys.executable, keys=True)
+            traffic.start(sys.executable, upgraded=True)
             traffic.wait_for_progress()
             traffic.finish()
         for name in nodes.addresses:

@@ -44,7 +44,7 @@ def test_every_method_is_drawn_or_exempt():
 @pytest.mark.slow
 def test_schedules_complete_every_method_and_meet_every_rejection_and_fault():
     missing = {
-        *DRAWN, "ConsistencyError", "DistortedCallError", "DuplicateKeyError", "MemoryLimitError",
+        *DRAWN, "DistortedCallError", "DuplicateKeyError", "MemoryLimitError",
         "NotFoundError", "QueryError", "SchemaError", "UniqueError", "crashes", "snapshots",
         "events", "skipped entries", "resent entries", "lost replies",
     } - set(OF_A_NODE)  # fmt: skip

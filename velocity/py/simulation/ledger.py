@@ -29,9 +29,18 @@ def _in_transaction(db: VelocityDB, key: Any, update: Any) -> None:
         transaction.put(LEDGER, COUNTER, {"n": counter["n"] + 1})
 
 
+def _after_a_query(db: VelocityDB, key: Any, update: Any) -> None:
+    with db.transaction() as transaction:
+        if (counter := transaction.find_one(LEDGER, key)) is None:
+            transaction.add(LEDGER, {**key, "n": 1})
+        else:
+            transaction.update(LEDGER, counter.id, {"n": counter["n"] + 1})
+
+
 # Each adds 1 to one document, given the database, a filter for the current key, and an update.
 _INCREMENTS: tuple[Callable[[VelocityDB, Any, Any], object], ...] = (
     _in_transaction,
+    _after_a_query,
     lambda db, key, update: db[LEDGER].update(COUNTER, update),
     lambda db, key, update: db[LEDGER].find_one_and_update({}, update, "n"),
     lambda db, key, update: db[LEDGER].find_one_and_update(key, update, upsert=True),

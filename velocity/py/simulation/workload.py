@@ -23,7 +23,7 @@ EXEMPT = {
     "open_cursor": "a step of cursor",
     "read_cursor": "a step of cursor",
     "commit": "a step of transaction",
-    "revalidate": "a step of a transaction with queries, which replicated collections reject",
+    "revalidate": "a step of a transaction with queries",
     **dict.fromkeys(["queue", "lock"], "queue_workload.py and job_ledger.py draw their calls"),
     **{name: "a step of queue" for name, method in METHODS.items() if method.queue_verb},
     "add_many": "calls insert_many",
@@ -103,6 +103,8 @@ def _transaction(a: Arguments, db: VelocityDB) -> None:
             transaction.update(JOBS, read, update)
         if searches:
             transaction.count(LOCKS)
+            transaction.find(JOBS, a.filter(), a.sort(), a.limit())
+            list(transaction.scan(JOBS, "d1", limit=a.limit()))
         transaction.put(LOCKS, written, fields)
 
 

@@ -59,7 +59,7 @@ class Client:
     seed: int
     rate: float  # jobs per second
     lease: float
-    keys: bool  # whether transfers may have keys
+    upgraded: bool  # whether it may use keys and `cluster.settle`
     holds: bool  # whether it holds one job and the lock of its name from start to end
 
     def __post_init__(self):
@@ -89,7 +89,7 @@ class Client:
         count = choose.choice([1, choose.randint(1, BATCH_MAX)])
         options = {"delay": choose.choice([None, None, 0.3]), "priority": choose.randrange(3)}
         options["topic"] = choose.choice(["single", "batch"])
-        if self.keys and queue is self.transfers and choose.random() < 0.5:
+        if self.upgraded and queue is self.transfers and choose.random() < 0.5:
             options["key"] = f"{self.name}/{choose.randrange(4)}"
         self.put(queue, count, **options)
         self.draining.wait(count / self.rate)
@@ -112,8 +112,20 @@ class Client:
                 queue.put_many(bodies, **options)
         except velocity.UnavailableError as error:
             self.record(error.outcome, *tokens)
+            if self.upgraded and error.outcome == "unknown":
+                self.settle(error, queue, tokens)
             raise
         self.record("accepted", *tokens)
+
+    def settle(self, error, queue, tokens):
+        """Record the final outcome of a put. A job leaves its queue only with its effect."""
+        while not self.ended.wait(0.1):
+            with outlasting_faults():
+                self.db.cluster.settle(error)
+                found = queue.jobs.find_one({"body.token": tokens[0]})
+                found = found or self.db[EFFECTS].find_one({"token": tokens[0]})
+                self.record("accepted" if found else "not-applied", *tokens)
+                return
 
     # --- workers ---
 
