@@ -160,6 +160,8 @@ class Consensus(SyncObjAdapter):
             self.fanout.replicate()  # first, so that leader and followers write in parallel
         self.persist()  # before this node counts towards a majority
         if self.is_leader and self.commit():
+            if not self.log.latest_members()[1].cluster:
+                self.membership.tick()  # the positions of the next writes need a cluster ID
             self.fanout.replicate()
         self.applier.advance()
         if self.ack_wait.pending:
