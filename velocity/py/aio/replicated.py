@@ -17,7 +17,7 @@ from velocity._core.errors import DatabaseClosedError, NotFoundError
 from velocity._core.waiting import PendingRequest, TaskWait, steady_clock
 from velocity.py.aio.arguments import are_small
 from velocity.py.aio.inline import inline_handle
-from velocity.py.api.methods import METHODS
+from velocity.py.api.methods import METHODS, method_names
 from velocity.py.cluster.node.request_scope import RequestScope
 from velocity.py.cluster.raft.members import REPLICA_META
 from velocity.py.cluster.replicated import LogWrites, ReplicatedCollection
@@ -27,7 +27,7 @@ from velocity.py.records.enums import Consistency
 from velocity.py.rpc.requests import BY_ONE_ID, WRITES, request_for
 from velocity.py.runtime.runner import Runner
 
-READS = {"get", "get_many", "find", "find_one", "count"}
+READS = method_names(reads_inline=True)
 
 
 class ReplicatedRunner(Runner):

@@ -74,6 +74,7 @@ class Method(ByFields):
         needs_admin: Whether it requires the admin role, whatever its `access`.
         metric: The kind of call under which `calls` and `slow_queries` report it, if any.
         queue_verb: The operation on a job queue that it carries, if any.
+        reads_inline: Whether it is a read that an event loop can attempt without a thread.
     """
 
     target: Target
@@ -97,6 +98,7 @@ class Method(ByFields):
     needs_admin: bool = False
     metric: str | None = None
     queue_verb: str | None = None
+    reads_inline: bool = False
 
     @property
     def writes_documents(self) -> bool:
@@ -158,8 +160,8 @@ _DDL = {"changes_catalog": True, "traced": True}
 
 _TABLE = (
     # Documents by id
-    _collection("get", _READ, metric="get", **_ONE_ID),
-    _collection("get_many", _READ, metric="get_many", **_MANY_IDS),
+    _collection("get", _READ, reads_inline=True, metric="get", **_ONE_ID),
+    _collection("get_many", _READ, reads_inline=True, metric="get_many", **_MANY_IDS),
     _collection("add", _WRITE, traced=True, metric="put"),
     _collection("add_many", _WRITE, wire=None, traced=True, bounded=True),
     _collection("insert", _WRITE, metric="put", **_ONE_ID),
@@ -189,10 +191,10 @@ _TABLE = (
     _collection("scan", _READ, wire="_begin_scan"),
     _collection("scan_bounds", _READ, wire="_bounds", internal=True),
     _collection("scan_page", _READ, wire="_page", internal=True),
-    _collection("find", _READ, metric="find", **_QUERY),
-    _collection("find_one", _READ, metric="find", **_QUERY),
+    _collection("find", _READ, reads_inline=True, metric="find", **_QUERY),
+    _collection("find_one", _READ, reads_inline=True, metric="find", **_QUERY),
     _collection("first_match", _READ, wire="_first_match", internal=True, bounded=True),
-    _collection("count", _READ, metric="count", **_QUERY),
+    _collection("count", _READ, reads_inline=True, metric="count", **_QUERY),
     _collection("distinct", _READ, **_QUERY),
     # See only_reads.
     _collection("aggregate", _READ, metric="aggregate", **_QUERY),

@@ -506,7 +506,8 @@ class Node(Driver):
                 self._leaderless.check()
                 for queue in (self.writes, self.reads):
                     queue.waiters.wake_next()  # in case a thread died before waking the next one
-                    queue.fail(self._leaderless.overdue(queue.calls(), now))
+                    if queue.busy and (overdue := self._leaderless.overdue(queue.calls(), now)):
+                        queue.fail(overdue)
             if now >= last_update + CLOCK_INTERVAL:
                 last_update = now
                 self._update_clock()

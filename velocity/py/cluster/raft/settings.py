@@ -50,6 +50,8 @@ def with_settings(before: Members, members: Members) -> Members:
         return members
     if not members.settings:
         return members._replace(settings=settings_of(members))
+    if members == before:
+        return members
     earlier = _unanimous(before).items()
     changes = dict(_unanimous(members).items() - earlier - DEFAULTS.items())
     return with_changes(members, changes) if changes else members
