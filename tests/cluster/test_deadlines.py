@@ -279,22 +279,30 @@ def test_snapshot_ends_a_cursor_but_not_a_scan(nodes):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("has_ticket", [True, False])
-def test_write_in_the_process_of_a_node_becomes_final(tmp_path, has_ticket):
-    """Without a ticket, any write after the deadline suffices."""
-    with Cluster(tmp_path, 2, timeout=DEADLINE) as cluster:
+def test_write_in_the_process_of_a_node_can_be_settled(tmp_path):
+    with Cluster(tmp_path, 2, timeout=PATIENT) as cluster:
         db, other = cluster.nodes.values()
         eventually(lambda: db._backend.node.replica.members.version >= 3)
         c = db.create_collection("c", consistency="strong")
         with paused_raft(other._backend.node), pytest.raises(UnavailableError) as caught:
             c.put_many([("a", {})], timeout=0.5)
-        if has_ticket:
-            other.cluster.settle(caught.value)
-        else:
-            other["c"].put("b", {})
+        other.cluster.settle(caught.value)
         is_applied = "a" in other["c"]
-        c.put("c", {})
+        c.put("b", {})
         assert ("a" in c) == is_applied
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("role", ["leader", "follower"])
+def test_any_write_after_the_deadline_makes_an_outcome_final(nodes, role):
+    faulty, *others = ordered(nodes, role)
+    with connect(nodes, faulty, timeout=2) as failing, connect(nodes, *others) as db:
+        accounts = retried(lambda: failing["accounts"])
+        nodes.links.isolate(faulty)
+        with pytest.raises(UnavailableError):
+            eventually(lambda: not increment(accounts))
+        retried(lambda: db["accounts"].put("other", {}))
+        assert db["accounts"]["a"]["balance"] == final_balance(nodes)
 
 
 @pytest.mark.slow

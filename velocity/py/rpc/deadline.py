@@ -10,6 +10,7 @@ from contextlib import contextmanager
 from typing import Any, NamedTuple
 
 from velocity._core.limits import remaining
+from velocity._core.waiting import steady_clock
 
 REPLY_SHARE, REPLY_MAX = 0.1, 0.25  # of a client's timeout, and seconds: kept for the reply
 
@@ -20,6 +21,7 @@ class Caller(NamedTuple):
     connection: int = 0  # a random id, which a fence may name
     timeout: float = math.inf  # of each wait
     fails_over: bool = False  # it has the addresses of other nodes
+    limit: float = math.inf  # when the current call's own timeout ends, on the steady clock
 
 
 def caller_of(options: Mapping[str, Any]) -> Caller:
@@ -48,6 +50,13 @@ def extended(seconds: float) -> Iterator[None]:
         yield
     finally:
         served.extension = 0.0
+
+
+def current_caller() -> Caller:
+    """Return this thread's caller, with the limit of the running call."""
+    if (seconds := remaining()) is None:
+        return served.caller
+    return served.caller._replace(limit=steady_clock() + seconds)
 
 
 def bounded(timeout: float) -> float:

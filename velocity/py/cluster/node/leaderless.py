@@ -1,4 +1,4 @@
-"""Returns the calls of clients that have other addresses, while this node has no leader.
+"""Ends calls while this node has no leader, if they can move or have exceeded their own timeout.
 
 An ordinary election must not do that, because writes in flight would get an unknown outcome. So the
 node must also be cut off from a majority, or have had no leader for much longer than an election.
@@ -41,12 +41,14 @@ class Leaderless:
         return self._checks >= CONFIRMATIONS
 
     def overdue(self, calls: Iterable[PendingRequest], now: float) -> list[PendingRequest]:
-        """Return the calls that have reached their deadline, or should move to another node."""
+        """Return the calls that have reached their deadline, or must not wait for a leader."""
         return [
             call
             for call in calls
-            if not call.answered and (call.deadline < now or self._should_move(call))
+            if not call.answered and (call.deadline < now or self._ends_early(call, now))
         ]
 
-    def _should_move(self, call: PendingRequest) -> bool:
-        return self.is_confirmed and isinstance(call, ClientRequest) and call.caller.fails_over
+    def _ends_early(self, call: PendingRequest, now: float) -> bool:
+        if not (self.is_confirmed and isinstance(call, ClientRequest)):
+            return False
+        return call.caller.fails_over or call.caller.limit < now

@@ -45,7 +45,7 @@ from velocity.py.cluster.raft.versions import check_version, supported_versions
 from velocity.py.cluster.state.machine import DocumentStateMachine
 from velocity.py.cluster.state.replica import Failure, Reply
 from velocity.py.config.cluster import ClusterConfig
-from velocity.py.rpc.deadline import bounded, served
+from velocity.py.rpc.deadline import bounded, current_caller, served
 from velocity.py.runtime.threads import no_op
 from velocity.py.values.clock import commit_time
 from velocity.py.wire.errors import OUTCOME_TEXT
@@ -361,10 +361,12 @@ class Node(Driver):
     def write(self, payload: bytes, timeout: float) -> Reply:
         """Replicate a call through the log, and return its result or raise its error.
 
-        `payload` has at most CALL_MAX bytes. Raises UnavailableError.
+        `payload` has at most CALL_MAX bytes. Raises UnavailableError. Once it is proposed, the
+        call's own timeout applies only while there is no leader.
         """
-        call = ClientRequest(payload, None, Wait(), steady_clock() + bounded(timeout))
-        call.caller = served.caller
+        timeout = min(timeout, served.caller.timeout)
+        call = ClientRequest(payload, None, Wait(), steady_clock() + timeout)
+        call.caller = current_caller()
         self.submit(self.writes, call)
         self.writes.wake_if_due()
         reply = _wait_for(call, self.writes, timeout)
@@ -419,7 +421,7 @@ class Node(Driver):
         With `document`, only writes to that document are waited for. Raises UnavailableError.
         """
         if not self.can_read_locally():
-            self._wait_for_barrier(document, timeout)
+            self._wait_for_barrier(document, bounded(timeout))
 
     def before_read(self, timeout: float, document: Any = None) -> None:
         """Like `read_barrier`, but wait at most once in a RequestScope."""
@@ -455,7 +457,7 @@ class Node(Driver):
 
     def _wait_for_barrier(self, key: Any, timeout: float) -> None:
         call = ClientRequest(key, None, Wait())
-        call.caller = served.caller
+        call.caller = current_caller()
         self.submit(self.reads, call)
         self._driver_wakeup.end()
         _wait_for(call, self.reads, timeout)
@@ -504,6 +506,7 @@ class Node(Driver):
             if (now := steady_clock()) >= last_check + TIMEOUT_CHECK_INTERVAL:
                 last_check = now
                 self._leaderless.check()
+                self.writes.fail_unsent(now)
                 for queue in (self.writes, self.reads):
                     queue.waiters.wake_next()  # in case a thread died before waking the next one
                     if queue.busy and (overdue := self._leaderless.overdue(queue.calls(), now)):
@@ -668,7 +671,7 @@ class Node(Driver):
 def _wait_for(call: PendingRequest, queue: ProposalQueue | ReadQueue, timeout: float) -> Reply:
     """Wait for the reply to a thread's call, and return or raise it."""
     try:
-        queue.waiters.wait(call.request, bounded(timeout))
+        queue.waiters.wait(call.request, timeout)
     finally:
         if not call.answered:  # after the timeout, or an exception from a signal handler
             queue.fail([call])

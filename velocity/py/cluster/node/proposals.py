@@ -126,6 +126,14 @@ class ProposalQueue:
                 self._recall()
             self._replies.deliver(calls, [Failure(self._error_for(each)) for each in outcomes])
 
+    def fail_unsent(self, now: float) -> None:
+        """Fail the calls whose own timeout has ended before they were proposed."""
+        for call in self.calls():
+            if isinstance(call, ClientRequest) and call.caller.limit < now:
+                with self._failing:
+                    if self._withdraw(call) == "not-applied":
+                        self._replies.deliver([call], [Failure(self._error_for("not-applied"))])
+
     def _withdraw(self, call: PendingRequest) -> str:
         """Remove a call from the queue if it is still there, and return its outcome."""
         with self._lock:

@@ -85,8 +85,8 @@ class Proposer:
 
         `written` names the collections that the call changes. The call passes a pause of `holder`.
         """
-        check()  # once it is proposed, the call's limits cannot stop it
-        timeout, size = self.timeout, self.quorum_size
+        check()  # once it is proposed, the call's limits stop it only for lack of a leader
+        timeout, size = min(self.config.timeout, served.caller.timeout), self.quorum_size
         end = steady_clock() + timeout
         waits = size and any(map(self.needs_extra_acks, written))  # may raise `not-applied`
         if holder is not None:
