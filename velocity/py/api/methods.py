@@ -67,6 +67,7 @@ class Method(ByFields):
         untimed: Whether a server's `query_timeout` is waived, since the request bounds the work.
         by_id: Whether its first argument addresses `"one"` or `"many"` documents by id.
         fast_path: Whether the core has a binary request for it.
+        commits: Its first argument is a list of conditions and writes (`backend.Op`).
         takes_operations: Whether its arguments are operations on several collections.
         removes: Whether it only removes data, so that a memory limit never rejects it.
         claims: Whether it returns a document that it has taken, which a cancelled task must get.
@@ -92,6 +93,7 @@ class Method(ByFields):
     by_id: Literal["one", "many"] | None = None
     fast_path: bool = False
     takes_operations: bool = False
+    commits: bool = False
     removes: bool = False
     claims: bool = False
     pinned: bool = False
@@ -253,8 +255,16 @@ _TABLE = (
     _database("transact", _WRITE, atomic=True, **_OPERATIONS),
     _database("transaction", _WRITE, wire=None, atomic=True),
     _database("run_transaction", _WRITE, wire=None),
-    _database("commit", _WRITE, wire="_apply", internal=True),
-    _database("revalidate", _WRITE, wire="_revalidate", internal=True, bounded=True, untimed=True),
+    _database("commit", _WRITE, wire="_apply", internal=True, commits=True),
+    _database(
+        "revalidate",
+        _WRITE,
+        wire="_revalidate",
+        internal=True,
+        commits=True,
+        bounded=True,
+        untimed=True,
+    ),
     _collection("validate", _READ, wire="_fitted", internal=True),
     _collection("load", _WRITE, wire="_load", internal=True, needs_admin=True),  # skips schemas
     _database("query", _READ, bounded=True),

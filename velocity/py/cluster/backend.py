@@ -196,7 +196,7 @@ class NodeBackend(EmbeddedBackend):
     def _serve_call(self, db: VelocityDB, call: WireCall, session: Session) -> Any:
         if call.collection is not None:
             part = self._current_part_of(call.collection[0])
-        elif call.method.name in ("commit", "revalidate"):
+        elif call.method.commits:
             part = self._common_part(op[1][0] for op in call.args[0])
         else:
             part = None

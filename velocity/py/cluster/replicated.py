@@ -254,7 +254,7 @@ class ReplicatedBackend(RpcBackend):
         if remaining() is not None:
             args, kwargs = with_lists(args, kwargs)
         try:
-            if method.name in ("commit", "revalidate") and has_jobs(args[0]):
+            if method.commits and has_jobs(args[0]):
                 return commit_jobs(self.writer, method, args[0])
             return self.writer.write(method, collection, args, kwargs)
         finally:

@@ -57,7 +57,7 @@ class CommitBackend(EffectsBackend):
         self._counts.append((named(collection), filter, count))
         return count
 
-    def scan(self, collection: Collection, low: bytes, high: bytes | None, *rest: Any) -> Any:  # type: ignore[override]
+    def scan(self, collection: Collection, low: bytes, high: bytes | None, *rest: Any) -> Any:
         count = 0
         for document in super().scan(collection, low, high, *rest):
             self._require(collection, [document])

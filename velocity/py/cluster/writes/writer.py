@@ -50,9 +50,7 @@ class Writer:
         kwargs: Mapping[str, Any],
     ) -> Any:
         """Return the result of a call. `collection` is None for a call of the database."""
-        if method.name in ("commit", "revalidate") and any(
-            op[0] in SEARCH_CONDITIONS for op in args[0]
-        ):
+        if method.commits and any(op[0] in SEARCH_CONDITIONS for op in args[0]):
             # The change counts of a commit differ between nodes. A newer client then revalidates.
             if method.name == "commit" or not self.proposer.await_upgrade(3):
                 raise ConsistencyError(
@@ -157,7 +155,7 @@ def _names_in(
     """Return the collections that a call reads or writes."""
     if collection is not None:
         return [collection.name]
-    if method.name in ("commit", "revalidate"):
+    if method.commits:
         names = [op[1][0] for op in args[0]]
     else:
         names = collections_of(*args, *kwargs.values())
