@@ -8,7 +8,7 @@ from datetime import datetime, timedelta, timezone
 import pytest
 
 import velocity
-from support.cluster.deployment import Deployment, retried
+from support.cluster.deployment import retried
 from support.waiting import after_expiry, eventually
 
 pytestmark = pytest.mark.slow
@@ -17,14 +17,9 @@ DAY = 86400
 TOLERANCE = timedelta(seconds=1)  # by which clocks that agree may differ
 
 
-def shift_clock(nodes, name, seconds):
-    print(seconds, file=nodes.processes[name].stdin, flush=True)
-    assert nodes.processes[name].stdout.readline() == f"{seconds}\n"
-
-
-def check_locks(nodes, name):
+def check_locks(site, name):
     """On this node, the long lock is still held, and a short one expires at the right time."""
-    with nodes.connect(name) as db:
+    with site.connect(name) as db:
         locks = db["locks"]
         with pytest.raises(velocity.DuplicateKeyError):
             retried(lambda: locks.insert("long", {"holder": "B"}))
@@ -42,21 +37,20 @@ def check_locks(nodes, name):
 
 @pytest.mark.parametrize("error", [DAY, -DAY], ids=["ahead", "behind"])
 @pytest.mark.parametrize("role", ["follower", "leader"])
-def test_one_wrong_clock_changes_no_expiry(tmp_path, role, error):
-    with Deployment(tmp_path) as nodes:
-        nodes.start(program=(sys.executable, "-m", "support.cluster.wrong_clock"))
-        with nodes.connect() as db:
-            locks = db.create_collection("locks", consistency="strong")
-            locks.put("long", {"holder": "A"}, ttl=3600)
-        nodes.wait_until_replicas_agree()
-        wrong = nodes.leader() if role == "leader" else nodes.followers()[0]
-        for seconds in error, 0:
-            shift_clock(nodes, wrong, seconds)
-            with nodes.connect(wrong) as db:  # a local collection shows the node's own clock
-                local = db.create_collection(f"local{seconds}")
-                local.put("a", {})
-                ahead = local["a"].modified - datetime.now(timezone.utc)
-                assert round(ahead.total_seconds() / DAY) == seconds / DAY
-            for name in wrong, min(nodes.addresses.keys() - {wrong}):
-                check_locks(nodes, name)
-        nodes.wait_until_replicas_agree()
+def test_one_wrong_clock_changes_no_expiry(site, role, error):
+    site.start(program=(sys.executable, "-m", "support.cluster.wrong_clock"))
+    with site.connect() as db:
+        locks = db.create_collection("locks", consistency="strong")
+        locks.put("long", {"holder": "A"}, ttl=3600)
+    site.wait_until_replicas_agree()
+    wrong = site.leader() if role == "leader" else site.followers()[0]
+    for seconds in error, 0:
+        site.tell(wrong, seconds)
+        with site.connect(wrong) as db:  # a local collection shows the node's own clock
+            local = db.create_collection(f"local{seconds}")
+            local.put("a", {})
+            ahead = local["a"].modified - datetime.now(timezone.utc)
+            assert round(ahead.total_seconds() / DAY) == seconds / DAY
+        for name in wrong, min(site.processes.keys() - {wrong}):
+            check_locks(site, name)
+    site.wait_until_replicas_agree()

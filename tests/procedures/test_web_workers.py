@@ -16,26 +16,29 @@ import pytest
 
 import velocity
 from support.cluster.clusters import Cluster
-from support.cluster.deployment import Deployment, environment_for
+from support.cluster.deployment import environment_for
+from support.cluster.guide import NODES, commands
 from support.processes.children import run_in_fork
 from support.processes.programs import Program
 from support.waiting import DEADLINE, eventually
 
 pytestmark = pytest.mark.slow
 
-WORKERS = 3
+WORKERS = 4
 
 
 @contextlib.contextmanager
-def gunicorn(nodes, flags):
+def gunicorn(site, flags):
     """Yield the URL of workers that prefer n1, the local node."""
     with socket.create_server(("127.0.0.1", 0)) as listener:
-        command = [sys.executable, "-m", "gunicorn", "support.cluster.web_counter", *flags]
-        command += [f"--bind=fd://{listener.fileno()}", f"--workers={WORKERS}"]
+        [line] = commands("cluster-deployment", "Web workers on a node")
+        words = line.replace("shop:app", "support.cluster.web_counter").split()
+        command = [sys.executable, "-m", *words, *flags, f"--bind=fd://{listener.fileno()}"]
         server = Program(
             [*command, f"--timeout={DEADLINE}"],
-            cwd=nodes.directory,
-            env=environment_for(sys.executable) | {"NODES": " ".join(nodes.addresses.values())},
+            cwd=site.directory,
+            env=environment_for(sys.executable)
+            | {"NODES": " ".join(map(site.addresses.get, NODES))},
             pass_fds=[listener.fileno()],
             start_new_session=True,
         )
@@ -47,7 +50,7 @@ def gunicorn(nodes, flags):
 
 
 @pytest.mark.parametrize("flags", [[], ["--preload"]], ids=["", "preload"])
-def test_workers_continue_while_their_node_restarts(tmp_path, flags):
+def test_workers_continue_while_their_node_restarts(site, flags):
     pytest.importorskip("gunicorn")
     responses, ended = [], threading.Event()
 
@@ -62,27 +65,26 @@ def test_workers_continue_while_their_node_restarts(tmp_path, flags):
             lambda: len({pid for pid, got in responses[start:] if isinstance(got, int)}) == WORKERS
         )
 
-    with Deployment(tmp_path) as nodes:
-        nodes.start()
-        with nodes.connect() as db:
-            db.create_collection("counts", consistency="strong").put("c", {"n": 0})
-        with gunicorn(nodes, flags) as url, ThreadPoolExecutor() as threads:
-            users = [threads.submit(request_repeatedly, url) for _ in range(WORKERS + 1)]
-            try:
-                wait_for_each_worker()
-                nodes.stop("n1")
-                wait_for_each_worker()
-                nodes.start("n1")
-                wait_for_each_worker()
-            finally:
-                ended.set()
-            for user in users:
-                user.result(DEADLINE)
-        results = [result for _, result in responses]
-        versions = [each for each in results if isinstance(each, int)]
-        _, fields = nodes.contents("n1", "counts")["c"]
-        assert len(versions) == len(set(versions))
-        assert len(versions) <= fields["n"] <= len(versions) + results.count("unknown")
+    site.start()
+    with site.connect() as db:
+        db.create_collection("counts", consistency="strong").put("c", {"n": 0})
+    with gunicorn(site, flags) as url, ThreadPoolExecutor() as threads:
+        users = [threads.submit(request_repeatedly, url) for _ in range(WORKERS + 1)]
+        try:
+            wait_for_each_worker()
+            site.stop("n1")
+            wait_for_each_worker()
+            site.start("n1")
+            wait_for_each_worker()
+        finally:
+            ended.set()
+        for user in users:
+            user.result(DEADLINE)
+    results = [result for _, result in responses]
+    versions = [each for each in results if isinstance(each, int)]
+    _, fields = site.contents("n1", "counts")["c"]
+    assert len(versions) == len(set(versions))
+    assert len(versions) <= fields["n"] <= len(versions) + results.count("unknown")
 
 
 def test_fork_of_an_embedded_node_must_connect(tmp_path):

@@ -7,7 +7,8 @@ import os
 
 import velocity
 
-counts = velocity.connect(*os.environ["NODES"].split(), timeout=60)["counts"]
+tls = velocity.TLSConfig("certs/ca.pem", "certs/app.pem", "certs/app.key")
+counts = velocity.connect(*os.environ["NODES"].split(), tls=tls, timeout=60)["counts"]
 
 
 def application(environ, start_response):
