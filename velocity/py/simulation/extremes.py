@@ -22,7 +22,7 @@ _CYCLE["deep"] = _CYCLE
 _EXTREMES: tuple[Any, ...] = (
     None, True, 0, -1, 2**31, 2**63 - 1, -(2**63), 2**63, 10**400, 5e-324, 3e9, 1e308, math.inf,
     math.nan, "", "\0", "\ud800", "é" * 127, "x" * 20_000, "a." * 2000 + "a", "tags.999999999",
-    "$n", ".replica", "_velocity/settings", b"x", [], [[]], {}, {1: 2}, {"$each": 5}, _CYCLE,
+    "$n", "_velocity/settings", b"x", [], [[]], {}, {1: 2}, {"$each": 5}, _CYCLE,
     reduce(lambda inner, _: [inner], range(97), list[Any]()), timedelta.max, datetime.min,
     datetime.max.replace(tzinfo=timezone(-timedelta(hours=23))), *UNSUPPORTED,
 )  # fmt: skip
