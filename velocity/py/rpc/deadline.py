@@ -59,6 +59,11 @@ def current_caller() -> Caller:
     return served.caller._replace(limit=steady_clock() + seconds)
 
 
+def bounded_by_client(timeout: float) -> float:
+    """Return `timeout`, or less if this thread's client does not wait that long."""
+    return min(timeout, served.caller.timeout + served.extension)
+
+
 def bounded(timeout: float) -> float:
-    """Return `timeout`, or less if this thread's client or call does not wait that long."""
-    return min(timeout, served.caller.timeout + served.extension, remaining() or timeout)
+    """Like `bounded_by_client`, and also within the running call's own timeout."""
+    return min(bounded_by_client(timeout), remaining() or timeout)

@@ -45,7 +45,7 @@ from velocity.py.cluster.raft.versions import check_version, supported_versions
 from velocity.py.cluster.state.machine import DocumentStateMachine
 from velocity.py.cluster.state.replica import Failure, Reply
 from velocity.py.config.cluster import ClusterConfig
-from velocity.py.rpc.deadline import bounded, current_caller, served
+from velocity.py.rpc.deadline import bounded, bounded_by_client, current_caller
 from velocity.py.runtime.threads import no_op
 from velocity.py.values.clock import commit_time
 from velocity.py.wire.errors import OUTCOME_TEXT
@@ -364,7 +364,7 @@ class Node(Driver):
         `payload` has at most CALL_MAX bytes. Raises UnavailableError. Once it is proposed, the
         call's own timeout applies only while there is no leader.
         """
-        timeout = min(timeout, served.caller.timeout)
+        timeout = bounded_by_client(timeout)
         call = ClientRequest(payload, None, Wait(), steady_clock() + timeout)
         call.caller = current_caller()
         self.submit(self.writes, call)

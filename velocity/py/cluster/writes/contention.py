@@ -12,6 +12,7 @@ import threading
 from weakref import WeakValueDictionary
 
 from velocity._core.errors import UnavailableError
+from velocity._core.limits import check as check_limits
 from velocity._core.waiting import steady_clock
 from velocity.py.cluster.writes.proposer import Proposer
 
@@ -21,7 +22,11 @@ ATTEMPTS_MIN = 4  # even if they take longer than the timeout
 
 
 def contended(method: str) -> UnavailableError:
-    """Return the error for a call that has not overcome its conflicts in time."""
+    """Return the error for a call that has not overcome its conflicts in time.
+
+    Raises QueryTimeoutError if it is the call's own timeout that has ended.
+    """
+    check_limits()
     return UnavailableError(
         f"{method} timed out: too many conflicts with concurrent writes. No document was changed. "
         "Retry the call",

@@ -22,7 +22,7 @@ from velocity.py.cluster.state.operations import EFFECTS, PART, PAUSE, RECORDS, 
 from velocity.py.cluster.writes.validation import Validator
 from velocity.py.config.settings import Config
 from velocity.py.records.enums import Consistency
-from velocity.py.rpc.deadline import bounded, served
+from velocity.py.rpc.deadline import bounded, bounded_by_client, served
 from velocity.py.wire.frames import MESSAGE_MAX
 from velocity.py.wire.values import EncodeCall, call_encoder, encoded
 
@@ -86,7 +86,7 @@ class Proposer:
         `written` names the collections that the call changes. The call passes a pause of `holder`.
         """
         check()  # once it is proposed, the call's limits stop it only for lack of a leader
-        timeout, size = min(self.config.timeout, served.caller.timeout), self.quorum_size
+        timeout, size = bounded_by_client(self.config.timeout + served.extension), self.quorum_size
         end = steady_clock() + timeout
         waits = size and any(map(self.needs_extra_acks, written))  # may raise `not-applied`
         if holder is not None:
