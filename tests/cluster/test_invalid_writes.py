@@ -165,7 +165,8 @@ def test_hostile_arguments(cluster, method, level):
                     pass  # these depend on the data
                 except Exception as error:
                     assert not isinstance(error, velocity.UnavailableError)
-                    if level == "strong" and hostile not in PATHS:
+                    is_no_queue = "an index of queue" in str(error)  # also depends on the data
+                    if level == "strong" and hostile not in PATHS and not is_no_queue:
                         assert applied(cluster) == before, "an invalid call was proposed"
                 if level == "eventual" or applied(cluster) != before:
                     reset(db, level)

@@ -22,7 +22,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
         CHECK(topic.kind == KIND_STRING && utf8_valid(topic.data, topic.size));
         CHECK(topic.data > data && topic.data + topic.size <= data + size);
     }
-    for (job_target job; r.jobs.left && queue_job_read(r.verb, &r.jobs, &job);)
+    for (job_target job; r.jobs.left && queue_job_read(queue_jobs_verb(&r), &r.jobs, &job);)
         check_job(job, data, size);
     return 0;
 }

@@ -21,12 +21,11 @@ static void add_first_names(vel_names *names) {
 static vel_status read_targets(vel_queue *q, const queue_request *r, job_target *jobs,
                                vel_buffer *bodies) {
     job_target *job = jobs;
-    queue_verb verb = r->event.kind == EVENT_RENEW ? QUEUE_RENEW : r->verb;
     if (!names_count(q->c->names)) add_first_names(q->c->names);
     for (message_list list = r->jobs; list.left; job++) {
         size_t at = bodies->size;
         job_bytes *given = &job->fields;
-        if (!queue_job_read(verb, &list, job) ||
+        if (!queue_job_read(queue_jobs_verb(r), &list, job) ||
             (given->size &&
              !body_adopt_inline(given->at, given->at + given->size, q->c->names, bodies)))
             return VEL_MISMATCH;

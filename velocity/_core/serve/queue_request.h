@@ -30,6 +30,10 @@ typedef struct {
 } queue_request;
 
 VEL_INLINE bool queue_request_writes(const queue_request *r) { return r->verb >= QUEUE_PUT; }
+/* The verb whose form its jobs have. */
+VEL_INLINE queue_verb queue_jobs_verb(const queue_request *r) {
+    return r->event.kind == EVENT_RENEW ? QUEUE_RENEW : r->verb;
+}
 
 /* Both return false to decline. */
 bool queue_request_read(const uint8_t *data, size_t size, queue_request *out);

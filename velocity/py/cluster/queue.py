@@ -108,6 +108,10 @@ class ReplicatedJobStore(RuledJobStore):
         if not self._proposer.reaches(QUEUE_VERSION):
             return self._legacy.take(*args)
         topics, count, lease, max_attempts, token, resent, worker, checks_schedules = args
+        while count > CLAIMS_WHEN_FULL and not self._fits(count * CLAIM_GROWTH):
+            count //= 2
+        terms = lease, max_attempts, token, False, worker, checks_schedules
+        message = self._message("take", list(topics), count, *terms)
         if resent and (taken := self._taken_with(token, lease, worker)):
             return taken
         if not self._read(lambda local: _has_work(local, topics)):
@@ -117,10 +121,7 @@ class ReplicatedJobStore(RuledJobStore):
         if not self._has_due_index:
             self._require_index(DUE_INDEX)
             self._has_due_index = True
-        while count > CLAIMS_WHEN_FULL and not self._fits(count * CLAIM_GROWTH):
-            count //= 2
-        terms = lease, max_attempts, token, False, worker, checks_schedules
-        result: Taken | None = self._propose(self._message("take", list(topics), count, *terms))
+        result: Taken | None = self._propose(message)
         return result
 
     def claim(self, *args: Any) -> Any:
@@ -171,8 +172,7 @@ class ReplicatedJobStore(RuledJobStore):
     # --- proposing ---
 
     def _are_valid(self, jobs: Sequence[Sequence[Any]]) -> bool:
-        puts = _puts(None, jobs)
-        return not puts or self._proposer.validator.accepts("commit", [puts], NO_KEYWORDS)
+        return self._proposer.validator.accepts("commit", [_puts(None, jobs)], NO_KEYWORDS)
 
     def _storable(self, jobs: Sequence[Sequence[Any]]) -> list[list[Any]]:
         """Return jobs with their fields converted, or raise the error for an invalid one."""
@@ -221,5 +221,8 @@ def _has_work(local: EmbeddedCollection, topics: Sequence[str]) -> bool:
 
 
 def _puts(jobs: EmbeddedCollection | None, targets: Sequence[Sequence[Any]]) -> list[Any]:
-    """Return a write for each target that ends with fields."""
-    return [("put", jobs, each[0], each[-1], None, None) for each in targets if each[-1]]
+    """Return a write for each job. That of an event has a token, and may have no fields."""
+    return [
+        ("put", jobs, id, {} if token and fields is None else fields, None, None)
+        for id, *token, fields in targets
+    ]

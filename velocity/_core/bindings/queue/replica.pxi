@@ -6,7 +6,14 @@ def queue_call_jobs(bytes payload not None):
     if (not queue_request_read(payload, <size_t>len(payload), &request)
             or request.verb < QUEUE_PUT or request.verb == QUEUE_CLAIM):
         return -1
-    return request.claim.count if request.verb == QUEUE_TAKE else request.jobs.left
+    if request.verb == QUEUE_TAKE:
+        return request.claim.count
+    cdef job_target job
+    cdef message_list jobs = request.jobs
+    while jobs.left:
+        if not queue_job_read(queue_jobs_verb(&request), &jobs, &job):
+            return -1
+    return request.jobs.left
 
 
 @cython.final

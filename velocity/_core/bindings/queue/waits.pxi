@@ -30,6 +30,7 @@ cdef extern from "serve/queue_request.h" nogil:
         int64_t duration
         message_list jobs
     bint queue_request_read(const uint8_t *data, size_t size, queue_request *out)
+    int queue_jobs_verb(const queue_request *r)
     bint queue_job_read(int verb, message_list *jobs, job_target *out)
 
 
