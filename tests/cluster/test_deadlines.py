@@ -16,7 +16,7 @@ from support.cluster.clusters import ROOT, Cluster
 from support.cluster.deployment import retried
 from support.cluster.nodes import Nodes
 from support.pauses import paused_raft
-from support.waiting import DEADLINE, eventually
+from support.waiting import DEADLINE, eventually, run_async
 from velocity import QueryTimeoutError, UnavailableError
 from velocity._core.waiting import PendingRequest, Wait, steady_clock
 from velocity.py.api.outcomes import add_attempt, add_progress
@@ -165,7 +165,7 @@ def test_tasks_settle_writes_that_share_a_connection(nodes):
                     await db.cluster.settle(result)
             return (await accounts.get("a"))["balance"]
 
-    assert asyncio.run(main()) == final_balance(nodes)
+    assert run_async(main()) == final_balance(nodes)
 
 
 @pytest.mark.slow
@@ -203,9 +203,9 @@ def test_lock_outlasts_the_loss_of_its_node(nodes, role, fault):
     faulty, *others = names = ordered(nodes, role)
     with connect(nodes, *names, timeout=PATIENT) as db, connect(nodes, *others) as rivals:
         held, rival = db.lock(role + fault, lease=10), rivals.lock(role + fault)
-        assert held.acquire(wait=DEADLINE)
+        assert held.acquire(wait=DEADLINE)  # no deadline: `wait` is one
         (nodes.pause if fault == "paused" else nodes.links.isolate)(faulty)
-        is_taken = retried(lambda: rival.acquire(wait=12))
+        is_taken = retried(lambda: rival.acquire(wait=12))  # no deadline: `wait` is one
         final_balance(nodes)
         assert not is_taken
 

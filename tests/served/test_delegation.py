@@ -100,7 +100,7 @@ def test_a_worker_can_wait_for_all_its_children(tmp_path):
     def work():
         with delegated(tmp_path) as db:
             assert worker_of(db.owner) == os.getpid()
-            os.waitpid(-1, os.WNOHANG)
+            os.waitpid(-1, os.WNOHANG)  # no deadline: it does not block
 
     assert run_in_fork(work) == "ChildProcessError"
 
@@ -110,7 +110,7 @@ def test_a_worker_that_adopts_its_delegate_reaps_it(tmp_path):
     def work():
         assert ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) == 0
         delegated(tmp_path).close()
-        os.waitpid(-1, os.WNOHANG)
+        os.waitpid(-1, os.WNOHANG)  # no deadline: it does not block
 
     assert run_in_fork(work) == "ChildProcessError"
 
