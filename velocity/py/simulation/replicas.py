@@ -17,7 +17,7 @@ from unittest.mock import patch
 
 from velocity._core.engine import set_fixed_time
 from velocity.py.api.database import VelocityDB
-from velocity.py.api.queue import job, late_claims, queue, state, transactional
+from velocity.py.api.queue import job, late_claims, queue, schedules, state, transactional
 from velocity.py.api.queue.arguments import SECONDS_MAX
 from velocity.py.cluster.node.proposals import EXPIRE
 from velocity.py.cluster.raft.entries import NEWEST_VERSION, CallBatch, pack
@@ -67,6 +67,7 @@ class ReplicaWorld:
         self._nodes: list[ReplicaNode] = []
         self._calling: list[ReplicaNode] = []  # the nodes in a call; the last one is running
         self._has_faults = False  # also whether calls overlap
+        self._fault_rate = FAULT_RATE
         self._steps = 0
 
     def run(self, steps: int) -> None:
@@ -100,6 +101,7 @@ class ReplicaWorld:
             "is_late": lambda lease, began: self.injects("late claims"),
             "keep_timer": lambda state: None,
         }
+        stack.enter_context(patch.object(schedules, "logger"))  # a full node postpones them
         for module in job, late_claims, queue, state, transactional:
             for name in vars(module).keys() & replacements:
                 stack.enter_context(patch.object(module, name, replacements[name]))
@@ -136,7 +138,8 @@ class ReplicaWorld:
             self._call(node, self._random.choices(calls, (3, 2, 1))[0])
             self.count["calls"] += 1
         elif roll < 0.87:
-            self._call(node, lambda db: self._ledger.increment(db, self._random))
+            with patch.object(self, "_fault_rate", 0):  # unknown outcomes would hide a wrong sum
+                self._call(node, lambda db: self._ledger.increment(db, self._random))
             self.count["calls"] += 1
         elif roll < 0.9:
             self._call(node, self._ledger.check)
@@ -234,7 +237,7 @@ class ReplicaWorld:
 
     def injects(self, fault: str) -> bool:
         """Decide whether a proposal has this fault, and count it."""
-        is_injected = self._has_faults and self._random.random() < FAULT_RATE
+        is_injected = self._has_faults and self._random.random() < self._fault_rate
         self.count[fault] += is_injected
         return is_injected
 
