@@ -92,6 +92,18 @@ def test_an_idle_worker_makes_few_claims_for_a_new_job(queue, working, calls, co
     assert 20 <= calls["take"] <= 2 * 20 + 1
 
 
+def test_a_stop_releases_the_rest_of_a_batch_together(queue, calls):
+    queue.put_many(range(100))
+    with (
+        velocity.serve(queue._db, "127.0.0.1:0") as server,
+        velocity.connect(*server.addresses, timeout=DEADLINE) as db,
+    ):
+        stop = threading.Event()
+        db.queue("jobs").work(lambda job: stop.set(), concurrency=100, stop=stop)
+    assert counted(queue).keys() == {"done", "ready"} and calls.total() < 25
+    assert {job.attempts for job in queue.list("ready")} == {0}
+
+
 def test_a_handler_may_reuse_the_object_of_its_result(queue, working):
     def handler(job):
         own.n = job.body

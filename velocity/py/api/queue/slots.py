@@ -143,6 +143,13 @@ class Slots:
                 self._offer()
             return jobs[0]
 
+    def take_unstarted(self) -> list[Job]:
+        """Return the jobs that no runner has taken. The caller must release and free them."""
+        with self._lock:
+            steps = self._ready
+            self._ready = deque(step for step in steps if not isinstance(step, Job))
+            return [step for step in steps if isinstance(step, Job)]
+
     # --- completions ---
 
     def finish(self, job: Job, result: Any) -> None:

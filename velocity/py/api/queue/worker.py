@@ -321,8 +321,10 @@ class ThreadWorker(Worker):
 
     def _run_job(self, job: Job) -> Claim | None:
         if self._slots.is_stopping:
-            release_all([job])
-            return self._slots.free(job)
+            release_all(unstarted := [job, *self._slots.take_unstarted()])
+            for each in unstarted:
+                self._slots.free(each)
+            return None
         try:
             if isinstance(result := self._handler(job), CoroutineType):
                 result.close()
