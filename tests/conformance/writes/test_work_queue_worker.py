@@ -209,7 +209,8 @@ def short_sleeps(monkeypatch):
     monkeypatch.setattr("velocity.py.api.queue.worker.SLEEP_MAX", BRIEF)
 
 
-def test_long_suspects_do_not_stall_the_worker(run, short_sleeps, monkeypatch):
+@pytest.mark.parametrize("seconds", [0.2, 0])  # 0 is less than a release takes
+def test_long_suspects_do_not_stall_the_worker(run, short_sleeps, monkeypatch, seconds):
     async def test(scene):
         async def handler(job):
             started.append(job.body)
@@ -224,7 +225,7 @@ def test_long_suspects_do_not_stall_the_worker(run, short_sleeps, monkeypatch):
         await scene.work_until(lambda: len(started) >= 7, handler, concurrency=3)
         assert counted(scene.queue) == {"done": 7}
 
-    monkeypatch.setattr(isolation, "ISOLATION", 0.2)
+    monkeypatch.setattr(isolation, "ISOLATION", seconds)
     run(test, max_attempts=2)
 
 

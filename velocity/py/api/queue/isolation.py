@@ -7,6 +7,7 @@ suspects cannot wait for their turn while held. A claim that gets one releases i
 
 from __future__ import annotations
 
+import math
 import time
 from collections.abc import Container
 from typing import TYPE_CHECKING
@@ -39,13 +40,14 @@ class Isolation:
         """Return the jobs of a claim that may run, and release the others."""
         if self.has_suspect() and not self.is_ongoing():
             return jobs  # waiting for that long one would stall the queue
-        if suspects := _suspects(jobs):
-            self._end = time.monotonic() + ISOLATION
+        suspects = _suspects(jobs)
         if not is_isolated:
+            if suspects:
+                self._end = math.inf  # until the next claim, however long the release takes
             release_all(suspects)
             return [job for job in jobs if job not in suspects]
         if suspects:
-            self._suspect = suspects[0]
+            self._suspect, self._end = suspects[0], time.monotonic() + ISOLATION
         else:
             self._suspect, self._end = None, 0.0
         return jobs
