@@ -65,9 +65,7 @@ vel_status frame_next(frame_reader *r, const uint8_t **at, const uint8_t *end, v
         r->taken = false;
     }
     for (;;) {
-        /* The frame that was returned last may still be in `bytes`. */
-        if (r->bytes.size >= FRAME_HEAD && r->bytes.size == 4 + (size_t)load_u32(r->bytes.data))
-            buffer_free(&r->bytes);
+        if (frame_reader_has_whole(r)) buffer_free(&r->bytes);
         const uint8_t *frame = next_frame(r, at, end, &status, why);
         if (*why) return VEL_E_CORRUPT;
         if (!frame) return status ? status : VEL_END;

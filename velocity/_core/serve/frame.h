@@ -47,9 +47,13 @@ typedef struct {
 vel_status frame_next(frame_reader *r, const uint8_t **at, const uint8_t *end, vel_message *out,
                       const char **why);
 void frame_reader_free(frame_reader *r);
+/* Whether the frame that was returned last is still in `bytes`. */
+VEL_INLINE bool frame_reader_has_whole(const frame_reader *r) {
+    return r->bytes.size >= FRAME_HEAD && r->bytes.size == 4 + (size_t)load_u32(r->bytes.data);
+}
 /* The number of bytes buffered for incomplete messages. */
 VEL_INLINE size_t frame_reader_holds(const frame_reader *r) {
-    return r->bytes.size + (r->taken ? 0 : r->joined.size);
+    return (frame_reader_has_whole(r) ? 0 : r->bytes.size) + (r->taken ? 0 : r->joined.size);
 }
 
 /* Write the FRAME_HEAD header bytes of a frame with this payload size. */
