@@ -88,15 +88,15 @@ def test_a_claim_is_undone_after_its_job_has_died_of_it(queue):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("lease", [2, 20], ids=["ended", "shortened"])
-def test_a_lease_starts_after_a_late_commit(tmp_path, lease):
+@pytest.mark.parametrize(("lease", "time_limit"), [(2, None), (20, None), (60, 2)])
+def test_a_lease_starts_after_a_late_commit(tmp_path, lease, time_limit):
     with Nodes(tmp_path) as nodes, ThreadPoolExecutor(1) as pool:
         for name in ("n1", "n2"):
             nodes.start(name, None if name == "n1" else "n1", flags=["--election-timeout", "5"])
         with velocity.connect(nodes.address("n1"), timeout=DEADLINE) as db:
             eventually(lambda: all(each.role != "learner" for each in db.cluster.members()))
             queue = db.queue("jobs")
-            queue.configure(max_attempts=1)
+            queue.configure(max_attempts=1, time_limit=time_limit)
             queue.put_many([1, 2])
             assert queue.claim().done()
             nodes.pause("n2")
@@ -105,7 +105,8 @@ def test_a_lease_starts_after_a_late_commit(tmp_path, lease):
             resumed = time.time()
             nodes.resume("n2")
             job = claim.result(DEADLINE)
-            assert job.attempts == 1 and queue.jobs[job.id]["due"] / 1e9 >= resumed + lease
+            assert job.attempts == 1
+            assert queue.jobs[job.id]["due"] / 1e9 >= resumed + (time_limit or lease)
 
 
 @pytest.mark.slow

@@ -9,6 +9,8 @@ import pytest
 
 from support.cluster.followers import SECOND, THEN, Follower, call, create, described
 from support.crash.files import cut, image, segments, used_size
+from velocity import CorruptionError
+from velocity._core.engine import JobWaiter
 from velocity.py.api.queue import events
 from velocity.py.api.queue.documents import BLOCKED, DUE_INDEX, INDEXES, KEY_INDEX, SETTINGS
 from velocity.py.cluster.raft.members import APPLIED, REPLICA_META
@@ -87,11 +89,16 @@ def crashed(follower, log, draw, path):
     """Apply the last entry, and return a replica that has only a random part of it."""
     before = used_size(segment := segments(follower.path)[-1])
     follower.apply(log, 3)
-    if segments(follower.path)[-1] != segment:
+    if (copied := segments(image(follower.path, path))[-1]).name != segment.name:
         return follower
-    cut(segments(image(follower.path, path))[-1], draw.randint(before, used_size(segment)))
+    cut(copied, draw.randint(before, used_size(copied)))
+    try:
+        restarted = Follower(path, flush_interval=600)
+    except CorruptionError as error:  # no crash loses what a background thread has just synced
+        assert "synced" in str(error)
+        return follower
     follower.close()
-    return Follower(path, flush_interval=600)
+    return restarted
 
 
 @pytest.mark.parametrize("seed", range(4))
@@ -127,3 +134,61 @@ def test_a_call_resumes_after_a_crash_or_from_a_snapshot(tmp_path, seed):
         with closing(crashing):
             assert described(crashing.events()) == described(one.events())
     assert resumed > ENTRIES // 4
+
+
+@pytest.fixture
+def follower(tmp_path):
+    with closing(Follower(tmp_path / "one")) as follower:
+        yield follower
+
+
+def keyed_job(key, body=None):
+    return {"topic": "t", "priority": 0, "attempts": 0, "body": body, "key": key}
+
+
+def take(count=1):
+    return queue_call("_queue_take", [], count, -1, -1, 7, False, "w", True)
+
+
+def test_a_put_follows_the_jobs_of_a_commit_in_the_same_entry(follower):
+    ops = [["enqueue", list(JOBS), f"{n}", keyed_job("k"), [0, 0], None] for n in range(9)]
+    put = queue_call("_queue_put", [["9", keyed_job("k")]], 0, 0, 0)
+    follower.apply([first_entry(True), (1, [call("_apply", ops, on=None), put])], 3)
+    assert (
+        "".join(job.id for job in follower.replica.db["jobs"].find({}, "sequence")) == "0123456789"
+    )
+    assert len({event.sequence for event in follower.events()}) == 2
+
+
+def test_a_reader_at_a_later_time_does_not_change_the_rules(follower):
+    settings = queue_call("put", SETTINGS, {"state": "settings", "lease": 5}, ttl=100)
+    seconds, calls = first_entry(False)
+    log = [(seconds, [*calls[:-1], settings]), (1, [take()])]
+    follower.apply(log[:1], 3)
+    JobWaiter(follower.replica.db["jobs"]).poll([])
+    follower.apply(log, 3)
+    assert follower.replies[-1] == [5, 0, 0]
+
+
+def test_a_job_that_cannot_be_unblocked_dies_alone(follower):
+    unique = queue_call("create_index", "body", unique=True, where={"state": "ready"})
+    jobs = [[key, keyed_job(key, body)] for key, body in zip("abc", "xxy")]
+    follower.apply([first_entry(True), (1, [unique, queue_call("_queue_put", jobs, 0, 0, 0)])], 3)
+    assert [job["state"] for job in follower.replica.db["jobs"].scan()] == [
+        "ready",
+        "dead",
+        "ready",
+    ]
+
+
+def test_long_calls_are_left_to_the_applying_thread(follower):
+    def is_quick(call, is_by_id=False):
+        return follower.replica.queues.is_quick(call, [] if is_by_id else [call])
+
+    put = queue_call("_queue_put", [["a", keyed_job("k", "x" * 20_000)]], 0, 0, 0)
+    log = [first_entry(True), (1, [put, take()])]
+    follower.apply(log[:1], 3)
+    assert is_quick(take()) and not is_quick(take(5000))
+    assert not is_quick(queue_call("update", SETTINGS, {"key_limit": 2}), is_by_id=True)
+    follower.apply(log, 3)
+    assert not is_quick(take())

@@ -60,17 +60,14 @@ def test_a_live_move(cluster, direction):
         check_live_move(*((db, node) if direction == "in" else (node, db)))
 
 
-def test_a_queue_is_rejected_until_its_rules_are_removed(cluster):
-    node = cluster.nodes["n1"]
+def test_a_queue_with_keys_is_unchanged_until_it_is_used(cluster):
     with velocity.open() as source:
-        queue = source.queue("jobs")
-        queue.put("keyed", key="k")
-        queue.put("plain")
-        for target in (node, cluster.addresses["n2"]):
-            with pytest.raises(velocity.ConfigError, match="'jobs' has stored rules"):
-                velocity.copy(source, target)
-        assert list(node) == [] and queue.claim().done()
-        queue.jobs.delete_where({"_id": {"$regex": "^_velocity/"}})
-        velocity.copy(source, node)
-    with node.queue("jobs").claim() as job:
-        assert job.body == "plain"
+        for n in range(3000):
+            source.queue("jobs").put(n, id=f"{9999 - n}", key=f"k{n % 100}")
+        velocity.copy(source, cluster.addresses["n1"])  # verifies the versions
+    queue = cluster.nodes["n2"].queue("jobs")
+    for first in (0, 100):
+        jobs = queue.claim_many(3000)
+        assert [job.body for job in jobs] == list(range(first, first + 100))
+        assert all(queue.done_many(jobs))
+    cluster.agree()

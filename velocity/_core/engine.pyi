@@ -1416,6 +1416,10 @@ class ReplicaQueue(QueueCalls):
         """
     def end(self) -> int:
         """Restore the thread's clock after that call, and return the last time that it used."""
+    def may_have_large_jobs(self) -> bool:
+        """Return False if it is certain that no held job has a lease document."""
+    def may_unblock(self) -> bool:
+        """Return False if it is certain that `unblock` would do nothing."""
     def unblock(self) -> None:
         """Unblock each job whose turn has come, at the fixed time and with the current marker."""
 

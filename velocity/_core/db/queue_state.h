@@ -20,7 +20,6 @@ typedef struct {
     int64_t time_limit;                    /* 0: none */
     int64_t keep, keep_dead, key_limit;
     bool all_paused, any_paused;
-    bool expires;                          /* the settings have a time to live */
     int64_t lease_due, schedule_due;       /* the earliest of each; INT64_MAX: none */
 } queue_rules;
 

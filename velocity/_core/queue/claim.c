@@ -76,7 +76,8 @@ static void reply_finish(claiming *x, size_t at, uint32_t count) {
 /* --- plans ------------------------------------------------------------------------------------ */
 
 static size_t size_of_job(const queue_step *s) {
-    return s->q->is_replica ? replica_size(s->q, &s->job.record) : s->job.record.size;
+    const vel_record *r = &s->job.record;
+    return r->id_size + queue_size_of(s->q, r->body, r->body_size);
 }
 
 /* Returns VEL_NOT_FOUND unless the ready job s->job may start. Any write may have made it ready. */

@@ -64,7 +64,7 @@ static vel_status create(resolver *r, const job_event *put, const job_target *t,
     vel_queue *q = r->q;
     job_view fields;
     text_part key;
-    vel_status status = check_size(q, t->fields.size);
+    vel_status status = check_size(q, queue_size_of(q, t->fields.at, t->fields.size));
     if (status) return status;
     bool blocked =
         view_of(q, t->fields, &fields) && text_part_open(&key, job_value(&fields, JOB_KEY));
@@ -77,13 +77,19 @@ static vel_status create(resolver *r, const job_event *put, const job_target *t,
     return status == VEL_NOT_FOUND ? VEL_OK : status;
 }
 
+static size_t size_with_fields(const resolver *r, const job_target *t) {
+    return queue_size_of(r->q, r->job.record.body, r->job.record.body_size) +
+           queue_size_of(r->q, t->fields.at, t->fields.size);
+}
+
 static vel_status replace_held(resolver *r, const job_event *put, const job_target *t) {
     const job_view *job = &r->job.view;
     size_t where;
     const char *why;
     if (!job_has(job, JOB_WORKER)) return VEL_OK;  /* a worker of 0.2.0 could delete both */
-    vel_status status =
-        check_size(r->q, r->job.record.body_size - job_value(job, JOB_NEXT).size + t->fields.size);
+    value_parts next = job_value(job, JOB_NEXT);
+    size_t freed = next.kind == KIND_OBJECT ? queue_size_of(r->q, next.data, next.size) : 0;
+    vel_status status = check_size(r->q, size_with_fields(r, t) - freed);
     if (!status) status = create(r, put, t, 0);
     if (!status) status = job_defer(&r->change, &r->scratch);
     if (!status &&
@@ -117,7 +123,7 @@ static vel_status change_held(resolver *r, const job_event *event, const job_tar
             prolong(r, event, end, has_lease);
             return VEL_OK;
         }
-        if (r->job.record.body_size + t->fields.size > SETTLED_SIZE_MAX && t->fields.size)
+        if (t->fields.size && size_with_fields(r, t) > SETTLED_SIZE_MAX)
             return vel_fail(r->q->error, VEL_E_TOO_LARGE, 0, NULL, 0,
                             "a job with its result or error must be less than 16 MiB");
         job_settle(&r->change, job, event, t->fields);
@@ -222,18 +228,10 @@ static vel_status apply_round(applying *x, vel_write *writes) {
     return status;
 }
 
-static vel_status has_leases(vel_queue *q) {
-    if (mutex_acquire(&q->e->commit_lock, q->mode != MODE_BLOCKING)) return VEL_BUSY;
-    vel_status status = queue_open(q);
-    if (!status && q->c->queue->rules.lease_due == INT64_MAX) status = VEL_NOT_FOUND;
-    pthread_mutex_unlock(&q->e->commit_lock);
-    return status;
-}
-
 /* A replica cannot rely on the notes of the lease documents that have become unused. */
 static VEL_ONE_COPY vel_status remove_leases(vel_queue *q, const job_target *jobs, size_t count) {
     char id[LEASE_ID_SIZE];
-    vel_status status = has_leases(q);
+    vel_status status = replica_may_have_leases(q->e, q->c) ? VEL_OK : VEL_NOT_FOUND;
     queue_mark(q, &q->progress);
     clock_set_fixed(q->now = q->progress.clock + 1);
     for (size_t i = 0; !status && i < count; i++)

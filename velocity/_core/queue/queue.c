@@ -27,7 +27,9 @@ static vel_status load_settings(vel_queue *q, queue_rules *r) {
     const job_view *v = &found.view;
     found_open(&found);
     job_bytes id = {(const uint8_t *)SETTINGS_ID, sizeof SETTINGS_ID - 1};
+    int64_t fixed = queue_ignore_expiry(q);
     vel_status status = queue_read_id(q, id, &found);
+    queue_heed_expiry(q, fixed);
     if (status) found.view.present = 0;
     r->lease = job_int_or(v, SETTING_LEASE, UNSET);
     r->max_attempts = job_int_or(v, JOB_MAX_ATTEMPTS, UNSET);
@@ -36,7 +38,6 @@ static vel_status load_settings(vel_queue *q, queue_rules *r) {
     r->keep = job_int(v, SETTING_KEEP);
     r->keep_dead = job_int_or(v, SETTING_KEEP_DEAD, KEEP_FOREVER);
     r->key_limit = job_int_or(v, SETTING_KEY_LIMIT, 1);
-    r->expires = !status && found.record.expiry;
     found_close(&found);
     return status == VEL_NOT_FOUND ? VEL_OK : status;
 }
@@ -67,7 +68,7 @@ static vel_status load_rules(vel_queue *q, queue_state *state) {
     if (status) return status;
     if (rules.key_limit > state->rules.key_limit) queue_request_sweep(state);
     state->rules = rules;
-    state->has_rules = !q->e->options.read_only && !rules.expires;  /* else no note may follow */
+    state->has_rules = !q->e->options.read_only;  /* whose documents change without notes */
     return VEL_OK;
 }
 

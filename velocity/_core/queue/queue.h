@@ -44,6 +44,18 @@ VEL_INLINE void queue_mark(const vel_queue *q, const queue_progress *p) {
     if (vel_unlikely(q->mark)) memcpy(q->mark, p, sizeof *p);
 }
 
+/* No note follows the passing of time. So between these two calls, a replica reads the documents
+ * that have expired but are not removed yet. */
+VEL_INLINE int64_t queue_ignore_expiry(const vel_queue *q) {
+    if (!q->e->options.deterministic) return 0;
+    int64_t fixed = clock_is_fixed() ? clock_wall_ns() : 0;
+    clock_set_fixed(1);
+    return fixed;
+}
+VEL_INLINE void queue_heed_expiry(const vel_queue *q, int64_t fixed) {
+    if (q->e->options.deterministic) clock_set_fixed(fixed);
+}
+
 /* Whether an error follows from the documents alone. */
 VEL_INLINE bool is_rejection(vel_status status) {
     return status == VEL_E_UNIQUE || status == VEL_E_UNINDEXABLE || status == VEL_E_SCHEMA ||

@@ -22,7 +22,7 @@ vel_status replica_unblock(vel_queue *q) {
     if (status) return status == VEL_NOT_FOUND || status == VEL_MISMATCH ? VEL_OK : status;
     do status = upkeep_run(q, UPKEEP_NOTES | UPKEEP_SWEEP);
     while (status == VEL_END);
-    return is_rejection(status) ? VEL_OK : status;  /* every node stops at this key */
+    return is_rejection(status) ? VEL_OK : status;  /* the job can neither start nor die */
 }
 
 vel_status replica_begin_step(vel_queue *q) {
@@ -33,34 +33,53 @@ vel_status replica_begin_step(vel_queue *q) {
     return status;
 }
 
+bool replica_may_unblock(vel_engine *e, const vel_collection *c) {
+    if (pthread_mutex_trylock(&e->commit_lock)) return true;
+    const queue_state *s = c->queue;
+    bool may = !s || !s->has_rules || !s->key_index || s->has_notes || s->sweeps;
+    pthread_mutex_unlock(&e->commit_lock);
+    return may;
+}
+
+bool replica_may_have_leases(vel_engine *e, const vel_collection *c) {
+    if (pthread_mutex_trylock(&e->commit_lock)) return true;
+    bool may = !c->queue || !c->queue->has_rules || c->queue->rules.lease_due != INT64_MAX;
+    pthread_mutex_unlock(&e->commit_lock);
+    return may;
+}
+
 /* --- sizes ------------------------------------------------------------------------------------ */
+
+#define NAME_HEAD_MAX 3u
+
+static size_t with_head(size_t contents) { return contents + (contents < 128 ? 3 : 10); }
 
 static size_t size_of_value(const uint8_t *p, const uint8_t *end, const vel_names *names);
 
 static size_t size_of_fields(const uint8_t *body, size_t size, const vel_names *names) {
     vel_fields it;
     vel_field f;
-    size_t sum = 1;
+    size_t sum = 0;
     if (fields_begin(&it, body, size)) return sum;
     while (!fields_next(&it, &f)) {
         if (f.number) (void)names_bytes(names, f.number, &f.name_size);
-        sum += f.name_size + size_of_value(f.value, f.next, names);
+        sum += NAME_HEAD_MAX + f.name_size + size_of_value(f.value, f.next, names);
     }
-    return sum;
+    return with_head(sum);
 }
 
 static size_t size_of_value(const uint8_t *p, const uint8_t *end, const vel_names *names) {
     value_parts v = parts_read(p);
     uint32_t count;
-    size_t sum = 1;
+    size_t sum = 0;
     if (v.kind == KIND_OBJECT) return size_of_fields(v.data, v.size, names);
     if (v.kind != KIND_LIST) return (size_t)(end - p);
     p = varint_read(v.data, end, &count);
     for (const uint8_t *next; p && (next = value_skip(p, end)); p = next)
         sum += size_of_value(p, next, names);
-    return sum;
+    return with_head(sum);
 }
 
-size_t replica_size(const vel_queue *q, const vel_record *r) {
-    return r->id_size + size_of_fields(r->body, r->body_size, q->c->names);
+size_t queue_size_of(const vel_queue *q, const uint8_t *body, size_t size) {
+    return q->e->options.deterministic && size ? size_of_fields(body, size, q->c->names) : size;
 }

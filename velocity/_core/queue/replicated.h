@@ -15,7 +15,12 @@ vel_status replica_unblock(vel_queue *q);
 /* Do that at the time after q->progress.clock, and set the time of the call's next batch. */
 vel_status replica_begin_step(vel_queue *q);
 
-/* The size of a document on every node, whereas that of its record depends on the names. */
-size_t replica_size(const vel_queue *q, const vel_record *r);
+/* These two never wait, and return true if they cannot tell. */
+bool replica_may_unblock(vel_engine *e, const vel_collection *c);
+bool replica_may_have_leases(vel_engine *e, const vel_collection *c);
+
+/* The size of a body. That depends on the name dictionary, so a replica computes an upper bound
+ * which does not. */
+size_t queue_size_of(const vel_queue *q, const uint8_t *body, size_t size);
 
 #endif

@@ -189,10 +189,8 @@ vel_status queue_find_turn(vel_queue *q, job_bytes key, found_job *out) {
     vel_status status = count_started(q, key, most, &started);
     if (status || started >= most) return status ? status : VEL_NOT_FOUND;
     entries_open_range(&s, q->keys, key, 0, 0);
-    if (!q->is_replica) return entries_read(&s, q, awaits_turn, &key, out);
-    /* No note follows the passing of time, so an expired job keeps its turn until it is removed. */
-    clock_set_fixed(1);
+    int64_t fixed = queue_ignore_expiry(q);
     status = entries_read(&s, q, awaits_turn, &key, out);
-    clock_set_fixed(q->now);
+    queue_heed_expiry(q, fixed);
     return !status && out->record.expiry && out->record.expiry <= q->now ? VEL_NOT_FOUND : status;
 }

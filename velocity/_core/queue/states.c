@@ -291,6 +291,11 @@ void job_promote(job_change *x, const job_view *job, int64_t due) {
     else return_to_position(x, job);
 }
 
+void job_reject_turn(job_change *x) {
+    set_word(x, JOB_ERROR, "as a ready job, it violates an index or the schema of the queue");
+    finish(x, "dead", x->now, KEEP_FOREVER);
+}
+
 void job_reject_next(job_change *x, int64_t due) {
     set_word(x, JOB_ERROR, "its replacement violates an index or the schema of the queue");
     finish(x, "dead", due, x->state->rules.keep_dead);

@@ -69,6 +69,8 @@ void job_create(job_change *x, const job_event *put, job_bytes fields, size_t of
 vel_status job_defer(job_change *x, vel_buffer *scratch);
 void job_block(job_change *x, const job_view *job);
 void job_unblock(job_change *x, const job_view *job);
+/* In place of job_unblock, if that cannot be stored and no call can report it. */
+void job_reject_turn(job_change *x);
 /* Claim a ready job, and return the fence. `lease_id` is empty unless it has a lease document. */
 int64_t job_hold(job_change *x, const job_view *job, const job_claim *claim, job_bytes lease_id);
 void lease_create(job_change *x, job_bytes job_id, const job_claim *claim);

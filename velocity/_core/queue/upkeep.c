@@ -80,7 +80,8 @@ static vel_status key_plan(queue_step *s, job_bytes key) {
     if (status) return status;
     if (job_int(&s->job.view, JOB_DUE) != DUE_BLOCKED) return VEL_NOT_FOUND;
     s->id = found_id(&s->job);
-    job_unblock(&s->change, &s->job.view);
+    if (s->is_rejected && s->q->is_replica) job_reject_turn(&s->change);
+    else job_unblock(&s->change, &s->job.view);
     return VEL_OK;
 }
 
@@ -136,6 +137,7 @@ vel_status upkeep_plan(queue_step *s) {
 }
 
 static vel_status unused_lease_plan(queue_step *s) {
+    if (s->q->c->queue->rules.lease_due == INT64_MAX) return VEL_NOT_FOUND;
     vel_status status = queue_read_id(s->q, s->id, &s->other);
     if (status) return status;
     status = read_leased_job(s);

@@ -16,7 +16,7 @@ from velocity.py.api.queue import events
 from velocity.py.api.queue.documents import DUE_INDEX, KEY_INDEX, ORDER
 from velocity.py.api.queue.late_claims import confirmed
 from velocity.py.api.queue.ruled import RuledJobStore
-from velocity.py.api.queue.settings import store_settings
+from velocity.py.api.queue.settings import store_settings, stored_settings
 from velocity.py.api.queue.store import NO_KEYWORDS, VERBS, JobStore, Taken
 from velocity.py.cluster.node.admission import admit, headroom, result_size
 from velocity.py.cluster.state.queues import QUEUE_VERSION
@@ -128,7 +128,8 @@ class ReplicatedJobStore(RuledJobStore):
         """A client of 0.2.0 does not notice that its claim has committed late."""
         began, (_, _, lease, _, token, _) = steady_clock(), args
         claim = super().claim if self._proposer.reaches(QUEUE_VERSION) else self._legacy.claim
-        return confirmed(self, claim(*args), token, lease, began)[0]
+        time_limit = self._read(stored_settings).get("time_limit", 0)
+        return confirmed(self, claim(*args), token, lease, time_limit, began)[0]
 
     def apply(self, event: int, jobs: events.Targets, duration: int, backoff: int) -> Any:
         if not self._proposer.reaches(QUEUE_VERSION):
@@ -147,6 +148,8 @@ class ReplicatedJobStore(RuledJobStore):
     ) -> Any:
         if not self._proposer.reaches(QUEUE_VERSION):
             return self._legacy.change(id, token, fields, delay, ttl)
+        if fields and "error" in fields and not self._fits(result_size(fields)):
+            fields = {**fields, "error": None}
         targets = self._storable([[id, token, fields]])
         self._admit_results(targets)
         return self._propose(self._message("change", *targets[0], delay, ttl))

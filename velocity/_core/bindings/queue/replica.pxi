@@ -1,5 +1,9 @@
 # The calls of a job queue in a replicated log (queue/replicated.h). Included by engine.pyx.
 
+cdef extern from "queue/replicated.h" nogil:
+    bint replica_may_unblock(vel_engine *e, const vel_collection *c)
+    bint replica_may_have_leases(vel_engine *e, const vel_collection *c)
+
 
 def queue_call_jobs(bytes payload not None):
     cdef queue_request request
@@ -42,6 +46,12 @@ cdef class ReplicaQueue(QueueCalls):
         self.marker.set(None)
         clock_set_fixed(0)
         return self.progress.clock + 2  # see replica_begin_step
+
+    def may_unblock(self):
+        return replica_may_unblock(self.jobs.e, self.jobs.c)
+
+    def may_have_large_jobs(self):
+        return replica_may_have_leases(self.jobs.e, self.jobs.c)
 
     def unblock(self):
         cdef queue_call x

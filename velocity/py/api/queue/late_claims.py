@@ -5,6 +5,7 @@ A lease counts from the time in the claim, which is chosen before the claim is d
 
 from __future__ import annotations
 
+import math
 from contextlib import suppress
 
 from velocity._core.errors import VelocityError
@@ -24,18 +25,19 @@ def is_late(lease: int, began: float) -> bool:
 
 
 def confirmed(
-    store: JobStore, jobs: list[Claimed], token: int, lease: int, began: float
+    store: JobStore, jobs: list[Claimed], token: int, lease: int, time_limit: int, began: float
 ) -> tuple[list[Claimed], float]:
     """Return the jobs that are held, and a time at or before the start of their leases.
 
     The others are given back, without counting an attempt.
     """
-    if not (jobs and is_late(lease, began)):
+    if not (jobs and is_late(min(lease, time_limit or lease), began)):
         return jobs, began
+    deadline = began + (time_limit / SECOND or math.inf)
     held, now = [True] * len(jobs), steady_clock()
     with suppress(VelocityError):  # the first lease may still last
         held, began = store.apply(RENEW, [[job[0], token, lease] for job in jobs], 0, 0), now
-    if steady_clock() - began >= lease / SECOND:
+    if steady_clock() >= min(began + lease / SECOND, deadline):
         held = [False] * len(jobs)
     if lost := [[job[0], token, None] for job, is_held in zip(jobs, held) if not is_held]:
         with suppress(VelocityError):  # they return anyway

@@ -337,15 +337,15 @@ class Queue(Generic[Body]):
             if not (claimed := taken[3:]) or isinstance(state.store, QueueCalls):
                 return make_jobs(self, taken, token, granted, renewer)
             lease, time_limit, keep = taken[:3]
-            held, began = confirmed(state.store, claimed, token, lease, granted)
+            held, began = confirmed(state.store, claimed, token, lease, time_limit, granted)
             if held:
                 if time_limit:  # which no renewal moves
                     time_limit = max(1, time_limit - int((began - granted) * SECOND))
                 return make_jobs(self, [lease, time_limit, keep, *held], token, began, renewer)
             count = max(1, len(claimed) // 8)
         raise UnavailableError(
-            f"{LATE_CLAIMS_MAX} claims in {self.name!r} took longer than their lease of "
-            f"{lease / SECOND:g} s. Retry the call, or use a longer lease",
+            f"{LATE_CLAIMS_MAX} claims in {self.name!r} took longer than their lease or time "
+            "limit. Retry the call, or allow more time",
             "not-applied",
         )
 

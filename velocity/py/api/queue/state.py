@@ -8,6 +8,7 @@ import weakref
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from velocity._core.document import Document
 from velocity._core.engine import (
     QueueStateBase,
     Renewer,
@@ -191,18 +192,15 @@ class QueueState(QueueStateBase):
             return store.apply(event, jobs, duration, backoff)
         except UnavailableError as error:
             applied = _resend(error, store.apply, event, jobs, duration, backoff)
+        doubtful = [job[0] for is_applied, job in zip(applied, jobs) if not is_applied]
+        if not doubtful:
+            return applied
+        found = self.jobs.find({"_id": {"$in": doubtful}}, fields=["state", "token"])
+        stored = {job.id: job for job in found}
         return [
-            is_applied or self._was_applied(event, id, token, duration)
+            is_applied or _was_applied(event, stored.get(id), token, duration)
             for is_applied, (id, token, _) in zip(applied, jobs)
         ]
-
-    def _was_applied(self, event: int, id: str, token: int, duration: int) -> bool:
-        """Return whether the job shows that an earlier attempt has succeeded."""
-        if (job := self.jobs.get(id)) is None:
-            return not duration if event == events.DONE else event in _STATES_AFTER
-        if "token" not in job:  # its replacement
-            return event in _STATES_AFTER
-        return job.get("token") == token and job.get("state") in _STATES_AFTER.get(event, ())
 
     # --- waiting ---
 
@@ -236,6 +234,15 @@ class QueueState(QueueStateBase):
             raise
         finally:
             self._waits.discard(limits)
+
+
+def _was_applied(event: int, job: Document | None, token: int, duration: int) -> bool:
+    """Return whether the job shows that an earlier attempt has succeeded."""
+    if job is None:
+        return not duration if event == events.DONE else event in _STATES_AFTER
+    if "token" not in job:  # its replacement
+        return event in _STATES_AFTER
+    return job.get("token") == token and job.get("state") in _STATES_AFTER.get(event, ())
 
 
 def _resend(error: UnavailableError, call: Callable[..., T], *args: Any) -> T:

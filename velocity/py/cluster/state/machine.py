@@ -19,7 +19,7 @@ from glob import glob
 from itertools import filterfalse, islice
 from typing import Any
 
-from velocity._core.engine import Engine, catalog_version, queue_call_jobs
+from velocity._core.engine import Engine, catalog_version
 from velocity.py.api.methods import MERGE
 from velocity.py.backup.restore import restore
 from velocity.py.cluster.raft.entries import CallBatch, unpack
@@ -39,7 +39,6 @@ from velocity.py.wire.values import encoded
 _MERGE = MERGE.encode()
 STORE_INTERVAL = 1000  # the merger's applied index is stored this often if there are no merges
 QUICK_BYTES = 64 << 10  # limit on an entry that is applied within a tick
-QUICK_JOBS = 1024  # likewise, on the jobs of its queue calls
 
 # Matches a write of one document by id. A call is its number of fields, followed by its method.
 _BY_ID = re.compile(
@@ -244,11 +243,10 @@ class DocumentStateMachine:
     def is_quick(self, data: bytes | None) -> bool:
         if data is None:
             return True
-        if len(data) > QUICK_BYTES or not self.replica.queues.is_current:
+        if len(data) > QUICK_BYTES:
             return False
         self._unpacked = data, (batch := unpack(data))
-        jobs = [*map(queue_call_jobs, filterfalse(_BY_ID.match, batch.calls))]
-        return -1 not in jobs and sum(jobs) <= QUICK_JOBS
+        return self.replica.queues.is_quick(data, filterfalse(_BY_ID.match, batch.calls))
 
     def checksum_at(self, index: int) -> int | None:
         # After a crash or a snapshot, the replica may be ahead, or in the middle of an entry.

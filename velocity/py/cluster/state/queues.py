@@ -6,18 +6,24 @@ own and with the call's progress in its marker.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Any
 
-from velocity._core.engine import Marker, ReplicaQueue, catalog_version
+from velocity._core.engine import Marker, ReplicaQueue, catalog_version, queue_call_jobs
 from velocity.py.api.database import VelocityDB
-from velocity.py.api.queue.documents import KEY_INDEX
+from velocity.py.api.methods import METHODS
+from velocity.py.api.queue.documents import KEY_INDEX, SETTINGS
 from velocity.py.api.queue.store import VERBS
+from velocity.py.cluster.raft.members import REPLICA_META
+from velocity.py.cluster.state.operations import EFFECTS, LOADED
 from velocity.py.embedded.backend import engine_of
 from velocity.py.embedded.collection import direct
 from velocity.py.embedded.queue import mark_rules
 from velocity.py.rpc.session import handle_of
 
 QUEUE_VERSION = 3  # of the protocol
+QUICK_JOBS = 1024  # limit on an entry that is applied within a tick
+_SETTINGS = SETTINGS.encode()
 QUEUE_CALLS = {
     VERBS["enable"].wire: lambda queue: mark_rules(queue.jobs),
     **{
@@ -25,6 +31,12 @@ QUEUE_CALLS = {
         for verb in ("put", "take", "apply", "change", "renew")
     },
 }
+
+
+def sequences_of(method: str, call: bytes, version: int) -> int:
+    """Return a bound on the times after its own that a commit gives to jobs as their sequences."""
+    commits = version >= QUEUE_VERSION and method in (METHODS["commit"].wire, EFFECTS)
+    return len(call) if commits and b"enqueue" in call else 0
 
 
 class Queues:
@@ -39,16 +51,27 @@ class Queues:
         self._catalog_version: int | None = None
         self._opened: dict[tuple[str, int], ReplicaQueue] = {}
         self._keyed: list[ReplicaQueue] = []
+        self._used: set[ReplicaQueue] = set()  # since they were last found without large jobs
+        self._meta = db[REPLICA_META]
 
-    @property
-    def is_current(self) -> bool:
-        """Unless it is, the next entry may have to examine all keys of a queue."""
-        return self._catalog_version == catalog_version(self._engine)
+    def is_quick(self, entry: bytes, calls: Iterable[bytes]) -> bool:
+        """Whether the calls of an entry, other than its writes by id, take little time.
+
+        All keys are examined after an open, and may be after a change of the settings.
+        """
+        if self._catalog_version != catalog_version(self._engine) or _SETTINGS in entry:
+            return False
+        jobs = [*map(queue_call_jobs, calls)]
+        return not (jobs and (-1 in jobs or sum(jobs) > QUICK_JOBS or self._has_large_jobs()))
+
+    def _has_large_jobs(self) -> bool:
+        self._used = set(filter(ReplicaQueue.may_have_large_jobs, self._used))
+        return bool(self._used)
 
     def _follow_catalog(self) -> None:
-        if self.is_current:
+        if self._catalog_version == catalog_version(self._engine):
             return
-        self._opened = {}
+        self._opened, self._used = {}, set()
         self._keyed = [
             ReplicaQueue(direct(jobs), self._marker)
             for jobs in map(self._db.collection, self._db.list_collections())
@@ -56,10 +79,21 @@ class Queues:
         ]
         self._catalog_version = catalog_version(self._engine)
 
-    def keyed(self, version: int) -> list[ReplicaQueue]:
-        """Return the queues in which an entry of this version may have given a job its turn."""
+    def have_keys(self, version: int) -> bool:
+        """Whether an entry of this version must end with `unblock`."""
         self._follow_catalog()
-        return self._keyed if version >= QUEUE_VERSION else []
+        return version >= QUEUE_VERSION and bool(self._keyed)
+
+    def unblock(self) -> None:
+        """Unblock each job whose turn has come."""
+        for queue in filter(ReplicaQueue.may_unblock, self._keyed):
+            if not self._is_loading(queue.jobs._number):
+                queue.unblock()
+
+    def _is_loading(self, number: int) -> bool:
+        """A copy stores the jobs of a key in any order, so it lasts until the queue's next call."""
+        loaded = self._meta.get(f"{LOADED}{number}")
+        return loaded is not None and "used" not in loaded
 
     def run(self, call: dict[str, Any], marker: dict[str, Any]) -> Any:
         """Return the result of a decoded call, and advance `clock` in the marker's fields."""
@@ -69,8 +103,11 @@ class Queues:
             queue = ReplicaQueue(direct(handle_of(self._db, name, number)), self._marker)
             self._opened[name, number] = queue
         progress, self.progress = self.progress, None
+        self._used.add(queue)
         queue.begin(marker, progress)
         try:
+            if self._is_loading(number):
+                self._meta.update(f"{LOADED}{number}", {"used": True})
             return QUEUE_CALLS[call["method"]](queue, *call["args"])
         finally:
             marker["clock"] = queue.end()

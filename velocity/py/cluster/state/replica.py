@@ -46,7 +46,7 @@ from velocity.py.cluster.state.collections import ReplicaCollection
 from velocity.py.cluster.state.fences import count_fences, fenced_connections
 from velocity.py.cluster.state.history import History, Tip
 from velocity.py.cluster.state.operations import RECORDS, Operations, is_local
-from velocity.py.cluster.state.queues import QUEUE_CALLS, QUEUE_VERSION, Queues
+from velocity.py.cluster.state.queues import QUEUE_CALLS, QUEUE_VERSION, Queues, sequences_of
 from velocity.py.cluster.state.replica_backend import (
     ReplicaBackend,
     ReplicaConfig,
@@ -346,14 +346,14 @@ class Replica:
 
     def _finish(self, batch: CallBatch) -> None:
         """Remove the expired documents, and unblock the jobs whose turn has come."""
-        keyed = self.queues.keyed(batch.version)
+        keyed = self.queues.have_keys(batch.version)
         with fixed_time(self._clock + 1):
             if keyed or has_expired(self.engine):
                 self._marker.set(self._state(len(batch.calls), running=True))
                 remove_expired(self.engine)
-                for queue in keyed:
-                    queue.unblock()
-        self._clock += bool(keyed)  # the next call must not give those jobs the same timestamp
+                if keyed:
+                    self.queues.unblock()
+        self._clock += keyed  # the next call must not give those jobs the same timestamp
 
     def _step_back(self, time: int) -> None:
         """Return from a time that was ahead. Sessions from then must not outlast later ones."""
@@ -373,7 +373,8 @@ class Replica:
             return None
         if call["method"] in QUEUE_CALLS and batch.version >= QUEUE_VERSION:
             return self._execute_queue_call(call, done)
-        self._set_marker(call, done)
+        self._clock += (sequences := sequences_of(call["method"], batch.calls[done], batch.version))
+        self._set_marker(call, done, sequences > 0 or call["method"] == RECORDS)
         try:
             return self._operations.run(call, batch.version)
         except Exception as error:
@@ -388,7 +389,7 @@ class Replica:
         self._clock = marker["clock"]
         return _lost_reply() if resumes else reply
 
-    def _set_marker(self, call: dict[str, Any], done: int) -> None:
+    def _set_marker(self, call: dict[str, Any], done: int, has_own_stamps: bool) -> None:
         """Set the marker for the batches of the call that follows `done` others."""
         if call["method"] in CATALOG_CHANGES:
             # The manifest changes without a batch. No earlier call may be repeated after that.
@@ -397,7 +398,7 @@ class Replica:
         if call["method"] in REPEATED:
             self._marker.set(self._state(done, running=True))
         else:
-            loads = {"loads": True} if call["method"] == RECORDS else {}
+            loads = {"loads": True} if has_own_stamps else {}
             self._marker.set(self._state(done + 1, clock=self._clock + 1, **loads))
 
     def _metadata(self, call: dict[str, Any]) -> list[Any] | None:
