@@ -82,11 +82,10 @@ class Driver(ABC):
 
     def _run_driver(self) -> None:
         while self._stopped is None:
-            interval = self._consensus.timing.heartbeat if self._idle else STEP_INTERVAL
-            if (
-                self._driver_wakeup.wait(interval)
-                or steady_clock() > self._last_step + STEP_INTERVAL / 2
-            ):
+            idle, left = self._idle, self._last_step + STEP_INTERVAL - steady_clock()
+            if idle:
+                left = self._consensus.timing.heartbeat
+            if left < 0 or self._driver_wakeup.wait(left) or idle:
                 self._drive(wait=True, full_tick=False)
 
     def _run_applier(self) -> None:
@@ -108,7 +107,8 @@ class Driver(ABC):
 
         Without `wait`, the work is left to the thread that holds the lock, if any. Without
         `full_tick`, a tick runs only if it is due. A follower without local calls then only
-        persists and acknowledges entries, and applies them together every STEP_INTERVAL.
+        persists and acknowledges a rapid sequence of entries. It applies them together, in a tick
+        or after a pause.
         """
         if full_tick:
             self._tick_due = True
@@ -143,12 +143,12 @@ class Driver(ABC):
                 call(*values)
             now, consensus = steady_clock(), self._consensus
             if tick_due or now > self._last_tick + consensus.timing.heartbeat / 2:
-                self._last_step = self._last_tick = now
+                self._last_tick = now
                 self._tick()
             elif consensus.is_leader or now > self._last_step + STEP_INTERVAL or self._has_calls():
-                self._last_step = now
                 self._advance(consensus.step)
             else:
                 consensus.persist()
+            self._last_step = steady_clock()
         except Exception as error:
             self._on_error(error)
