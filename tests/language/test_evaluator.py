@@ -257,6 +257,13 @@ def test_long_lists_and_large_values_fit(db, seen):
     assert not seen["python"]
 
 
+def test_a_cyclic_projection_is_rejected(db):
+    cycle = {}
+    cycle["a"] = cycle
+    with pytest.raises(velocity.QueryError, match="nested"):
+        db.create_collection("cyclic").find(fields=cycle)
+
+
 def test_deepest_values_are_grouped(db):
     collection, value = db.create_collection("c"), 1
     for _ in range(127):

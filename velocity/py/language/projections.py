@@ -147,7 +147,10 @@ def _projected(spec: Mapping[str, Any], filter: Mapping[str, Any]) -> Project:
     from velocity.py.language.expressions.compiler import Compiler
 
     context = Context(Compiler("fields"), None, within=FIND, found_by=filter)
-    project = compile_project(context, spec)
+    try:
+        project = compile_project(context, spec)
+    except RecursionError:
+        raise QueryError("the projection is nested too deeply") from None
 
     def fields_of(document: Document) -> dict[str, Any]:
         made = project({**document.fields, ID: document.id})
