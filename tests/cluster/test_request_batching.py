@@ -11,7 +11,10 @@ import pytest
 import velocity
 from support.cluster.clusters import Cluster
 from support.pauses import paused
+from support.serving import Raw
 from support.waiting import DEADLINE, eventually, join, waitpid
+from velocity.py.server.serving import Server
+from velocity.py.wire.addresses import address_of
 from velocity.py.wire.frames import CALL, ERROR
 from velocity.py.wire.values import encoded
 
@@ -166,3 +169,19 @@ def test_call_refused_before_the_shutdown_is_announced_is_resent(cluster, monkey
             stopped.result(DEADLINE)
             cluster.start("n1")
             assert written.result(DEADLINE) == 3
+
+
+@pytest.mark.slow
+def test_a_client_that_is_idle_after_a_large_write_stays_connected(tmp_path, caplog):
+    address = f"unix:{tmp_path}/impatient.sock"
+    with Cluster(tmp_path, 1) as cluster:
+        db = cluster.nodes["n1"]
+        with (
+            Server(db, [address_of(address)], stall_timeout=1, node=db._backend._hooks),
+            velocity.connect(address) as client,
+        ):
+            client.create_collection("c", consistency="strong").put("a", {"b": bytes(7 << 20)})
+            for _ in range(2):
+                with Raw(address) as silent:
+                    assert silent.read_all() == b""  # after the stall timeout
+    assert "incomplete message" not in caplog.text
