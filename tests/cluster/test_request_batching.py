@@ -180,7 +180,7 @@ def test_a_client_that_is_idle_after_a_large_write_stays_connected(tmp_path, cap
             Server(db, [address_of(address)], stall_timeout=1, node=db._backend._hooks),
             velocity.connect(address) as client,
         ):
-            client.create_collection("c", consistency="strong").put("a", {"b": bytes(7 << 20)})
+            client.create_collection("c", consistency="strong").put("a", {"b": bytes(7_000_000)})
             for _ in range(2):
                 with Raw(address) as silent:
                     assert silent.read_all() == b""  # after the stall timeout
