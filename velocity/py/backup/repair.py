@@ -10,6 +10,7 @@ import os
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
+from importlib import import_module
 
 from velocity._core.engine import BackupReader, salvage
 from velocity._core.errors import (
@@ -20,9 +21,12 @@ from velocity._core.errors import (
 )
 from velocity._core.interrupts import reraise_interrupt
 from velocity.py.backup.create import Progress
-from velocity.py.backup.restore import fill, is_done, new_directory
+from velocity.py.backup.restore import Chain, fill, is_done, new_directory
+from velocity.py.backup.verify import PARTS
 from velocity.py.config.values import path_setting
 from velocity.py.records.results import RepairReport
+
+_NODE_REPAIR = "velocity.py.cluster.repair"  # built on this package, and imported on first use
 
 
 def repair(
@@ -34,7 +38,8 @@ def repair(
     """Recover the readable data of a corrupt database into a new one.
 
     If the latest version of a document is corrupt, an earlier version may be recovered. A deleted
-    document may reappear if the record of its deletion is lost.
+    document may reappear if the record of its deletion is lost. The directory of a cluster node
+    yields a standalone database with its local and replicated collections.
 
     Args:
         damaged: The corrupt data directory. It is not modified, and must not be in use.
@@ -63,12 +68,23 @@ def repair(
 
 
 def _repaired(source: str, target: str, progress: Progress | None) -> RepairReport:
+    lost: list[str] = []
     with new_directory(target):
         is_done(target, b"")  # raises if it is not empty
-        with tempfile.TemporaryFile(dir=target) as file:
-            _, lost = salvage(source, file.fileno(), target, progress)
-            documents = fill(target, [(source, BackupReader(file, source))], progress)
-    return RepairReport(not lost, documents, [_described(*each) for each in lost])
+        if sum(os.path.isdir(os.path.join(source, part)) for part in PARTS) > 1:  # one may be lost
+            documents = import_module(_NODE_REPAIR).repair_node(source, target, lost, progress)
+        else:
+            with salvaged(source, target, lost, progress) as chain:
+                documents = fill(target, chain, progress)
+    return RepairReport(not lost, documents, lost)
+
+
+@contextmanager
+def salvaged(source: str, work: str, lost: list[str], progress: Progress | None) -> Iterator[Chain]:
+    """Yield one engine's readable data as a backup in `work`, and append its losses to `lost`."""
+    with tempfile.TemporaryFile(dir=work) as file:
+        lost += (_described(*each) for each in salvage(source, file.fileno(), work, progress)[1])
+        yield [(source, BackupReader(file, source))]
 
 
 @contextmanager
