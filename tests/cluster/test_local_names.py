@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import shutil
 import warnings
 from concurrent.futures import ThreadPoolExecutor
@@ -13,7 +12,7 @@ import pytest
 import velocity
 import velocity.aio
 from support.cluster.clusters import Cluster
-from support.waiting import DEADLINE, eventually
+from support.waiting import DEADLINE, eventually, run_async
 from velocity.py.cluster.offline import with_complete_log
 from velocity.py.cluster.raft.members import REPLICA_META
 from velocity.py.cluster.state.reservations import displaced
@@ -162,7 +161,7 @@ def test_a_client_is_warned_of_a_collection_that_is_local_by_default(cluster):
         db.create_collection("plain", if_not_exists=True)
         db.create_collection("chosen", consistency="local")
         db.memoize(collection="results")(abs)(-1)
-        asyncio.run(create())
+        run_async(create())
         db.queue("jobs")
         with db.lock("report"):
             assert db["jobs"].consistency == db["velocity_locks"].consistency == "strong"

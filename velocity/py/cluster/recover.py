@@ -71,6 +71,7 @@ def recover(directory: str, skipping: Skipping | None = None) -> Recovery:
             cluster=secrets.randbits(62) + 1,
             version=supported_versions()[1],  # whose sequence numbers depend on the cluster ID
             settings=old.settings,
+            agreed=old.agreed,
         )
         entries = max(0, log.last_index - state.replica.applied[0])
         removed = sorted({*old.all, *state.members.all} - {name})

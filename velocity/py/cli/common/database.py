@@ -172,8 +172,8 @@ def warn_if_unreplicated(options: argparse.Namespace, db: VelocityDB, name: str)
         warn(
             options,
             f"created collection {name!r} with consistency level 'local', so it is not replicated "
-            "to other nodes. To replicate new collections, set default_consistency on every node, "
-            "or create them in Python with consistency='strong'",
+            "to other nodes. To replicate new collections, run `velocity cluster settings "
+            "--default-consistency strong`, or create them in Python with consistency='strong'",
         )
 
 

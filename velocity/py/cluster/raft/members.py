@@ -33,6 +33,7 @@ class Members(NamedTuple):
         cluster: The cluster ID, or 0 until the first leader has chosen one.
         version: The protocol version of new entries, which all members can read.
         settings: The cluster's settings (settings.py). Empty until the leader has recorded them.
+        agreed: For each setting, the last own value that all members had in common.
     """
 
     voters: tuple[str, ...] = ()
@@ -42,6 +43,7 @@ class Members(NamedTuple):
     cluster: int = 0
     version: int = 1
     settings: Mapping[str, Any] = {}
+    agreed: Mapping[str, Any] = {}
 
     @property
     def all(self) -> tuple[str, ...]:
@@ -57,13 +59,14 @@ class Members(NamedTuple):
             "cluster": self.cluster,
             "version": self.version,
             **({"settings": dict(self.settings)} if self.settings else {}),
+            **({"agreed": dict(self.agreed)} if self.agreed else {}),
         }
 
     @staticmethod
     def from_dict(data: Mapping[str, Any]) -> Members:
         voters, learners, left = (tuple(data[name]) for name in ("voters", "learners", "left"))
         rest = data["about"], data["cluster"], data["version"], data.get("settings", {})
-        return Members(voters, learners, left, *rest)
+        return Members(voters, learners, left, *rest, data.get("agreed", {}))
 
     def directory_of(self, name: str) -> int | None:
         """Return the ID of a member's data directory, or None if it has not reported one."""

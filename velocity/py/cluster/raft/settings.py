@@ -45,15 +45,19 @@ def in_effect(members: Members, name: str, own: Any) -> Any:
 
 
 def with_settings(before: Members, members: Members) -> Members:
-    """Record the first settings, or a value with which the last member has just restarted."""
+    """Record the first settings, or a new value with which the last member has just restarted.
+
+    A value on which the members merely agree again, as after one was added, changes nothing.
+    """
     if members.version < SETTINGS_VERSION:
         return members
     if not members.settings:
-        return members._replace(settings=settings_of(members))
+        return members._replace(settings=settings_of(members), agreed=_unanimous(members))
     if members == before:
         return members
-    earlier = _unanimous(before).items()
-    changes = dict(_unanimous(members).items() - earlier - DEFAULTS.items())
+    earlier, now = {**before.agreed, **_unanimous(before)}, _unanimous(members)
+    changes = dict(now.items() - earlier.items() - DEFAULTS.items())
+    members = members._replace(agreed={**earlier, **now})
     return with_changes(members, changes) if changes else members
 
 
@@ -64,10 +68,21 @@ def with_changes(members: Members, changes: Settings) -> Members:
 
 
 def settings_alert(members: Members) -> str | None:
-    """Return an alert if the own settings of members differ from those of the cluster."""
+    """Return an alert if the cluster's settings cannot be met, or those of members differ.
+
+    A setting that no member specifies is left to the cluster.
+    """
+    if (quorum := members.settings.get("quorum_size") or 0) > len(members.all):
+        return (
+            f"warning: writes to quorum collections fail, because quorum_size={quorum} exceeds the "
+            f"number of members ({len(members.all)}). Add nodes, or lower it with "
+            "`velocity cluster settings`"
+        )
+    unspecified = dict(_unanimous(members).items() & DEFAULTS.items())
     differences = [
         f"{node} has {name}={own[name]!r}, but the cluster has {value!r}"
         for name, value in settings_of(members).items()
+        if name not in unspecified
         for node in members.all
         if (own := _own(members, node)).get(name, value) != value
     ]
