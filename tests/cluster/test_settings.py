@@ -77,6 +77,41 @@ def test_invalid_settings_change_nothing(tmp_path):
         assert admin.settings() == DEFAULTS
 
 
+@pytest.mark.slow
+def test_a_configured_default_level_applies_at_once_without_a_warning(tmp_path):
+    with Cluster(tmp_path, 1, timeout=DEADLINE) as cluster:
+        wait_until_recorded(cluster)
+        db = cluster.nodes["n1"]
+        for level, atomic in [("eventual", False), ("strong", True)]:
+            db.cluster.configure(default_consistency=level)
+            with velocity.connect(cluster.addresses["n1"], timeout=DEADLINE) as client:
+                assert db.capabilities.atomic == client.capabilities.atomic == atomic
+            assert db.health().checks["settings"] == "ok"
+
+
+@pytest.mark.slow
+def test_restarts_of_one_node_do_not_revert_a_configured_setting(tmp_path):
+    with Cluster(tmp_path, 2, timeout=DEADLINE, default_consistency="eventual") as cluster:
+        wait_until_recorded(cluster)
+        db = cluster.nodes["n1"]
+        db.cluster.configure(default_consistency="strong")
+        for level in ("local", "eventual"):
+            restart(cluster, "n2", default_consistency=level)
+            own = "settings", {**DEFAULTS, "default_consistency": level}
+            eventually(lambda own=own: own in db._backend.node.replica.members.info["n2"].items())
+        assert db.cluster.settings()["default_consistency"] == "strong"
+
+
+@pytest.mark.slow
+def test_health_warns_of_fewer_members_than_the_quorum_size(tmp_path):
+    with Cluster(tmp_path, 2, timeout=DEADLINE, quorum_size=2) as cluster:
+        wait_until_recorded(cluster)
+        db = cluster.nodes["n1"]
+        assert db.health().checks["settings"] == "ok"
+        db.cluster.remove_node("n2")
+        assert "quorum_size=2 exceeds the number of members (1)" in db.health().checks["settings"]
+
+
 def members_with(factors, recorded=None, version=3):
     """A node whose factor is None runs a release that reports no settings."""
     info = {

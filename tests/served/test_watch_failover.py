@@ -27,9 +27,13 @@ with velocity.open(sys.argv[1], share=True) as db:
 COMPACT = "import sys, velocity; velocity.open(sys.argv[1], share=True).compact()"
 
 
-@pytest.fixture
-def owner(tmp_path):
+@pytest.fixture(params=["new", "restored"])
+def owner(request, tmp_path):
     """A process that owns tmp_path/data. When its input ends, it overwrites a document and exits."""
+    if request.param == "restored":  # its sequence numbers have an offset
+        with velocity.open() as empty:
+            empty.backup(tmp_path / "backup")
+        velocity.restore(tmp_path / "backup", tmp_path / "data")
     command = [sys.executable, "-c", OWNER, tmp_path / "data", tmp_path / "ready"]
     with open(tmp_path / "output", "w") as output:
         process = Program(command, stdin=subprocess.PIPE, stdout=output, stderr=output)

@@ -33,6 +33,7 @@ from velocity.py.backup.create import Progress, collection_ids, open_backup, rep
 from velocity.py.backup.verify import verify
 from velocity.py.config.values import path_setting
 from velocity.py.runtime.files import retry_interrupted, sync_directory, sync_file
+from velocity.py.runtime.sequence_base import create_sequence_base
 from velocity.py.values.clock import fixed_time
 
 WORK = "restore.tmp"  # the subdirectory in which the database is built
@@ -92,6 +93,7 @@ def fill(target: str, chain: Chain, progress: Progress | None) -> int:
         nonlocal documents
         with building(chain, path, progress) as (_, restored):
             documents = restored
+        create_sequence_base(path)
 
     install(target, last["id"], build)
     return documents

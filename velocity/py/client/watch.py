@@ -22,6 +22,7 @@ from velocity.py.api.methods import METHODS
 from velocity.py.api.watch import Watch
 from velocity.py.client.pool import DedicatedConnection
 from velocity.py.records.change_event import ChangeEvent
+from velocity.py.runtime.sequence_base import sequence_base
 from velocity.py.runtime.threads import released_on_fork
 
 if TYPE_CHECKING:
@@ -46,6 +47,7 @@ class RemoteReader:
         self._stopped = False
         self.sequence = 0  # the feed has been read up to here
         directory = backend.pool.directory
+        self._base = sequence_base(directory)  # a pin has the engine's numbers
         self._pin = None if directory is None else HistoryPin(directory)
         try:
             self._fetch(0.0)
@@ -90,7 +92,7 @@ class RemoteReader:
             if self._since is since:  # otherwise a signal handler has read further
                 self._ready, self.sequence, self._since = ready, sequence, position
                 if self._pin is not None:
-                    self._pin.move(self.sequence)
+                    self._pin.move(max(0, self.sequence - self._base))
             return bool(events)
         except VelocityError:
             if self._stopped:  # by another thread, such as during a reconnect

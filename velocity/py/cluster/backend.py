@@ -40,7 +40,6 @@ from velocity.py.cluster.raft.settings import in_effect
 from velocity.py.cluster.replicated import ReplicatedBackend
 from velocity.py.cluster.state.collections import replicated_output
 from velocity.py.cluster.state.eventual import reject_reserved, reject_unique
-from velocity.py.cluster.state.sequences import per_node_base
 from velocity.py.cluster.writes.writer import collections_of
 from velocity.py.config.cluster import ClusterConfig
 from velocity.py.config.settings import Config
@@ -108,19 +107,12 @@ class NodeBackend(EmbeddedBackend):
             raise
         self._names = LocalNames(self.node, self.engine, super().rename_collection)
         self.admin = NodeAdmin(self.engine, config, self.node, self._names, directory)
-        level = self._default_level()
-        self.capabilities = Capabilities(
-            atomic=level is not Consistency.EVENTUAL,
-            unique_indexes=level is not Consistency.EVENTUAL,
-            queries_in_transactions=level is not Consistency.EVENTUAL,
-        )
         self._replicated = VelocityDB(backend=(replicated := ReplicatedBackend(self.node, config)))
         self.replicated, self.eventual = replicated, self.node.state.eventual
         self.eventual.backend.shadow = self._replicated._handle
         self.eventual.backend.whole = self
         self.node.replica.belong_to(self)
         self.node.replica.history.check_serving = self.node.check_serving
-        self.sequence_base = per_node_base(self.engine)
         self.node.grants = lambda: self.admin.access
         self.sender, self._links = Sender(self.node), IncomingLinks(self.node)
         try:
@@ -259,6 +251,12 @@ class NodeBackend(EmbeddedBackend):
         self._names.rename_displaced()
         replicated = set(self.node.replica.reading(VelocityDB.list_collections)) - {REPLICA_META}
         return sorted({*super().list_collections(), *replicated})
+
+    @property
+    def capabilities(self) -> Capabilities:  # type: ignore[override]
+        """Those of the default level, which can change while the node runs."""
+        atomic = self._default_level() is not Consistency.EVENTUAL
+        return Capabilities(atomic=atomic, unique_indexes=atomic, queries_in_transactions=atomic)
 
     def _default_level(self) -> Consistency:
         own = self._config.default_consistency

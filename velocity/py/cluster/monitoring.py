@@ -36,6 +36,7 @@ class NodeAdmin(EmbeddedAdmin):
     ) -> None:
         super().__init__(local, config)
         self._node, self._names, self._directory = node, names, directory
+        self.sequence_base = per_node_base(local)
 
     def engines(self) -> Sequence[Engine]:
         return (self._engine, *self._node.state.engines)
@@ -87,8 +88,6 @@ class NodeAdmin(EmbeddedAdmin):
         last, applied = node.log_position(), node.applied_position()
         own.update(cluster_id=last.cluster_id, log_term=last.term, log_index=last.index)
         own.update(applied_term=applied.term, applied_index=applied.index)
-        for name in ("sequence", "durable_sequence"):  # as in change streams of local collections
-            own[name] = per_node_base(self._engine) + counters[name]
         return self._stats({**counters, **own})
 
     def needs_restart(self) -> bool:

@@ -6,6 +6,7 @@ import os
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
+from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.document import Document
@@ -83,7 +84,6 @@ class EmbeddedBackend(Backend):
 
     admin: EmbeddedAdmin
     whole: Backend | None = None  # the database of a cluster node, if this is one of its parts
-    sequence_base = 0  # added to the sequence numbers of change streams
 
     def __init__(
         self, config: Config, collection_type: type[EmbeddedCollection] = EmbeddedCollection
@@ -94,8 +94,11 @@ class EmbeddedBackend(Backend):
         if config.slow_query is not None:
             count_calls(self.engine, config.slow_query)
         self.admin = EmbeddedAdmin(self.engine, config)
-        self.capabilities = Capabilities(
-            writable=not config.read_only,
+
+    @cached_property
+    def capabilities(self) -> Capabilities:  # type: ignore[override]
+        return Capabilities(
+            writable=not self._config.read_only,
             reads_may_wait=self.engine.reads_may_wait,
             writes_may_wait=self.engine.writes_may_wait,
         )
@@ -261,7 +264,8 @@ class EmbeddedBackend(Backend):
         make: MakeEvent,
     ) -> Any:
         """Return the reader of a Watch."""
-        return ChangeReader(collection, since, position, filter, make, base=self.sequence_base)
+        base = self.admin.sequence_base
+        return ChangeReader(collection, since, position, filter, make, base=base)
 
 
 def embedded_backend(db: VelocityDB) -> EmbeddedBackend:

@@ -22,6 +22,7 @@ from velocity.py.monitoring.alerts import (
     log_changes,
 )
 from velocity.py.monitoring.call_stats import SLOW_KEPT, calls_of
+from velocity.py.runtime.sequence_base import sequence_base
 
 if TYPE_CHECKING:
     from velocity.py.records.results import Health, Level, Stats
@@ -33,6 +34,7 @@ class Monitoring:
     def __init__(self, engine: Engine, config: Config) -> None:
         self._engine, self._config = engine, config
         self._opened = time.monotonic()
+        self.sequence_base = sequence_base(config.data_dir)  # added to the engine's numbers
         self.servers: list[Any] = []  # the servers of this database
         self.access = config.access  # the grants that they currently apply
         self.alerts: dict[str, str | None] = {}  # further ones of the process, by health check
@@ -55,7 +57,8 @@ class Monitoring:
         from velocity.py.records.results import Stats
 
         clients = sum(server.clients for server in self.servers)
-        return Stats.of({**counters, "clients": clients}, time.monotonic() - self._opened)
+        own = {key: self.sequence_base + counters[key] for key in ("sequence", "durable_sequence")}
+        return Stats.of({**counters, **own, "clients": clients}, time.monotonic() - self._opened)
 
     def health(self) -> Health:
         from velocity.py.records.results import Health, Level, level_of

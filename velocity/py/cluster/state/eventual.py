@@ -106,7 +106,7 @@ class EventualBackend(EmbeddedBackend):
 
     def __init__(self, config: Config, node: str) -> None:
         super().__init__(config, EventualCollection)
-        self.sequence_base = per_node_base(self.engine)
+        self.admin.sequence_base = per_node_base(self.engine)
         self._tombstone = {"node": node}
         self.numbers: dict[str, int] = {}  # of the collections, the same on all nodes
         self.clock_records: dict[str, EmbeddedCollection] = {}  # by the name of the collection
