@@ -108,7 +108,7 @@ def test_documented_procedure_reports_what_became_of_a_write(nodes, role, fault)
                 (nodes.pause if fault == "paused" else nodes.links.isolate)(faulty)
             return collection
 
-    with connect(nodes, *names, timeout=5 if fault == "paused" else PATIENT) as db:
+    with connect(nodes, *names, timeout=5) as db:
         is_made = documented_deposit(Database(), "a", 7, "d1")
         assert final_balance(nodes) == 7 * is_made
 
@@ -155,7 +155,7 @@ def test_tasks_settle_writes_that_share_a_connection(nodes):
     faulty, *others = names = ordered(nodes, "follower")
 
     async def main():
-        async with velocity.aio.connect(*map(nodes.address, names), timeout=PATIENT) as db:
+        async with velocity.aio.connect(*map(nodes.address, names), timeout=5) as db:
             accounts = db["accounts"]
             await accounts.get("a")
             nodes.links.isolate(faulty)
@@ -237,6 +237,29 @@ def test_client_waits_for_a_leader_while_no_node_has_one(nodes):
         write = pool.submit(increment, accounts)
         nodes.links.heal()
         assert write.result(DEADLINE) and read.result(DEADLINE) == 1
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("role", ["leader", "follower"])
+def test_writes_in_flight_outlast_the_loss_of_a_majority(nodes, role):
+    names = ordered(nodes, role)
+
+    async def main():
+        async with velocity.aio.connect(*map(nodes.address, names), timeout=PATIENT) as aio:
+            shared = aio["accounts"]
+            await increment(shared)
+            nodes.links.cut(*permutations(NAMES, 2))
+            writes = asyncio.gather(increment(shared), asyncio.to_thread(increment, accounts))
+            await asyncio.to_thread(eventually, lambda: db.cluster.leader() is None)
+            reads = asyncio.gather(shared.get("a"), asyncio.to_thread(accounts.get, "a"))
+            await asyncio.to_thread(eventually, lambda: len(db._backend.pool.left) == 3)
+            nodes.links.heal()
+            await asyncio.gather(writes, reads)
+
+    with connect(nodes, *names, timeout=PATIENT) as db:
+        accounts = db["accounts"]
+        run_async(main())
+    assert final_balance(nodes) == 3
 
 
 @pytest.mark.slow

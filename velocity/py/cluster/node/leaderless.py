@@ -1,7 +1,8 @@
 """Ends calls while this node has no leader, if they can move or have exceeded their own timeout.
 
-An ordinary election must not do that, because writes in flight would get an unknown outcome. So the
-node must also be cut off from a majority, or have had no leader for much longer than an election.
+An ordinary election must not do that, so the node must also be cut off from a majority, or have had
+no leader for much longer than an election. A write in flight can move only if its client repeats it
+after an unknown outcome. Any other waits, because it succeeds if a leader returns in time.
 """
 
 from __future__ import annotations
@@ -9,10 +10,14 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 
 from velocity._core.waiting import PendingRequest
+from velocity.py.api.queue.store import VERBS
 from velocity.py.cluster.node.replies import ClientRequest
 from velocity.py.cluster.raft.consensus import Consensus
+from velocity.py.wire.values import encoded
 
 CONFIRMATIONS = 4  # consecutive checks, so that a node that was paused first reads its messages
+_REPEATED = [VERBS[verb].wire.encode() for verb in ("take", "apply", "renew")]
+_METHOD_END = len(encoded({"method": VERBS["apply"].wire}))  # every call begins with its method
 
 
 class Leaderless:
@@ -48,7 +53,23 @@ class Leaderless:
             if not call.answered and (call.deadline < now or self._ends_early(call, now))
         ]
 
+    def withdrawable(self, calls: Iterable[PendingRequest], now: float) -> list[PendingRequest]:
+        """Return the writes that must fail if they have not been proposed."""
+        return [
+            call
+            for call in calls
+            if isinstance(call, ClientRequest)
+            and (call.caller.limit < now or (self.is_confirmed and call.caller.fails_over))
+        ]
+
     def _ends_early(self, call: PendingRequest, now: float) -> bool:
         if not (self.is_confirmed and isinstance(call, ClientRequest)):
             return False
-        return call.caller.fails_over or call.caller.limit < now
+        return call.caller.limit < now or (call.caller.fails_over and _is_repeated(call.payload))
+
+
+def _is_repeated(payload: object) -> bool:
+    """`payload` is a write, the number of acknowledgements that one awaits, or a read's key."""
+    if isinstance(payload, bytes):
+        return any(method in payload[:_METHOD_END] for method in _REPEATED)
+    return not isinstance(payload, int)

@@ -506,7 +506,7 @@ class Node(Driver):
             if (now := steady_clock()) >= last_check + TIMEOUT_CHECK_INTERVAL:
                 last_check = now
                 self._leaderless.check()
-                self.writes.fail_unsent(now)
+                self.writes.fail_unsent(self._leaderless.withdrawable(self.writes.calls(), now))
                 for queue in (self.writes, self.reads):
                     queue.waiters.wake_next()  # in case a thread died before waking the next one
                     if queue.busy and (overdue := self._leaderless.overdue(queue.calls(), now)):

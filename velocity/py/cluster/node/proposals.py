@@ -126,13 +126,11 @@ class ProposalQueue:
                 self._recall()
             self._replies.deliver(calls, [Failure(self._error_for(each)) for each in outcomes])
 
-    def fail_unsent(self, now: float) -> None:
-        """Fail the calls whose own timeout has ended before they were proposed."""
-        for call in self.calls():
-            if isinstance(call, ClientRequest) and call.caller.limit < now:
-                with self._failing:
-                    if self._withdraw(call) == "not-applied":
-                        self._replies.deliver([call], [Failure(self._error_for("not-applied"))])
+    def fail_unsent(self, calls: Sequence[PendingRequest]) -> None:
+        """Fail those of `calls` that have not been proposed."""
+        with self._failing:
+            unsent = [call for call in calls if self._withdraw(call) == "not-applied"]
+            self._replies.deliver(unsent, [Failure(self._error_for("not-applied")) for _ in unsent])
 
     def _withdraw(self, call: PendingRequest) -> str:
         """Remove a call from the queue if it is still there, and return its outcome."""
