@@ -83,6 +83,22 @@ def test_a_pause_holds_only_the_writes_to_its_collections(cluster, other, db, wr
     assert db["users"]["a"]["n"] == 1
 
 
+@pytest.mark.slow
+def test_a_lease_outlasts_a_pause_of_its_queue(other, db):
+    queue = db.queue("jobs", lease=4)
+    queue.put("body")
+    job = queue.claim()
+    assert proposer_of(other).pause("test", 2 * DEADLINE, ["jobs"])
+    try:
+        version = queue.jobs[job.id].version
+        eventually(lambda: job.lost or queue.jobs[job.id].version >= version + 3)
+        assert not job.lost
+        job.extend(DEADLINE)
+    finally:
+        proposer_of(other).resume("test")
+    assert job.done()
+
+
 def test_pauses_are_independent_and_end_without_their_holders(cluster, other):
     proposer = proposer_of(other)
     assert proposer.pause("first", 2 * DEADLINE, ["users"])

@@ -1,22 +1,35 @@
 """Holds back a node's writes to the collections that a contended call has paused.
 
-writes/contention.py requests the pauses. Each ends on its own if its holder's node fails.
+writes/contention.py requests the pauses. Each ends on its own if its holder's node fails. A renewal
+passes a long pause: that may cost the holder its attempt, but a lost lease would run a job twice.
 """
 
 from __future__ import annotations
 
-from typing import NamedTuple
+import math
+from typing import Any, NamedTuple
 
 from velocity._core.waiting import PendingRequest, steady_clock
 from velocity.py.api.methods import METHODS
+from velocity.py.api.queue.arguments import SECOND
+from velocity.py.api.queue.events import EXTEND, RENEW
+from velocity.py.api.queue.store import VERBS
 from velocity.py.cluster.state.closed import operations_of
 from velocity.py.cluster.state.operations import CLAIM, RECORDS, Pause
 from velocity.py.cluster.state.replica import is_merge
 from velocity.py.wire.values import decoded
 
+LEASE_SHARE = 1 / 4  # of a lease, for which a pause holds back its renewal
+
+
+class _Write(NamedTuple):
+    collections: set[str]  # whose documents it may write
+    patience: float = math.inf  # it passes a pause that has lasted so many seconds
+
 
 class _Active(NamedTuple):
     collections: list[str] | None  # None for all, in protocol version 2
+    start: float
     end: float
 
     def covers(self, names: set[str]) -> bool:
@@ -28,12 +41,12 @@ class Pauses:
 
     Attributes:
         active: The pauses by their holders.
-        held: The calls that wait, in order, and their collections.
+        held: The calls that wait, in order.
     """
 
     def __init__(self) -> None:
         self.active: dict[str, _Active] = {}
-        self.held: dict[PendingRequest, set[str]] = {}
+        self.held: dict[PendingRequest, _Write] = {}
         self._exempt: dict[str, bytes] = {}
 
     def _holds(self, holder: str) -> bool:
@@ -55,7 +68,9 @@ class Pauses:
             self.active.pop(holder, None)
             self._exempt.pop(holder, None)
             return request._replace(seconds=0)
-        self.active[holder] = _Active(collections, steady_clock() + seconds)
+        now = steady_clock()
+        start = self.active[holder].start if holder in self.active else now
+        self.active[holder] = _Active(collections, start, now + seconds)
         return request
 
     def passing(self, calls: list[PendingRequest]) -> list[PendingRequest]:
@@ -63,20 +78,21 @@ class Pauses:
         self._forget_ended()
         exempt = {id(self._exempt.get(holder)) for holder in self.active}
         for call in calls:
-            if id(call.payload) not in exempt and self._blocks(names := written_by(call.payload)):
-                self.held[call] = names
+            if id(call.payload) not in exempt and self._blocks(write := _write_of(call.payload)):
+                self.held[call] = write
         return [call for call in calls if call not in self.held]
 
     def release(self) -> list[PendingRequest]:
-        """Remove and return the held calls whose pauses have ended."""
+        """Remove and return the held calls that may be proposed now."""
         self._forget_ended()
-        released = [call for call, names in self.held.items() if not self._blocks(names)]
+        released = [call for call, write in self.held.items() if not self._blocks(write)]
         for call in released:
             del self.held[call]
         return released
 
-    def _blocks(self, names: set[str]) -> bool:
-        return any(each.covers(names) for each in self.active.values())
+    def _blocks(self, write: _Write) -> bool:
+        since, pauses = steady_clock() - write.patience, self.active.values()
+        return any(each.start > since and each.covers(write.collections) for each in pauses)
 
     def _forget_ended(self) -> None:
         for holder in [*self.active, *self._exempt.copy()]:
@@ -85,21 +101,34 @@ class Pauses:
                 self._exempt.pop(holder, None)
 
 
-def written_by(payload: bytes) -> set[str]:
-    """Return the collections whose documents an encoded call may write."""
+def _write_of(payload: bytes) -> _Write:
     if is_merge(payload):
-        return set()
+        return _Write(set())
     try:
         call = decoded(payload)
-        if "collection" in call:
-            return {call["collection"][0]}
-        if "collections" in call:
-            return {*call["collections"]}
-        call = decoded(payload)
-        if call["method"] in (CLAIM, RECORDS):
-            return {call["args"][0][0]}
-        if call["method"] == METHODS["commit"].wire:
-            return {op[1][0] for op in call["args"][0] if op[0] != "check"}
-        return {each.collection for each in operations_of(call["args"], call.get("kwargs", {}))}
+        return _Write(_written_by(call), _shortest_lease(call) * LEASE_SHARE / SECOND)
     except (ValueError, TypeError, LookupError):  # every node rejects the call
-        return set()
+        return _Write(set())
+
+
+def _written_by(call: dict[str, Any]) -> set[str]:
+    if "collection" in call:
+        return {call["collection"][0]}
+    if "collections" in call:
+        return {*call["collections"]}
+    if call["method"] in (CLAIM, RECORDS):
+        return {call["args"][0][0]}
+    if call["method"] == METHODS["commit"].wire:
+        return {op[1][0] for op in call["args"][0] if op[0] != "check"}
+    return {each.collection for each in operations_of(call["args"], call.get("kwargs", {}))}
+
+
+def _shortest_lease(call: dict[str, Any]) -> float:
+    """Return it in ns, of those that a call prolongs. `Job.extend` may come at the last moment."""
+    method, args = call["method"], call["args"]
+    if method == VERBS["renew"].wire:
+        return float(args[2])
+    event = args[0] if method == VERBS["apply"].wire else None
+    if event == RENEW:
+        return float(min(lease for _, _, lease in args[1]))
+    return 0 if event == EXTEND else math.inf
