@@ -105,6 +105,16 @@ def test_a_transaction_with_a_query_completes_and_enqueues_jobs(cluster, other):
     assert queue.claim(wait=DEADLINE).body == 9
 
 
+def test_a_commit_in_parts_reserves_the_sequences_of_its_jobs(cluster, other):
+    """The next call may have the next nanosecond, and its jobs must follow these."""
+    db = cluster.nodes["n2"]
+    queue = db.queue("large")
+    with db.transaction() as tx:
+        tx.count("c", OPEN)
+        ids = [tx.enqueue(queue, "x" * 15_000, key="k") for _ in range(40)]
+    assert db._backend.node.replica._clock >= queue.jobs[ids[-1]]["sequence"]
+
+
 def test_queries_are_rejected_until_all_nodes_are_upgraded(tmp_path):
     cluster = Cluster(tmp_path, timeout=DEADLINE)
     with closing(cluster.start("n1")) as db, closing(cluster.start("n2")):

@@ -23,6 +23,7 @@ from velocity.py.rpc.session import handle_of
 
 QUEUE_VERSION = 3  # of the protocol
 QUICK_JOBS = 1024  # limit on an entry that is applied within a tick
+PART_WRITES = 1 << 19  # a part of EFFECTS has fewer
 _SETTINGS = SETTINGS.encode()
 QUEUE_CALLS = {
     VERBS["enable"].wire: lambda queue: mark_rules(queue.jobs),
@@ -33,10 +34,12 @@ QUEUE_CALLS = {
 }
 
 
-def sequences_of(method: str, call: bytes, version: int) -> int:
+def sequences_of(call: dict[str, Any], payload: bytes, version: int) -> int:
     """Return a bound on the times after its own that a commit gives to jobs as their sequences."""
-    commits = version >= QUEUE_VERSION and method in (METHODS["commit"].wire, EFFECTS)
-    return len(call) if commits and b"enqueue" in call else 0
+    if version < QUEUE_VERSION or call["method"] not in (METHODS["commit"].wire, EFFECTS):
+        return 0
+    parts = len(call["args"][2]) if call["method"] == EFFECTS else 0
+    return len(payload) + parts * PART_WRITES if parts or b"enqueue" in payload else 0
 
 
 class Queues:

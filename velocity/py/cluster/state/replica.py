@@ -373,7 +373,7 @@ class Replica:
             return None
         if call["method"] in QUEUE_CALLS and batch.version >= QUEUE_VERSION:
             return self._execute_queue_call(call, done)
-        self._clock += (sequences := sequences_of(call["method"], batch.calls[done], batch.version))
+        self._clock += (sequences := sequences_of(call, batch.calls[done], batch.version))
         self._set_marker(call, done, sequences > 0 or call["method"] == RECORDS)
         try:
             return self._operations.run(call, batch.version)
