@@ -9,15 +9,15 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 
+from velocity._core.engine import queue_call_jobs
 from velocity._core.waiting import PendingRequest
 from velocity.py.api.queue.store import VERBS
 from velocity.py.cluster.node.replies import ClientRequest
 from velocity.py.cluster.raft.consensus import Consensus
-from velocity.py.wire.values import encoded
+from velocity.py.wire.values import decoded
 
 CONFIRMATIONS = 4  # consecutive checks, so that a node that was paused first reads its messages
-_REPEATED = [VERBS[verb].wire.encode() for verb in ("take", "apply", "renew")]
-_METHOD_END = len(encoded({"method": VERBS["apply"].wire}))  # every call begins with its method
+_REPEATED = {VERBS[verb].wire for verb in ("take", "apply", "renew")}
 
 
 class Leaderless:
@@ -71,5 +71,5 @@ class Leaderless:
 def _is_repeated(payload: object) -> bool:
     """`payload` is a write, the number of acknowledgements that one awaits, or a read's key."""
     if isinstance(payload, bytes):
-        return any(method in payload[:_METHOD_END] for method in _REPEATED)
+        return queue_call_jobs(payload) >= 0 and decoded(payload)["method"] in _REPEATED
     return not isinstance(payload, int)
