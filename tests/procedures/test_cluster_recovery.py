@@ -61,11 +61,12 @@ def test_lost_majority(site):
     site.stop("n4")
     site.note("acknowledged", "n2")
     site.kill("n1", "n3")
-    site.start("n4")
     with pytest.raises(velocity.UnavailableError), site.connect(timeout=2) as db:
+        eventually(lambda: db.cluster.leader() is None)  # a lease would still allow reads
         db["orders"].count()
+    site.stop("n2")  # first, because as the leader it would send the write to the learner
+    site.start("n4")
     site.stop("n4")
-    site.stop("n2")
     assert best_of(site, "n4", "n2") == "n2"
     site.execute(RECOVER, on="n2")
     rebuild_from(site, "n2", [*NODES, "n4"])
