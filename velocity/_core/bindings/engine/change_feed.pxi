@@ -238,9 +238,9 @@ cdef str history_text(uint64_t since, uint64_t base, uint64_t floor, uint64_t ne
     if base and since and not base <= since <= base + newest:
         where = "before the start" if since < base else "beyond the end"
         at = base if since < base else base + newest
-        return (f"since={since} is {where} of the log (sequence {at}). The sequence numbers of "
-                "local and eventual collections are valid only on the node that issued them. "
-                f"{WATCH_AGAIN}")
+        return (f"since={since} is {where} of the log (sequence {at}): it came from another "
+                "database, or from before a restore. In a cluster, the numbers of local and "
+                f"eventual collections are valid only on the node that issued them. {WATCH_AGAIN}")
     if since > base + newest:
         return (f"since={since} is beyond the end of the log (sequence {newest}): it came from "
                 f"another database, or from a write lost in a crash. {WATCH_AGAIN}")
