@@ -25,8 +25,7 @@ def segment_size_set():
 def compact_in_background(db):
     """Trigger a background pass, which is less thorough than compact()."""
     before = db.stats().compactions
-    db.create_collection("dropped")
-    db.drop_collection("dropped")
+    db.create_collection("garbage").put("expires", {"data": bytes(2 << 20)}, ttl=0.01)
     eventually(lambda: db.stats().compactions > before)
 
 

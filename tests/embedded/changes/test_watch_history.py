@@ -36,13 +36,16 @@ def test_since_zero_replays_everything_after_a_restart(durable):
 @pytest.mark.slow
 @pytest.mark.needs("single_node", "watch")
 @pytest.mark.parametrize("count", [0, 5000])
-def test_dropping_a_collection_keeps_the_history_of_others(durable, count):
+@pytest.mark.parametrize("restarts", [0, 2])
+def test_dropping_a_collection_keeps_the_history_of_others(durable, count, restarts):
     db = durable.open()
     users = db.create_collection("users")
     write(users)
     before = places(drain(users.watch(since=0)))
     db.create_collection("staging").put_many((str(n), {"pad": "x" * 1000}) for n in range(count))
     db.drop_collection("staging")
+    for _ in range(restarts):
+        users = (db := durable.reopen())["users"]
     for passes in (1, 2, 3):  # of the background thread that also starts compactions
         users.put("timer", {}, ttl=0.05)
         eventually(lambda passes=passes: db.stats().expired >= passes)

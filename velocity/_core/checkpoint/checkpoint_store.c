@@ -29,6 +29,8 @@ static vel_status describe(vel_engine *e, vel_buffer *trees) {
     if (status) return status;
     *(run_manifest_tree *)(void *)trees->data =
         (run_manifest_tree){TREE_EXPIRIES, e->expiry.live, {0}, e->keyspaces.expiries, 0, 0, 0};
+    for (uint32_t i = 0; i < e->log.count; i++)
+        ((run_manifest_tree *)(void *)trees->data)->dropped_bytes += e->log.list[i]->dropped_bytes;
     trees->size = sizeof(run_manifest_tree);
     for (uint32_t i = 0; i < e->collection_count; i++) {
         const vel_collection *c = e->collections[i];
