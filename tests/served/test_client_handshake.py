@@ -28,7 +28,8 @@ def test_a_rejected_token_is_raised_without_a_retry(silent_addresses):
         others = [f"127.0.0.1:{silent.getsockname()[1]}"] * silent_addresses
         with pytest.raises(PermissionDeniedError, match="unknown token"):
             velocity.connect(*others, address, timeout=DEADLINE, token=SECRET)
-    assert options.result(DEADLINE) == {"timeout": DEADLINE, "token": SECRET}
+    failover = {"fails_over": True} if others else {}
+    assert options.result(DEADLINE) == {"timeout": DEADLINE, "token": SECRET, **failover}
 
 
 @pytest.mark.parametrize(("flag", "expected"), [(True, SECRET), (False, "inherited")])

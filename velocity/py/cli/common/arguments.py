@@ -15,7 +15,15 @@ from velocity.py.runtime.aliases import spellings
 EXIT_INPUT = 2
 
 # An abbreviation that also fits another option means that one, because scripts may rely on it.
-_YIELDING = ("--escape", "--filter", "--header-row", "--nest", "--no-guess", "--types")
+_YIELDING = (
+    "--escape",
+    "--filter",
+    "--header-row",
+    "--http-write",
+    "--nest",
+    "--no-guess",
+    "--types",
+)
 _NEGATIVE_NUMBER = re.compile(r"-\.?\d")
 
 
