@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -10,6 +11,7 @@ import pytest
 import velocity
 from support.cluster.clusters import Cluster
 from support.cluster.nodes import Nodes
+from support.threads import running
 from support.waiting import DEADLINE, eventually
 from velocity.py.api.queue.events import UNCLAIM
 
@@ -128,3 +130,37 @@ def test_a_full_queue_is_drained(tmp_path, keep):
             if not (total := total - 1 - sum(queue.done_many(jobs[1:]))):
                 break
         assert total == 0
+
+
+def run_worker(queue, count, result):
+    """Run `count` jobs, and return the most that were held at a time."""
+    stop, held = threading.Event(), []
+
+    def handle(job):
+        held.append(queue.jobs.count({"state": "held"}, consistency="local"))
+        return result(job)
+
+    queue.put_many(range(count))
+    with running(lambda: queue.work(handle, concurrency=8, stop=stop)):
+        try:
+            eventually(lambda: queue.jobs.count({"state": {"$in": ["done", "dead"]}}) == count)
+        finally:
+            stop.set()
+    assert len(held) == count
+    return max(held)
+
+
+@pytest.mark.parametrize("db", ["node"], indirect=True)
+def test_a_worker_on_a_node_completes_and_claims_in_one_entry(db, queue):
+    queue.configure(keep=600)
+    assert run_worker(queue, 400, lambda job: None) <= 8
+    entries = (each.data() or b"" for each in db._backend.node._consensus.log.entries)
+    assert sum(b"_queue_apply" in each and b"_queue_take" in each for each in entries) > 20
+
+
+@pytest.mark.parametrize("db", ["node"], indirect=True)
+def test_the_jobs_that_follow_a_rejected_completion_are_released(queue):
+    queue.configure(keep=600, max_attempts=1)
+    queue.jobs.create_index("result", unique=True, where={"state": "done"})
+    run_worker(queue, 40, lambda job: job.body // 2)
+    assert queue.counts() == {"delayed": 0, "ready": 0, "held": 0, "done": 20, "dead": 20}

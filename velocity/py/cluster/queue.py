@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from threading import get_ident
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from velocity._core.document import Document
@@ -67,6 +69,7 @@ class ReplicatedJobStore(RuledJobStore):
         self._encode = {verb: self._proposer.encoder(each, jobs) for verb, each in VERBS.items()}
         self._legacy = LegacyJobStore(jobs)
         self._has_due_index = False
+        self._next_writes: dict[int, Callable[[], None]] = {}  # by thread
 
     def time(self) -> int:
         return self._node.now()
@@ -77,6 +80,14 @@ class ReplicatedJobStore(RuledJobStore):
 
     def run_renewer(self, renewer: Renewer) -> events.Targets | None:
         return renewer.run(batches=self._proposer.supports(QUEUE_VERSION))
+
+    @contextmanager
+    def followed_by(self, write: Callable[[], None]) -> Iterator[None]:
+        self._next_writes[get_ident()] = write
+        try:
+            yield
+        finally:
+            self._next_writes.pop(get_ident(), None)
 
     def _catch_up(self) -> None:
         self._node.before_read(self._proposer.timeout)
@@ -213,8 +224,9 @@ class ReplicatedJobStore(RuledJobStore):
 
     def _propose(self, message: bytes) -> Any:
         check_write(self.jobs)
+        meanwhile = self._next_writes.pop(get_ident(), None)
         try:
-            return self._proposer.propose(message, [self.jobs.name])
+            return self._proposer.propose(message, [self.jobs.name], None, meanwhile)
         finally:
             self.jobs._backend.writes.count += 1
 

@@ -117,7 +117,7 @@ class Slots:
 
     def _next_claim(self) -> Claim | None:
         free = self._concurrency - len(self.held) - self._reserved
-        if not free or self.is_stopping:
+        if free <= 0 or self.is_stopping:
             return None
         if self.isolation.is_ongoing():
             return None if self._claims or self.isolation.has_suspect() else Claim(1, False, True)
@@ -126,6 +126,17 @@ class Slots:
         else:  # it waits for one completion, or else batches would split and never merge
             may_begin = not self._claims and (self._is_claims_turn or not self._results)
         return Claim(free, not self._is_waiting, False) if may_begin else None
+
+    def begin_refill(self, results: Results) -> Claim | None:
+        """Return a claim for the free slots and for those of a completion that is in progress."""
+        with self._lock:
+            count = self._concurrency - len(self.held) - self._reserved
+            count += len(self.held.intersection(results))
+            if count <= 0 or self._is_waiting or self.isolation.is_ongoing():
+                return None
+            self._claims += 1
+            self._reserved += (count := min(count, self._batch))
+            return Claim(count, False, False)
 
     def end_claim(self, claim: Claim, jobs: list[Job]) -> Job | None:
         """Return the first job, which is the caller's next step."""

@@ -10,7 +10,8 @@ from __future__ import annotations
 import math
 import sys
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.document import Document
@@ -298,6 +299,11 @@ class JobStore:
         except (ConflictError, NotFoundError):  # the next read reports a dropped collection
             return False
         return True
+
+    def followed_by(self, write: Callable[[], None]) -> AbstractContextManager[None]:
+        """Call `write` during this thread's next write in the block, if the two can then share
+        their commit. It must not raise."""
+        return nullcontext()
 
     # --- waiting ---
 

@@ -277,7 +277,7 @@ class ThreadWorker(Worker):
             try:
                 step = step or self._slots.take(wake)
                 if isinstance(step, Claim):
-                    step = self._claim(step)
+                    step = self._slots.end_claim(step, self._claim(step))
                 elif isinstance(step, Job):
                     self._busy.add(thread)
                     step = self._run_job(step)
@@ -285,9 +285,7 @@ class ThreadWorker(Worker):
                     self._busy.add(thread)
                     step = self._settle(step)
                 elif step is not None:
-                    with self._completing(step):
-                        complete_batch(step)
-                    step = None
+                    step = self._complete(step)
                 elif self._has_ended:
                     return self._slots.remove_runner(wake)
                 else:
@@ -297,11 +295,30 @@ class ThreadWorker(Worker):
                 self._request_stop(error)
             self._busy.discard(thread)
 
-    def _claim(self, claim: Claim) -> Job | None:
+    def _complete(self, results: Results) -> Job | None:
+        """Complete a batch, and refill its slots in the same commit if the database can."""
+        claim: Claim | None = None
+        jobs: list[Job] = []
+
+        def refill() -> None:
+            nonlocal claim
+            if claim := self._slots.begin_refill(results):
+                jobs.extend(self._claim(claim))
+
+        with self._completing(results), self._queue._state.store.followed_by(refill):
+            try:
+                complete_batch(results)
+            except BaseException:  # the slots are not free
+                release_all(jobs)
+                jobs.clear()
+                raise
+        return None if claim is None else self._slots.end_claim(claim, jobs)
+
+    def _claim(self, claim: Claim) -> list[Job]:
         jobs: list[Job] = []
         limits = self._limits  # before the checks, or a cancellation could miss them
         if self._slots.is_stopping:
-            return self._slots.end_claim(claim, jobs)
+            return jobs
         try:
             if claim is not NEXT:
                 count, wait = self._terms_of(claim)
@@ -317,7 +334,7 @@ class ThreadWorker(Worker):
         except BaseException as error:
             if limits is self._limits or not isinstance(error, QueryTimeoutError):  # not cancelled
                 self._stopped.wait(self._delay_after(error))
-        return self._slots.end_claim(claim, jobs)
+        return jobs
 
     def _run_job(self, job: Job) -> Claim | None:
         if self._slots.is_stopping:

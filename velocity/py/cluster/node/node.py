@@ -358,16 +358,21 @@ class Node(Driver):
             self.request_change(action, name, info, deadline)
             self.pause()
 
-    def write(self, payload: bytes, timeout: float) -> Reply:
+    def write(
+        self, payload: bytes, timeout: float, meanwhile: Callable[[], None] | None = None
+    ) -> Reply:
         """Replicate a call through the log, and return its result or raise its error.
 
         `payload` has at most CALL_MAX bytes. Raises UnavailableError. Once it is proposed, the
-        call's own timeout applies only while there is no leader.
+        call's own timeout applies only while there is no leader. This thread calls `meanwhile`,
+        which must not raise, before it waits, so that a write of that function shares the entry.
         """
         timeout = bounded_by_client(timeout)
-        call = ClientRequest(payload, None, Wait(), steady_clock() + timeout)
+        call = ClientRequest(payload, None, Wait(gone=bool(meanwhile)), steady_clock() + timeout)
         call.caller = current_caller()
         self.submit(self.writes, call)
+        if meanwhile is not None:
+            meanwhile()
         self.writes.wake_if_due()
         reply = _wait_for(call, self.writes, timeout)
         if current.scope is not None:

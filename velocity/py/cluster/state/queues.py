@@ -34,6 +34,10 @@ QUEUE_CALLS = {
 }
 
 
+def is_of_queue(call: bytes) -> bool:
+    return call.find(b"_queue_", 0, 20) >= 0  # every call begins with its method
+
+
 def sequences_of(call: dict[str, Any], payload: bytes, version: int) -> int:
     """Return a bound on the times after its own that a commit gives to jobs as their sequences."""
     if version < QUEUE_VERSION or call["method"] not in (METHODS["commit"].wire, EFFECTS):

@@ -46,7 +46,13 @@ from velocity.py.cluster.state.collections import ReplicaCollection
 from velocity.py.cluster.state.fences import count_fences, fenced_connections
 from velocity.py.cluster.state.history import History, Tip
 from velocity.py.cluster.state.operations import RECORDS, Operations, is_local
-from velocity.py.cluster.state.queues import QUEUE_CALLS, QUEUE_VERSION, Queues, sequences_of
+from velocity.py.cluster.state.queues import (
+    QUEUE_CALLS,
+    QUEUE_VERSION,
+    Queues,
+    is_of_queue,
+    sequences_of,
+)
 from velocity.py.cluster.state.replica_backend import (
     ReplicaBackend,
     ReplicaConfig,
@@ -327,13 +333,12 @@ class Replica:
             self._step_back(batch.time)
         self._clock = max(batch.time, self._clock)
         try:
-            while True:
-                state = self._state(len(replies))
-                if supervisor is None:
-                    self._fast_apply.run(batch.calls, state, replies)
-                self._clock = state["clock"]
-                if len(replies) == len(batch.calls):
-                    break
+            while len(replies) < len(batch.calls):
+                if supervisor is None and not is_of_queue(batch.calls[len(replies)]):
+                    self._fast_apply.run(batch.calls, state := self._state(len(replies)), replies)
+                    self._clock = state["clock"]
+                    if len(replies) == len(batch.calls):
+                        break
                 with fixed_time(self._clock + 1):
                     execute = partial(self._execute_call, batch, len(replies))
                     replies.append(supervisor(len(replies), execute) if supervisor else execute())

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import secrets
 import time
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
 from velocity._core.engine import records_of
@@ -80,10 +80,17 @@ class Proposer:
             lambda db: name in db and db[name].consistency is Consistency.QUORUM
         )
 
-    def propose(self, message: bytes, written: Iterable[str], holder: str | None = None) -> Any:
+    def propose(
+        self,
+        message: bytes,
+        written: Iterable[str],
+        holder: str | None = None,
+        meanwhile: Callable[[], None] | None = None,
+    ) -> Any:
         """Append an encoded call to the Raft log, and return its result.
 
         `written` names the collections that the call changes. The call passes a pause of `holder`.
+        `meanwhile` is that of Node.write.
         """
         check()  # once it is proposed, the call's limits stop it only for lack of a leader
         timeout, size = bounded_by_client(self.config.timeout + served.extension), self.quorum_size
@@ -91,7 +98,7 @@ class Proposer:
         waits = size and any(map(self.needs_extra_acks, written))  # may raise `not-applied`
         if holder is not None:
             self.node.writes.exempt(holder, message)
-        reply = self.node.write(message, timeout)
+        reply = self.node.write(message, timeout, meanwhile)
         if size and waits:
             self.node.await_acks(size, max(0.0, end - steady_clock()))
         return reply
