@@ -36,12 +36,12 @@ def test_the_numbers_of_earlier_databases_are_rejected(tmp_path, copy):
         saved.append(last)
 
 
-@pytest.mark.parametrize("mode", [{}, {"read_only": True}, {"share": True}])
-def test_its_own_numbers_and_its_full_history_are_valid(tmp_path, mode):
+@pytest.mark.parametrize("options", [{}, {"read_only": True}, {"share": True}])
+def test_its_own_numbers_and_its_full_history_are_valid(tmp_path, options):
     write(tmp_path / "a", 2)
     restore(tmp_path / "a", tmp_path / "b")
     before, last = write(tmp_path / "b", 0), write(tmp_path / "b", 1)
-    with velocity.open(tmp_path / "b", **mode) as db:
+    with velocity.open(tmp_path / "b", **options) as db:
         with db["orders"].watch(since=before) as changes:
             assert changes.next(0).sequence == last
         with db["orders"].watch(since=0) as changes:
