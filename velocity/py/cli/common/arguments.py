@@ -22,6 +22,7 @@ _YIELDING = (
     "--http-write",
     "--nest",
     "--no-guess",
+    "--skip-entry",
     "--types",
 )
 _NEGATIVE_NUMBER = re.compile(r"-\.?\d")
