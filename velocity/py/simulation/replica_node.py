@@ -124,7 +124,8 @@ class ReplicaNode:
 
     before_read = read_barrier  # simulated calls have no RequestScope
 
-    def write(self, payload: bytes, timeout: float) -> Reply:
+    def write(self, payload: bytes, timeout: float, meanwhile: None = None) -> Reply:
+        """Only `Queue.work`, which is not simulated, passes `meanwhile`."""
         self.world.interleave()  # between the evaluation and the proposal
         if self.world.injects("skipped entries"):
             self.world.commit_too_late(payload)
