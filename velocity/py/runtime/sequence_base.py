@@ -10,7 +10,6 @@ import os
 
 from velocity._core.errors import StorageError
 from velocity._core.interrupts import reraise_interrupt
-from velocity.py.runtime.files import inherit_permissions, sync_file
 
 FILE = "RESTORED"
 SIZE = 8  # random bytes. Any contents are valid: corruption only invalidates the saved numbers
@@ -19,6 +18,8 @@ LEAST = 1 << 46  # an offset is less than twice this, and so below the numbers o
 
 def create_sequence_base(directory: str) -> None:
     """The caller syncs the directory."""
+    from velocity.py.runtime.files import inherit_permissions, sync_file  # not on every start
+
     with open(os.path.join(directory, FILE), "wb") as file:
         inherit_permissions(file.fileno(), os.stat(directory))
         file.write(os.urandom(SIZE))
