@@ -168,6 +168,7 @@ class CollectionEntries:
         # The entries' handles that need no new lookup. The core reads this dict.
         self.handles: dict[str, Collection] = {}
         self.lock = native_lock()  # never held across a call
+        self._is_closed = False
 
     def get(self, name: object) -> CollectionEntry | None:
         return self.by_name.get(name) if isinstance(name, str) else None
@@ -176,6 +177,12 @@ class CollectionEntries:
         """Return a handle's entry, or a temporary one if its collection is gone."""
         entry = self.by_name.get(handle.name)
         return entry if entry is not None and entry.is_for(handle) else CollectionEntry(handle)
+
+    def add_queue(self, entry: CollectionEntry, queue: QueueState) -> None:
+        """After a concurrent `close`, the queue is closed before it can open connections."""
+        entry.queues.append(queue)
+        if self._is_closed:
+            queue.close(database_closed)
 
     def refresh(self, name: str, look_up: Callable[[], Collection]) -> Collection:
         """Look up a name. Keep its entry if that is for the same collection, else close it."""
@@ -216,6 +223,7 @@ class CollectionEntries:
 
     def close(self) -> None:
         with self.lock:
+            self._is_closed = True
             entries = list(self.by_name.values())
             self.by_name.clear()
             self.handles.clear()

@@ -86,7 +86,7 @@ def _state(db: VelocityDB, name: str, level: Consistency | None, create: bool) -
         state = QueueState(db, jobs)
         if create and name != LOCKS:
             _adopt_rules(state)
-        entry.queues.append(state)
+        db._entries.add_queue(entry, state)
     state = entry.queues[0]
     if create:  # already now, because a handshake needs the server's GIL
         state.prepare_renewals()

@@ -139,8 +139,9 @@ class QueueState(QueueStateBase):
         """A handle can become valid again, if its collection gets its name back."""
         if self._closed not in (None, database_closed) and (db := self.db()) is not None:
             if not self.jobs._stale:
-                db._entries.of(db._handle(self.jobs.name)).queues.append(self)
+                entry = db._entries.of(db._handle(self.jobs.name))
                 self._closed, self._is_prepared = None, False
+                db._entries.add_queue(entry, self)
 
     def _check_open(self) -> None:
         if self._closed is not None:
