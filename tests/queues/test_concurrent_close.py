@@ -1,5 +1,6 @@
 """A lock that is opened while another thread closes the database."""
 
+import gc
 import sys
 
 import pytest
@@ -8,7 +9,7 @@ import velocity
 from velocity.py.api.queue.state import QueueState
 
 
-def test_it_opens_no_connection_that_outlives_the_handle(tmp_path):
+def test_it_opens_no_connection_that_outlives_the_handle(tmp_path, recwarn):
     def close_meanwhile(frame, event, argument):
         if event == "return" and frame.f_code is QueueState.__init__.__code__:
             client.close()
@@ -18,6 +19,8 @@ def test_it_opens_no_connection_that_outlives_the_handle(tmp_path):
         sys.setprofile(close_meanwhile)
         try:
             with pytest.raises(velocity.DatabaseClosedError):
-                client.lock("leader")
+                client.lock("leader").acquire()
         finally:
             sys.setprofile(None)
+    gc.collect()  # an unclosed socket warns
+    assert [str(each.message) for each in recwarn] == []
