@@ -90,3 +90,10 @@ def test_every_family_of_operators_and_stages_is_loaded_on_use():
 
 def test_public_names_are_listed_before_their_first_use():
     assert set(velocity.__all__) <= set(output_of("import velocity; print(*dir(velocity))").split())
+
+
+def test_values_are_converted_while_another_thread_imports_numpy(monkeypatch):
+    monkeypatch.setitem(sys.modules, "numpy", type(sys)("numpy"))
+    with velocity.open(default=sorted) as db:
+        db.create_collection("jobs").put("a", {"tags": {2, 1}})
+        assert db["jobs"]["a"]["tags"] == [1, 2]

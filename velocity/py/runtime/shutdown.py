@@ -48,8 +48,8 @@ def release_at_exit(holder: Any) -> None:
 @functools.cache
 def _release_after_target(pid: int) -> None:
     """A forked process of `multiprocessing` runs its own finalizers instead of `atexit`."""
-    util = sys.modules.get("multiprocessing.util")
-    if util is not None and util.process.parent_process() is not None:
+    util = sys.modules.get("multiprocessing.util")  # another thread may still be importing it
+    if util and hasattr(util, "Finalize") and util.process.parent_process() is not None:
         util.Finalize(None, _release_if_alone, exitpriority=0)
 
 
