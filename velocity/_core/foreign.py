@@ -119,7 +119,7 @@ def _is(a: object, b: object) -> bool:
 def _scalar(value: Any) -> Any:
     """Convert a numpy scalar to a Python one, with times in UTC. Return other values as is."""
     numpy = sys.modules.get("numpy")  # another thread may still be importing it
-    if numpy is None or not isinstance(value, getattr(numpy, "generic", ())):
+    if numpy is None or not hasattr(numpy, "generic") or not isinstance(value, numpy.generic):
         return value
     if isinstance(value, numpy.datetime64):
         time = value.astype("datetime64[us]").item()
