@@ -34,6 +34,8 @@ asan)
     export ASAN_OPTIONS=detect_leaks=1:handle_segv=0:log_path=$copy/report:log_exe_name=1
     # Before GCC 14, the runtime can misread glibc's thread-local blocks and crash in the leak check.
     ASAN_OPTIONS+=:intercept_tls_get_addr=0
+    # This also moves the redzones off the C stack, which greenlet copies.
+    ASAN_OPTIONS+=:detect_stack_use_after_return=1
     export UBSAN_OPTIONS=halt_on_error=1:print_stacktrace=1
     export LSAN_OPTIONS=print_suppressions=0:suppressions=$root/tools/lsan.supp
     ;;
