@@ -5,6 +5,7 @@ could not tell them from ours.
 """
 
 import gc
+import sys
 from collections.abc import Callable
 from importlib.machinery import ExtensionFileLoader
 
@@ -30,3 +31,10 @@ def unwatched(method: Callable[..., object]) -> Callable[..., object]:
 
 ExtensionFileLoader.create_module = unwatched(ExtensionFileLoader.create_module)
 ExtensionFileLoader.exec_module = unwatched(ExtensionFileLoader.exec_module)
+
+# CPython abandons its locks in a forked child, which a delegate is, and their stacks are also like
+# ours. A process has only one leak check, so a delegate has it now. Other owners run the same code.
+if any("velocity.py.shared.delegate_main" in each for each in sys.orig_argv):
+    import ctypes
+
+    getattr(ctypes.CDLL(None), "__lsan_do_leak_check", int)()
