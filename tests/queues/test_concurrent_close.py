@@ -19,7 +19,7 @@ def test_it_opens_no_connection_that_outlives_the_handle(tmp_path, recwarn):
         sys.setprofile(close_meanwhile)
         try:
             with pytest.raises(velocity.DatabaseClosedError):
-                client.lock("leader").acquire()
+                client.lock("leader").acquire(0)
         finally:
             sys.setprofile(None)
     gc.collect()  # an unclosed socket warns
