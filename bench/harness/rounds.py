@@ -2,11 +2,18 @@
 
 import time
 from collections.abc import Callable, Mapping
+from functools import partial
 from typing import Any
 
 from bench.harness.timing import WrongAnswerError, collector_off
 
 Rounds = dict[str, list[float]]  # nanoseconds in each round, by name
+
+
+def in_rounds(blocks: dict[str, Callable[[], float]], rounds: int) -> Rounds:
+    """Return the results of interleaved blocks, after a warm-up."""
+    results = [{name: block() for name, block in blocks.items()} for _ in range(rounds + 1)]
+    return {name: [each[name] for each in results[1:]] for name in blocks}
 
 
 def interleaved(
@@ -20,15 +27,15 @@ def interleaved(
 
     An untimed round comes first. *before* gets the name of each function before it runs.
     """
-    found: Rounds = {name: [] for name in runs}
+
+    def timed(name: str, run: Callable[[], object]) -> float:
+        before(name)
+        start = clock()
+        run()
+        return (clock() - start) / calls
+
     with collector_off():
-        for _ in range(rounds + 1):
-            for name, run in runs.items():
-                before(name)
-                start = clock()
-                run()
-                found[name].append((clock() - start) / calls)
-    return {name: times[1:] for name, times in found.items()}
+        return in_rounds({name: partial(timed, name, run) for name, run in runs.items()}, rounds)
 
 
 def for_each(call: Callable[[Any], object], arguments: list[Any]) -> Callable[[], None]:

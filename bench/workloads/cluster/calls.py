@@ -7,7 +7,7 @@ from bench.harness.command import progress
 from bench.harness.tables import latency_cell, quotient, table, throughput_cell
 from bench.harness.timing import WrongAnswerError
 from bench.workloads.cluster.cluster_load import IDS
-from bench.workloads.cluster.nodes import CALLS, P50, RATE, Nodes, Process
+from bench.workloads.cluster.nodes import CALLS, P50, RATE, Nodes, Process, cpu_ns
 
 CONCURRENCY = 256
 EMBEDDED, CLIENT, ETCD = "VelocityDB, embedded", "VelocityDB, client", "etcd, client"
@@ -54,9 +54,9 @@ def run_block(
     processes = {generator, *nodes.processes.values()}
     with nodes.connect(leader) as db:
         versions = version_sum(db)
-        start = sum(each.cpu_ns() for each in processes)
+        start = cpu_ns(processes)
         reply = generator.run(workload.operation, workload.concurrency, seconds)
-        cpu = sum(each.cpu_ns() for each in processes) - start
+        cpu = cpu_ns(processes) - start
         stored = version_sum(db) - versions
     acknowledged = reply[CALLS] if ".put" in workload.operation else 0
     if stored != acknowledged:

@@ -4,7 +4,7 @@ import shutil
 import subprocess
 import sys
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
@@ -78,6 +78,10 @@ class Process:
     def kill(self) -> None:
         with self._process as process:
             process.kill()
+
+
+def cpu_ns(processes: Collection[Process]) -> int:
+    return sum(each.cpu_ns() for each in processes)
 
 
 def start_generator(stack: ExitStack, *arguments: str, library: Path = ROOT) -> Process:

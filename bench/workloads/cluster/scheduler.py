@@ -13,7 +13,7 @@ from pathlib import Path
 
 from bench.against import library_of
 from bench.harness.command import add_rounds, add_seconds, parser_for, progress, temporary_directory
-from bench.harness.rounds import Rounds, verify
+from bench.harness.rounds import Rounds, in_rounds, verify
 from bench.harness.tables import counted, latency_cell, quotient, table, throughput_cell
 from bench.workloads.cluster.nodes import (
     CALLS,
@@ -21,6 +21,7 @@ from bench.workloads.cluster.nodes import (
     Etcd,
     Nodes,
     Process,
+    cpu_ns,
     has_etcd,
     issue_certificates,
 )
@@ -48,20 +49,10 @@ class Results:
     costs: list[Row]
 
 
-def in_rounds(blocks: dict[str, Callable[[], float]], rounds: int) -> Rounds:
-    """Return the results of interleaved blocks, after a warm-up."""
-    results = [{name: block() for name, block in blocks.items()} for _ in range(rounds + 1)]
-    return {name: [each[name] for each in results[1:]] for name in blocks}
-
-
 def ask(processes: Collection[Process], *words: object) -> list[str]:
     for process in processes:
         process.send(*words)
     return [word for process in processes for word in process.receive()[1:]]
-
-
-def cpu_ns(processes: Collection[Process]) -> int:
-    return sum(each.cpu_ns() for each in processes)
 
 
 class Backlog:
