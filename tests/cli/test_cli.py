@@ -18,7 +18,7 @@ from support.processes.programs import Program
 from support.waiting import DEADLINE, eventually, read_some
 from velocity.py.cli import main
 from velocity.py.cli.program import make_parser
-from velocity.py.cli.transfer import exporting
+from velocity.py.transfer import exporting
 
 ROOT = Path(velocity.__file__).parents[1]
 DOCS = Path(__file__).parents[2] / "docs"  # next to the tests, even with an installed wheel

@@ -32,7 +32,6 @@ from velocity.py.cli.transfer.fields import Nesting, Retyping
 from velocity.py.cli.transfer.generated_ids import IdGenerator, seed_directory
 from velocity.py.cli.transfer.import_options import add_arguments, read_options
 from velocity.py.cli.transfer.lookalikes import Normalizer, has_lookalikes
-from velocity.py.cli.transfer.schema_lines import create_collection, is_schema_line
 from velocity.py.cli.transfer.storing import EPOCH, FATAL, Store
 from velocity.py.cli.transfer.summary import InputDocument, Position, Summary
 from velocity.py.config.settings import Config
@@ -44,6 +43,7 @@ from velocity.py.formats.json_text import WRAPPERS, Wrappers, from_plain, parse_
 from velocity.py.formats.options import ReadOptions, types_option
 from velocity.py.formats.readers import Source, read, read_folder
 from velocity.py.formats.streams import open_stream
+from velocity.py.transfer.schema_lines import create_collection, is_schema_line
 from velocity.py.wire.values import encoded
 
 FIELDS_SHOWN = 10  # in an error message

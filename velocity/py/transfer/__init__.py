@@ -1,0 +1,1 @@
+"""Imports and exports files, for the command line and for collections."""
