@@ -486,6 +486,7 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
         consistency: Consistency | str | None = None,
         if_not_exists: bool = False,
         shard: bool = True,
+        native_types: bool | None = None,
         type: None = None,
     ) -> AsyncCollection: ...
     @overload
@@ -497,6 +498,7 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
         consistency: Consistency | str | None = None,
         if_not_exists: bool = False,
         shard: bool = True,
+        native_types: bool | None = None,
         type: type[T],
         id_field: str | None = None,
         version_field: str | None = None,
@@ -510,6 +512,7 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
         consistency: Consistency | str | None = None,
         if_not_exists: bool = False,
         shard: bool = True,
+        native_types: bool | None = None,
         type: Any = None,
         id_field: str | None = None,
         version_field: str | None = None,
@@ -528,7 +531,7 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
             type=type,
             id_field=id_field,
             version_field=version_field,
-            **given({"revision_field": revision_field}),
+            **given({"revision_field": revision_field, "native_types": native_types}),
         )
         return self._wrapped(made)
 
@@ -574,6 +577,7 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
         keep: float | timedelta | None = QUEUE_KEEP,
         consistency: Consistency | str | None = None,
         create: bool = True,
+        native_types: bool | None = None,
     ) -> AsyncQueue[Body]:
         """Return a job queue, and create it if it does not exist. See `VelocityDB.queue`."""
         queue = await self._runner.wait(
@@ -585,6 +589,7 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
             keep=keep,
             consistency=consistency,
             create=create,
+            native_types=native_types,
         )
         return AsyncQueue(queue, self._queue_runner, self._handle(queue.jobs))
 

@@ -87,6 +87,11 @@ class AsyncCollectionBase(AsyncWrapper[C]):
         return self._sync.consistency
 
     @property
+    def native_types(self) -> bool:
+        """Whether the collection stores `Decimal`, `date` and naive `datetime` values."""
+        return self._sync.native_types
+
+    @property
     def change_count(self) -> int:
         """A counter that increases with every change to this collection."""
         return self._sync.change_count

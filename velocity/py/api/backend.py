@@ -94,6 +94,7 @@ class Capabilities(ByFields):
         change_count: `Collection.change_count` is supported.
         long_batches: A batch has no time limit. Otherwise a large one can fail, especially if
             other clients keep writing its documents.
+        native_types: Collections may be created with `native_types=True`.
         reads_may_wait: A read by id may block, so `velocity.aio` runs it in a thread.
         writes_may_wait: A write by id may block, so `velocity.aio` runs it in a thread.
     """
@@ -110,6 +111,7 @@ class Capabilities(ByFields):
     writes_may_wait: bool = True
     change_count: bool = True
     long_batches: bool = True
+    native_types: bool = False
 
 
 def unsupported(feature: str) -> ConfigError:
@@ -421,6 +423,19 @@ class Backend(Protocol):
             level: Its consistency level, or None for the database's default.
         """
         return self.create_collection(name, schema, level)
+
+    def create_native_collection(
+        self, name: str, schema: Schema | None, level: Consistency | None, shard: bool
+    ) -> bool:
+        """Like `create_collection`, with native types. By default, raise `ConfigError`.
+
+        Args:
+            name: The name of the collection.
+            schema: Its schema, or None.
+            level: Its consistency level, or None for the database's default.
+            shard: False keeps the collection on one shard.
+        """
+        raise unsupported("native_types")
 
     def rename_collection(self, name: str, new_name: str) -> bool:
         """Rename a collection atomically. By default, raise `ConfigError`.

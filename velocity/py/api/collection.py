@@ -152,6 +152,11 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
         return Consistency.of_level(self.level)
 
     @property
+    def native_types(self) -> bool:
+        """Whether the collection stores `Decimal`, `date` and naive `datetime` values."""
+        return self._native_types
+
+    @property
     @intercepted
     def change_count(self) -> int:
         """A counter that increases with every change to this collection."""

@@ -39,6 +39,7 @@ def connect(
     insecure: bool = False,
     tracing: bool = False,
     token: str | None = None,
+    native_types: bool = False,
 ) -> VelocityDB:
     """Connect to a database server, or open a storage backend by its URL.
 
@@ -57,6 +58,7 @@ def connect(
             authentication.
         tracing: Emit an OpenTelemetry span for each call.
         token: An access token to which the server's configuration grants a role.
+        native_types: New collections store `Decimal`, `date` and naive `datetime` values as such.
 
     Returns:
         The database, with the same methods as one that is opened in this process.
@@ -72,6 +74,7 @@ def connect(
         tls_setting(tls), seconds_setting("timeout", timeout), default, insecure, _checked(token)
     )
     tracing = flag_setting("tracing", tracing)
+    native_types = flag_setting("native_types", native_types)
     if not any(map(_is_url, addresses)):
         backend = backend_for_addresses(list(addresses), options)
     elif len(addresses) == 1:
@@ -83,5 +86,5 @@ def connect(
     except BaseException:
         backend.close()
         raise
-    db._suggests_names = True
+    db._suggests_names, db._native_default = True, native_types
     return db

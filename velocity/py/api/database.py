@@ -127,6 +127,7 @@ class VelocityDB:
         self._intercepts = self._tracer is not None or _may_intercept(type(self._opened))
         # A cluster node wraps its own backends, and there a failed lookup is routine.
         self._suggests_names = backend is None
+        self._native_default = config.native_types
         self._entries = CollectionEntries()
         self._handles = self._entries.handles
         # Transactions in the core use the cached handles directly.
@@ -201,6 +202,7 @@ class VelocityDB:
         consistency: Consistency | str | None = None,
         if_not_exists: bool = False,
         shard: bool = True,
+        native_types: bool | None = None,
         type: None = None,
     ) -> Collection: ...
     @overload
@@ -212,6 +214,7 @@ class VelocityDB:
         consistency: Consistency | str | None = None,
         if_not_exists: bool = False,
         shard: bool = True,
+        native_types: bool | None = None,
         type: type[T],
         id_field: str | None = None,
         version_field: str | None = None,
@@ -226,6 +229,7 @@ class VelocityDB:
         consistency: Consistency | str | None = None,
         if_not_exists: bool = False,
         shard: bool = True,
+        native_types: bool | None = None,
         type: Any = None,
         id_field: str | None = None,
         version_field: str | None = None,
@@ -243,6 +247,8 @@ class VelocityDB:
             if_not_exists: Return the collection if it already exists, instead of raising an error.
             shard: On a sharded MongoDB, spread the documents over all shards. False keeps them on
                 one, which suits queues. It cannot be changed later, and other backends ignore it.
+            native_types: Store `Decimal`, `date` and naive `datetime` values as such. None selects
+                the `native_types` of `open` or `connect`, and accepts any existing collection.
             type: Return a `TypedCollection` of this class, as `collection` does. The class is not
                 stored, and implies no schema.
             id_field: The class's id field, as for `collection`.
@@ -251,8 +257,9 @@ class VelocityDB:
 
         Raises:
             DuplicateKeyError: The collection exists, and `if_not_exists` is False.
-            SchemaError: The name or the schema is invalid, or `schema` differs from that of the
-                existing collection.
+            SchemaError: The name or the schema is invalid, or `schema` or `native_types` differs
+                from that of the existing collection.
+            ConfigError: The backend, the server or a node does not support native types.
             ConsistencyError: `consistency` differs from the level of the existing collection.
         """
         typed = self._typing(type, id_field, version_field, revision_field)
@@ -262,9 +269,9 @@ class VelocityDB:
 
             requested = schema_of(schema)
         level = None if consistency is None else consistency_setting("consistency", consistency)
-        backend, shard = self._backend, flag_setting("shard", shard)
-        create = backend.create_collection if shard else backend.create_unsharded_collection
-        if create(name, requested, level):
+        native = self._native_default if native_types is None else native_types
+        flags = flag_setting("shard", shard), flag_setting("native_types", native)
+        if self._create(name, requested, level, *flags):
             with finishing("The collection was created"):
                 self._refresh_handle(name)
                 return typed(self.collection(name))
@@ -280,12 +287,32 @@ class VelocityDB:
                 f"collection {name!r} already exists with consistency level "
                 f"{collection.consistency.value!r}, not {level.value!r}"
             )
+        if native_types not in (None, collection.native_types):
+            raise SchemaError(
+                f"collection {name!r} already exists with native_types={collection.native_types}",
+                remedy="Use migrate_types() to convert it" if native_types else None,
+            )
         if requested is not None and not requested._has_rules_of(collection.schema):
             raise SchemaError(
                 f"collection {name!r} already exists with a different schema. "
                 "Use evolve() to change it"
             )
         return typed(self.collection(name))
+
+    def _create(
+        self, name: str, schema: Schema | None, level: Consistency | None, shard: bool, native: bool
+    ) -> bool:
+        """Create a collection. Return False if it exists."""
+        backend = self._backend
+        if not native:
+            create = backend.create_collection if shard else backend.create_unsharded_collection
+            return create(name, schema, level)
+        try:
+            return backend.create_native_collection(name, schema, level, shard)
+        except ConfigError:
+            if name in self:  # it can be used without support for native types
+                return False
+            raise
 
     def _typing(self, model: Any, *names: Any) -> Callable[[Collection], Any]:
         """Check these arguments, and return a function that applies them to a handle."""
@@ -601,6 +628,7 @@ class VelocityDB:
         keep: float | timedelta | None = QUEUE_KEEP,
         consistency: Consistency | str | None = None,
         create: bool = True,
+        native_types: bool | None = None,
     ) -> Queue[Body]:
         """Return a job queue, and create it if it does not exist.
 
@@ -615,16 +643,21 @@ class VelocityDB:
             keep: Seconds for which a done job stays, with its result. None keeps it forever.
             consistency: The consistency level of a new queue. None selects `"strong"`.
             create: Create the queue if it does not exist.
+            native_types: Allow `Decimal`, `date` and naive `datetime` values in bodies and results,
+                as for `create_collection`.
 
         Raises:
             NotFoundError: The queue does not exist, and `create` is False.
             ConfigError: An argument is invalid, the name is that of another collection with
                 documents, or the database evicts documents.
             ConsistencyError: The level is `"eventual"`, or differs from that of the existing queue.
+            SchemaError: `native_types` differs from that of the existing queue.
         """
         from velocity.py.api.queue.catalog import open_queue
 
-        return open_queue(self, name, lease, max_attempts, keep, consistency, create, type)
+        return open_queue(
+            self, name, lease, max_attempts, keep, consistency, create, type, native_types
+        )
 
     def list_queues(self) -> list[str]:
         """Return the names of all queues, sorted."""

@@ -19,14 +19,15 @@ _FLAGS = {"true": True, "1": True, "false": False, "0": False}
 _NUMBER = re.compile(r"-?\d+(\.\d*)?(e-?\d+)?", re.ASCII | re.IGNORECASE)
 # The parameters, each with its type. A size is a number, or a string such as 64MB.
 _OF_DIRECTORY: dict[str, type] = {
-    **dict.fromkeys(["create", "read_only", "share", "sync_writes", "tracing"], bool),
+    **dict.fromkeys(["create", "read_only", "share", "sync_writes"], bool),
+    **dict.fromkeys(["native_types", "tracing"], bool),
     **dict.fromkeys(["cache_size", "flush_interval", "lock_timeout", "max_memory"], float),
     **dict.fromkeys(["query_memory", "query_timeout", "slow_query", "timeout"], float),
     **dict.fromkeys(["default_consistency", "storage_mode"], str),
 }
 _TLS_FILES = "tls_ca", "tls_cert", "tls_key"
 _OF_SERVER: dict[str, type] = {
-    **dict.fromkeys(["insecure", "tracing"], bool),
+    **dict.fromkeys(["insecure", "native_types", "tracing"], bool),
     **dict.fromkeys(["socket", "token", *_TLS_FILES], str),
     "timeout": float,
 }

@@ -35,11 +35,14 @@ class CollectionHandle(Collection):
         number: A number that distinguishes the collection from earlier and later ones of the same
             name.
         level: The consistency level, as in `Consistency.level`.
+        native_types: Whether the collection has native types.
     """
 
-    def __init__(self, backend: Backend, name: str, number: int, level: int = 0) -> None:
+    def __init__(
+        self, backend: Backend, name: str, number: int, level: int = 0, native_types: bool = False
+    ) -> None:
         self._backend = backend
-        self._identity = name, number, level
+        self._identity = name, number, level, native_types
 
     def __reduce__(self) -> Any:
         raise TypeError(
@@ -58,6 +61,10 @@ class CollectionHandle(Collection):
     @property
     def level(self) -> int:
         return self._identity[2]
+
+    @property
+    def _native_types(self) -> bool:
+        return self._identity[3]
 
     @property
     def _stale(self) -> bool:
@@ -81,6 +88,10 @@ class ProxyCollection(CollectionHandle):
     @property
     def level(self) -> int:
         return self._inner.level
+
+    @property
+    def _native_types(self) -> bool:
+        return self._inner._native_types
 
     @property
     def _stale(self) -> bool:

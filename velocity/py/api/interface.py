@@ -51,6 +51,11 @@ class Handle(ABC):
         """Whether VelocityDB must ask the backend for a new handle of this name."""
 
     @property
+    def _native_types(self) -> bool:
+        """The value of `Collection.native_types`, which the core supplies for its handles."""
+        return False
+
+    @property
     def _sharded(self) -> bool:
         """False if the collection was kept on one shard of a sharded database."""
         return True

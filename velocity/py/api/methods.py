@@ -225,6 +225,7 @@ _TABLE = (
     _collection("name", _READ, wire=None, is_property=True),
     _collection("level", _READ, is_property=True),
     _collection("consistency", _READ, is_property=True),
+    _collection("native_types", _READ, wire=None, is_property=True),
     _collection("change_count", _READ, is_property=True),
     _collection("schema", _READ, is_property=True),
     _collection("indexes", _READ, is_property=True),

@@ -40,6 +40,7 @@ def open(
     access: Sequence[Grant | Mapping[str, Any]] | None = None,
     query_timeout: float | None = None,
     query_memory: int | str | None = None,
+    native_types: bool = False,
     **unknown: NoReturn,
 ) -> VelocityDB:
     """Open or create a database. Without `data_dir`, it is kept in memory.
@@ -68,6 +69,7 @@ def open(
         access: The roles of the clients of a server or a node. None allows them everything.
         query_timeout: The default time limit of the queries of a server's clients, in seconds.
         query_memory: The memory for each sort, group table or result of a client's query.
+        native_types: New collections store `Decimal`, `date` and naive `datetime` values as such.
         **unknown: Not accepted. Any other keyword raises `ConfigError`.
 
     Returns:
@@ -109,6 +111,7 @@ def open(
         access=access,
         query_timeout=query_timeout,
         query_memory=query_memory,
+        native_types=native_types,
         **unknown,
     )
     return VelocityDB(config)

@@ -241,6 +241,9 @@ class Config(ByFields):
         query_memory: Memory that each sort, group table or result of a client's query may use on
             a server, in bytes or as a size string. Default: `None`, half of the machine's memory
             but at least 4 GiB.
+        native_types: Give the collections and queues that this handle creates native `Decimal`,
+            `date` and naive `datetime` values, unless the call specifies otherwise. It does not
+            apply to a server's clients. Default: `False`.
         **unknown: Any other keyword raises `ConfigError`.
 
     Raises:
@@ -270,6 +273,7 @@ class Config(ByFields):
     access: tuple[Grant, ...] | None
     query_timeout: float | None
     query_memory: int | None
+    native_types: bool
 
     def __init__(
         self,
@@ -297,6 +301,7 @@ class Config(ByFields):
         access: Sequence[Grant | Mapping[str, Any]] | None = None,
         query_timeout: float | None = None,
         query_memory: int | str | None = None,
+        native_types: bool = False,
         **unknown: NoReturn,
     ) -> None:
         if unknown:
@@ -347,6 +352,7 @@ class Config(ByFields):
             "access": _access(access),
             "query_timeout": _query_timeout(query_timeout),
             "query_memory": _memory_limit("query_memory", query_memory),
+            "native_types": flag_setting("native_types", native_types),
         }
         for name, value in settings.items():
             object.__setattr__(self, name, value)

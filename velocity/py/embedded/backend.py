@@ -29,7 +29,7 @@ from velocity.py.config.settings import NAME_LEASE, Config
 from velocity.py.embedded import evolve, indexes
 from velocity.py.embedded.collection import EmbeddedCollection, direct
 from velocity.py.embedded.follower import refresh
-from velocity.py.embedded.metadata import pack, read_metadata
+from velocity.py.embedded.metadata import pack_definition, read_metadata
 from velocity.py.embedded.opening import close_handle, open_handle
 from velocity.py.monitoring.status import Monitoring
 from velocity.py.records.enums import Consistency
@@ -101,6 +101,7 @@ class EmbeddedBackend(Backend):
             writable=not self._config.read_only,
             reads_may_wait=self.engine.reads_may_wait,
             writes_may_wait=self.engine.writes_may_wait,
+            native_types=True,
         )
 
     def __str__(self) -> str:
@@ -155,10 +156,20 @@ class EmbeddedBackend(Backend):
         return handle
 
     def create_collection(
-        self, name: str, schema: Schema | None, level: Consistency | None
+        self,
+        name: str,
+        schema: Schema | None,
+        level: Consistency | None,
+        native_types: bool = False,
     ) -> bool:
         level = level or self._config.default_consistency
-        return self.engine.create_collection(name, level.level, pack(evolve.first_metadata(schema)))
+        metadata = pack_definition(evolve.first_metadata(schema, native_types))
+        return self.engine.create_collection(name, level.level, metadata)
+
+    def create_native_collection(
+        self, name: str, schema: Schema | None, level: Consistency | None, shard: bool
+    ) -> bool:
+        return self.create_collection(name, schema, level, native_types=True)
 
     def drop_collection(self, name: str) -> None:
         from velocity.py.embedded.search.index import drop_index as drop_search_index

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 from velocity._core.engine import CollectionBase, evolve_schema, fill_documents, set_schema
 from velocity._core.errors import MemoryLimitError, ReadOnlyError, SchemaError, UniqueError
 from velocity.py.embedded import indexes
-from velocity.py.embedded.metadata import Metadata, change_metadata, read_metadata
+from velocity.py.embedded.metadata import NATIVE_TYPES, Metadata, change_metadata, read_metadata
 from velocity.py.runtime.threads import native_lock
 from velocity.py.runtime.uninterrupted import uninterrupted
 
@@ -35,12 +35,14 @@ _TYPES = {
 _schema_lock = native_lock()  # serializes schema installations and changes
 
 
-def first_metadata(schema: Schema | None) -> Metadata:
+def first_metadata(schema: Schema | None, native_types: bool = False) -> Metadata:
     """Return the metadata of a new collection with this schema."""
-    if schema is None:
-        return {}
-    indexes = list(_indexes(schema).values())
-    return {"schema": schema.to_dict(), **({"indexes": indexes} if indexes else {})}
+    metadata: Metadata = {NATIVE_TYPES: True} if native_types else {}
+    if schema is not None:
+        metadata["schema"] = schema.to_dict()
+        if indexes := list(_indexes(schema).values()):
+            metadata["indexes"] = indexes
+    return metadata
 
 
 def make_ready(collection: CollectionBase) -> None:

@@ -1,6 +1,6 @@
 """A collection's schema and index definitions, as the manifest stores them for the Python layer.
 
-The encoding is a format version (1 or 2), the size of the name dictionary (u32, little-endian), the
+The encoding is a format version (1 to 3), the size of the name dictionary (u32, little-endian), the
 dictionary, and a document body (docs/internals/formats.md), so it can hold any storable value:
 
     {"schema": {...}, "indexes": [{"name", "fields": [[path, 1 or -1], ...], "unique", "where"}]}
@@ -10,6 +10,9 @@ sharded database, and after its restore, a collection from a single shard has `"
 
 Version 2 differs only in `"queue_rules": True`. Release 0.2.0 rejects it, because it would ignore
 the rules of that queue.
+
+Version 3 has `"native_types": True`, and may also have queue rules. The engine reads this version
+to tell that the collection has native types.
 """
 
 from __future__ import annotations
@@ -22,8 +25,8 @@ from velocity._core.engine import CollectionBase
 from velocity._core.errors import CorruptionError
 from velocity.py.runtime.threads import native_lock
 
-FORMAT, FORMAT_WITH_RULES = 1, 2
-QUEUE_RULES = "queue_rules"
+FORMAT, FORMAT_WITH_RULES, FORMAT_WITH_TYPES = 1, 2, 3
+QUEUE_RULES, NATIVE_TYPES = "queue_rules", "native_types"
 _HEAD = 5  # bytes before the name dictionary
 
 Metadata = dict[str, Any]
@@ -41,11 +44,23 @@ def pack(metadata: Metadata, version: int = FORMAT) -> bytes:
     return bytes([version]) + len(names).to_bytes(4, "little") + names + body
 
 
+def pack_definition(metadata: Metadata) -> bytes:
+    """Encode the metadata of a collection, in the oldest version that can hold it."""
+    if metadata.get(NATIVE_TYPES):
+        return pack(metadata, FORMAT_WITH_TYPES)
+    return pack(metadata, FORMAT_WITH_RULES if QUEUE_RULES in metadata else FORMAT)
+
+
+def has_native_types(data: bytes) -> bool:
+    """Whether this is the encoded metadata of a collection with native types."""
+    return bool(data) and data[0] == FORMAT_WITH_TYPES
+
+
 def unpack(data: bytes) -> Metadata:
     """Decode metadata. Raises ValueError if it is malformed."""
     if not data:
         return {}
-    if data[0] not in (FORMAT, FORMAT_WITH_RULES):
+    if data[0] not in (FORMAT, FORMAT_WITH_RULES, FORMAT_WITH_TYPES):
         raise ValueError(
             f"unknown format version {data[0]}, written by a newer version of VelocityDB"
         )
@@ -78,5 +93,4 @@ def change_metadata(collection: CollectionBase, change: Callable[[Metadata], obj
     with _metadata_lock:
         metadata = read_metadata(collection)
         change(metadata)
-        version = FORMAT_WITH_RULES if QUEUE_RULES in metadata else FORMAT
-        collection._engine.set_metadata(collection, pack(metadata, version))
+        collection._engine.set_metadata(collection, pack_definition(metadata))

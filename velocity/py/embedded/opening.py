@@ -55,7 +55,7 @@ LOCK_RETRY_INTERVAL = 0.05  # seconds between two attempts to open a locked dire
 # Settings that may differ between the handles of one engine.
 PER_HANDLE = {
     "data_dir", "create", "default", "lock_timeout", "read_only", "slow_query", "timeout",
-    "tracing",
+    "tracing", "native_types",
 }  # fmt: skip
 
 

@@ -81,10 +81,10 @@ def handle_of(db: VelocityDB, name: str, number: int) -> Collection:
 def _config(db: VelocityDB, session: Session, with_limits: bool = False) -> dict[str, Any]:
     """Return the serializable settings. None is omitted: an older client may lack the setting.
 
-    The grants are never sent.
+    The grants are never sent, nor is the default for the collections of the server's own handle.
     """
     settings = {each.name: getattr(db.config, each.name) for each in fields(db.config)}
-    del settings["access"]
+    del settings["access"], settings["native_types"]
     if not with_limits:  # the client's release lacks these settings
         del settings["query_timeout"], settings["query_memory"]
     if isinstance(cluster := settings["cluster"], ClusterConfig):
@@ -104,6 +104,8 @@ def _collection(db: VelocityDB, session: Session, name: str) -> int:
 
 
 def _create_collection(db: VelocityDB, session: Session, *args: Any, **kwargs: Any) -> int:
+    if db._native_default:  # which is not the client's
+        kwargs.setdefault("native_types", False)
     return db._handle(db.create_collection(*args, **kwargs).name)._wire_number
 
 

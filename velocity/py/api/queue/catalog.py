@@ -14,6 +14,7 @@ from velocity._core.errors import (
     NotFoundError,
     PermissionDeniedError,
     ReadOnlyError,
+    SchemaError,
 )
 from velocity.py.api.queue.documents import INDEXES, SETTINGS
 from velocity.py.api.queue.queue import DirectQueue, Queue
@@ -38,6 +39,7 @@ def open_queue(
     consistency: Any = None,
     create: bool = True,
     model: Any = None,
+    native_types: bool | None = False,
 ) -> Queue:
     make: Callable[..., Queue] = Queue
     if model is not None:
@@ -47,7 +49,7 @@ def open_queue(
     lease, keep = checked_setting("lease", lease), checked_setting("keep", keep)
     most = checked_setting("max_attempts", max_attempts)
     level = None if consistency is None else consistency_setting("consistency", consistency)
-    state = _state(db, name, level, flag_setting("create", create))
+    state = _state(db, name, level, flag_setting("create", create), native_types)
     if model is None and isinstance(state.store, QueueCalls):
         make = DirectQueue
     return make(state, db.collection(name), lease, most, keep)
@@ -62,7 +64,9 @@ def list_queues(db: VelocityDB) -> list[str]:
     return names
 
 
-def _state(db: VelocityDB, name: str, level: Consistency | None, create: bool) -> QueueState:
+def _state(
+    db: VelocityDB, name: str, level: Consistency | None, create: bool, native_types: bool | None
+) -> QueueState:
     _reject_eventual(name, level)
     try:
         jobs = db._handle(name)
@@ -71,11 +75,20 @@ def _state(db: VelocityDB, name: str, level: Consistency | None, create: bool) -
             raise _not_found(name) from None
         _reject_cache(db)
         db.create_collection(
-            name, consistency=level or Consistency.STRONG, if_not_exists=True, shard=False
+            name,
+            consistency=level or Consistency.STRONG,
+            if_not_exists=True,
+            shard=False,
+            native_types=native_types,
         )
         jobs = db._handle(name)
     if level not in (None, jobs.consistency):
         db.create_collection(name, consistency=level, if_not_exists=True)  # raises
+    if native_types not in (None, jobs.native_types):
+        raise SchemaError(
+            f"queue {name!r} already exists with native_types={jobs.native_types}",
+            remedy="To change that, drop its collection and create the queue again",
+        )
     entry = db._entries.of(jobs)
     if not entry.queues:
         _reject_eventual(name, jobs.consistency)

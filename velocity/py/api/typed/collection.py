@@ -140,6 +140,11 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         return self.untyped.consistency
 
     @property
+    def native_types(self) -> bool:
+        """Whether the collection stores `Decimal`, `date` and naive `datetime` values."""
+        return self.untyped.native_types
+
+    @property
     def change_count(self) -> int:
         """A counter that increases with every change to this collection."""
         return self.untyped.change_count

@@ -170,6 +170,7 @@ class Store:
             consistency=self._levels.get(name, level),
             if_not_exists=True,
             shard=layout.shard,
+            native_types=False,
         )
         add_indexes(collection, layout.indexes)
 

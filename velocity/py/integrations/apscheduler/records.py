@@ -46,7 +46,9 @@ def _set_next_run(job: Any, due: float | None) -> None:
 
 class JobRecords:
     def __init__(self, db: velocity.VelocityDB, name: str, scheduler: Any, alias: str) -> None:
-        self.jobs = db.create_collection(name, consistency="strong", if_not_exists=True)
+        self.jobs = db.create_collection(
+            name, consistency="strong", if_not_exists=True, native_types=False
+        )
         self.jobs.create_index("next")
         self.logger = logging.getLogger(f"apscheduler.jobstores.{alias}")
         self.db, self.scheduler, self.alias, self._name = db, scheduler, alias, new_revision()

@@ -43,7 +43,8 @@ class TaskBackend(BaseTaskBackend):  # type: ignore[misc]
         """The job queue. A job's id is that of the `TaskResult`, and its topic the queue name."""
         if self._opened is None or self._opened[0].closed:
             db = database(self._url)
-            self._opened = db, resend(db.queue, self._collection, **self._queue_options)
+            queue = resend(db.queue, self._collection, native_types=False, **self._queue_options)
+            self._opened = db, queue
         return self._opened[1]
 
     def enqueue(self, task: Any, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Any:

@@ -60,7 +60,13 @@ class Cache(BaseCache):  # type: ignore[misc]
         if (opened := _collections.get(self._address)) is None or opened[0].closed:
             url, name = self._address
             db = database(url)
-            entries = resend(db.create_collection, name, consistency="strong", if_not_exists=True)
+            entries = resend(
+                db.create_collection,
+                name,
+                consistency="strong",
+                if_not_exists=True,
+                native_types=False,
+            )
             with contextlib.suppress(*NO_INDEX):
                 resend(entries.create_index, "written")
             opened = _collections[self._address] = db, entries

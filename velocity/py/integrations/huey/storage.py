@@ -82,7 +82,9 @@ class VelocityStorage(BaseStorage):  # type: ignore[misc]
     def queue(self) -> velocity.Queue:
         """The queue of the pending, scheduled and running tasks, and of the dead jobs."""
         name = f"{self._prefix}_queue"
-        return self.db.queue(name, lease=self.lease, max_attempts=self._max_attempts)
+        return self.db.queue(
+            name, lease=self.lease, max_attempts=self._max_attempts, native_types=False
+        )
 
     @cached_property
     def _data(self) -> velocity.Collection:
@@ -94,7 +96,9 @@ class VelocityStorage(BaseStorage):  # type: ignore[misc]
 
     def _collection(self, part: str) -> velocity.Collection:
         name = f"{self._prefix}_{part}"
-        return self.db.create_collection(name, consistency="strong", if_not_exists=True)
+        return self.db.create_collection(
+            name, consistency="strong", if_not_exists=True, native_types=False
+        )
 
     # --- tasks ---
 
