@@ -452,6 +452,17 @@ class Backend(Protocol):
         """
         raise unsupported("rename_collection")
 
+    def migrate_types(self, collection: Collection, types: Mapping[str, str]) -> None:
+        """Implement `Collection.migrate_types`. By default, raise `ConfigError`.
+
+        Afterwards, `collection` must return a handle with a new number, unless nothing has changed.
+
+        Args:
+            collection: A handle that this backend returned from `collection`.
+            types: The validated paths and their new types.
+        """
+        raise unsupported("migrate_types")
+
     def load(self, collection: Collection, documents: Sequence[Document]) -> None:
         """Store documents of another database as they are. By default, raise `ConfigError`.
 
