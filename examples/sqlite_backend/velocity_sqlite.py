@@ -13,6 +13,7 @@ import time
 import weakref
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, contextmanager
+from dataclasses import replace
 from typing import Any
 from urllib.parse import unquote_to_bytes
 
@@ -46,6 +47,8 @@ ENTRIES = "SELECT name, number, level, metadata, change_count FROM velocity_coll
 
 class SQLiteBackend(StorageBackend):
     """Threads share one connection."""
+
+    capabilities = replace(StorageBackend.capabilities, native_types=True)
 
     def __init__(self, url: str, options: ConnectOptions) -> None:
         super().__init__(options)

@@ -44,6 +44,7 @@ CAPABILITIES = {
     "change_count": "Collection.change_count",
     "explain": "explain()",
     "long_batches": "batches without a time limit",
+    "native_types": "collections with native types",
     "queries_in_transactions": "scans and queries in transactions",
     "search": "full-text search",
     "unique_indexes": "unique indexes",

@@ -87,7 +87,12 @@ def keeps_modified(target: VelocityDB, definition: Definition) -> bool:
 
 
 def check_definition(target: VelocityDB, name: str, definition: Definition) -> None:
-    """Reject a collection whose schema, indexes or queue rules the target cannot hold."""
+    """Reject a collection whose types, schema, indexes or queue rules the target cannot hold."""
+    if definition.native_types and not target.capabilities.native_types:
+        raise ConfigError(
+            f"collection {name!r} has native types, and the target does not support them. "
+            f"Upgrade the target, {_EXCLUDE}"
+        )
     if definition.has_queue_rules and not supports_queue_rules(target):
         raise ConfigError(
             f"queue {name!r} has stored rules, and the target does not support them. Remove them "
@@ -157,6 +162,8 @@ def check_vacant(
     has_rules = found.schema is not None or found.indexes
     if found.level is not definition.level or (has_rules and not found.has_rules_of(definition)):
         raise _differs(name, "a different schema, indexes or consistency level")
+    if found.native_types != definition.native_types:
+        raise _differs(name, f"native_types={found.native_types}, unlike the source")
 
 
 def _differs(name: str, what: str) -> ConfigError:

@@ -29,6 +29,7 @@ class Definition(NamedTuple):
     schema: Schema | None
     indexes: dict[Index, IndexInfo]  # without those that the schema implies
     has_queue_rules: bool
+    native_types: bool
 
     @classmethod
     def of(cls, collection: Collection) -> Definition:
@@ -41,7 +42,8 @@ class Definition(NamedTuple):
         }
         is_queue = INDEXES.keys() <= {each.name for each in indexes}
         has_queue_rules = is_queue and collection.get(SETTINGS) is not None
-        return cls(collection.consistency, collection._sharded, schema, indexes, has_queue_rules)
+        level, sharded = collection.consistency, collection._sharded
+        return cls(level, sharded, schema, indexes, has_queue_rules, collection.native_types)
 
     @classmethod
     def for_copy(cls, source: Collection, options: Options) -> Definition:

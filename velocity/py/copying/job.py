@@ -153,15 +153,23 @@ class Job:
         mirror.define()
 
     def _created(self, name: str, desired: Definition) -> Collection:
-        """Return the target's collection. Its level and sharding change only by replacing it."""
+        """Return the target's collection. Replace one with another level, sharding or types."""
         if name in self.target:
             existing = self.target._handle(name)
             is_spread = existing._sharded and self.marker.can_shard
-            if existing.consistency is desired.level and (desired.sharded or not is_spread):
+            same = (existing.consistency, existing.native_types) == (
+                desired.level,
+                desired.native_types,
+            )
+            if same and (desired.sharded or not is_spread):
                 return existing
             self.target.drop_collection(name)
         self.target.create_collection(
-            name, desired.schema, consistency=desired.level, shard=desired.sharded
+            name,
+            desired.schema,
+            consistency=desired.level,
+            shard=desired.sharded,
+            native_types=desired.native_types,
         )
         return self.target._handle(name)
 

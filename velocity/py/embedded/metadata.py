@@ -51,6 +51,11 @@ def pack_definition(metadata: Metadata) -> bytes:
     return pack(metadata, FORMAT_WITH_RULES if QUEUE_RULES in metadata else FORMAT)
 
 
+def empty_definition(native_types: bool) -> bytes:
+    """Return the encoded metadata of a collection without a schema and indexes."""
+    return pack_definition({NATIVE_TYPES: True}) if native_types else b""
+
+
 def has_native_types(data: bytes) -> bool:
     """Whether this is the encoded metadata of a collection with native types."""
     return bool(data) and data[0] == FORMAT_WITH_TYPES

@@ -29,7 +29,7 @@ from velocity.py.api.outcomes import finishing
 from velocity.py.api.registry import ConnectOptions
 from velocity.py.config.settings import Config
 from velocity.py.embedded import evolve, indexes
-from velocity.py.embedded.metadata import pack
+from velocity.py.embedded.metadata import pack_definition
 from velocity.py.language.arguments import sort_of
 from velocity.py.records.enums import Consistency
 from velocity.py.records.index_info import IndexDefinition, IndexInfo, signed_fields
@@ -102,7 +102,7 @@ class StorageBackend(Storage, Backend):
 
     Attributes:
         capabilities: The optional features. By default, unique indexes, `explain`, `watch`,
-            `search` and `backup` are not supported.
+            `search`, `backup` and `native_types` are not supported.
         collection_type: The class of the collection handles.
     """
 
@@ -226,16 +226,36 @@ class StorageBackend(Storage, Backend):
         """
         return self.add_entry(name, *self._new_entry(name, schema, level))
 
+    def create_native_collection(
+        self, name: str, schema: Schema | None, level: Consistency | None, shard: bool
+    ) -> bool:
+        """Like `create_collection`, with native types.
+
+        Args:
+            name: The collection's name.
+            schema: Its schema, or `None`.
+            level: Its consistency level, or `None` for the default.
+            shard: Ignored.
+
+        Raises:
+            ConfigError: The backend lacks the capability `native_types`.
+        """
+        return self.add_entry(name, *self._new_entry(name, schema, level, native_types=True))
+
     def _new_entry(
-        self, name: str, schema: Schema | None, level: Consistency | None
+        self,
+        name: str,
+        schema: Schema | None,
+        level: Consistency | None,
+        native_types: bool = False,
     ) -> tuple[int, bytes]:
         """Validate the arguments of `create_collection`, and return the level and the metadata."""
         self.check_open()
-        metadata = evolve.first_metadata(schema)
+        metadata = evolve.first_metadata(schema, native_types)
         definitions.check_supported(self, metadata)
         with self._stages.stage() as stage:
-            stage.collection(name, pack(metadata))  # validates both
-        return (level or self._config.default_consistency).level, pack(metadata)
+            stage.collection(name, pack_definition(metadata))  # validates both
+        return (level or self._config.default_consistency).level, pack_definition(metadata)
 
     def drop_collection(self, name: str) -> None:
         """Drop a collection and its documents.

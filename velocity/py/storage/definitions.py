@@ -14,7 +14,14 @@ from velocity._core.errors import ConflictError, SchemaError, VelocityError
 from velocity.py.api.attempts import Attempts
 from velocity.py.api.backend import Op, unsupported
 from velocity.py.api.collection import Collection
-from velocity.py.embedded.metadata import Metadata, pack, read_metadata, unpack
+from velocity.py.embedded.metadata import (
+    NATIVE_TYPES,
+    Metadata,
+    pack,
+    pack_definition,
+    read_metadata,
+    unpack,
+)
 from velocity.py.storage.pending import (
     FILLING,
     PENDING,
@@ -39,6 +46,8 @@ def check_supported(backend: StorageBackend, metadata: Metadata) -> None:
     unique = any(index["unique"] for index in metadata.get("indexes", ()))
     if unique and not backend.capabilities.unique_indexes:
         raise unsupported("unique indexes")
+    if metadata.get(NATIVE_TYPES) and not backend.capabilities.native_types:
+        raise unsupported("native_types")
 
 
 def alter(
@@ -196,5 +205,7 @@ def _update(
 
 
 def _store(backend: StorageBackend, entry: CatalogEntry, metadata: Metadata) -> bool:
-    change = Change(entry.number, entry.metadata, new_metadata=pack(metadata), name=entry.name)
+    change = Change(
+        entry.number, entry.metadata, new_metadata=pack_definition(metadata), name=entry.name
+    )
     return backend.commit([change])

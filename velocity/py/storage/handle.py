@@ -12,6 +12,7 @@ from velocity._core.engine import detect_fork, make_documents
 from velocity._core.errors import ConflictError
 from velocity.py.api.backend import Op
 from velocity.py.api.handles import CollectionHandle
+from velocity.py.embedded.metadata import has_native_types
 from velocity.py.language.arguments import Sort
 from velocity.py.runtime.threads import released_on_fork
 from velocity.py.storage import reads, writes
@@ -37,7 +38,8 @@ class StorageCollection(CollectionHandle):
     _observes_expiry = False  # purging leaves the change count as it is
 
     def __init__(self, backend: StorageBackend, entry: CatalogEntry) -> None:
-        super().__init__(backend, entry.name, entry.number, entry.level)
+        native_types = has_native_types(entry.metadata)
+        super().__init__(backend, entry.name, entry.number, entry.level, native_types)
         self._claiming = released_on_fork(threading.RLock())
 
     @property

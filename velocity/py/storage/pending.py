@@ -14,7 +14,14 @@ from collections.abc import Sequence
 
 from velocity._core.errors import SchemaError, UniqueError
 from velocity.py.embedded import evolve, indexes
-from velocity.py.embedded.metadata import Metadata, pack, unpack, unpack_stored
+from velocity.py.embedded.metadata import (
+    Metadata,
+    empty_definition,
+    has_native_types,
+    pack_definition,
+    unpack,
+    unpack_stored,
+)
 from velocity.py.storage.primitives import CatalogEntry, Record
 from velocity.py.storage.stage import Stage
 
@@ -28,7 +35,9 @@ def metadata_of(entry: CatalogEntry) -> Metadata:
 
 def packed_definition(metadata: Metadata) -> bytes:
     """Pack the schema and the indexes, without the state of changes that are in progress."""
-    return pack({key: metadata[key] for key in sorted(metadata) if key not in (PENDING, FILLING)})
+    return pack_definition(
+        {key: metadata[key] for key in sorted(metadata) if key not in (PENDING, FILLING)}
+    )
 
 
 def definition_of(entry: CatalogEntry) -> bytes:
@@ -39,7 +48,8 @@ def violation(name: str, definition: bytes, records: Sequence[Record]) -> str | 
     """Return the error message if a record violates the schema or cannot be indexed."""
     metadata = unpack(definition)
     with Stage() as stage:
-        collection = stage.collection(name, b"", (each._replace(expires=0) for each in records))
+        lasting = (each._replace(expires=0) for each in records)
+        collection = stage.collection(name, empty_definition(has_native_types(definition)), lasting)
         try:
             for index in metadata.get("indexes", ()):
                 indexes.create(collection, indexes.definition_of(index))
@@ -62,4 +72,4 @@ def with_violations(entry: CatalogEntry, records: Sequence[Record]) -> bytes | N
                 del metadata[PENDING][token]
                 violated = True
             violated = violated or pending["violation"] is not None
-    return pack(metadata) if violated else None
+    return pack_definition(metadata) if violated else None

@@ -18,6 +18,7 @@ from velocity._core.errors import SchemaError, UnavailableError, UniqueError
 from velocity.py.api.backend import SEARCH_CONDITIONS, Op
 from velocity.py.api.collection import Collection
 from velocity.py.api.dry_run import validate_ops
+from velocity.py.embedded.metadata import empty_definition
 from velocity.py.storage.pending import definition_of, with_violations
 from velocity.py.storage.primitives import CatalogEntry, Change, Record
 from velocity.py.storage.reads import records_by_id
@@ -77,7 +78,7 @@ def _checked(backend: StorageBackend, stage: Stage, ops: Iterable[Op]) -> list[O
         if collection._backend is not backend:
             raise SchemaError(f"collection {name!r} belongs to another database")
         if name not in staged:
-            staged[name] = stage.collection(name)
+            staged[name] = stage.collection(name, empty_definition(collection._native_types))
         if fields is not None:
             fields = validated_fields(staged[name], id, fields, False)
         validate_ops(stage.engine, (kind, staged[name], id, fields, ttl, expected))
