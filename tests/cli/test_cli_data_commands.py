@@ -192,3 +192,47 @@ def test_watch_prints_each_change_at_once_and_ends_quietly(place, run, end):
         else:
             pipe.close()
         assert (watch.wait(DEADLINE), watch.stderr.read()) == (0, "")
+
+
+def test_delete_with_a_filter(run):
+    adults = '{"age": {"$gte": 18}}'
+    assert "Pass an id, or --filter" in run("delete", "users", code=2)
+    assert "cannot be used together" in run("delete", "users", "ada", "--filter", "{}", code=2)
+    assert "Pass a filter with --filter" in run("delete", "users", adults, code=1)
+    assert run("delete", "users", "--filter", adults, "--limit", "1") == "1\n"
+    assert run("delete", "users", "--filter", adults, "--json") == '{"deleted": 1}\n'
+    assert json.loads(run("scan", "users"))["id"] == "bob"
+
+
+def test_delete_requires_confirmation_after_a_warning(run):
+    command = "delete", "users", "--filter", '{"id": {"$ne": "ada"}}'
+    error = run(*command, code=2)
+    assert "Use '_id'" in error and "Pass --yes" in error
+    assert run(*command, "--yes") == "3\n"
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        ["find", "users", "--sort", "-id"],
+        ["count", "users", '{"$or": [{"id": {"$regex": "a"}}]}'],
+        ["aggregate", "users", '[{"$match": {"id": "ada"}}]'],
+        ["update", "users", "--filter", '{"id": "ada"}', '{"age": 1}'],
+    ],
+)
+def test_id_without_an_underscore_warns_unless_it_is_a_field(run, place, capsys, command):
+    assert main([*command, *place]) == 0
+    assert "Use '_id'" in capsys.readouterr().err
+    run("update", "users", "cy", '{"id": 3}')
+    assert main([*command, *place]) == 0
+    assert capsys.readouterr().err == ""
+
+
+def test_values_may_be_written_as_in_the_tools_of_mongodb(run):
+    literal = {"$object": {"$date": "soon"}}
+    fields = {"at": {"$date": "2026-03-01T00:00:00Z"}, "n": {"$numberLong": "5"}, "x": literal}
+    run("update", "users", "bob", json.dumps(fields))
+    stored = {"age": 17, "at": {"$time": "2026-03-01T00:00:00+00:00"}, "n": 5, "x": literal}
+    assert json.loads(run("get", "users", "bob")) == stored
+    assert run("count", "users", '{"at": {"$gte": {"$date": 0}}}') == "1\n"
+    assert "invalid $date" in run("count", "users", '{"at": {"$date": "soon"}}', code=2)

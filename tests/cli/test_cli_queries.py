@@ -98,10 +98,10 @@ def test_tables_on_a_terminal(data):
     code, text = on_terminal("find", "users", "--sort", "n", "--limit", "2")
     assert code == 0
     assert text.splitlines() == [
-        "id  n  city",
-        "──  ─  ────",
-        "u0  0  東京",
-        "u1  1  Oslo",
+        "_id  n  city",
+        "───  ─  ────",
+        "u0   0  東京",
+        "u1   1  Oslo",
         "showing 2 of 6. Use --limit for more",
     ]
     assert on_terminal("find", "users", '{"n": 9}')[1] == "no results\n"
@@ -142,7 +142,7 @@ def test_a_table_in_an_encoding_without_line_characters(renderer, monkeypatch):
     monkeypatch.setattr(sys, "stdout", out := io.TextIOWrapper(io.BytesIO(), "ascii"))
     print_rows([{"n": "x" * 30}], leading=[{"id": "a"}])
     out.seek(0)
-    assert out.read().split() == ["id", "n", "--", "--------", "a", "xxxxxxx~"]
+    assert out.read().split() == ["_id", "n", "---", "-------", "a", "xxxxxx~"]
 
 
 def test_cells_are_readable_and_aligned(renderer, capsys, monkeypatch):

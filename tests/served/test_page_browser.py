@@ -212,11 +212,20 @@ def test_empty_and_error_states(browser, url):
         (data(url, "users", filter='{"n": -1}'), "No matching documents"),
         (data(url, "users", page=9), "past the end"),
         (data(url, "users", filter="{n"), "invalid JSON"),
+        (data(url, "users", filter="{id: 'u001'}"), "Use '_id'"),
         (data(url, "user"), "does not exist"),
         (f"{url}#100%", "'100%' does not exist"),
     ):
         browser.ask(f"location.href = {json.dumps(address)}")
         browser.until_text("#documents", text)
+
+
+@pytest.mark.slow
+def test_a_filter_may_use_the_notation_of_the_table(browser, url):
+    shown = [f"{name}: {text}" for name, (_, text, _) in VALUES.items() if name != "lookalike"]
+    relaxed = r"""a b.c : {$nin: ['"it\'s", {x: 1}', base64:AA==, 2020-01-02T03:04:05Z,]},"""
+    browser.open(data(url, "values", filter=f"{{{', '.join(shown)}, {relaxed}}}"))
+    browser.until_text("#matches", "1–1 of 1 document")
 
 
 @pytest.mark.slow

@@ -19,9 +19,11 @@ from velocity._core.limits import Limits
 from velocity.py.api.collection import Collection
 from velocity.py.config.access import Role
 from velocity.py.console.descriptions import with_metadata
+from velocity.py.console.hints import hints
 from velocity.py.console.http import JSON, Request, Response, json_response
 from velocity.py.console.subject import Access
-from velocity.py.formats.json_text import dump_json, load_fields
+from velocity.py.formats.json_arguments import ARGUMENT_WRAPPERS, load_object
+from velocity.py.formats.json_text import dump_json
 from velocity.py.language.id_field import ID
 
 DOCUMENTS_MAX = 200  # per response
@@ -39,7 +41,7 @@ def _query(request: Request) -> tuple[Collection, dict[str, Any]]:
     name = request.parameters.get("collection", "")
     request.permissions.require(request.path, Role.READ_ONLY, name)
     collection = request.db.collection(name)
-    return collection, load_fields(request.parameters.get("filter", "") or "{}", "the filter")
+    return collection, load_object(request.parameters.get("filter", "") or "{}", "the filter")
 
 
 def _limits(request: Request) -> Limits:
@@ -67,6 +69,7 @@ def documents(request: Request) -> Response:
     query = filter, sort, limit, offset
     texts, more = _limits(request).run(_page, request.subject.access, collection, *query)
     metadata = {"more": more, "seconds": time.perf_counter() - began, "plan": plan, "sort": sort}
+    metadata["hints"] = _limits(request).run(hints, collection, filter, sort)
     body = f'{{"documents": [{", ".join(texts)}], {dump_json(metadata)[1:]}\n'
     return Response(200, JSON, body.encode())
 
@@ -114,7 +117,7 @@ def _texts(found: Iterable[Document], limit: int) -> tuple[list[str], bool]:
     for document in found:
         if len(texts) == limit or size > BYTES_MAX:
             return texts, True
-        texts.append(dump_json(with_metadata(document)))
+        texts.append(dump_json(with_metadata(document), taken=ARGUMENT_WRAPPERS))
         size += len(texts[-1])
     return texts, False
 

@@ -142,10 +142,10 @@ def dump_json(value: Any, indent: int | None = None, taken: Container[str] | Non
     return json.dumps(plain, ensure_ascii=False, allow_nan=False, indent=indent)
 
 
-def load_json(text: str) -> Any:
+def load_json(text: str, wrappers: Wrappers = WRAPPERS) -> Any:
     """Parse JSON and unwrap its values. Raises InputError."""
     try:
-        return from_plain(DECODER.decode(text))
+        return from_plain(DECODER.decode(text), wrappers)
     except ValueError as error:
         raise InputError(f"invalid JSON: {error}. Example: '{{\"n\": 1}}'") from None
     except RecursionError:
@@ -158,9 +158,11 @@ def json_type(value: object) -> str:
     return {**names, int: "number", float: "number"}.get(type(value), type(value).__name__)
 
 
-def load_fields(text: str, subject: str = "the value") -> dict[str, Any]:
+def load_fields(
+    text: str, subject: str = "the value", wrappers: Wrappers = WRAPPERS
+) -> dict[str, Any]:
     """Parse a JSON object. Raises InputError, which refers to the text as `subject`."""
-    fields = load_json(text)
+    fields = load_json(text, wrappers)
     if not isinstance(fields, dict):
         raise InputError(f"{subject} must be a JSON object, got {json_type(fields)}")
     return fields

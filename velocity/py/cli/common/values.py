@@ -7,10 +7,12 @@ import json
 import re
 import sys
 from collections.abc import Iterable, Mapping, Sequence
-from datetime import datetime
+from datetime import date, datetime
+from decimal import Decimal
 from typing import Any
 
 from velocity.py.cli.common.table import NUMBER, Cell, on_terminal, print_table, rich_console
+from velocity.py.formats.json_arguments import ARGUMENT_WRAPPERS
 from velocity.py.formats.json_text import dump_json
 
 _NOT_ASCII = re.compile(r"[^\0-~]")
@@ -19,7 +21,7 @@ Row = Mapping[str, Any]
 
 def print_json(value: Any, indent: int | None = None) -> None:
     """Print JSON. On a terminal, escape unprintable characters, and colour it if it is indented."""
-    text = dump_json(value, indent)
+    text = dump_json(value, indent, ARGUMENT_WRAPPERS)
     if on_terminal():
         text = _NOT_ASCII.sub(
             lambda c: c[0] if c[0].isprintable() else json.dumps(c[0])[1:-1], text
@@ -36,7 +38,7 @@ def print_rows(rows: Sequence[Row], first: Iterable[str] = (), leading: Sequence
     """Print dicts as a table, with a column for each field that occurs.
 
     The fields in `first` precede the others. `leading` has the metadata of each row, whose names
-    get an underscore if a field has the same name.
+    get an underscore if a field has the same name. The id always does, as in filters.
     """
     present = _names(rows)
     names = [*(name for name in dict.fromkeys(first) if name in present)]
@@ -48,7 +50,9 @@ def print_rows(rows: Sequence[Row], first: Iterable[str] = (), leading: Sequence
     cells = [[_cell(row, name) for name in names] for row in rows]
     for line, metadata in zip(cells, leading):
         line[:0] = [_cell(metadata, name) for name in own]
-    print_table([*(f"_{name}" if name in present else name for name in own), *names], cells)
+    print_table(
+        [*(f"_{name}" if name in ("id", *present) else name for name in own), *names], cells
+    )
 
 
 def _names(rows: Sequence[Row]) -> dict[str, None]:
@@ -59,19 +63,21 @@ def _cell(row: Row, name: str) -> Cell:
     value = row.get(name, "")
     if isinstance(value, str):
         return Cell(value)
-    if isinstance(value, datetime):
+    if isinstance(value, date):
         return Cell(_readable(value), "green")
     if value is None or isinstance(value, bool):
         return Cell(dump_json(value), "magenta")
-    if isinstance(value, (int, float)):
+    if isinstance(value, (int, float, Decimal)):
         return Cell(str(value), NUMBER)
     return Cell(dump_json(_readable(value)))
 
 
 def _readable(value: Any) -> Any:
-    """Replace datetimes by their text."""
+    """Replace dates, datetimes and decimals by their text."""
     if isinstance(value, datetime):
         return re.sub(r"\+00:00$", "Z", value.isoformat(" "))
+    if isinstance(value, (date, Decimal)):
+        return str(value)
     if isinstance(value, (list, tuple)):
         return [_readable(item) for item in value]
     if isinstance(value, Mapping):

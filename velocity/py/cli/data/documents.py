@@ -8,6 +8,7 @@ from typing import Any
 from velocity._core.document import Document
 from velocity._core.errors import NotFoundError
 from velocity.py.cli.common.arguments import Parser
+from velocity.py.cli.common.console import confirm
 from velocity.py.cli.common.database import collection_of, open_database
 from velocity.py.cli.common.options import (
     add_collection,
@@ -18,9 +19,15 @@ from velocity.py.cli.common.options import (
 )
 from velocity.py.cli.common.values import print_json, print_result
 from velocity.py.cli.common.writing import collection_to_write, open_for_writing
+from velocity.py.cli.data.selection import (
+    add_selection,
+    looks_like_filter,
+    selected_filter,
+    warn_of_mistakes,
+)
 from velocity.py.console.descriptions import with_metadata
 from velocity.py.formats.errors import InputError
-from velocity.py.formats.json_text import load_fields
+from velocity.py.formats.json_arguments import load_object
 from velocity.py.formats.json_values import decoded
 from velocity.py.formats.streams import standard_input
 
@@ -58,9 +65,21 @@ def add_commands(commands: Any) -> None:
     add_json(parser)
 
     parser = add_command(
-        commands, "delete", run_delete, "delete a document", ["delete -d shop users ada"]
+        commands,
+        "delete",
+        run_delete,
+        "delete one document, or all that match a filter",
+        ["delete -d shop users ada", """delete -d shop users --filter '{"age": {"$lt": 18}}'"""],
+        "The deletion is atomic, except with --batch-size. With --filter, prints the number of "
+        "documents.",
     )
-    _add_document(parser)
+    add_database(parser)
+    add_collection(parser)
+    add_selection(parser, "delete")
+    parser.add_argument(
+        "--yes", action="store_true", help="do not ask for confirmation after a warning"
+    )
+    add_json(parser)
 
     parser = add_command(
         commands,
@@ -103,7 +122,7 @@ def run_get(options: argparse.Namespace) -> int:
 
 
 def run_put(options: argparse.Namespace) -> int:
-    fields = load_fields(
+    fields = load_object(
         _read_standard_input() if options.fields == "-" else options.fields, "the document"
     )
     with open_for_writing(options, create=True) as db:
@@ -122,8 +141,21 @@ def _read_standard_input() -> str:
 
 
 def run_delete(options: argparse.Namespace) -> int:
+    filter = selected_filter(options, "an id")
     with open_for_writing(options) as db:
-        if not collection_of(db, options.collection).delete(options.id):
+        collection = collection_of(db, options.collection)
+        if filter is not None:
+            if warn_of_mistakes(collection, filter) and not options.yes:
+                confirm("delete the matching documents anyway?", "deleted")
+            count = collection.delete_where(
+                filter, limit=options.limit, batch_size=options.batch_size
+            )
+            print_result(options, {"deleted": count}, count)
+        elif collection.delete(options.id):
+            print_result(options, {"deleted": 1})
+        elif looks_like_filter(options.id):
+            raise NotFoundError(f"{_not_found(options)}. Pass a filter with --filter")
+        else:
             raise _not_found(options)
     return 0
 

@@ -16,7 +16,8 @@ from velocity.py.cli.common.options import (
 from velocity.py.cli.common.table import NUMBER, Cell, on_terminal, one_line, print_table
 from velocity.py.cli.common.values import print_json, print_result
 from velocity.py.cli.common.writing import open_for_writing
-from velocity.py.formats.json_text import dump_json, load_fields, load_json
+from velocity.py.formats.json_arguments import load_argument, load_object
+from velocity.py.formats.json_text import dump_json
 
 
 def add_commands(commands: Any) -> None:
@@ -110,11 +111,13 @@ def _texts(index: dict[str, Any]) -> list[str]:
 def run_create(options: argparse.Namespace) -> int:
     is_json = options.fields.lstrip().startswith(("{", "["))
     fields = (
-        load_json(options.fields) if is_json else list(map(_field, comma_separated(options.fields)))
+        load_argument(options.fields)
+        if is_json
+        else list(map(_field, comma_separated(options.fields)))
     )
     if isinstance(fields, dict):
         fields = list(fields.items())
-    where = None if options.where is None else load_fields(options.where, "--where")
+    where = None if options.where is None else load_object(options.where, "--where")
     with open_for_writing(options) as db:
         collection = collection_of(db, options.collection)
         name = collection.create_index(fields, options.unique, where, options.name)

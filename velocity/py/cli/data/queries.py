@@ -18,8 +18,12 @@ from velocity.py.cli.common.table import on_terminal
 from velocity.py.cli.common.values import print_json, print_result, print_rows
 from velocity.py.cli.common.writing import open_for_writing
 from velocity.py.cli.data.documents import described
+from velocity.py.cli.data.selection import (
+    warn_of_mistakes,
+)
 from velocity.py.formats.errors import InputError
-from velocity.py.formats.json_text import json_type, load_fields, load_json
+from velocity.py.formats.json_arguments import load_argument, load_object
+from velocity.py.formats.json_text import json_type
 
 TABLE_LIMIT = 100  # the default of --limit for a table
 FILTER_HELP = "MongoDB-style filter as JSON (all documents by default)"
@@ -94,10 +98,11 @@ def add_commands(commands: Any) -> None:
 
 
 def run_find(options: argparse.Namespace) -> int:
-    filter = load_fields(options.filter, "the filter")
+    filter = load_object(options.filter, "the filter")
     sort, fields = options.sort, options.fields
     with open_database(options, read_only=True) as db:
         collection = collection_of(db, options.collection)
+        warn_of_mistakes(collection, filter, sort or ())
         if options.explain:
             print_json(collection.explain(filter, sort, options.limit), indent=2)
             return 0
@@ -117,21 +122,27 @@ def run_find(options: argparse.Namespace) -> int:
 
 
 def run_count(options: argparse.Namespace) -> int:
-    filter = load_fields(options.filter, "the filter")
+    filter = load_object(options.filter, "the filter")
     with open_database(options, read_only=True) as db:
-        count = collection_of(db, options.collection).count(filter)
+        collection = collection_of(db, options.collection)
+        warn_of_mistakes(collection, filter)
+        count = collection.count(filter)
     print_result(options, {"count": count}, count)
     return 0
 
 
 def run_aggregate(options: argparse.Namespace) -> int:
-    pipeline = load_json(options.pipeline)
+    pipeline = load_argument(options.pipeline)
     if not isinstance(pipeline, list):
         raise InputError(f"the pipeline must be a JSON array, got {json_type(pipeline)}")
     stages = {name for stage in pipeline if isinstance(stage, dict) for name in stage}
     writes = stages & {"$out", "$merge"}
     with open_for_writing(options) if writes else open_database(options, read_only=True) as db:
-        results = collection_of(db, options.collection).aggregate(pipeline)
+        collection = collection_of(db, options.collection)
+        match pipeline:
+            case [{"$match": dict() as filter}, *_]:
+                warn_of_mistakes(collection, filter)
+        results = collection.aggregate(pipeline)
     if on_terminal() and not options.json:
         print_rows(results)
         return 0

@@ -15,8 +15,15 @@ from velocity.py.cli.common.options import (
 )
 from velocity.py.cli.common.values import print_result
 from velocity.py.cli.common.writing import collection_to_write, open_for_writing
+from velocity.py.cli.data.selection import (
+    add_selection,
+    looks_like_filter,
+    selected_filter,
+    warn_of_mistakes,
+)
 from velocity.py.formats.errors import InputError
-from velocity.py.formats.json_text import json_type, load_fields, load_json
+from velocity.py.formats.json_arguments import load_argument
+from velocity.py.formats.json_text import json_type
 
 
 def add_commands(commands: Any) -> None:
@@ -35,24 +42,14 @@ def add_commands(commands: Any) -> None:
     )
     add_database(parser)
     add_collection(parser)
-    parser.add_argument("id", nargs="?", help="document id, unless --filter is given")
+    add_selection(parser, "update")
     parser.add_argument(
         "update", help="top-level fields to set, update operators or a pipeline, as JSON"
     )
-    parser.add_argument("--filter", help="update all documents that match this JSON filter")
     parser.add_argument(
         "--upsert",
         action="store_true",
         help="insert a document if none is found, and create the collection if necessary",
-    )
-    parser.add_argument(
-        "--limit", type=int, metavar="N", help="with --filter, update at most N documents"
-    )
-    parser.add_argument(
-        "--batch-size",
-        type=int,
-        metavar="N",
-        help="with --filter, write N documents at a time instead of all atomically",
     )
     parser.add_argument(
         "--ttl", type=float, metavar="SECONDS", help="with an id, set the time until it expires"
@@ -65,10 +62,13 @@ def add_commands(commands: Any) -> None:
 
 
 def run_update(options: argparse.Namespace) -> int:
-    _check_selection(options)
+    filter = selected_filter(options, "an id and the update")
+    if filter is None and looks_like_filter(options.id):
+        raise InputError(f"expected an id, got {options.id!r:.80}. Pass a filter with --filter")
+    if filter is not None and options.ttl is not None:
+        raise InputError("--ttl requires an id, got --filter")
     update = _load_update(options.update)
-    filter = None if options.filter is None else load_fields(options.filter, "the filter")
-    elements = None if options.array_filters is None else load_json(options.array_filters)
+    elements = None if options.array_filters is None else load_argument(options.array_filters)
     shared = {"upsert": options.upsert, "array_filters": elements}
     with open_for_writing(options, create=options.upsert) as db:
         name = options.collection
@@ -79,6 +79,7 @@ def run_update(options: argparse.Namespace) -> int:
             version = target.update(options.id, update, ttl=options.ttl, **shared)
             print_result(options, {"id": options.id, "version": version}, version)
         else:
+            warn_of_mistakes(target, filter)
             count = target.update_where(
                 filter, update, limit=options.limit, batch_size=options.batch_size, **shared
             )
@@ -86,24 +87,8 @@ def run_update(options: argparse.Namespace) -> int:
     return 0
 
 
-def _check_selection(options: argparse.Namespace) -> None:
-    if options.filter is not None:
-        if options.id is not None:
-            raise InputError("an id and --filter cannot be used together")
-        if options.ttl is not None:
-            raise InputError("--ttl requires an id, got --filter")
-    elif options.id is None:
-        raise InputError("no documents selected. Pass an id and the update, or --filter")
-    elif options.id.startswith("{") and (options.id == "{}" or ":" in options.id):
-        raise InputError(f"expected an id, got {options.id!r:.80}. Pass a filter with --filter")
-    elif options.limit is not None:
-        raise InputError("--limit requires --filter")
-    elif options.batch_size is not None:
-        raise InputError("--batch-size requires --filter")
-
-
 def _load_update(text: str) -> Any:
-    update = load_json(text)
+    update = load_argument(text)
     if not isinstance(update, (dict, list)):
         raise InputError(f"the update must be a JSON object or array, got {json_type(update)}")
     for name in update if isinstance(update, dict) else ():

@@ -21,8 +21,11 @@ from velocity.py.cli.common.options import (
 )
 from velocity.py.cli.common.values import print_json
 from velocity.py.cli.common.writing import open_for_writing
+from velocity.py.cli.data.selection import (
+    warn_of_mistakes,
+)
 from velocity.py.cluster.offline import offline_admin
-from velocity.py.formats.json_text import load_fields
+from velocity.py.formats.json_arguments import load_object
 from velocity.py.records.change_event import ChangeEvent
 
 IDLE = 0.25  # seconds without a change after which the output is checked for a reader
@@ -67,7 +70,7 @@ def _position(text: str) -> int | ChangeEvent:
 
 
 def run_watch(options: argparse.Namespace) -> int:
-    filter = None if options.filter is None else load_fields(options.filter, "the filter")
+    filter = None if options.filter is None else load_object(options.filter, "the filter")
     if options.limit is not None:
         check_minimum("--limit", options.limit, 0)
     with (
@@ -75,6 +78,8 @@ def run_watch(options: argparse.Namespace) -> int:
         _open(options) as db,
         collection_of(db, options.collection).watch(filter, options.since) as changes,
     ):
+        if filter:
+            warn_of_mistakes(db[options.collection], filter)
         print_notice(f"watching {options.collection!r}. Press Ctrl-C to stop")
         printed = 0
         while printed != options.limit:

@@ -3,11 +3,12 @@
 import {link} from "./address.js";
 import {get, getExact} from "./api.js";
 import {el, update} from "./dom.js";
-import {count, counted, duration} from "./format.js";
+import {count, counted, duration, sentence} from "./format.js";
 import {grid} from "./grid.js";
 import {plain, stringify} from "./json.js";
 import {choices, empty, failure, loading, notice, scrolling} from "./parts.js";
 import {planDetails, planSummary} from "./plan.js";
+import {strict} from "./relaxed.js";
 import {tree} from "./tree.js";
 import {inspect, shortened} from "./values.js";
 
@@ -23,7 +24,7 @@ const button = (text, onclick) => el("button", {type: "button", "data-focus": te
 export class Documents {
   #parameters = {};
   #result = null;  // of the latest query. Responses to earlier ones fill in their own result.
-  #filter = input("filter", '{"age": {"$gte": 18}}');
+  #filter = input("filter", "{age: {$gte: 18}}");
   #sort = input("sort", "-age, name");
   #planSummary = el("summary");
   #planDetails = el("div");
@@ -76,7 +77,8 @@ export class Documents {
     this.#matches.textContent = "Searching…";
     await this.#load(result);
     if (result !== this.#result || result.error) return;
-    result.total = await get("count", {collection, filter}).then(({count}) => count, () => null);
+    result.total = await get("count", {collection, filter: strict(filter)})
+      .then(({count}) => count, () => null);
     if (result === this.#result) this.#drawToolbar();
   }
 
@@ -87,9 +89,10 @@ export class Documents {
     const slice = {offset: (page - 1) * PAGE_SIZE + loaded, limit: PAGE_SIZE};
     this.#body.ariaBusy = "true";
     try {
-      const found = await getExact("documents", {collection, filter, sort, ...slice});
+      const found = await getExact("documents",
+        {collection, filter: strict(filter), sort, ...slice});
       result.documents.splice(loaded, Infinity, ...found.get("documents").map(documentOf));
-      for (const name of ["more", "plan", "seconds", "sort"]) {
+      for (const name of ["hints", "more", "plan", "seconds", "sort"]) {
         result[name] = plain(found.get(name));
       }
       if (result.documents.splice(PAGE_SIZE).length) result.more = true;
@@ -100,7 +103,8 @@ export class Documents {
   }
 
   #draw() {
-    const {error, plan, sort} = this.#result, focused = document.activeElement.dataset.focus;
+    const {error, hints = [], plan, sort} = this.#result;
+    const focused = document.activeElement.dataset.focus;
     this.#body.ariaBusy = "false";
     this.#plan.hidden = !plan;
     if (plan) {
@@ -108,7 +112,9 @@ export class Documents {
       update(this.#planDetails, planDetails(plan, sort));
     }
     this.#drawToolbar();
-    this.#body.replaceChildren(el("div", {}, error ? failure(error) : this.#content()));
+    this.#body.replaceChildren(el("div", {},
+      hints.map((hint) => notice("warning", sentence(hint))),
+      error ? failure(error) : this.#content()));
     if (!focused) return;
     const same = [...this.#body.querySelectorAll("[data-focus]")]
       .find((each) => each.dataset.focus === focused);

@@ -18,7 +18,7 @@ export function grid(documents, sort, sortLink) {
   const names = all.slice(0, COLUMNS_MAX);
   const cells = rows.map((row) => names.map((name) => row.has(name) && inspect(row.get(name))));
   const kinds = names.map((_, at) => cells.every((row) =>
-    !row[at] || ["integer", "float", "null"].includes(row[at].type)) && "number");
+    !row[at] || ["integer", "float", "decimal", "null"].includes(row[at].type)) && "number");
   const header = (kind, order, ...content) =>
     el("th", {scope: "col", class: kind, "aria-sort": order}, content);
   const text = (name) => shortened(label(name), NAME_MAX);

@@ -17,7 +17,8 @@ export function inspect(value) {
   if (Array.isArray(value)) return {type: "array", entries: [...value.entries()]};
   const [name, inner] = value.size === 1 ? [...value][0] : [];
   switch (name) {
-    case "$time": return {type: "datetime", text: inner};
+    case "$time": return {type: timeType(inner), text: inner};
+    case "$numberDecimal": return {type: "decimal", text: inner};
     case "$float": return {type: "float", text: FLOATS[inner]};
     case "$bytes": return {type: "bytes", text: `base64:${inner}`};
     case "$object": return {type: "object", entries: [...inner]};
@@ -25,11 +26,18 @@ export function inspect(value) {
   }
 }
 
+function timeType(text) {
+  if (!text.includes("T")) return "date";
+  return /T.*[+-]/.test(text) ? "datetime" : "naive datetime";
+}
+
 /** Returns a name or an id, quoted if it would be unclear otherwise. */
 export function label(name) {
   const quoted = quote(name);
   return name && name === name.trim() && quoted.length === name.length + 2 ? name : quoted;
 }
+
+const keyText = (name) => /['{}[\]:,]/.test(name) ? quote(name) : label(name);
 
 export const shortened = (text, length) =>
   text.length > length ? `${text.slice(0, length).replace(/[\ud800-\udbff]$/, "")}…` : text;
@@ -44,8 +52,9 @@ function line({type, text, entries}, room) {
       items += "…";
       break;
     }
-    if (type === "object") items += `${shortened(label(key), PREVIEW)}: `;
-    items += line(inspect(each), Math.max(room - items.length, 0));
+    if (type === "object") items += `${shortened(keyText(key), PREVIEW)}: `;
+    const item = inspect(each), shown = line(item, Math.max(room - items.length, 0));
+    items += item.type === "decimal" ? `Decimal(${shown})` : shown;
   }
   return type === "object" ? `{${items}}` : `[${items}]`;
 }
