@@ -209,7 +209,7 @@ def test_the_prompt_without_the_extra(data):
     with dialogue([sys.executable, "-c", WITHOUT_EXTRA, "shell", data]) as shell:
         assert "velocitydb[cli]" in shell.until(PROMPT)
         shell.type('find users {"n":\r1} --fields n\r')
-        assert "\nid   n\n───  ─\na b  1\n" in shell.until(TIMING)
+        assert "\n_id  n\n───  ─\na b  1\n" in shell.until(TIMING)
         shell.type("find users {n: 1}\r")
         shell.until("Relaxed JSON requires json5")
         shell.type("exit\r")
