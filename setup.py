@@ -56,6 +56,7 @@ EXTENSIONS = {
     "codec": ("base", "value", "python"),
     "document": ("base", "value", "python"),
     "filter": ("base", "value", "python", "eval"),
+    "instances": (),
     "limits": ("base",),
     "waiting": ("base",),
     "testing.memory": ("base", "heap"),
@@ -63,7 +64,8 @@ EXTENSIONS = {
     "engine": LAYERS,
 }
 TESTING = "velocity._core.testing."  # built in the source tree only, never into a wheel
-HOT = ("velocity._core.engine", "velocity._core.document")  # their Cython code runs in every call
+# Their Cython code runs in every call.
+HOT = ("velocity._core.engine", "velocity._core.document", "velocity._core.instances")
 DIRECTIVES = {
     "language_level": "3",
     "binding": False,

@@ -11,7 +11,7 @@ REQUIRED = (
     "velocity/py/cli/program.py",
     *(str(path.relative_to(ROOT)) for path in (ROOT / "velocity/py/console/static").iterdir()),
 )
-EXTENSIONS = {"codec", "document", "engine", "filter", "limits", "waiting"}
+EXTENSIONS = {"codec", "document", "engine", "filter", "instances", "limits", "waiting"}
 FORBIDDEN = (".c", ".h", ".pyx", ".pxd", ".pxi", "testing/__init__.py")
 
 for path in sys.argv[1:]:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import enum
 import typing
-import uuid
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timezone
@@ -249,11 +248,6 @@ def test_from_a_dataclass():
             "Missing",
             1,
             "cannot resolve the type annotations of Model: name 'Missing' is not defined",
-        ),
-        (
-            str,
-            field(default_factory=uuid.uuid4),
-            "field 'x': default_factory=uuid4 is not supported",
         ),
         (int, "text", "default: field 'x' must be INT, got str"),
     ],

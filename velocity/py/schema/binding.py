@@ -10,12 +10,13 @@ from typing import Any, Generic, NamedTuple, TypeVar
 
 from velocity._core.document import Document
 from velocity._core.errors import SchemaError
-from velocity._core.foreign import Default, fields_of
+from velocity._core.foreign import fields_of
 from velocity._core.suggestions import similar
 from velocity._core.usage import forwarder, warn_of_lost_field
 from velocity.py.schema.models import reader_of
+from velocity.py.schema.native import after_read, before_write
 from velocity.py.schema.places import Place, stored_names
-from velocity.py.schema.stored import ROOT, codec_of, is_pydantic, stored
+from velocity.py.schema.stored import ROOT, Form, codec_of, form_of, is_pydantic
 from velocity.py.values.ids import new_id
 
 T = TypeVar("T")
@@ -49,11 +50,16 @@ class Binding(Generic[T]):
         id_field: str | None,
         version_field: str | None,
         revision_field: str | None,
-        default: Default | None,
+        form: Form,
     ) -> None:
         self._read = reader_of(model)
-        self.model, self.default = model, default
-        self.root = Place([model], default)
+        self.model, self.form = model, form
+        self._names = id_field, version_field, revision_field
+        self.root = Place([model], form)
+        self._before_write = before_write(self.root) if form.native_types else None
+        if form.native_types and (restore := after_read(self.root)):
+            read = self._read
+            self._read = lambda fields: read(restore(fields))
         self._may_be_scalar = is_pydantic(model) and codec_of(model).may_be_scalar
         self.id = _special(model, "id_field", id_field, "_id")
         self.version = _special(model, "version_field", version_field, "_version")
@@ -69,9 +75,17 @@ class Binding(Generic[T]):
                 f"revision_field must differ from the other fields, got {revision_field!r}"
             )
         self.root.names |= {name: name for each in self.specials for name in each.aliases}
-        self._id_place = self.root.at(self.id.stored) if self.id else Place([], default)
+        ids = Place([model], form_of(form.default, False))  # an id is always text
+        self._id_place = ids.at(self.id.stored) if self.id else Place([], form)
         self.has_integer_ids = self._id_place.classes == [int]
         self.has_text_ids = str in self._id_place.classes or not self._id_place.classes
+
+    def for_collection(self, collection: Any) -> Binding[T]:
+        """Return this binding in the form that a collection stores, with native types or not."""
+        if collection._native_types == self.form.native_types:
+            return self
+        form = form_of(self.form.default, collection._native_types)
+        return _binding(type(self), self.model, self._names, form)
 
     def key(self, id: Any) -> Any:
         """Return the document id for a value of the id field. The backend rejects other values."""
@@ -146,7 +160,7 @@ class Binding(Generic[T]):
         """
         try:
             fields = self._stored(id, value, kept)
-            if self.default is None and isinstance(id, str):
+            if self.form.default is None and isinstance(id, str):
                 instance = self._instance(id, 1, fields)
                 if self.id and self.id.stored not in fields and self.own_id(instance) != id:
                     raise ValueError(f"its id would be read as {self.own_id(instance)!r}")
@@ -166,7 +180,9 @@ class Binding(Generic[T]):
         return _filled(fields, whole)
 
     def _stored(self, id: str, value: Any, kept: Set[str]) -> Any:
-        fields = stored(value, self.default)
+        fields = self.form.encode(value)
+        if self._before_write:
+            fields = self._before_write(fields)
         if self._may_be_scalar and (not isinstance(fields, dict) or fields.keys() == {ROOT}):
             fields = {ROOT: fields}
         if isinstance(fields, dict) and isinstance(id, str):
@@ -249,15 +265,23 @@ class Binding(Generic[T]):
         )
 
 
-def binding_of(model: type[T], names: tuple[Any, ...], default: Any) -> Binding[T]:
-    """Return a binding. It is cached, because applications may get a handle for each request."""
-    id_field, version_field, revision_field = names
-    if default is None and isinstance(model, type) and {*map(type, names)} <= {str, type(None)}:
-        return _cached(model, *names, None)
-    return Binding(model, id_field, version_field, revision_field, default)
+def binding_of(
+    model: type[T], names: tuple[Any, ...], default: Any, kind: Any = Binding
+) -> Binding[T]:
+    """Return a binding of the class `kind`. Adapt it with `for_collection` before it is used."""
+    return _binding(kind, model, names, form_of(default, False))
 
 
-_cached: Callable[..., Binding[Any]] = lru_cache(maxsize=512)(Binding)
+def _binding(kind: Any, model: type[T], names: tuple[Any, ...], form: Form) -> Binding[T]:
+    """Bindings are cached, because applications may get a handle for each request."""
+    is_hashable = isinstance(model, type) and {*map(type, names)} <= {str, type(None)}
+    make = _cached if form.default is None and is_hashable else _cached.__wrapped__
+    return make(kind, model, *names, form)
+
+
+@lru_cache(maxsize=512)
+def _cached(kind: Callable[..., Binding[Any]], *arguments: Any) -> Binding[Any]:
+    return kind(*arguments)
 
 
 def _assign(instance: Any, attribute: str, value: Any) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
+from datetime import timedelta
 from typing import Any
 
 from velocity._core.errors import QueryError, SchemaError
@@ -38,6 +39,8 @@ def coerced(place: Place, value: Any, assigned: bool = False) -> Any:
         return stored_object(place, value, assigned)
     if value is None or not place.classes or is_pydantic(type(value)):
         return value
+    if place.form.native_types:
+        value = place.as_native(value)
     if place.declares(value) and (not assigned or len(set(place.classes)) > 1):
         return value
     for step in (_by_field, _by_type) if assigned else (_by_type, _by_field):
@@ -66,10 +69,15 @@ def _by_field(place: Place, value: Any) -> Any:
     """Return what a read would make of the value, unless the next read would change it again."""
     if place.validate is None:
         raise TypeError
-    made = place.validate(place.encode(value))
-    if made is not value and place.validate(place.encode(made)) != made:
+    made = place.validate(_as_read(place, value))
+    if made is not value and place.validate(_as_read(place, made)) != made:
         raise ValueError
     return made
+
+
+def _as_read(place: Place, value: Any) -> Any:
+    """Return what a field's validators get for a value that is written and read."""
+    return value if type(value) is timedelta and timedelta in place.native else place.encode(value)
 
 
 def _by_type(place: Place, value: Any) -> Any:

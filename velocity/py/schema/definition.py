@@ -27,6 +27,7 @@ FIELDS_MAX = 1000
 
 # The core numbers the types in this order.
 _NUMBERS = {type: number for number, type in enumerate(FieldType)}
+_NATIVE = (FieldType.DECIMAL, FieldType.DATE, FieldType.NAIVE_TIME)
 _FLAGS = ("required", "indexed", "unique", "fulltext")
 
 
@@ -246,28 +247,47 @@ class Schema(SchemaAliases):
         return schema
 
     @classmethod
-    def from_model(cls, model: type, name: str | None = None, strict: bool = False) -> Self:
+    def from_model(
+        cls,
+        model: type,
+        name: str | None = None,
+        strict: bool = False,
+        *,
+        native_types: bool = False,
+    ) -> Self:
         """Build a schema from the type annotations and defaults of a class.
 
         A field without a default is required, unless its type allows `None`. To set `indexed`,
         `unique`, `fulltext`, `required` or `type`, use the `metadata` of a dataclass field or the
         `json_schema_extra` of a pydantic field. Validators and constraints such as `ge` are not
-        copied.
+        copied. A `default_factory` gives a default only if it is a built-in type, such as `list`.
 
         Args:
             model: A dataclass, pydantic model, msgspec `Struct` or `TypedDict`.
             name: A label for the schema. Defaults to the name of the class.
             strict: Reject documents with fields that the class does not define.
+            native_types: Use the types `DECIMAL`, `DATE` and `NAIVE_TIME` in place of `STRING`, for
+                a collection with native types.
 
         Raises:
-            SchemaError: The class, a field's type or a default factory is not supported.
+            SchemaError: The class or a field's type is not supported.
         """
         from velocity.py.schema.model_fields import model_fields
 
         schema = cls(getattr(model, "__name__", "") if name is None else name, strict)
-        for field_name, settings in model_fields(model):
+        for field_name, settings in model_fields(model, native_types):
             schema.add_field(field_name, **settings)
         return schema
+
+    def _check_types(self, native_types: bool) -> None:
+        """Raise SchemaError if the schema needs native types, and the collection has none."""
+        for field in () if native_types else self:
+            if field.type in _NATIVE:
+                raise SchemaError(
+                    f"field {field.name!r}: type {field.type} requires native types",
+                    remedy="Create the collection with native_types=True, or convert it with "
+                    "migrate_types()",
+                )
 
     def _compiled(self) -> tuple[bool, list[tuple[Any, ...]]]:
         """Return the schema in the form that the core compiles."""

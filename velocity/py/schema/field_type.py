@@ -8,7 +8,8 @@ from enum import Enum
 class FieldType(str, Enum):
     """The type of a schema field.
 
-    A type can also be given by name, in any case: `"int"` or `"INT"`.
+    A type can also be given by name, in any case: `"int"` or `"INT"`. The last three require a
+    collection with `native_types=True`.
 
     Attributes:
         STRING: A `str`.
@@ -19,6 +20,9 @@ class FieldType(str, Enum):
         BYTES: A `bytes` value.
         ARRAY: A `list` with elements of any type. A `tuple` is converted.
         OBJECT: A `dict` with values of any type.
+        DECIMAL: A `Decimal`. A number or a numeric string is converted.
+        DATE: A `date`. An ISO 8601 string is converted.
+        NAIVE_TIME: A `datetime` without a time zone. An ISO 8601 string is converted.
     """
 
     __module__ = "velocity.py.schema.definition"  # stored in pickles and in the ids of `memoize`
@@ -31,6 +35,9 @@ class FieldType(str, Enum):
     BYTES = "bytes"
     ARRAY = "array"
     OBJECT = "object"
+    DECIMAL = "decimal"
+    DATE = "date"
+    NAIVE_TIME = "naive_time"
 
     def __str__(self) -> str:
         return self.name

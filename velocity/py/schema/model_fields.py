@@ -7,13 +7,14 @@ import dataclasses
 import types
 import typing
 from collections.abc import Iterator, Mapping
-from datetime import datetime
+from datetime import date, datetime, timedelta
+from decimal import Decimal
 from enum import Enum
 from typing import Annotated, Any, Literal, NamedTuple, Union, get_args, get_origin
 
 from velocity._core.errors import SchemaError
 from velocity.py.schema.field_type import FieldType
-from velocity.py.schema.stored import codec_of, is_pydantic
+from velocity.py.schema.stored import NATIVE, codec_of, form_of, is_pydantic
 from velocity.py.schema.text_types import TEXT_TYPES, written
 
 _SETTINGS = ("indexed", "unique", "fulltext", "required", "type")
@@ -32,6 +33,11 @@ _TYPES: tuple[tuple[Any, FieldType], ...] = (
     ((list, tuple, set, frozenset, collections.abc.Sequence), FieldType.ARRAY),
     ((dict, collections.abc.Mapping), FieldType.OBJECT),
 )
+_NATIVE_TYPES = {Decimal: FieldType.DECIMAL, timedelta: FieldType.DECIMAL, date: FieldType.DATE}
+_CONSTRAINED = {  # pydantic's names
+    **dict.fromkeys(("PastDate", "FutureDate"), date),
+    **dict.fromkeys(("AwareDatetime", "NaiveDatetime", "PastDatetime", "FutureDatetime"), datetime),
+}
 _JSON_TYPES = {
     "string": FieldType.STRING,
     "integer": FieldType.INT,
@@ -50,7 +56,7 @@ class _Declared(NamedTuple):
     settings: Mapping[str, Any] = {}
 
 
-def model_fields(model: type) -> Iterator[tuple[str, dict[str, Any]]]:
+def model_fields(model: type, native_types: bool) -> Iterator[tuple[str, dict[str, Any]]]:
     """Yield each field's name and its add_field arguments. Raises SchemaError if unsupported."""
     try:
         declared = _declared(model)
@@ -61,16 +67,20 @@ def model_fields(model: type) -> Iterator[tuple[str, dict[str, Any]]]:
     for field in declared:
         settings = {key: value for key, value in field.settings.items() if key in _SETTINGS}
         optional = False
-        default = _default_of(field)
+        default = (NATIVE.encode if native_types else _plain)(_default_of(field))
         if "type" not in settings:
             try:
-                settings["type"], optional = _type_of(field.name, field.hint)
+                settings["type"], optional = _type_of(field.name, field.hint, native_types)
             except SchemaError:
                 if dataclasses.is_dataclass(model) or not is_pydantic(model):
                     raise
                 settings["type"], optional = _json_type_of(model, field)
                 if default is not None:
-                    default = codec_of(model).dump_field(field.name, default, None)
+                    default = codec_of(model).dump_field(
+                        field.name, default, form_of(None, native_types)
+                    )
+            if native_types and settings["type"] is FieldType.TIME and _has_naive_default(field):
+                settings["type"] = FieldType.NAIVE_TIME
         if "required" not in settings:
             has_default = default is not None or field.default is None
             settings["required"] = not optional and not has_default
@@ -144,6 +154,11 @@ def is_qualified(hint: Any) -> bool:
     return origin is Annotated or getattr(origin, "_name", None) in _QUALIFIERS
 
 
+def unconstrained(kind: type) -> type:
+    """Return the class of the values of a type such as `pydantic.PastDate`."""
+    return _CONSTRAINED.get(kind.__name__, kind) if kind.__module__ == "pydantic.types" else kind
+
+
 def required_keys(model: Any) -> set[str]:
     """Return the required keys of a TypedDict.
 
@@ -157,19 +172,16 @@ def required_keys(model: Any) -> set[str]:
 
 
 def _default_of(field: _Declared) -> Any:
-    """Return the field's default, or None if it has none."""
+    """Return the field's default, or None if it has no constant one."""
     if field.default is not dataclasses.MISSING:
-        return _plain(field.default)
-    if field.factory is dataclasses.MISSING:
-        return None
-    if field.factory not in _FACTORIES:
-        name = getattr(field.factory, "__qualname__", repr(field.factory))
-        raise SchemaError(
-            f"field {field.name!r}: default_factory={name} is not supported, because a "
-            "schema default is a constant. Use a constant, or a built-in type such as "
-            "list or dict"
-        )
-    return written(field.factory())
+        return field.default
+    return field.factory() if field.factory in _FACTORIES else None
+
+
+def _has_naive_default(field: _Declared) -> bool:
+    if isinstance(field.default, datetime):
+        return field.default.tzinfo is None
+    return field.factory in (datetime.now, datetime.today, datetime.utcnow)
 
 
 def _plain(value: Any) -> Any:
@@ -180,23 +192,38 @@ def _plain(value: Any) -> Any:
     return written(value)
 
 
-def _type_of(name: str, hint: Any) -> tuple[FieldType, bool]:
+def _type_of(name: str, hint: Any, native_types: bool) -> tuple[FieldType, bool]:
     """Return the field type for a type hint, and whether the hint allows None."""
     if is_qualified(hint):
-        return _type_of(name, get_args(hint)[0])
+        return _type_of(name, get_args(hint)[0], native_types)
     if get_origin(hint) in _UNIONS:
-        kinds = [_type_of(name, part)[0] for part in get_args(hint) if part is not type(None)]
+        kinds = [
+            _type_of(name, part, native_types)[0]
+            for part in get_args(hint)
+            if part is not type(None)
+        ]
         return _one_of(name, hint, set(kinds)), type(None) in get_args(hint)
     if get_origin(hint) is Literal:
         values = get_args(hint)
-        kinds = [_type_of(name, type(value))[0] for value in values if value is not None]
+        kinds = [
+            _type_of(name, type(value), native_types)[0] for value in values if value is not None
+        ]
         return _one_of(name, hint, set(kinds)), None in values
     if hasattr(hint, "__supertype__"):  # a NewType
-        return _type_of(name, hint.__supertype__)
+        return _type_of(name, hint.__supertype__, native_types)
     plain = get_origin(hint) or hint
     if isinstance(plain, type):
         if issubclass(plain, Enum) and not issubclass(plain, (str, int)):
-            return _one_of(name, hint, {_type_of(name, type(v.value))[0] for v in plain}), False
+            return _one_of(
+                name, hint, {_type_of(name, type(v.value), native_types)[0] for v in plain}
+            ), False
+        if native_types:
+            if plain.__name__ == "NaiveDatetime":
+                return FieldType.NAIVE_TIME, False
+            if (plain := unconstrained(plain)) in _NATIVE_TYPES:
+                return _NATIVE_TYPES[plain], False
+        elif plain.__name__ == "AwareDatetime":
+            return FieldType.TIME, False
         for known, kind in _TYPES:
             if issubclass(plain, known):
                 return kind, False
@@ -227,6 +254,8 @@ def _json_type_of(model: Any, field: _Declared) -> tuple[FieldType, bool]:
 def _one_of(name: str, hint: Any, kinds: set[FieldType]) -> FieldType:
     if kinds == {FieldType.INT, FieldType.FLOAT}:
         return FieldType.FLOAT
+    if kinds == {FieldType.INT, FieldType.DECIMAL}:
+        return FieldType.DECIMAL
     if len(kinds) != 1:
         raise _unknown(name, hint)
     return kinds.pop()

@@ -9,9 +9,11 @@ from collections.abc import Callable, Mapping
 from datetime import datetime
 from decimal import Decimal
 from enum import Enum
+from functools import partial
 from typing import Any, Literal, TypeVar, Union, get_args, get_origin
 
 from velocity._core.errors import SchemaError
+from velocity._core.instances import Fields, Instances, Items, Keep, checked
 from velocity.py.schema.model_fields import hints_of, is_qualified, is_typed_dict, required_keys
 from velocity.py.schema.stored import codec_of, is_pydantic
 from velocity.py.schema.text_types import TEXT_TYPES, written
@@ -67,24 +69,11 @@ def _is_plain_struct(model: Any) -> bool:
     return bool(model.__struct_encode_fields__ == model.__struct_fields__)
 
 
-@dataclasses.dataclass(frozen=True)
-class _Instances:
-    """Converts objects to instances of one class."""
-
-    model: Any
-    names: frozenset[str]  # the stored field names
-    read: Reader
-    accepts: Any = Mapping
-
-    def __call__(self, value: Any) -> Any:
-        return self.read(value if type(value) is dict else _checked(value, self.accepts))
-
-
 class _Readers:
     """Builds functions that convert a stored value to the type of a hint."""
 
     def __init__(self) -> None:
-        self.known: dict[Any, _Instances] = {}  # memoized, because types may be recursive
+        self.known: dict[Any, Instances] = {}  # memoized, because types may be recursive
 
     def of(self, hint: Any) -> Reader:
         if hasattr(hint, "__supertype__"):  # a NewType
@@ -100,11 +89,10 @@ class _Readers:
         if origin in _LISTS and inner:
             if origin is tuple and inner[-1] is not ...:
                 return _tuple([self.of(part) for part in inner], tuple)
-            item, make = self.of(inner[0]), _LISTS[origin]
-            return lambda value: make(item(each) for each in _listed(value))
+            return Items(self.of(inner[0]), _LISTS[origin])
         if origin in _OBJECTS and inner:
             item = self.of(inner[1])
-            return lambda value: {name: item(each) for name, each in _checked(value, dict).items()}
+            return lambda value: {name: item(each) for name, each in checked(value, dict).items()}
         known = self.of_class(origin or hint)
         if known is not None:
             return known
@@ -118,20 +106,20 @@ class _Readers:
             if issubclass(hint, Enum):
                 return hint
             if hint in TEXT_TYPES:
-                return _text_reader(hint)
+                return Keep(hint, _text_reader(hint))
             if hint in (str, int, bool, bytes, datetime):
-                return lambda value: _checked(value, hint)
+                return Keep(hint, partial(checked, kind=hint))
             if hint is float:
-                return lambda value: float(_checked(value, (int, float)))
+                return Keep(float, lambda value: float(checked(value, (int, float))))
         return lambda value: value
 
-    def of_class(self, model: Any) -> _Instances | None:
+    def of_class(self, model: Any) -> Instances | None:
         """Return the reader for a model class, or None if this is not one."""
         if model in self.known:
             return self.known[model]
         if is_pydantic(model):
             codec = codec_of(model)
-            self.known[model] = _Instances(model, codec.names, codec.read, object)
+            self.known[model] = Instances(model, codec.names, codec.read, object)
             return self.known[model]
         if hasattr(model, "__struct_fields__"):
             return self._struct(model)
@@ -139,19 +127,20 @@ class _Readers:
             return self._dataclass(model)
         return self._typed_dict(model) if is_typed_dict(model) else None
 
-    def _dataclass(self, model: Any) -> _Instances:
+    def _dataclass(self, model: Any) -> Instances:
         readers: dict[str, Reader] = {}
         assigned: dict[str, Reader] = {}  # the fields with init=False
+        construct, others = Fields(readers, model), Fields(assigned)
 
         def read(fields: Mapping[str, Any]) -> Any:
-            instance = model(**_fields(fields, readers))
-            if assigned:
-                for name, value in _fields(fields, assigned).items():
-                    object.__setattr__(instance, name, value)  # the class may be frozen
+            instance = construct(fields)
+            for name, value in others(fields).items():
+                object.__setattr__(instance, name, value)  # the class may be frozen
             return instance
 
         declared = dataclasses.fields(model)
-        known = _Instances(model, frozenset(each.name for each in declared), read)
+        names = frozenset(each.name for each in declared)
+        known = Instances(model, names, construct if all(each.init for each in declared) else read)
         self.known[model] = known
         hints = hints_of(model)
         for each in declared:
@@ -162,27 +151,28 @@ class _Readers:
                 assigned[each.name] = _union([reader], optional=True)
         return known
 
-    def _typed_dict(self, model: Any) -> _Instances:
+    def _typed_dict(self, model: Any) -> Instances:
         readers: dict[str, Reader] = {}
-        required = required_keys(model)
+        required, declared = required_keys(model), Fields(readers)
 
         def read(fields: Mapping[str, Any]) -> Any:
             missing = required - fields.keys()
             if missing:
                 raise TypeError(f"missing field {min(missing)!r}")
-            return {**fields, **_fields(fields, readers)}
+            return {**fields, **declared(fields)}
 
         hints = hints_of(model)
-        self.known[model] = known = _Instances(model, frozenset(hints), read)
+        self.known[model] = known = Instances(model, frozenset(hints), read)
         readers.update((name, self.of(hint)) for name, hint in hints.items())
         return known
 
-    def _struct(self, model: Any) -> _Instances:
+    def _struct(self, model: Any) -> Instances:
         """Build a reader that accepts msgspec's encoded names and tags, or attribute names."""
         import msgspec
 
         msgspec.msgpack.Decoder(model)  # raises TypeError for unsupported types
         readers: dict[str, Reader] = {}
+        declared = Fields(readers, types.SimpleNamespace)
         fields, config = msgspec.structs.fields(model), model.__struct_config__
         names = {each.encode_name: each.name for each in fields}
         renamed = {each.name: each.name for each in fields if each.name not in names}
@@ -200,17 +190,16 @@ class _Readers:
                 unknown = stored.keys() - names.keys() - renamed.keys() - {config.tag_field}
                 if unknown:
                     raise ValueError(f"unknown field {min(unknown)!r}")
-            made = types.SimpleNamespace(**_fields(found, readers))
-            return msgspec.convert(made, model, from_attributes=True)
+            return msgspec.convert(declared(found), model, from_attributes=True)
 
-        self.known[model] = known = _Instances(model, frozenset(names), read)
+        self.known[model] = known = Instances(model, frozenset(names), read)
         readers.update((each.name, self.of(each.type)) for each in fields)
         return known
 
 
 def _union(readers: list[Reader], optional: bool) -> Reader:
     if len(readers) == 1 and optional:
-        return lambda value: None if value is None else readers[0](value)
+        return Keep(type(None), readers[0])
 
     def read(value: Any) -> Any:
         if value is None and optional:
@@ -235,13 +224,13 @@ def _closest(candidates: list[tuple[Reader, Any]], stored: Any) -> Any:
     """Of several valid union members, return the one whose fields best match the stored keys."""
 
     def distance(reader: Reader) -> tuple[int, float]:
-        if not isinstance(reader, _Instances):  # a dict, which accepts any keys
+        if not isinstance(reader, Instances):  # a dict, which accepts any keys
             return 0, float("inf")
         return len(stored - reader.names), len(reader.names - stored)
 
     least = min(distance(reader) for reader, _ in candidates)
     closest = [each for each in candidates if distance(each[0]) == least]
-    classes = [reader.model.__name__ for reader, _ in closest if isinstance(reader, _Instances)]
+    classes = [reader.model.__name__ for reader, _ in closest if isinstance(reader, Instances)]
     if len(classes) > 1:
         raise ValueError(
             f"ambiguous value: it matches {' and '.join(classes)}. Add a Literal field "
@@ -273,7 +262,7 @@ def _tuple(readers: list[Reader], make: Callable[[list[Any]], Any]) -> Reader:
 def _text_reader(hint: Any) -> Reader:
     def read(value: Any) -> Any:
         try:
-            return TEXT_TYPES[hint](_checked(value, str))
+            return TEXT_TYPES[hint](checked(value, str))
         except ArithmeticError:  # raised by Decimal
             raise ValueError(f"{value!r:.80} is not a valid {hint.__name__}") from None
 
@@ -283,21 +272,4 @@ def _text_reader(hint: Any) -> Reader:
 
 
 def _listed(value: Any) -> Any:
-    return value if isinstance(value, tuple) else _checked(value, list)
-
-
-def _checked(value: Any, kind: Any) -> Any:
-    if not isinstance(value, kind) or (isinstance(value, bool) and kind is not bool):
-        raise TypeError(f"expected {getattr(kind, '__name__', 'a number')}, got {value!r:.80}")
-    return value
-
-
-def _fields(fields: Mapping[str, Any], readers: Mapping[str, Reader]) -> dict[str, Any]:
-    made = {}
-    for name, read in readers.items():
-        if name in fields:
-            try:
-                made[name] = read(fields[name])
-            except (TypeError, ValueError) as error:
-                raise ValueError(f"{name}: {error}") from None
-    return made
+    return value if isinstance(value, tuple) else checked(value, list)

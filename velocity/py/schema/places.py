@@ -8,17 +8,25 @@ import types
 import typing
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from datetime import datetime, timedelta
+from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from fractions import Fraction
 from functools import cached_property, lru_cache, partial
 from ipaddress import IPv4Address
 from typing import Any, get_args, get_origin
 
-from velocity._core.foreign import Default
-from velocity.py.schema.model_fields import hints_of, is_qualified, is_typed_dict
+from velocity.py.schema.durations import duration_of
+from velocity.py.schema.model_fields import hints_of, is_qualified, is_typed_dict, unconstrained
 from velocity.py.schema.models import UNIONS, value_reader
-from velocity.py.schema.stored import PRIMITIVES, codec_of, is_pydantic, is_stored_form, stored
+from velocity.py.schema.stored import (
+    PRIMITIVES,
+    Form,
+    attributes_of,
+    codec_of,
+    is_pydantic,
+    is_stored_form,
+)
+from velocity.py.values.decimals import to_decimal
 
 Encode = Callable[[Any], Any]
 
@@ -32,6 +40,13 @@ _SAMPLES: dict[Any, tuple[Any, ...]] = {
     timedelta: (timedelta(seconds=9), timedelta(seconds=10)),
     IPv4Address: (IPv4Address("9.0.0.0"), IPv4Address("10.0.0.0")),
 }
+# A value of each class that has a native form.
+_NATIVE_SAMPLES: dict[type, Any] = {
+    Decimal: Decimal(10),
+    date: date(2001, 1, 1),
+    datetime: datetime(2001, 1, 1),
+    timedelta: timedelta(seconds=10),
+}
 
 
 class Place:
@@ -39,7 +54,7 @@ class Place:
 
     Args:
         hints: The types. There are several below a union, and none at an undeclared path.
-        default: The database's `default` function.
+        form: How the collection stores values.
         encode: Converts a value with the serializer of its pydantic field. None outside pydantic.
         validate: Converts a value with the validators of its pydantic field.
     """
@@ -47,12 +62,12 @@ class Place:
     def __init__(
         self,
         hints: Sequence[Any],
-        default: Default | None,
+        form: Form,
         encode: Encode | None = None,
         validate: Encode | None = None,
     ) -> None:
-        self._hints = [each for hint in hints for each in _alternatives(hint)]
-        self.default, self._encode, self.validate = default, encode, validate
+        self.hints = [each for hint in hints for each in _alternatives(hint)]
+        self.form, self._encode, self.validate = form, encode, validate
         self._fields: dict[str, tuple[str, Place]] = {}
         self._misordered: dict[type, bool] = {}
 
@@ -80,32 +95,37 @@ class Place:
             is_position = str(name).isdigit() or str(name).startswith("$")
             return (name, self.element) if is_position else self.element.child(name)
         own = self.names.get(name)
-        if own and (found := [at for hint in place._hints if (at := place._declared(hint, own))]):
-            hints = [hint for each in found for hint in each._hints]
+        if own and (found := [at for hint in place.hints if (at := place._declared(hint, own))]):
+            hints = [hint for each in found for hint in each.hints]
             validate = found[0].validate if len(found) == 1 else None
             # Only declared names are cached, which bounds the cache.
-            self._fields[name] = own, Place(hints, self.default, found[0]._encode, validate)
+            self._fields[name] = own, Place(hints, self.form, found[0]._encode, validate)
             return self._fields[name]
         return name, place if place is not self and name == "root" else self.values
 
     @cached_property
     def names(self) -> dict[str, str]:
         """The stored name for each name or alias of a field of the objects here."""
-        models = filter(None, map(_class_of, self._unwrapped._hints))
+        models = filter(None, map(_class_of, self._unwrapped.hints))
         names = {name: own for model in models for name, own in _names_of(model).items()}
         return names | {own: own for own in names.values()}
+
+    @property
+    def fields(self) -> dict[str, Place]:
+        """The places of the declared fields, by their stored names."""
+        return dict(map(self.child, self.names.values()))
 
     @cached_property
     def values(self) -> Place:
         """The place of the dict's values, or of undeclared fields."""
         place = self._unwrapped
-        hints = [get_args(hint)[-1] for hint in place._hints if _is_dict(hint)]
+        hints = [get_args(hint)[-1] for hint in place.hints if _is_dict(hint)]
         return place._inner(hints, lambda value: {"0": value}) if hints else self.undeclared
 
     @cached_property
     def undeclared(self) -> Place:
         """A place below this one that has no type and no serializer."""
-        return Place([], self.default, self._inferred)
+        return Place([], self.form, self._inferred)
 
     def declares(self, value: Any) -> bool:
         """Whether a value has one of the declared classes."""
@@ -131,20 +151,64 @@ class Place:
         """
         if value is None:
             return None
+        if self.form.native_types:
+            value = self.as_native(value)
+        return self._encoded(value)
+
+    def _encoded(self, value: Any) -> Any:
         is_declared = self.declares(value)
         if self.element is not self and not is_declared and not isinstance(value, LISTS):
             return self.element.encode(value)
         if self._encode is None:
-            return stored(value, self.default)
+            return self.form.encode(value)
         return self._encode(value) if is_declared or not is_stored_form(value) else value
 
     @cached_property
+    def native(self) -> tuple[type, ...]:
+        """The classes that are stored natively here. A serializer may choose another form."""
+        declared = {*map(unconstrained, self.classes)} if self.form.native_types else ()
+        return tuple(
+            kind
+            for kind, sample in _NATIVE_SAMPLES.items()
+            if kind in declared and self.element._stores_natively(sample)
+        )
+
+    def _stores_natively(self, sample: Any) -> bool:
+        made, usual = self._encoded(sample), self.form.encode(sample)
+        return type(made) is type(usual) and bool(made == usual)
+
+    def as_native(self, value: Any) -> Any:
+        """Convert a number, a string or a date to the declared class, for native types."""
+        kind, classes = type(value), self.classes
+        if kind in classes:
+            return value
+        with suppress(ValueError, ArithmeticError):
+            if isinstance(value, (int, float, Decimal)) and kind is not bool:
+                if float in classes:
+                    return float(value) if kind is Decimal else value
+                if Decimal in self.native:
+                    return to_decimal(value)
+                if timedelta in self.native:
+                    return duration_of(value)
+                if kind is Decimal and classes == [int] and abs(float(value)) < 2**63:
+                    return int(value) if value == int(value) else value
+            elif kind is str and self.native:
+                return self.decode(value)
+            elif kind is date and self.native == (datetime,):
+                return datetime.combine(value, time())
+        return value
+
+    @cached_property
     def _own_classes(self) -> set[Any]:
-        classes = set(map(_class_of, self._hints + self._unwrapped._hints))
+        classes = set(map(_class_of, self.hints + self._unwrapped.hints))
         return classes | {int} if float in classes else classes
 
     def decode(self, value: Any) -> Any:
         """Convert a stored value to the type of this place, or return it if it has another."""
+        if type(value) is Decimal and self.native == (timedelta,):
+            return duration_of(value)
+        if type(value) in self.native:
+            return value
         for read in self._readers:
             with suppress(TypeError, ValueError):
                 return read(value)
@@ -154,50 +218,59 @@ class Place:
     def element(self) -> Place:
         """The place of the list's elements, or this place if it holds no list."""
         place = self._unwrapped
-        lists = [hint for hint in place._hints if _is_list(hint)]
+        lists = [hint for hint in place.hints if _is_list(hint)]
         if not lists:
             return self
         hints = [each for hint in lists for each in _item_hints(hint)]
-        hints += [hint for hint in place._hints if not _is_list(hint)]
+        hints += [hint for hint in place.hints if not _is_list(hint)]
         make = kind if (kind := _class_of(lists[0])) in LISTS else list
         return place._inner(hints, lambda value: make([value]))
+
+    @property
+    def innermost(self) -> Place:
+        """The place of the elements of lists that are nested to any depth."""
+        place, seen = self, []
+        while place.hints not in seen:
+            seen.append(place.hints)
+            place = place.element
+        return place
 
     @cached_property
     def classes(self) -> list[type]:
         """The declared classes of the values or of the list's elements, other than NoneType."""
         place = self.element._unwrapped
-        return [kind for hint in place._hints if (kind := _class_of(hint)) is not None]
+        return [kind for hint in place.hints if (kind := _class_of(hint)) is not None]
 
     @cached_property
     def as_text(self) -> frozenset[type]:
         """The classes, here and below, whose stored strings do not sort as their values do."""
         return frozenset(
-            kind for place in self._reachable for kind in place.classes if place.misorders(kind)
+            kind for place in self.reachable for kind in place.classes if place.misorders(kind)
         )
 
     @cached_property
     def has_excluded(self) -> bool:
         """Whether a pydantic model here or below has a field with `exclude=True`."""
-        models = [kind for place in self._reachable for kind in place.classes if is_pydantic(kind)]
+        models = [kind for place in self.reachable for kind in place.classes if is_pydantic(kind)]
         return any(each.exclude for model in models for each in codec_of(model).fields.values())
 
     @cached_property
     def _has_aliases(self) -> bool:
-        return any(name != own for place in self._reachable for name, own in place.names.items())
+        return any(name != own for place in self.reachable for name, own in place.names.items())
 
     @cached_property
-    def _reachable(self) -> list[Place]:
+    def reachable(self) -> list[Place]:
         """This place and those below it. A type that contains itself is followed once."""
         places: list[tuple[Place, list[Any]]] = [(self, [])]
         models = []
         for place, outer in places:  # grows during the loop
-            hints = place._hints
+            hints = place.hints
             if not hints or hints in outer:
                 continue
             below = [place.values, *([] if place.element is place else [place.element])]
             if place.names and hints not in models:
                 models.append(hints)
-                below += [place.child(name)[1] for name in set(place.names.values())]
+                below += place.fields.values()
             places += [(each, [*outer, hints]) for each in below]
         return [place for place, _ in places]
 
@@ -228,7 +301,7 @@ class Place:
     @cached_property
     def _unwrapped(self) -> Place:
         """The place of a RootModel's value, or this place."""
-        for kind in map(_class_of, self._hints):
+        for kind in map(_class_of, self.hints):
             if kind is not None and is_pydantic(kind) and codec_of(kind).is_root:
                 return self._field_of(kind, "root")._unwrapped
         return self
@@ -247,40 +320,40 @@ class Place:
             if computed is None:
                 return None
             declared = hints_of(computed.func).get("return", computed.info.return_type)
-            return Place([declared], self.default, partial(_in_pydantic, self.default))
+            return Place([declared], self.form, self.form.in_pydantic)
         attribute = stored_names(model).get(name)
         if attribute is None:
             return None
         with suppress(NameError):  # a nested class that only pydantic can resolve
-            return Place([hints_of(model)[attribute]], self.default, self._inferred)
+            return Place([hints_of(model)[attribute]], self.form, self._inferred)
         return None
 
     def _field_of(self, model: Any, name: str) -> Place:
         codec = codec_of(model)
-        encode = partial(codec.dump_field, name, default=self.default)
+        encode = partial(codec.dump_field, name, form=self.form)
         validate = partial(codec.validate_field, name)
-        return Place([codec.fields[name].annotation], self.default, encode, validate)
+        return Place([codec.fields[name].annotation], self.form, encode, validate)
 
     @property
     def _inferred(self) -> Encode | None:
         """The conversion of a value below this place that has no field of its own."""
-        classes = filter(None, map(_class_of, self._hints))
+        classes = filter(None, map(_class_of, self.hints))
         if self._encode is None and not any(map(is_pydantic, classes)):
             return None
-        return partial(_in_pydantic, self.default)
+        return self.form.in_pydantic
 
     def _inner(self, hints: Sequence[Any], wrap: Encode) -> Place:
         """Return the place of a container's items. `wrap` puts one into a container."""
         outer = self._encode
         if outer is None:
-            return Place(hints, self.default)
+            return Place(hints, self.form)
 
         def encode(value: Any) -> Any:
             with suppress(TypeError):  # a set cannot hold it
                 made = outer(wrap(value))
                 if isinstance(made, (list, dict)) and len(made) == 1:
                     return next(iter(made.values() if isinstance(made, dict) else made))
-            return _in_pydantic(self.default, value)
+            return self.form.in_pydantic(value)
 
         def validate(value: Any) -> Any:
             assert self.validate is not None
@@ -288,15 +361,13 @@ class Place:
             [item] = made.values() if isinstance(made, Mapping) else made
             return item
 
-        return Place(hints, self.default, encode, None if self.validate is None else validate)
+        return Place(hints, self.form, encode, None if self.validate is None else validate)
 
 
 def stored_names(model: Any) -> dict[str, str]:
     """Return the attributes of a dataclass, Struct or TypedDict, by their stored names."""
-    if hasattr(model, "__struct_fields__"):
-        return dict(zip(model.__struct_encode_fields__, model.__struct_fields__, strict=True))
-    if dataclasses.is_dataclass(model):
-        return {each.name: each.name for each in dataclasses.fields(model)}
+    if hasattr(model, "__struct_fields__") or dataclasses.is_dataclass(model):
+        return attributes_of(model)
     return {name: name for name in model.__annotations__} if is_typed_dict(model) else {}
 
 
@@ -318,10 +389,6 @@ def _item_hints(hint: Any) -> list[Any]:
         with suppress(NameError):
             return list(hints_of(hint).values())
     return [each for each in get_args(hint) if each is not ...]
-
-
-def _in_pydantic(default: Default | None, value: Any) -> Any:
-    return stored(value, default, in_pydantic=True)
 
 
 @lru_cache(maxsize=512)

@@ -1,28 +1,38 @@
 """The stored form of instances. Pydantic converts the values that have no form of our own.
 
 A value that documents support stays as it is, and those of text_types.py take their text form.
+With native types, a Decimal, date or naive datetime also stays, and a timedelta becomes seconds.
 Inside a pydantic model, any other value is stored as in the model's JSON mode.
 """
 
 from __future__ import annotations
 
 import dataclasses
+import re
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
-from datetime import datetime
+from datetime import date, datetime, timedelta
+from decimal import Decimal
 from functools import lru_cache, partial
 from typing import Any
 
 from velocity._core.errors import SchemaError
 from velocity._core.foreign import Default, fields_of, plain
+from velocity._core.instances import FOREIGN, INFER, Attributes, Encoder, Origin
+from velocity.py.schema.durations import seconds_of
 from velocity.py.schema.text_types import written
 
 ROOT = "root"  # the field of a document whose model is not serialized as an object
 PRIMITIVES = frozenset({str, int, float, bool, type(None)})
 
-_INFER: Any = object()  # in place of a JSON form: pydantic derives it from the value's type
-_FOREIGN: Any = object()  # in place of a JSON form: the value is not part of a pydantic model
+_NOT_DUMPED = Origin()  # the model has not been serialized in JSON mode, which few values need
+# The types of pydantic's core schema that validate their usual stored form as their JSON form.
+_PLAIN_NODES = frozenset(
+    "model model-fields model-field default nullable definitions definition-ref list dict str int "
+    "float bool none literal datetime date decimal uuid".split()
+)
+_CUSTOM_SETTINGS = "serialization validation_alias serialization_alias custom_init".split()
 
 
 def is_pydantic(model: Any) -> bool:
@@ -33,12 +43,11 @@ def is_pydantic(model: Any) -> bool:
     return callable(getattr(model, "model_validate", None))
 
 
-def stored(value: Any, default: Default | None, in_pydantic: bool = False) -> Any:
-    """Return the stored form of a value. Unsupported values stay, for the core to reject.
-
-    Raises SchemaError for a secret.
-    """
-    return _merged(value, _INFER if in_pydantic else _FOREIGN, default)
+def attributes_of(model: Any) -> dict[str, str]:
+    """Return the attributes of a dataclass or Struct, by their stored names."""
+    if dataclasses.is_dataclass(model):
+        return {each.name: each.name for each in dataclasses.fields(model)}
+    return dict(zip(model.__struct_encode_fields__, model.__struct_fields__, strict=True))
 
 
 def is_stored_form(value: Any) -> bool:
@@ -48,61 +57,122 @@ def is_stored_form(value: Any) -> bool:
     return all(map(is_stored_form, value)) if type(value) is list else type(value) in PRIMITIVES
 
 
-def _merged(value: Any, json: Any, default: Default | None) -> Any:
-    """Return the stored form of a value, given its JSON form."""
-    if type(value) in PRIMITIVES or type(value) is bytes:
-        return value
-    unknown = _FOREIGN if json is _FOREIGN else _INFER
-    if isinstance(value, Mapping):
-        return _object(value, json, unknown, default)
-    if isinstance(value, (list, tuple)) or (isinstance(value, deque) and json is not _FOREIGN):
-        if not isinstance(json, list) or len(json) != len(value):
-            json = [unknown] * len(value)
-        return [_merged(item, form, default) for item, form in zip(value, json, strict=True)]
-    if isinstance(value, datetime):
-        return value.isoformat() if value.tzinfo is None and json is not _FOREIGN else value
-    if is_pydantic(type(value)):
-        return codec_of(type(value)).dump(value, default)
-    if (fields := fields_of(value)) is not None:
-        return _object(fields, json, unknown, default)
-    converted = plain(value, _unchanged)  # numpy scalars
-    if converted is not value or isinstance(value, (str, int, float, bytes)):
-        return converted
+class _NeedsJsonError(Exception):
+    """A value has no stored form other than its JSON form, which is `_NOT_DUMPED`."""
+
+
+class Form(Encoder):
+    """Converts values to their stored form. Unsupported values stay, for the core to reject.
+
+    Attributes:
+        default: The database's `default` function.
+        native_types: Whether the collection has native types.
+    """
+
+    def __init__(self, default: Default | None, native_types: bool) -> None:
+        self.default, self.native_types = default, native_types
+
+    def in_pydantic(self, value: Any) -> Any:
+        """Like `encode`, for a part of a pydantic model. Raises SchemaError for a secret."""
+        return self.with_seconds(self.encode(value, INFER))
+
+    def with_seconds(self, encoded: Any) -> Any:
+        """Convert the timedeltas of a pydantic model, which stay until it has validated them."""
+        return NATIVE.encode(encoded) if self.native_types else encoded
+
+    def plain(self, value: Any) -> Any:
+        """Convert a value that belongs to no field."""
+        return self.encode(value) if self.native_types else plain(value, self.default or written)
+
+    def _encoder_of(self, value: Any) -> Attributes | Callable[[Any, Any], Any]:
+        """Return the encoder for all values of this one's class."""
+        kind = type(value)
+        if isinstance(value, Mapping):
+            return lambda value, json: self.encode(dict(value), json)
+        if isinstance(value, (list, tuple, deque)):
+            return self._sequence
+        if self.native_types and isinstance(value, (Decimal, date, re.Pattern)):
+            return lambda value, json: value
+        if self.native_types and isinstance(value, timedelta):
+            return lambda value, json: seconds_of(value) if json is FOREIGN else value
+        if isinstance(value, datetime):
+            return _legacy_datetime
+        if is_pydantic(kind):
+            dump = codec_of(kind).dump
+            return lambda value, json: self.with_seconds(dump(value, self))
+        if dataclasses.is_dataclass(kind):
+            return Attributes(attributes_of(kind))
+        if isinstance(getattr(kind, "__struct_fields__", None), tuple):
+            import msgspec
+
+            config = kind.__struct_config__
+            tag = None if config.tag is None else {config.tag_field: config.tag}
+            return Attributes(attributes_of(kind), tag, msgspec.UNSET)
+        if fields_of(value) is not None:
+            return lambda value, json: self.encode(fields_of(value), json)
+        if hasattr(kind, "dtype"):
+            return self._numpy_scalar
+        if isinstance(value, (str, int, float, bytes)):
+            return lambda value, json: value
+        return self._unsupported
+
+    def _sequence(self, value: Any, json: Any) -> Any:
+        if isinstance(value, deque) and json is FOREIGN:
+            return self._unsupported(value, json)
+        return self.encode(list(value), json)
+
+    def _numpy_scalar(self, value: Any, json: Any) -> Any:
+        converted = plain(value, lambda other: other)
+        if converted is not value or isinstance(value, (str, int, float, bytes)):
+            return converted
+        return self._unsupported(value, json)
+
+    def _unsupported(self, value: Any, json: Any) -> Any:
+        converted = value
+        if self.default is not None:
+            try:
+                converted = self.default(value)
+            except TypeError:  # the convention for a type that it does not convert
+                if json is FOREIGN:
+                    raise
+        if converted is value and (self.default is None or json is not FOREIGN):
+            converted = written(value)
+        if converted is not value:
+            return self.encode(converted, FOREIGN if json is FOREIGN else INFER)
+        return value if json is FOREIGN else _json_form(value, json)
+
+    def _json_names(self, fields: dict[Any, Any], json: Any) -> Any:
+        """Return the stored names for a dict of a pydantic model whose keys are not strings."""
+        if json is _NOT_DUMPED:
+            raise _NeedsJsonError
+        for name in fields:
+            _check_revealed(name, INFER)
+        is_given = isinstance(json, dict) and len(json) == len(fields)
+        return json if is_given else _json_form(dict.fromkeys(fields), INFER)
+
+
+LEGACY, NATIVE = Form(None, False), Form(None, True)
+
+
+def form_of(default: Default | None, native_types: bool) -> Form:
+    """Return a form. Those without a `default` are shared, and with them their encoders."""
     if default is not None:
-        try:
-            converted = default(value)
-        except TypeError:  # the convention for a type that it does not convert
-            if json is _FOREIGN:
-                raise
-    if converted is value and (default is None or json is not _FOREIGN):
-        converted = written(value)
-    if converted is not value:
-        return _merged(converted, unknown, default)
-    return value if json is _FOREIGN else _json_form(value, json)
+        return Form(default, native_types)
+    return NATIVE if native_types else LEGACY
 
 
-def _unchanged(value: Any) -> Any:
-    return value
-
-
-def _object(value: Mapping[Any, Any], json: Any, unknown: Any, default: Default | None) -> Any:
-    json = json if isinstance(json, dict) else {}
-    if unknown is _FOREIGN or all(isinstance(name, str) for name in value):
-        names = list(value)
-    else:
-        names = list(json if len(json) == len(value) else _json_form(dict.fromkeys(value), _INFER))
-        for name in value:
-            _check_revealed(name, _INFER)
-    pairs = zip(names, value.values(), strict=True)
-    return {name: _merged(item, json.get(name, unknown), default) for name, item in pairs}
+def _legacy_datetime(value: datetime, json: Any) -> Any:
+    return value.isoformat() if value.tzinfo is None and json is not FOREIGN else value
 
 
 def _json_form(value: Any, json: Any) -> Any:
     import pydantic
     import pydantic_core
 
+    if json is _NOT_DUMPED:
+        raise _NeedsJsonError
     _check_revealed(value, json)
-    if json is not _INFER:
+    if json is not INFER:
         return json
     with suppress(pydantic_core.PydanticSerializationError):
         return pydantic_core.to_jsonable_python(value)
@@ -113,7 +183,7 @@ def _json_form(value: Any, json: Any) -> Any:
 
 def _check_revealed(value: Any, json: Any) -> None:
     """Reject a secret, unless a serializer has replaced its mask."""
-    if hasattr(value, "get_secret_value") and json in (_INFER, str(value), "*" * 10):
+    if hasattr(value, "get_secret_value") and json in (INFER, str(value), "*" * 10):
         raise SchemaError(
             f"a {type(value).__name__} would be stored as its mask. To store the secret as plain "
             "text, add a field serializer that returns get_secret_value()"
@@ -156,6 +226,13 @@ class PydanticCodec:
             self._validation["by_name"] = True
             if not self._stores_aliases and any(map(_has_alias_of_another_field, nodes)):
                 self._validation["by_alias"] = False
+        self._validate = partial(self._adapter.validator.validate_python, **self._validation)
+        self._needs_json = False  # until one of its values does
+        self._is_plain = (
+            kinds <= _PLAIN_NODES
+            and not any(node.get(each) for node in nodes for each in _CUSTOM_SETTINGS)
+            and getattr(model, "model_dump", None) is pydantic.BaseModel.model_dump
+        )
 
     def stored_name(self, name: str, field: Any) -> str:
         """Return the name under which a field is stored."""
@@ -186,7 +263,7 @@ class PydanticCodec:
         if self._computed and isinstance(value, dict):  # some models reject them
             given = {name: each for name, each in value.items() if name not in self._computed}
         try:
-            instance = self._adapter.validate_python(given, **self._validation)
+            instance = self._validate(given)
         except (TypeError, ValueError, AttributeError) as error:  # a validator may expect JSON
             try:
                 return self._from_json(given)
@@ -199,14 +276,14 @@ class PydanticCodec:
                     return from_json
         return instance
 
-    def dump(self, instance: Any, default: Default | None) -> Any:
+    def dump(self, instance: Any, form: Form) -> Any:
         """Return the stored form of an instance. Raises SchemaError for a secret."""
-        usual = self._usual_form(instance, default)
-        if default is not None or self._restores(usual, instance):
+        usual = self._usual_form(instance, form)
+        if self._is_plain or form.default is not None or self._restores(usual, instance):
             return usual
         for by_alias in (False, True):  # the model's validators require its JSON form
             json = self._dump(instance, mode="json", round_trip=True, by_alias=by_alias)
-            if json is not _INFER and json != usual and self._restores(json, instance):
+            if json is not INFER and json != usual and self._restores(json, instance):
                 if isinstance(usual, dict) and isinstance(json, dict):
                     for name in usual.keys() & json.keys():
                         if self._restores({**json, name: usual[name]}, instance):
@@ -214,7 +291,7 @@ class PydanticCodec:
                 return json
         return usual  # for example, it has an excluded field or a NaN
 
-    def dump_field(self, name: str, value: Any, default: Default | None) -> Any:
+    def dump_field(self, name: str, value: Any, form: Form) -> Any:
         """Return the stored form of a value of one field, using that field's serializer."""
         if not self._has_serializers and is_stored_form(value):
             return value
@@ -229,12 +306,13 @@ class PydanticCodec:
         else:
             key = self.stored_name(name, self.fields[name])
             python, json = (
-                each.get(key, _INFER) if isinstance(each, dict) else _INFER
+                each.get(key, INFER) if isinstance(each, dict) else INFER
                 for each in (dump(include={name}), dump(include={name}, mode="json"))
             )
-        return _merged(value if python is _INFER or self._is_dataclass else python, json, default)
+        python = value if python is INFER or self._is_dataclass else python
+        return form.with_seconds(form.encode(python, json))
 
-    def _usual_form(self, instance: Any, default: Default | None) -> Any:
+    def _usual_form(self, instance: Any, form: Form) -> Any:
         if self._is_dataclass:
             python = fields_of(instance)
         elif self._round_trip:
@@ -243,18 +321,20 @@ class PydanticCodec:
                 python |= instance.model_dump(include=set(self._model.model_computed_fields))
         else:
             python = instance.model_dump()
-        if type(python) is dict and PRIMITIVES.issuperset(map(type, python.values())):
-            if not self.may_be_scalar:  # which may have keys that are not strings
-                return python
+        if not self._needs_json:
+            try:
+                return form.encode(python, _NOT_DUMPED)
+            except _NeedsJsonError:
+                self._needs_json = True
         json = self._dump(instance, mode="json", round_trip=self._round_trip, warnings=False)
-        return _merged(python, json, default)
+        return form.encode(python, json)
 
     def _dump(self, instance: Any, **options: Any) -> Any:
-        """Return _INFER if serialization fails, as JSON mode does for arbitrary bytes."""
+        """Return INFER if serialization fails, as JSON mode does for arbitrary bytes."""
         try:
             return self._adapter.dump_python(instance, **options)
         except (TypeError, ValueError, AttributeError):
-            return _INFER
+            return INFER
 
     def _from_json(self, value: Any) -> Any:
         from pydantic_core import to_json
@@ -267,9 +347,9 @@ class PydanticCodec:
 
     def _is_better(self, from_json: Any, from_python: Any, value: Any) -> bool:
         """Whether to prefer the result of JSON mode. It may have made a string of a datetime."""
-        if self._usual_form(from_json, None) == value:
+        if any(self._usual_form(from_json, form) == value for form in (LEGACY, NATIVE)):
             return True
-        return is_stored_form(value) and self._usual_form(from_python, None) != value
+        return is_stored_form(value) and self._usual_form(from_python, LEGACY) != value
 
     def _restores(self, value: Any, instance: Any) -> bool:
         try:

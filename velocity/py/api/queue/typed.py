@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Iterable
-from functools import cached_property, lru_cache
+from functools import cached_property
 from typing import Any
 
 from velocity._core.errors import QueryError, SchemaError
@@ -15,17 +15,17 @@ from velocity.py.api.queue.defaults import Body
 from velocity.py.api.queue.info import JobInfo
 from velocity.py.api.queue.job import Job
 from velocity.py.api.queue.queue import Queue
-from velocity.py.schema.binding import Binding
+from velocity.py.schema.binding import Binding, binding_of
 from velocity.py.schema.places import Place
 
 
 class BodyBinding(Binding[Body]):
     """Unlike a document, a body has no id or version field, and need not be an object."""
 
-    def __init__(self, model: type[Body], default: Default | None) -> None:
-        super().__init__(model, None, None, None, default)
+    def __init__(self, *arguments: Any) -> None:
+        super().__init__(*arguments)
         self.id = self.version = None
-        self.specials, self.root, self._may_be_scalar = [], Place([model], default), False
+        self.specials, self.root, self._may_be_scalar = [], Place([self.model], self.form), False
 
     def _invalid(self, collection: str, id: str | None, error: Exception) -> SchemaError:
         which = "a new job" if id is None else f"job {id!r}"
@@ -34,12 +34,9 @@ class BodyBinding(Binding[Body]):
         )
 
 
-_cached = lru_cache(maxsize=512)(BodyBinding)
-
-
-def body_binding(model: Any, default: Default | None) -> BodyBinding[Any]:
+def body_binding(model: Any, default: Default | None) -> Binding[Any]:
     """Like `binding_of`."""
-    return (_cached if default is None and isinstance(model, type) else BodyBinding)(model, default)
+    return binding_of(model, (None, None, None), default, BodyBinding)
 
 
 class _TypedJob(Job[Body]):
@@ -72,9 +69,9 @@ class _InvalidJobInfo(JobInfo[Any]):
 class TypedQueue(Queue[Body]):
     _job_class = _TypedJob
 
-    def __init__(self, binding: BodyBinding[Body], *args: Any) -> None:
+    def __init__(self, binding: Binding[Body], *args: Any) -> None:
         super().__init__(*args)
-        self._binding = binding
+        self._binding = binding.for_collection(self.jobs)
 
     @forwarder
     def _stored_body(self, body: Any) -> Any:

@@ -48,11 +48,11 @@ class TypedDocuments(Generic[T]):
     """
 
     def __init__(self, collection: Collection, binding: Binding[T], kept: set[str]) -> None:
-        name = collection.name
+        name, binding = collection.name, binding.for_collection(collection)
         self.type = binding.model
         self._collection, self._name, self._binding = collection, name, binding
         self._kept = kept  # the id field and version field, if they are also stored
-        self._scope = Scope(binding.root, binding.default, binding, source=(name, binding))
+        self._scope = Scope(binding.root, binding.form, binding, source=(name, binding))
         self._convert: Callable[[Document], T] = partial(binding.instance, name)
 
     def _method(self, name: str) -> Callable[..., Any]:

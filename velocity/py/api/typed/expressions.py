@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from dataclasses import replace
+from decimal import Decimal
 from typing import Any, NamedTuple
 
 from velocity.py.api.typed.scope import Scope, range_bound, require_equality, require_order
@@ -28,6 +29,8 @@ _REARRANGING = "$objectToArray $arrayToObject $setField $zip".split()
 # These select too, but compare for equality.
 _SETS = "$addToSet $setUnion $setIntersection $setDifference".split()
 _EQUALITIES = "$eq $ne $in $indexOfArray $setEquals $setIsSubset".split()
+# The result is a Decimal if one of the arguments is.
+_ARITHMETIC = "$sum $avg $min $max $add $subtract $multiply $divide $abs $round $trunc".split()
 _RANGES = "$gt $gte $lt $lte $cmp".split()
 
 
@@ -41,17 +44,17 @@ class Value(NamedTuple):
 def converted(scope: Scope, expression: Any) -> Value:
     """Convert an expression. Raises QueryError if its result could be wrong."""
     if is_constant(expression) and not is_object(expression):
-        return Value(scope.plain(expression), place_of(expression, scope.default))
+        return Value(scope.plain(expression), place_of(expression, scope.form))
     if isinstance(expression, str):
         return _reference(scope, expression)
     if not isinstance(expression, Mapping):
         items = [converted(scope, each) for each in expression]
         places = [each.place for each in items]
-        return Value([each.stored for each in items], one_of(places, scope.default))
+        return Value([each.stored for each in items], one_of(places, scope.form))
     if not has_operators(expression):
         return assignments(scope, scope.unknown(), expression)
     made = {name: _call(scope, name, argument) for name, argument in expression.items()}
-    place = one_of([each.place for each in made.values()], scope.default)
+    place = one_of([each.place for each in made.values()], scope.form)
     return Value({name: each.stored for name, each in made.items()}, place)
 
 
@@ -70,8 +73,8 @@ def assignments(scope: Scope, target: Place, fields: Mapping[Any, Any]) -> Value
         if is_object(expression):
             value = assignments(scope, place, expression)
         elif is_constant(expression):
-            places = [place, place_of(expression, scope.default)]
-            value = Value(stored_value(place, expression, True), one_of(places, scope.default))
+            places = [place, place_of(expression, scope.form)]
+            value = Value(stored_value(place, expression, True), one_of(places, scope.form))
         else:
             value = converted(scope, expression)
         made.append((path, value.stored))
@@ -128,14 +131,14 @@ def _reference(scope: Scope, expression: str) -> Value:
 def _call(scope: Scope, operator: str, argument: Any) -> Value:
     """Convert the argument of an operator, and return it with the place of the result."""
     if operator == "$literal":
-        return Value(scope.plain(argument), place_of(argument, scope.default))
+        return Value(scope.plain(argument), place_of(argument, scope.form))
     if operator in _FORMS and (value := _FORMS[operator](scope, argument)) is not None:
         return value
     stored, places = _arguments(scope, operator, argument)
     if operator in _SELECTING:
-        return Value(stored, one_of(places, scope.default))
+        return Value(stored, one_of(places, scope.form))
     if operator in _REARRANGING:
-        return Value(stored, rearranged(places, scope.default))
+        return Value(stored, rearranged(places, scope.form))
     if operator in _INSPECTING or (operator == "$convert" and _is_to_number(argument)):
         return Value(stored, scope.unknown())
     operands = argument if isinstance(argument, (list, tuple)) else ()
@@ -144,7 +147,9 @@ def _call(scope: Scope, operator: str, argument: Any) -> Value:
     require = require_equality if operator in _SETS + _EQUALITIES else require_order
     for place in places:
         require(operator, argument, place)
-    return Value(stored, one_of(places if operator in _SETS else [], scope.default))
+    if operator in _ARITHMETIC and {kind for each in places for kind in each.native} == {Decimal}:
+        return Value(stored, Place([Decimal], scope.form))
+    return Value(stored, one_of(places if operator in _SETS else [], scope.form))
 
 
 def _is_empty(operand: Any) -> bool:
@@ -237,13 +242,13 @@ def _reduce(scope: Scope, argument: Any) -> Value | None:
         return None
     made, _, inner = _each(scope, argument)
     made["initialValue"], initial = converted(scope, argument["initialValue"])
-    place = rearranged([initial], scope.default)
+    place = rearranged([initial], scope.form)
     while True:  # the result of one step is the $$value of the next
         step = replace(inner, variables={**inner.variables, "value": place})
         made["in"], result = converted(step, argument["in"])
         if result.as_text <= place.as_text:
             return Value(made, place)
-        place = rearranged([place, result], scope.default)
+        place = rearranged([place, result], scope.form)
 
 
 def _sort_array(scope: Scope, argument: Any) -> Value | None:
@@ -260,7 +265,7 @@ def _get_field(scope: Scope, argument: Any) -> Value:
     if isinstance(name := named.get("field"), str) and is_constant(name):
         made["field"], place = places[0].child(name)
         return Value(made, place)
-    return Value(made, rearranged(places, scope.default))
+    return Value(made, rearranged(places, scope.form))
 
 
 def _merge_objects(scope: Scope, argument: Any) -> Value | None:

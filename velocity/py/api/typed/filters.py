@@ -4,13 +4,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from contextlib import suppress
 from decimal import Decimal
 from typing import Any
 
 from velocity._core.errors import QueryError
-from velocity._core.foreign import fields_of
-from velocity.py.api.typed import decimals
+from velocity.py.api.typed import legacy
 from velocity.py.api.typed.expressions import ordinary
 from velocity.py.api.typed.scope import Scope, limits_depth, range_bound, require_order
 from velocity.py.language.arguments import BRANCHES, has_operators, sort_of
@@ -50,14 +48,14 @@ def stored_filter(scope: Scope, filter: Any, literal: bool = False) -> Any:
                 made[path] = condition
             if isinstance(value, Decimal) and has_operators(condition):
                 if "." not in path and place.element is place:  # they could mislead the `$`
-                    more.append(decimals.bounds(path, value))
+                    more.append(legacy.bounds(path, value))
     return {"$and": [made, *more]} if more else made
 
 
 def stored_condition(scope: Scope, path: str, place: Place, given: Any, literal: bool) -> Any:
     """Return the condition on one field: a value, a pattern or operators."""
     if not has_operators(given):
-        spellings = None if literal else _spellings(path, place, given)
+        spellings = None if literal else legacy.spellings(path, place, given)
         return _operand(place, given) if spellings is None else {"$in": spellings}
     made: dict[str, Any] = {}
     for operator, value in given.items():
@@ -68,7 +66,7 @@ def stored_condition(scope: Scope, path: str, place: Place, given: Any, literal:
         elif operator == "$elemMatch":
             made[operator] = element_condition(scope, path, place, value, literal)
         elif operator in ("$eq", "$ne"):
-            spellings = None if literal else _spellings(path, place, value)
+            spellings = None if literal else legacy.spellings(path, place, value)
             if spellings is None:
                 made[operator] = _operand(place, value)
             else:
@@ -100,28 +98,6 @@ def stored_sort(scope: Scope, sort: Any) -> Any:
     return order if renamed or isinstance(sort, Mapping) else sort  # a dict may cause a warning
 
 
-def reject_decimals(operation: str, path: str, place: Place, value: Any) -> None:
-    """Raise QueryError for a comparison that would tell 1.0 from 1.00."""
-    is_empty = value is None or (isinstance(value, (Mapping, *LISTS)) and not value)
-    if (Decimal in place.as_text and not is_empty) or (_has_decimal(value) and _as_text(place)):
-        raise QueryError(
-            f"{operation} is not supported on {path!r}, because Decimal values are stored as "
-            "strings, in which 1.0 differs from 1.00. Use a filter on each Decimal field"
-        )
-
-
-def _has_decimal(value: Any) -> bool:
-    if isinstance(value, LISTS):
-        return any(map(_has_decimal, value))
-    fields = value if isinstance(value, Mapping) else fields_of(value)
-    return isinstance(value, Decimal) if fields is None else _has_decimal(list(fields.values()))
-
-
-def _as_text(place: Place) -> bool:
-    """False if the field has a serializer that stores a Decimal as a number."""
-    return Decimal not in place.classes or isinstance(place.encode(Decimal(1)), str)
-
-
 def _operand(place: Place, value: Any) -> Any:
     return value if isinstance(value, re.Pattern) else stored_value(place, value)
 
@@ -133,7 +109,7 @@ def _listed(
     for value in values:
         if has_operators(value):  # $elemMatch in $all
             made.append(stored_condition(scope, path, place, value, literal))
-        elif literal or (spellings := _spellings(path, place, value)) is None:
+        elif literal or (spellings := legacy.spellings(path, place, value)) is None:
             made.append(_operand(place, value))
         elif operator == "$all":
             made.append(spellings[0])
@@ -146,22 +122,3 @@ def _add_list(condition: dict[str, Any], path: str, operator: str, values: list[
     if operator == "$in" and operator in condition:
         raise QueryError(f"$eq and $in cannot be combined on the Decimal field {path!r}. Use $and")
     condition[operator] = condition.get(operator, []) + values
-
-
-def _spellings(path: str, place: Place, value: Any) -> list[Any] | None:
-    """Return the stored values that equal a Decimal, or None if the value is not one."""
-    number = value
-    if not isinstance(value, Decimal):
-        if type(value) not in (int, float, str):
-            if isinstance(value, (Mapping, *LISTS)) or fields_of(value) is not None:
-                reject_decimals("comparing a list or an object", path, place, value)
-            return None
-        if Decimal not in place.classes or (type(value) is str and len(place.classes) > 1):
-            return None
-        with suppress(ArithmeticError):
-            number = Decimal(str(value))
-    if not isinstance(number, Decimal) or not number.is_finite():
-        return None
-    if place.encode(number) != str(number):  # the field has its own serializer
-        return None if number is value else [place.encode(number), value]
-    return [decimals.pattern(number), *decimals.numbers(number)]

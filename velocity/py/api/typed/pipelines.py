@@ -70,7 +70,7 @@ def _stage(scope: Scope, name: str, argument: Any) -> Step:
         source = scope.of_collection(argument.get("from") if is_object(argument) else None)
         for place in (scope.root, source.root, *scope.variables.values()):
             require_order(name, "$$ROOT", place)
-        require_order(name, argument, place_of(argument, scope.default))
+        require_order(name, argument, place_of(argument, scope.form))
     return scope.plain(argument), scope
 
 
@@ -154,6 +154,8 @@ def _bucket(scope: Scope, argument: Any) -> Step:
     stored, place = converted(scope, argument)
     for name in argument.keys() - {"output"}:
         require_order("bucketing", argument[name], place.at(name))
+    if place.at("groupBy").native and isinstance(stored.get("boundaries"), (list, tuple)):
+        stored["boundaries"] = [*map(place.at("groupBy").encode, stored["boundaries"])]
     return stored, scope.below(place.at("output"))
 
 
@@ -190,7 +192,7 @@ def _lookup(scope: Scope, argument: Any) -> Step:
 def _union_with(scope: Scope, argument: Any) -> Step:
     options = argument if is_object(argument) else {"coll": argument}
     stages, other = _pipeline(scope.of_collection(options.get("coll")), options.get("pipeline"))
-    root = one_of([scope.root, other.root], scope.default)
+    root = one_of([scope.root, other.root], scope.form)
     return {**options, "pipeline": stages} if stages else argument, replace(scope, root=root)
 
 

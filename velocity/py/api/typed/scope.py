@@ -10,14 +10,13 @@ from functools import wraps
 from typing import Any, ParamSpec
 
 from velocity._core.errors import QueryError
-from velocity._core.foreign import Default, plain
+from velocity.py.api.typed.legacy import USE_NATIVE_TYPES, remedy
 from velocity.py.api.typed.shapes import Shaped, place_of
 from velocity.py.language.id_field import ID
 from velocity.py.schema.binding import Binding
 from velocity.py.schema.coercion import coerced
 from velocity.py.schema.places import Place
-from velocity.py.schema.stored import PRIMITIVES
-from velocity.py.schema.text_types import written
+from velocity.py.schema.stored import PRIMITIVES, Form, form_of
 
 P = ParamSpec("P")
 
@@ -30,7 +29,7 @@ class _IdPlace(Place):
     """The document's id, which is always a string."""
 
     def __init__(self, binding: Binding[Any], by_field: bool) -> None:
-        super().__init__([], binding.default)
+        super().__init__([], form_of(binding.form.default, False))
         self._key = binding.key
         self.as_text = frozenset([int] if by_field and binding.has_integer_ids else [])
 
@@ -44,14 +43,14 @@ class Scope:
 
     Attributes:
         root: Their place.
-        default: The database's `default` function.
+        form: How the collection stores values.
         binding: Set if they are documents, which have an id field and a version field.
         variables: The places of the variables of expressions.
         source: The name and the binding of the typed collection.
     """
 
     root: Place
-    default: Default | None
+    form: Form
     binding: Binding[Any] | None = None
     variables: Mapping[str, Place] = field(default_factory=dict)
     source: tuple[str, Binding[Any]] | None = None
@@ -95,11 +94,11 @@ class Scope:
 
     def unknown(self) -> Place:
         """Return a place that the model does not describe."""
-        return Place([], self.default)
+        return Place([], self.form)
 
     def plain(self, value: Any) -> Any:
         """Convert a value that belongs to no field."""
-        return plain(value, self.default or written)
+        return self.form.plain(value)
 
 
 def limits_depth(convert: Callable[P, Any]) -> Callable[P, Any]:
@@ -119,13 +118,13 @@ def require_order(operation: str, subject: Any, place: Place, operand: Any = Non
     """Raise QueryError unless the stored values at a place compare as the model's values do."""
     kinds = place.as_text
     if not kinds and operand is not None and type(operand) not in PRIMITIVES:
-        given = {type(operand), *place_of(operand, place.default).as_text}
+        given = {type(operand), *place_of(operand, place.form).as_text}
         kinds = frozenset(filter(place.misorders, given))
     if kinds:
         raise QueryError(
             f"{operation} is not supported on {subject!r:.80}, because its "
-            f"{min(each.__name__ for each in kinds)} values are stored as strings. Store a number "
-            "in a field for it, such as an amount in cents"
+            f"{min(each.__name__ for each in kinds)} values are stored as strings. "
+            + remedy(place, kinds, "Store a number in a field for it")
         )
 
 
@@ -145,10 +144,17 @@ def range_bound(operator: str, subject: Any, place: Place, given: Any) -> Any:
             raise QueryError(
                 f"{operator} on {subject!r:.80} requires a {min(names)}, got {given!r:.80}"
             )
+    elif place.form.native_types:
+        if is_aware and isinstance(value, (date, str) if names == {"AwareDatetime"} else str):
+            zone = " with a time zone" if names == {"AwareDatetime"} else ""
+            raise QueryError(
+                f"{operator} on {subject!r:.80} requires a datetime{zone}, got {given!r:.80}"
+            )
     elif "NaiveDatetime" not in names and isinstance(value, (date, str) if is_aware else datetime):
         raise QueryError(
             f"{operator} on {subject!r:.80} requires a datetime with a time zone, got "
             f"{given!r:.80}. If the field's values have no time zone, change its type to "
-            "pydantic.NaiveDatetime instead, because a bound with a time zone matches none of them"
+            "pydantic.NaiveDatetime instead, because a bound with a time zone matches none of "
+            f"them. {USE_NATIVE_TYPES}"
         )
     return place.encode(value)

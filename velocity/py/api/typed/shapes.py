@@ -6,15 +6,15 @@ from collections.abc import Iterable, Mapping, Sequence
 from functools import cached_property
 from typing import Any
 
-from velocity._core.foreign import Default
 from velocity.py.schema.places import LISTS, Place
+from velocity.py.schema.stored import Form
 
 
 class Shaped(Place):
     """The objects of a place, with some fields added or replaced."""
 
     def __init__(self, base: Place, members: Mapping[str, Place]) -> None:
-        super().__init__([], base.default)
+        super().__init__([], base.form)
         if isinstance(base, Shaped):
             members, base = {**base.members, **members}, base.base
         self.base: Place = base
@@ -37,7 +37,7 @@ class Emptied(Place):
     """The objects of a place without their fields. Only the aliases of these remain."""
 
     def __init__(self, base: Place) -> None:
-        super().__init__([], base.default)
+        super().__init__([], base.form)
         self._base = base
 
     def child(self, name: Any) -> tuple[Any, Place]:
@@ -48,8 +48,8 @@ class Emptied(Place):
 class _Opaque(Place):
     """Values of unknown structure. Each of their parts may be of a class that is stored as text."""
 
-    def __init__(self, kinds: frozenset[type], default: Default | None) -> None:
-        super().__init__([*kinds, str], default)
+    def __init__(self, kinds: frozenset[type], form: Form) -> None:
+        super().__init__([*kinds, str], form)
         self.as_text = kinds
 
     def child(self, name: Any) -> tuple[Any, Place]:
@@ -62,22 +62,22 @@ def with_member(place: Place, path: str, member: Place) -> Place:
     return Shaped(place, {first: with_member(place.at(first), rest, member) if rest else member})
 
 
-def rearranged(places: Iterable[Place], default: Default | None) -> Place:
+def rearranged(places: Iterable[Place], form: Form) -> Place:
     """Return the place of a value that is built in any way from the values of these places."""
     kinds = frozenset[type]().union(*(each.as_text for each in places))
-    return _Opaque(kinds, default) if kinds else Place([], default)
+    return _Opaque(kinds, form) if kinds else Place([], form)
 
 
-def one_of(places: Sequence[Place], default: Default | None) -> Place:
+def one_of(places: Sequence[Place], form: Form) -> Place:
     """Return the place of a value that comes from one of these places, or of a list of such."""
     found = {each for each in places if each.as_text} or {each for each in places if each.classes}
-    return found.pop() if len(found) == 1 else rearranged(found, default)
+    return found.pop() if len(found) == 1 else rearranged(found, form)
 
 
-def place_of(constant: Any, default: Default | None) -> Place:
+def place_of(constant: Any, form: Form) -> Place:
     """Return the place of a constant."""
     if isinstance(constant, (Mapping, *LISTS)):
         items = constant.values() if isinstance(constant, Mapping) else constant
-        return rearranged([place_of(each, default) for each in items], default)
-    place = Place([type(constant)], default)
-    return place if place.as_text else Place([], default)
+        return rearranged([place_of(each, form) for each in items], form)
+    place = Place([type(constant)], form)
+    return place if place.as_text else Place([], form)

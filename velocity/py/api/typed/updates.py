@@ -4,19 +4,21 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from decimal import Decimal
 from typing import Any
 
 from velocity._core.document import Document
 from velocity._core.errors import QueryError
 from velocity.py.api.typed.expressions import stored_order
-from velocity.py.api.typed.filters import element_condition, reject_decimals, stored_filter
+from velocity.py.api.typed.filters import element_condition, stored_filter
+from velocity.py.api.typed.legacy import reject_decimals
 from velocity.py.api.typed.pipelines import stored_pipeline
 from velocity.py.api.typed.scope import Scope, limits_depth, require_order
 from velocity.py.api.typed.shapes import Shaped
 from velocity.py.language.arguments import has_operators
 from velocity.py.schema.coercion import by_name, stored_object, stored_value
 from velocity.py.schema.places import LISTS, Place
-from velocity.py.schema.stored import codec_of, is_pydantic, stored
+from velocity.py.schema.stored import codec_of, is_pydantic
 
 _ARITHMETIC = frozenset({"$min", "$max", "$inc", "$mul", "$bit"})
 
@@ -47,7 +49,7 @@ def stored_fields(scope: Scope, fields: Any, id: str | None, assigned: bool = Tr
         raise QueryError(f"a document's id cannot be changed (to {own!r:.80})")
     if isinstance(fields, Mapping):
         made = stored_object(scope.root, fields, assigned)
-    elif not isinstance(made := stored(fields, scope.default), dict):
+    elif not isinstance(made := scope.form.encode(fields), dict):
         return made
     elif not binding.is_instance(fields):
         unset = _unset_names(fields) if assigned else ()
@@ -87,6 +89,8 @@ def _change(scope: Scope, operator: str, name: str, value: Any) -> tuple[str, An
         require_order(operator, name, place, value)
     if operator in ("$set", "$setOnInsert", "$min", "$max"):
         return path, stored_value(place, value, assigned=True)
+    if operator == "$mul" and place.native:  # a factor has no unit, and is not rounded
+        return path, Place([Decimal], scope.form).encode(value)
     if operator in ("$inc", "$mul"):
         return path, place.encode(value)
     if operator == "$rename" and isinstance(value, str):

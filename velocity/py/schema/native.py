@@ -1,0 +1,101 @@
+"""Finds and converts the fields of a model that a collection with native types stores natively."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from datetime import date, datetime, timedelta
+from decimal import Decimal
+from functools import partial
+from typing import Any
+
+from velocity._core.instances import Keep
+from velocity.py.schema.durations import duration_of
+from velocity.py.schema.places import Place
+from velocity.py.schema.stored import NATIVE, ROOT
+
+Convert = Callable[[Any], Any]
+
+_KINDS = {Decimal: "decimal", date: "date", datetime: "naive_time|time", timedelta: "duration"}
+
+
+def native_paths(root: Place) -> dict[str, str]:
+    """Return the kind of each stored path that `migrate_types` converts for a model.
+
+    Lists do not appear in a path, and `*` stands for the keys of a dict. A union has the kinds
+    `a|b`. Where a model contains itself, the kind is `@` and the path of that ancestor.
+    """
+    return dict(_paths(Place(root.hints, NATIVE), "", []))
+
+
+def _paths(place: Place, path: str, outer: list[tuple[Any, str]]) -> Iterator[tuple[str, str]]:
+    if not any(map(_was_text, place.reachable)):
+        return
+    place = place.innermost
+    for hints, ancestor in outer:
+        if hints == place.hints:
+            yield path, f"@{ancestor}"
+            return
+    if _was_text(place):
+        yield path or ROOT, "|".join(_KINDS[kind] for kind in place.native)
+    for name, inner in [*place.fields.items(), ("*", place.values)]:
+        yield from _paths(inner, f"{path}.{name}" if path else name, [*outer, (place.hints, path)])
+
+
+def _was_text(place: Place) -> bool:
+    """In a union with str, a stored string is read as a string, and must remain one."""
+    return bool(place.native) and str not in place.classes
+
+
+def before_write(root: Place) -> Convert | None:
+    """Return a function that gives each native field of a stored form its declared type.
+
+    Nothing validates the attributes of a dataclass, or the defaults of a pydantic model, so a
+    `Decimal` field may hold 0 or "19.90".
+    """
+
+    def convert_at(place: Place) -> Convert | None:
+        return (lambda value: NATIVE.encode(place.as_native(value))) if place.native else None
+
+    return _converter(root, convert_at, [])
+
+
+def after_read(root: Place) -> Convert | None:
+    """Return a function that converts the seconds in a stored form to timedeltas."""
+
+    def convert_at(place: Place) -> Convert | None:
+        return partial(_duration, place) if timedelta in place.native else None
+
+    return _converter(root, convert_at, [])
+
+
+def _duration(place: Place, value: Any) -> Any:
+    is_seconds = type(value) in (Decimal, int, float) and not place.declares(value)
+    return duration_of(value) if is_seconds else value
+
+
+def _converter(
+    place: Place, convert_at: Callable[[Place], Convert | None], known: list[tuple[Any, Convert]]
+) -> Convert | None:
+    """Return a function that visits only the places that have a conversion, if there are any."""
+    if not any(map(convert_at, place.reachable)):
+        return None
+    place = place.innermost
+    for hints, ancestor in known:
+        if hints == place.hints:
+            return ancestor
+
+    def convert(value: Any) -> Any:
+        if type(value) is list:
+            return [*map(convert, value)]
+        if type(value) is not dict:
+            return value if own is None or value is None else own(value)
+        made = {name: values(each) for name, each in value.items()} if values else value.copy()
+        for name, inner in fields:
+            if name in value:
+                made[name] = inner(value[name])
+        return made
+
+    below = partial(_converter, convert_at=convert_at, known=[*known, (place.hints, convert)])
+    own, values = convert_at(place), below(place.values)
+    fields = [(name, inner) for name, each in place.fields.items() if (inner := below(each))]
+    return Keep(place.native[0], convert) if place.native else convert
