@@ -3,6 +3,9 @@
 JSON has no bytes, datetimes, NaN or infinities. They are wrapped in objects with one field:
 {"$bytes": base64}, {"$time": RFC 3339}, {"$float": "NaN"}. An object that would be mistaken for a
 wrapper is itself wrapped as {"$object": ...}.
+
+Native types add {"$numberDecimal": "19.90"}, and $time with a date or without an offset. In the
+export records of other collections, $numberDecimal is an ordinary field name and is not escaped.
 """
 
 from __future__ import annotations
@@ -13,7 +16,8 @@ import json
 import math
 import re
 from collections.abc import Callable, Container, Mapping
-from datetime import datetime, timedelta, timezone
+from datetime import date, datetime, timedelta, timezone
+from decimal import Context, Decimal, InvalidOperation
 from typing import Any
 
 from velocity.py.formats.errors import InputError
@@ -23,6 +27,8 @@ _TIME = re.compile(
     r"(?:[Zz]|([+-])(\d\d):?(\d\d)?:?(\d\d)?(?:\.(\d+))?)",
     re.ASCII,
 )
+_DATE = re.compile(r"\d{4}-\d\d-\d\d", re.ASCII)
+_STRICT = Context(capitals=1, traps=[InvalidOperation])  # whatever the thread's context is
 _NOT_ZERO = re.compile("[^eE]*[1-9]")  # a digit before the exponent
 
 
@@ -32,8 +38,10 @@ def to_plain(value: Any, binary: bool = False, taken: Container[str] | None = No
     With `binary` (msgpack), bytes and all floats are kept. `taken` lists the names that the reader
     treats as wrappers, if there are more than WRAPPERS.
     """
-    if isinstance(value, datetime):
+    if isinstance(value, date):
         return {"$time": value.isoformat()}
+    if isinstance(value, Decimal):
+        return {"$numberDecimal": _STRICT.to_sci_string(value)}
     if isinstance(value, bytes) and not binary:
         return {"$bytes": base64.b64encode(value).decode()}
     if isinstance(value, float) and not binary and not math.isfinite(value):
@@ -67,6 +75,15 @@ def parse_time(text: str) -> datetime:
     return datetime(*map(int, day), int(second or 0), _microseconds(fraction), zone)  # type: ignore
 
 
+def parse_any_time(text: str) -> date:
+    """Like parse_time, but also parse a date or a naive datetime."""
+    if _DATE.fullmatch(text):
+        return date.fromisoformat(text)
+    if _TIME.fullmatch(text):
+        return parse_time(text)
+    return parse_time(text + "Z").replace(tzinfo=None)
+
+
 def _microseconds(fraction: str | None) -> int:
     return int(fraction[:6].ljust(6, "0")) if fraction else 0
 
@@ -81,12 +98,29 @@ def float_of(inner: Any) -> float:
     return _finite(inner) if has_digits else float(inner)
 
 
-def _object(inner: Any) -> dict[str, Any]:
-    return {name: from_plain(item) for name, item in inner.items()}
+def decimal_of(inner: Any) -> Decimal:
+    """Convert a string or a number exactly. Raises ArithmeticError."""
+    return Decimal(str(inner), _STRICT)
 
 
 Wrappers = Mapping[str, Callable[[Any], Any]]
-WRAPPERS: Wrappers = {"$bytes": _bytes, "$time": parse_time, "$float": float_of, "$object": _object}
+
+
+def _with_escape(scalars: Wrappers) -> Wrappers:
+    def unescaped(inner: Any) -> dict[str, Any]:
+        return {name: from_plain(item, wrappers) for name, item in inner.items()}
+
+    wrappers = {**scalars, "$object": unescaped}
+    return wrappers
+
+
+WRAPPERS = _with_escape({"$bytes": _bytes, "$time": parse_time, "$float": float_of})
+NATIVE_WRAPPERS = _with_escape({**WRAPPERS, "$time": parse_any_time, "$numberDecimal": decimal_of})
+
+
+def wrappers_of(native_types: bool) -> Wrappers:
+    """Return the wrappers of a collection, for from_plain() and for `taken`."""
+    return NATIVE_WRAPPERS if native_types else WRAPPERS
 
 
 def from_plain(value: Any, wrappers: Wrappers = WRAPPERS) -> Any:
