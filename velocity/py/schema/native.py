@@ -6,12 +6,14 @@ from collections.abc import Callable, Iterator
 from datetime import date, datetime, timedelta
 from decimal import Decimal
 from functools import partial
+from itertools import chain, repeat
 from typing import Any
 
 from velocity._core.instances import Keep
 from velocity.py.schema.durations import duration_of
 from velocity.py.schema.places import Place
 from velocity.py.schema.stored import NATIVE, ROOT
+from velocity.py.schema.type_paths import ANY_FIELD
 
 Convert = Callable[[Any], Any]
 
@@ -21,8 +23,7 @@ _KINDS = {Decimal: "decimal", date: "date", datetime: "naive_time|time", timedel
 def native_paths(root: Place) -> dict[str, str]:
     """Return the kind of each stored path that `migrate_types` converts for a model.
 
-    Lists do not appear in a path, and `*` stands for the keys of a dict. A union has the kinds
-    `a|b`. Where a model contains itself, the kind is `@` and the path of that ancestor.
+    type_paths.py describes the result.
     """
     return dict(_paths(Place(root.hints, NATIVE), "", []))
 
@@ -35,9 +36,10 @@ def _paths(place: Place, path: str, outer: list[tuple[Any, str]]) -> Iterator[tu
         if hints == place.hints:
             yield path, f"@{ancestor}"
             return
-    if _was_text(place):
+    if _was_text(place) and not place.positions:
         yield path or ROOT, "|".join(_KINDS[kind] for kind in place.native)
-    for name, inner in [*place.fields.items(), ("*", place.values)]:
+    positions = {str(position): each for position, each in enumerate(place.positions)}
+    for name, inner in {**place.fields, **positions, ANY_FIELD: place.values}.items():
         yield from _paths(inner, f"{path}.{name}" if path else name, [*outer, (place.hints, path)])
 
 
@@ -86,7 +88,8 @@ def _converter(
 
     def convert(value: Any) -> Any:
         if type(value) is list:
-            return [*map(convert, value)]
+            steps = chain(positions, repeat(None if positions else convert))
+            return [step(each) if step else each for step, each in zip(steps, value, strict=False)]
         if type(value) is not dict:
             return value if own is None or value is None else own(value)
         made = {name: values(each) for name, each in value.items()} if values else value.copy()
@@ -96,6 +99,6 @@ def _converter(
         return made
 
     below = partial(_converter, convert_at=convert_at, known=[*known, (place.hints, convert)])
-    own, values = convert_at(place), below(place.values)
+    own, values, positions = convert_at(place), below(place.values), [*map(below, place.positions)]
     fields = [(name, inner) for name, each in place.fields.items() if (inner := below(each))]
     return Keep(place.native[0], convert) if place.native else convert

@@ -91,6 +91,8 @@ class Place:
         if name in self._fields:
             return self._fields[name]
         place = self._unwrapped
+        if self.form.native_types and str(name).isdecimal() and int(name) < len(self.positions):
+            return name, self.positions[int(name)]
         if self.element is not self:
             is_position = str(name).isdigit() or str(name).startswith("$")
             return (name, self.element) if is_position else self.element.child(name)
@@ -226,11 +228,19 @@ class Place:
         make = kind if (kind := _class_of(lists[0])) in LISTS else list
         return place._inner(hints, lambda value: make([value]))
 
+    @cached_property
+    def positions(self) -> list[Place]:
+        """The place of each item, if the values are tuples of a fixed length."""
+        place = self._unwrapped
+        if len(place.hints) != 1 or not _is_fixed_tuple(place.hints[0]):
+            return []
+        return [Place([each], self.form, place._inferred) for each in _item_hints(place.hints[0])]
+
     @property
     def innermost(self) -> Place:
-        """The place of the elements of lists that are nested to any depth."""
+        """The place of the elements of lists that are nested to any depth, up to a fixed tuple."""
         place, seen = self, []
-        while place.hints not in seen:
+        while place.hints not in seen and not place.positions:
             seen.append(place.hints)
             place = place.element
         return place
@@ -268,6 +278,7 @@ class Place:
             if not hints or hints in outer:
                 continue
             below = [place.values, *([] if place.element is place else [place.element])]
+            below += place.positions if place.form.native_types else []
             if place.names and hints not in models:
                 models.append(hints)
                 below += place.fields.values()
@@ -425,6 +436,10 @@ def _is_list(hint: Any) -> bool:
     kind = _class_of(hint)
     is_collection = kind is not None and issubclass(kind, (Sequence, collections.abc.Set))
     return is_collection and not issubclass(kind, (str, bytes))
+
+
+def _is_fixed_tuple(hint: Any) -> bool:
+    return issubclass(_class_of(hint) or object, tuple) and ... not in get_args(hint)
 
 
 def _is_dict(hint: Any) -> bool:
