@@ -21,7 +21,7 @@ pykey_init()
 cdef extern from "value/value_key.h" nogil:
     enum:
         KEY_EMPTY_LIST, KEY_NULL, KEY_NUMBER_BELOW, KEY_NUMBER_ABOVE, KEY_STRING, KEY_BYTES
-        KEY_FALSE, KEY_TRUE, KEY_TIME
+        KEY_FALSE, KEY_TRUE, KEY_TIME, KEY_NAIVE
 
 cdef extern from "python/pycodec.h":
     Py_ssize_t body_count_fields(const uint8_t *body, size_t size) except -1
@@ -44,7 +44,7 @@ def order_key(value, descending=False):
 # NaN is in none: it is neither below nor above any number.
 KEY_CLASSES = tuple((bytes([first]), bytes([last + 1])) for first, last in (
     (KEY_NULL, KEY_NULL), (KEY_NUMBER_BELOW, KEY_NUMBER_ABOVE), (KEY_STRING, KEY_STRING),
-    (KEY_BYTES, KEY_BYTES), (KEY_FALSE, KEY_TRUE), (KEY_TIME, KEY_TIME)))
+    (KEY_BYTES, KEY_BYTES), (KEY_FALSE, KEY_TRUE), (KEY_TIME, KEY_TIME), (KEY_NAIVE, KEY_NAIVE)))
 EMPTY_LIST_KEY = bytes([KEY_EMPTY_LIST])  # only in sorts, where it precedes null
 
 

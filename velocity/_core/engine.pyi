@@ -220,6 +220,8 @@ class CollectionBase:
     @property
     def _engine(self) -> Engine: ...
     @property
+    def _native_types(self) -> bool: ...
+    @property
     def name(self) -> str:
         """The collection's name."""
     @property

@@ -18,9 +18,9 @@ class Filter:
     collection's documents. An invalid filter raises QueryError with the operator and its location.
     """
 
-    def __new__(cls, spec: Mapping[str, Any]) -> Filter: ...
+    def __new__(cls, spec: Mapping[str, Any], native_types: bool = False) -> Filter: ...
     @staticmethod
-    def of_value(condition: Any) -> Filter:
+    def of_value(condition: Any, native_types: bool = False) -> Filter:
         """Compile a filter for `matches_value` from operators, a pattern, a value to compare for
         equality, or an object of conditions on the value's fields.
         """

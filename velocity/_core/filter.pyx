@@ -5,8 +5,9 @@ from libc.stdint cimport UINT64_MAX, uint8_t, uint32_t
 from libc.string cimport memset
 
 from velocity._core.core cimport (
-    VEL_E_INVALID, VEL_E_NOMEM, VEL_E_PYTHON, body_decode, body_encode, buffer_free, names_free,
-    names_new, pycodec_init, record_read, value_encode, vel_align8, vel_record,
+    VEL_E_INVALID, VEL_E_NOMEM, VEL_E_PYTHON, body_decode, body_encode, buffer_free,
+    names_enable_native_types, names_free, names_native_types, names_new, pycodec_init, record_read,
+    value_encode, vel_align8, vel_record,
 )
 from velocity._core.limits cimport check_limits, limits_attach
 
@@ -125,6 +126,7 @@ def value_order(a, b):
     try:
         if names == NULL:
             raise MemoryError()
+        names_enable_native_types(names)
         value_encode(a, names, &values)
         split = values.size
         value_encode(b, names, &values)
@@ -144,19 +146,19 @@ cdef class Filter:
     collection's documents. An invalid filter raises QueryError with the operator and its location.
     """
 
-    def __cinit__(self, spec):
+    def __cinit__(self, spec, bint native_types=False):
         memset(&self.f, 0, sizeof(self.f))
         if spec is not _UNCOMPILED:
-            self._own()
+            self._own(native_types)
             self._compile(spec)
 
     @staticmethod
-    def of_value(condition):
+    def of_value(condition, bint native_types=False):
         """Compile a filter for `matches_value` from operators, a pattern, a value to compare for
         equality, or an object of conditions on the value's fields.
         """
         cdef Filter self = Filter.__new__(Filter, _UNCOMPILED)
-        self._own()
+        self._own(native_types)
         try:
             if is_object(condition) and not is_value_condition(condition):
                 self._conditions(self._add(0, FILTER_FIELDS, 0), condition, 1)
@@ -227,18 +229,22 @@ cdef class Filter:
 
     # --- building
 
-    cdef int _own(self) except -1:
+    cdef int _own(self, bint native_types) except -1:
         self._names = names_new()
         if self._names == NULL:
             raise MemoryError()
         self._names_own = True
+        if native_types:
+            names_enable_native_types(self._names)
         return self._check(filter_open(&self.f, self._names))
 
     cdef int _compile(self, object spec) except -1:
         if not is_object(spec):
             raise QueryError(f"filter must be a dict or another Mapping, got {kind_of(spec)}")
+        if not is_common(spec, COMMON_DEPTH):
+            spec = plain(spec, None, names_native_types(self._names))
         try:
-            self._conditions(0, spec if is_common(spec, COMMON_DEPTH) else plain(spec), 0)
+            self._conditions(0, spec, 0)
         except LocatedError as error:
             raise QueryError.from_error(error) from None
         filter_seal(&self.f)
@@ -445,7 +451,7 @@ cdef class Filter:
             node = self._add(parent, FILTER_EXISTS, path)
             self.f.nodes[node].negated = negated
         elif op == "$type":
-            bits = type_bits(argument)
+            bits = type_bits(argument, names_native_types(self._names))
             node = self._add(parent, FILTER_TYPE, path)
             self.f.nodes[node].types = bits
         elif op == "$size":

@@ -11,7 +11,7 @@ import dataclasses
 import re
 import sys
 from collections.abc import Callable, Mapping
-from datetime import datetime, timedelta, timezone
+from datetime import date, datetime, timedelta, timezone
 from enum import Enum
 from typing import Any, ClassVar, Protocol
 
@@ -40,12 +40,13 @@ DEPTH_MAX = 200  # above a document's limit; deeper values are not converted
 _NATIVE = frozenset({str, int, float, bool, type(None), bytes, datetime, re.Pattern})
 
 
-def plain(value: Any, default: Default | None = None) -> Any:
+def plain(value: Any, default: Default | None = None, native_types: bool = False) -> Any:
     """Return a converted copy of the value, or the value itself if it needs no conversion.
 
-    Unsupported values stay in it, so that the core rejects them with their location.
+    Unsupported values stay in it, so that the core rejects them with their location. With
+    `native_types`, decimals and dates stay too, and numpy times become dates or naive datetimes.
     """
-    return value if _is_native(value) else _Converter(default).convert(value)
+    return value if _is_native(value) else _Converter(default, native_types).convert(value)
 
 
 def _is_native(value: Any) -> bool:
@@ -66,8 +67,9 @@ def _is_native(value: Any) -> bool:
 
 
 class _Converter:
-    def __init__(self, default: Default | None) -> None:
+    def __init__(self, default: Default | None, native_types: bool) -> None:
         self._default = default
+        self._native_types = native_types
         self._depth = 0
         # id -> (container, its conversion): a container may occur repeatedly, or contain itself.
         self._seen: dict[int, tuple[Any, Any]] = {}
@@ -95,7 +97,9 @@ class _Converter:
         fields = fields_of(value)
         if fields is not None:
             return self._object(fields)
-        converted = _scalar(value)
+        if self._native_types and _is_decimal_or_date(value):
+            return value
+        converted = _scalar(value, self._native_types)
         is_time = isinstance(value, datetime) and value == value  # excludes pandas.NaT
         if converted is not value or is_time or isinstance(value, (str, int, float, bytes)):
             return converted
@@ -116,14 +120,24 @@ def _is(a: object, b: object) -> bool:
     return a is b
 
 
-def _scalar(value: Any) -> Any:
-    """Convert a numpy scalar to a Python one, with times in UTC. Return other values as is."""
+def _is_decimal_or_date(value: Any) -> bool:
+    if isinstance(value, date):
+        return not isinstance(value, datetime)
+    return isinstance(value, getattr(sys.modules.get("decimal"), "Decimal", ()))
+
+
+def _scalar(value: Any, native_types: bool) -> Any:
+    """Convert a numpy scalar to a Python one. Return other values as is."""
     numpy = sys.modules.get("numpy")  # another thread may still be importing it
     if numpy is None or not hasattr(numpy, "generic") or not isinstance(value, numpy.generic):
         return value
     if isinstance(value, numpy.datetime64):
         time = value.astype("datetime64[us]").item()
-        return time.replace(tzinfo=timezone.utc) if isinstance(time, datetime) else value
+        if not isinstance(time, datetime):
+            return value
+        if not native_types:
+            return time.replace(tzinfo=timezone.utc)
+        return time.date() if type(value.item()) is date else time
     converted = value.item()
     return converted if type(converted) in _NATIVE else value
 

@@ -13,7 +13,15 @@
 
 typedef struct { uint64_t id, base_seq, salt, size; uint32_t kind; bool log; } salvage_file;
 
-typedef struct { uint32_t id, names; bool listed; } salvage_collection;  /* names: how many */
+typedef struct {
+    uint32_t id, names;          /* names: how many */
+    bool listed;
+    bool native_types;           /* a document has one; determined only without a manifest */
+} salvage_collection;
+
+/* The metadata {"native_types": true}, as in py/embedded/metadata.py: the format, the size of an
+ * empty name dictionary, that dictionary, and a body. */
+static const char NATIVE_METADATA[] = "\3" "\10\0\0\0" "\1\0\0\0\0\0\0\0" "\1\0\14native_types\3";
 
 typedef struct {
     vel_directory directory;
@@ -256,6 +264,8 @@ static vel_status salvage_op(salvager *s, const segment_op *op) {
         vel_status status = make_names(s, c, &r);
         if (status) return status;
     }
+    if (op->kind == OP_PUT && !s->listed && !c->native_types)
+        c->native_types = body_has_native_types(r.body, r.body_size);
     return backup_out_record(s->out, op->collection, op->payload);
 }
 
@@ -357,7 +367,8 @@ static vel_status write_collections(salvager *s) {
     for (size_t i = 0; !s->listed && i < s->collection_count && !status; i++) {
         const char *name = name_of(s, s->collections[i].id, buffer, sizeof buffer);
         status = write_collection(s, s->collections[i].id, &(backup_collection){
-            (const uint8_t *)name, NULL, (uint32_t)strlen(name), 0, 0, 0});
+            (const uint8_t *)name, (const uint8_t *)NATIVE_METADATA, (uint32_t)strlen(name),
+            s->collections[i].native_types ? sizeof NATIVE_METADATA - 1 : 0, 0, 0});
     }
     return status;
 }

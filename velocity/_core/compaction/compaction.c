@@ -187,7 +187,7 @@ static vel_status copy_segment(compaction *k, vel_segment *s) {
 static void out_seal(compaction *k) {
     const vel_segment *s = k->out;
     segment_header h = {s->id, s->base_seq, atomic_get_relaxed(&k->e->log.durable_seq), s->salt,
-                        s->kind, s->first};
+                        s->kind, s->first, atomic_get_acquire(&k->e->log.native_types)};
     segment_frame frame = {.at = SEGMENT_HEADER_SIZE, .count = k->ops,
                            .length = (uint32_t)(k->bytes.size - SEGMENT_HEADER_SIZE)};
     segment_header_write(k->bytes.data, &h);

@@ -218,6 +218,12 @@ vel_status catalog_metadata(vel_engine *e, const vel_collection *c, vel_buffer *
     return status;
 }
 
+void catalog_adopt_types(vel_engine *e, vel_collection *c) {
+    if (!metadata_native_types(c->metadata, c->metadata_size)) return;
+    atomic_set_release(&e->log.native_types, true);
+    names_enable_native_types(c->names);
+}
+
 vel_status catalog_init_metadata(vel_collection *c, const uint8_t *data, size_t size) {
     return size ? catalog_copy(data, size, &c->metadata, &c->metadata_size) : VEL_OK;
 }

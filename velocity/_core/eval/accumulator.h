@@ -1,7 +1,8 @@
 /* accumulator.h: the accumulators of $group, and the sums behind $sum and $avg.
  *
- * Ints are added exactly, in 128 bits. Floats are added in two doubles (Knuth's TwoSum), so that
- * the order of the values has almost no effect. totals.py has the same algorithm.
+ * Ints and decimals are added exactly, in 128 bits. Floats are added in two doubles (Knuth's
+ * TwoSum), so that the order of the values has almost no effect. totals.py has the same algorithm.
+ * A sum of decimals is declined if it includes a float or must be rounded.
  *
  * Thread-safe: no state.
  */
@@ -20,15 +21,29 @@ typedef enum {
 /* A zeroed total is empty. */
 typedef struct {
     __int128 ints;          /* sum of the ints */
-    double high, error;     /* sum of the finite floats */
+    union {
+        struct { double high, error; };  /* sum of the finite floats */
+        __int128 coefficient;            /* of the sum of the decimals */
+    };
     double special;         /* sum of the infinities and NaNs */
     uint64_t count, floats; /* how many numbers, and how many of them are floats */
+    int exponent;           /* of the sum of the decimals */
+    bool has_decimals, overflowed;
 } vel_total;
 
 VEL_INLINE void total_add_finite(vel_total *t, double v) {
     double sum = t->high + v, shadow = sum - t->high;
     t->error += (t->high - (sum - shadow)) + (v - shadow);
     t->high = sum;
+}
+
+static __attribute__((noinline, unused)) void total_add_decimal(vel_total *t, const uint8_t *p) {
+    vel_decimal sum = {t->coefficient, t->exponent};
+    t->overflowed |= !decimal_add(sum, decimal_read(p), &sum);
+    t->coefficient = sum.coefficient;
+    t->exponent = sum.exponent;
+    t->has_decimals = true;
+    t->count++;
 }
 
 /* Add a number. Other values are ignored. */
@@ -41,6 +56,8 @@ VEL_INLINE void total_add(vel_total *t, vel_cell c) {
         t->floats++;
         if (vel_likely(isfinite(c.as.real))) total_add_finite(t, c.as.real);
         else t->special += c.as.real;
+    } else if (vel_unlikely(cell_is_decimal(c))) {
+        total_add_decimal(t, c.as.encoded);
     }
 }
 
@@ -52,8 +69,14 @@ static inline double total_as_float(vel_total t) {
     return isfinite(t.high) ? t.high + t.error : t.high;
 }
 
-/* The result of GROUP_SUM or GROUP_AVERAGE. */
-static inline vel_cell total_result(const vel_total *t, group_op op) {
+/* The result of GROUP_SUM or GROUP_AVERAGE. `buffer` is for cell_decimal, if t->has_decimals. */
+static inline vel_cell total_result(const vel_total *t, group_op op, uint8_t *buffer) {
+    if (vel_unlikely(t->has_decimals)) {
+        vel_decimal sum = {t->coefficient, t->exponent};
+        if (t->floats || t->overflowed || !decimal_add(sum, (vel_decimal){t->ints, 0}, &sum))
+            return cell_declined();
+        return cell_decimal(op == GROUP_AVERAGE ? decimal_mean(sum, t->count) : sum, buffer);
+    }
     if (op == GROUP_AVERAGE)
         return t->count ? cell_float(total_as_float(*t) / (double)t->count) : cell_null();
     bool is_int = !t->floats && (int64_t)t->ints == t->ints;

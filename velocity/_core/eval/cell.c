@@ -7,7 +7,7 @@
 #include "value/value_order.h"
 
 /* No value has these tags. */
-#define KEY_OF_CONTAINER 0x00  /* precedes the order key of a list or an object */
+#define KEY_OF_OTHER 0x00  /* precedes the order key of a container or a native type */
 #define KEY_OF_MISSING 0x20
 
 int cell_order_any(const vel_names *names, vel_cell a, vel_cell b) {
@@ -30,13 +30,21 @@ vel_status cell_append(vel_cell c, vel_buffer *out) {
     return VEL_OK;
 }
 
+/* The int or float that equals a decimal, or else the decimal. */
+static __attribute__((noinline)) vel_cell simplest_equal(vel_cell c) {
+    key_anchor a = decimal_key_anchor(decimal_read(c.as.encoded), false);
+    return !a.exact ? c : a.is_int ? cell_make(CELL_INT, a.integer) : cell_float(a.real);
+}
+
 vel_status cell_append_key(const vel_names *names, vel_cell c, vel_buffer *out) {
     int64_t number;
-    if (c.type == CELL_MISSING || cell_is_list(c) || cell_is_object(c)) {
+    if (vel_unlikely(cell_is_decimal(c))) c = simplest_equal(c);
+    if (c.type == CELL_MISSING || cell_is_list(c) || cell_is_object(c) || cell_is_decimal(c) ||
+        cell_is_naive(c)) {
         uint8_t unused[CELL_BYTES];
         size_t size;
         if (buffer_reserve(out, 1)) return VEL_E_NOMEM;
-        out->data[out->size++] = c.type == CELL_MISSING ? KEY_OF_MISSING : KEY_OF_CONTAINER;
+        out->data[out->size++] = c.type == CELL_MISSING ? KEY_OF_MISSING : KEY_OF_OTHER;
         if (c.type == CELL_MISSING) return VEL_OK;
         const uint8_t *p = cell_encode(c, unused, &size);
         return value_key(p, p + size, names, SIZE_MAX, out);

@@ -16,7 +16,7 @@ enum {
     CELL_MISSING = 0, CELL_NULL = COLUMN_NULL, CELL_BOOL = COLUMN_BOOL, CELL_INT = COLUMN_INT,
     CELL_FLOAT = COLUMN_FLOAT,
     CELL_TIME = COLUMN_TIME,      /* in UTC */
-    CELL_ENCODED = COLUMN_OTHER,  /* a string, bytes, a list, an object, or a time with a zone */
+    CELL_ENCODED = COLUMN_OTHER,  /* any other value, including a time with a zone */
     CELL_DECLINED = 16            /* an error or a rare case: only Python knows the result */
 };
 
@@ -43,6 +43,12 @@ VEL_INLINE vel_cell cell_read(const uint8_t *p) {
     if (*p <= TAG_NULL) return cell_null();
     return cell_make(*p <= TAG_TRUE ? CELL_BOOL : CELL_INT, parts_read(p).number);
 }
+/* The cell of a decimal, which is written to `buffer`. Declined if it is not valid, or if `buffer`
+ * is NULL. */
+VEL_INLINE vel_cell cell_decimal(vel_decimal d, uint8_t *buffer) {
+    if (!buffer || !decimal_write(buffer, d)) return cell_declined();
+    return (vel_cell){CELL_ENCODED, {.encoded = buffer}};
+}
 
 /* The encoding of a cell, possibly written to `buffer`, and its size. Requires: the cell is neither
  * missing nor declined. */
@@ -50,7 +56,7 @@ VEL_INLINE const uint8_t *cell_encode(vel_cell c, uint8_t buffer[CELL_BYTES], si
     if (c.type == CELL_ENCODED) {
         const uint8_t *p = c.as.encoded;
         if (*p >= TAG_SHORT) *size = 1u + *p - TAG_SHORT;
-        else if (*p == TAG_TIME_TZ) *size = value_sizes[TAG_TIME_TZ];
+        else if (value_sizes[*p]) *size = value_sizes[*p];
         else {
             value_parts parts = parts_read(p);
             *size = (size_t)(parts.data - p) + parts.size;
@@ -72,6 +78,12 @@ VEL_INLINE const uint8_t *cell_encode(vel_cell c, uint8_t buffer[CELL_BYTES], si
 
 VEL_INLINE bool cell_is_nullish(vel_cell c) { return c.type <= CELL_NULL; }
 VEL_INLINE bool cell_is_number(vel_cell c) { return c.type == CELL_INT || c.type == CELL_FLOAT; }
+VEL_INLINE bool cell_is_decimal(vel_cell c) {
+    return c.type == CELL_ENCODED && tag_is_decimal(*c.as.encoded);
+}
+VEL_INLINE bool cell_is_naive(vel_cell c) {
+    return c.type == CELL_ENCODED && tag_is_naive(*c.as.encoded);
+}
 /* A short string is its own key (cell_append_key). */
 VEL_INLINE bool cell_is_short_string(vel_cell c) {
     return c.type == CELL_ENCODED && *c.as.encoded >= TAG_SHORT;
@@ -86,6 +98,7 @@ VEL_INLINE bool cell_is_object(vel_cell c) {
 /* Only false, null, missing and zero are not true. */
 VEL_INLINE bool cell_is_true(vel_cell c) {
     if (c.type == CELL_BOOL || c.type == CELL_INT) return c.as.integer != 0;
+    if (cell_is_decimal(c)) return decimal_read(c.as.encoded).coefficient != 0;
     return c.type == CELL_FLOAT ? c.as.real != 0 : !cell_is_nullish(c);
 }
 /* Whether the cell is a time, with or without a zone. *utc gets its microseconds since 1970. */

@@ -36,9 +36,9 @@ static bool is_equal(const vel_filter *f, const filter_node *n, const uint8_t *v
     if (!v) return n->parts.kind == KIND_NULL;
     size_t size = (size_t)(want->end - want->at);
     if ((size_t)(end - v) == size && memcmp(v, want->at, size) == 0) return true;
-    /* A string has only one encoding, and an int can otherwise equal only a float. */
+    /* A string has only one encoding, and an int can otherwise equal only a float or a decimal. */
     if (n->parts.kind == KIND_STRING) return false;
-    if (n->parts.kind == KIND_INT && *v != TAG_F64) return false;
+    if (n->parts.kind == KIND_INT && *v != TAG_F64 && !tag_is_decimal(*v)) return false;
     /* A name that is inline in the filter may have been assigned a number since. */
     if (f->names->read_only) return value_order(f->names, v, end, want->at, want->end) == 0;
     return value_equal(v, end, want->at, want->end);
@@ -90,6 +90,8 @@ static bool has_remainder(const filter_node *n, const value_parts *x) {
         /* Truncate to an integer, if it fits in 64 bits. */
         if (!(x->real >= -9223372036854775808.0 && x->real < 9223372036854775808.0)) return false;
         number = (int64_t)x->real;
+    } else if (x->kind == KIND_DECIMAL) {
+        if (!decimal_truncate(decimal_read(x->data), &number)) return false;
     } else if (x->kind != KIND_INT) {
         return false;
     }
@@ -134,6 +136,8 @@ static bool has_bits(const filter_node *n, value_parts x) {
         if (!(x.real >= -9223372036854775808.0 && x.real < 9223372036854775808.0)) return false;
         x.number = (int64_t)x.real;
         if ((double)x.number != x.real) return false;
+    } else if (x.kind == KIND_DECIMAL) {
+        if (!decimal_to_int(decimal_read(x.data), &x.number)) return false;
     } else if (x.kind != KIND_INT && x.kind != KIND_BYTES) {
         return false;
     }

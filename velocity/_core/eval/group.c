@@ -271,7 +271,7 @@ vel_status group_result(vel_group *g, uint32_t group, uint32_t field, vel_cell *
     group_op op = g->ops[field];
     if (op == GROUP_PUSH || op == GROUP_ADD_TO_SET) return list_result(g, s, out);
     if (op == GROUP_COUNT) *out = cell_make(CELL_INT, (int64_t)s->count);
-    else if (op == GROUP_SUM || op == GROUP_AVERAGE) *out = total_result(&s->total, op);
+    else if (op == GROUP_SUM || op == GROUP_AVERAGE) *out = total_result(&s->total, op, g->decimal);
     else *out = s->kept.value.type == CELL_MISSING ? cell_null() : kept_value(g, s);
-    return VEL_OK;
+    return out->type == CELL_DECLINED ? VEL_MISMATCH : VEL_OK;
 }

@@ -36,6 +36,7 @@ typedef struct {
     uint32_t capacity;
     group_memo *memos;          /* a direct-mapped cache from cells to groups, or NULL; owned */
     vel_buffer bytes, scratch;
+    uint8_t decimal[DECIMAL_SIZE_MAX];  /* of group_result */
 } vel_group;
 
 /* Returns VEL_OK or VEL_E_INVALID. Call group_clear in both cases. */
@@ -54,8 +55,8 @@ uint32_t group_input_count(const vel_group *g);
 
 /* Set parts[key_count] to the key of a group. The cells are valid until the next group_add. */
 void group_key(const vel_group *g, uint32_t group, vel_cell *parts);
-/* The result of a field, which is valid until the next call. Returns VEL_OK, VEL_E_NOMEM or
- * VEL_E_TOO_LARGE. */
+/* The result of a field, which is valid until the next call. Returns VEL_OK, VEL_E_NOMEM,
+ * VEL_E_TOO_LARGE, or VEL_MISMATCH if it is declined. */
 vel_status group_result(vel_group *g, uint32_t group, uint32_t field, vel_cell *out);
 
 #endif

@@ -154,7 +154,7 @@ static vel_status add_value(nested_node *n, size_t index, const uint8_t *value,
     value_parts x = parts_read(value);
     bool is_first = n->kind == KIND_NULL;
     if (x.kind == KIND_NULL) return VEL_OK;
-    if (index < n->count || depth > VALUE_DEPTH_MAX) return DECLINED;
+    if (index < n->count || depth > VALUE_DEPTH_MAX || tag_is_native(*value)) return DECLINED;
     vel_status status = x.kind == n->kind ? VEL_OK : change_kind(n, x.kind);
     if (!status && n->count < index) status = pad(n, index);
     if (!status) status = append(&n->valid, "\1", 1);

@@ -92,7 +92,7 @@ static vel_cell element_at(vel_cell list, vel_cell position) {
 }
 
 /* A value that is not a list counts as a list of that value. */
-static vel_cell reduced(const vel_names *names, group_op op, vel_cell c) {
+static vel_cell reduced(vel_evaluator *x, group_op op, vel_cell c) {
     vel_total total = {0};
     vel_cell best = cell_missing();
     cell_items it = {0};
@@ -101,9 +101,10 @@ static vel_cell reduced(const vel_names *names, group_op op, vel_cell c) {
     if (!alone) it = cell_items_begin(c);
     for (; alone || cell_items_next(&it, &c); alone = false) {
         if (is_total) total_add(&total, c);
-        else if (extreme_is_better(names, op, c, best)) best = c;
+        else if (extreme_is_better(x->program->names, op, c, best)) best = c;
     }
-    if (is_total) return total_result(&total, op);
+    uint8_t *buffer = total.has_decimals ? arena_take(x, DECIMAL_SIZE_MAX) : NULL;
+    if (is_total) return total_result(&total, op, buffer);
     return best.type == CELL_MISSING ? cell_null() : best;
 }
 
@@ -157,7 +158,7 @@ static vel_cell of_row(vel_evaluator *x, const program_step *s, size_t row) {
     case STEP_IN:
         return contains(x->program->names, a, vector_get(evaluator_argument(x, s, 1), row));
     case STEP_ELEMENT: return element_at(a, vector_get(evaluator_argument(x, s, 1), row));
-    case STEP_REDUCE: return reduced(x->program->names, (group_op)s->numbers[0], a);
+    case STEP_REDUCE: return reduced(x, (group_op)s->numbers[0], a);
     case STEP_MATCH: return matches(x, x->filters[s->numbers[0]], a);
     default: return joined(x, &x->joins[s->numbers[0]], a);
     }

@@ -77,6 +77,18 @@ VEL_INLINE vel_cell of_time(step_op op, int64_t first, int64_t second, int64_t u
     return cell_make(is_inside(utc) ? CELL_TIME : CELL_DECLINED, utc);
 }
 
+static __attribute__((noinline)) vel_cell of_naive(vel_evaluator *x, const program_step *s,
+                                                   const uint8_t *value) {
+    int64_t us = naive_read(value);
+    if (!s->size || !is_inside(us)) return cell_declined();
+    vel_cell c = of_time(s->op, s->numbers[0], s->numbers[1], us);
+    if (c.type != CELL_TIME) return c;
+    uint8_t tag = *s->data ? *value : TAG_NAIVE_TIME, *p = arena_take(x, value_sizes[tag]);
+    if (!p) return cell_declined();
+    naive_write(p, tag, c.as.integer);
+    return cell_read(p);
+}
+
 void operator_date(vel_evaluator *x, const program_step *s, vel_vector out) {
     vel_vector a = evaluator_argument(x, s, 0);
     step_op op = s->op;
@@ -84,6 +96,7 @@ void operator_date(vel_evaluator *x, const program_step *s, vel_vector out) {
     for (size_t i = 0, rows = x->rows; i < rows; i++) {
         vel_cell c = vector_get(a, i);
         if (cell_instant(c, &utc) && is_inside(utc)) c = of_time(op, first, second, utc);
+        else if (cell_is_naive(c)) c = of_naive(x, s, c.as.encoded);
         else c = cell_is_nullish(c) ? cell_null() : cell_declined();
         vector_set(out, i, c);
     }

@@ -50,10 +50,28 @@ static vel_cell shifted(vel_evaluator *x, vel_cell time, vel_cell amount, int64_
     return cell_read(p);
 }
 
+/* Whether a cell is an int or a decimal, which *out gets. With a positive exponent, the scale of a
+ * sum would depend on its starting value. */
+static bool is_fixed_point(vel_cell c, vel_decimal *out) {
+    *out = cell_is_decimal(c) ? decimal_read(c.as.encoded) : (vel_decimal){c.as.integer, 0};
+    return (c.type == CELL_INT || cell_is_decimal(c)) && out->exponent <= 0 && decimal_valid(*out);
+}
+
+/* Results that must be rounded are declined. */
+static vel_cell of_decimals(vel_evaluator *x, step_op op, vel_cell left, vel_cell right) {
+    vel_decimal a, b;
+    if (op == STEP_DIVIDE || !is_fixed_point(left, &a) || !is_fixed_point(right, &b))
+        return cell_declined();
+    if (op == STEP_SUBTRACT) b.coefficient = -b.coefficient;
+    bool exact = op == STEP_MULTIPLY ? decimal_multiply(a, b, &a) : decimal_add(a, b, &a);
+    return exact ? cell_decimal(a, arena_take(x, DECIMAL_SIZE_MAX)) : cell_declined();
+}
+
 static vel_cell of_others(vel_evaluator *x, step_op op, vel_cell a, vel_cell b) {
     int64_t from, to, span;
     if (a.type == CELL_DECLINED || b.type == CELL_DECLINED) return cell_declined();
     if (cell_is_nullish(a) || cell_is_nullish(b)) return cell_null();
+    if (cell_is_decimal(a) || cell_is_decimal(b)) return of_decimals(x, op, a, b);
     if (op == STEP_ADD) return cell_is_number(a) ? shifted(x, b, a, 1) : shifted(x, a, b, 1);
     if (op != STEP_SUBTRACT) return cell_declined();
     if (!cell_instant(b, &from)) return shifted(x, a, b, -1);

@@ -39,6 +39,7 @@ typedef enum {
     STEP_LIST,
     STEP_OBJECT,       /* `data` has an inline name for each argument, as in a body */
     STEP_REDUCE,       /* the group_op n0 (sum, average, minimum or maximum) of the list a */
+    /* These three accept dates and naive times if `data` has a byte: whether a date stays one */
     STEP_DATE_PART,    /* the date_part n0, at n1 microseconds east of UTC */
     STEP_TRUNCATE,     /* round a time down to n1 plus a multiple of n0 microseconds */
     STEP_TRUNCATE_MONTHS,  /* likewise to n0 months since the year 2000, n1 as for date parts */

@@ -24,6 +24,7 @@ static vel_status update_metadata(vel_follower *f, vel_collection *c,
     free(c->metadata);
     c->metadata = metadata;
     c->metadata_size = size;
+    catalog_adopt_types(f->e, c);
     atomic_add_relaxed(&c->metadata_changes, 1);
     count_change(f);
     return VEL_OK;

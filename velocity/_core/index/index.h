@@ -15,9 +15,9 @@
  * it: an expired document keeps its entries while another document has its key, and replay passes
  * through states that never existed.
  *
- * Bounds: no key is a prefix of another, and none starts with FF. So a key followed by INDEX_AFTER
- * bytes of FF is greater than every entry that starts with this key, and less than all later
- * entries. All entries with the leading values k are in [k, k FF..FF).
+ * Bounds: no key starts with FF. So a key followed by INDEX_AFTER bytes of FF is greater than every
+ * entry with this value, and less than all later entries, including the decimals that extend the
+ * key (decimal_key.h). All entries with the leading values k are in [k, k FF..FF).
  *
  * Threads: a writer changes a tree while holding commit_lock with the index's latch write-locked,
  * and may read it without the latch. A reader holds the latch for at most INDEX_SLICE entries,

@@ -53,7 +53,8 @@ static void add_value(field_reader *r, const uint8_t *value, const uint8_t *end)
     vel_buffer *bytes = &r->keys->bytes;
     size_t start = bytes->size;
     r->status = value_key(value, end, r->names, start + INDEX_KEY_MAX, bytes);
-    if (!r->status && r->descending) value_key_invert(bytes->data + start, bytes->size - start);
+    if (!r->status && r->descending)
+        r->status = value_keys_descend(bytes, start, start + INDEX_KEY_MAX);
     if (!r->status) r->status = add_span(r->keys, start);
 }
 
@@ -220,9 +221,9 @@ vel_status index_keys_found(vel_index *ix, index_body b, const index_value *valu
         size_t start = k->bytes.size;
         vel_status status = value_key(v.at, v.end, ix->collection->names, INDEX_KEY_MAX,
                                       &k->bytes);
+        if (!status && ix->descending[i])
+            status = value_keys_descend(&k->bytes, start, INDEX_KEY_MAX);
         if (vel_unlikely(status)) return key_error(ix, status, &ix->paths[i], TOO_LONG, error);
-        if (ix->descending[i])
-            value_key_invert(k->bytes.data + start, k->bytes.size - start);
     }
     return add_span(k, 0);
 }

@@ -109,6 +109,12 @@ static uint8_t *payload_write(const vel_manifest *m, uint8_t *p) {
     return p;
 }
 
+/* The seed distinguishes the two formats that have the same layout. */
+static uint64_t payload_checksum(const uint8_t *header, size_t begin) {
+    uint64_t size = load_u32(header + 12), native = load_u32(header + 8) == MANIFEST_FORMAT_NATIVE;
+    return xxh3_64(header + begin, (size_t)size, native << 32 | size);
+}
+
 vel_status manifest_encode(const vel_manifest *m, vel_buffer *out) {
     uint64_t size = payload_measure(m);
     if (size == 0) return VEL_E_INVALID;
@@ -119,9 +125,9 @@ vel_status manifest_encode(const vel_manifest *m, vel_buffer *out) {
     vel_assert(end == payload + size);
     memset(to, 0, MANIFEST_HEADER_SIZE);
     memcpy(to, MANIFEST_MAGIC, 8);
-    store_u32(to + 8, MANIFEST_FORMAT);
+    store_u32(to + 8, m->native_types ? MANIFEST_FORMAT_NATIVE : MANIFEST_FORMAT);
     store_u32(to + 12, (uint32_t)size);
-    store_u64(to + 16, xxh3_64(payload, (size_t)size, size));
+    store_u64(to + 16, payload_checksum(to, MANIFEST_HEADER_SIZE));
     out->size = (size_t)(end - out->data);
     return VEL_OK;
 }
@@ -289,7 +295,7 @@ static const char *header_check(const uint8_t *data, size_t size, uint32_t *form
     if (memcmp(data, MANIFEST_MAGIC, 8) != 0) return "not a manifest (wrong magic number)";
     *where = 8;
     *format = load_u32(data + 8);
-    if (*format > MANIFEST_FORMAT)
+    if (*format > MANIFEST_FORMAT_NATIVE)
         return "the manifest has a newer format version. Open the database with the version of "
                "VelocityDB that wrote it";
     if (!*format) return "the manifest's format version is unknown";
@@ -298,7 +304,7 @@ static const char *header_check(const uint8_t *data, size_t size, uint32_t *form
     uint32_t payload = load_u32(data + 12);
     if (size < *begin || payload > size - *begin || (*format == 1 && payload < size - *begin))
         return "the size of the manifest does not match its header";
-    if (load_u64(data + 16) != xxh3_64(data + *begin, payload, payload))
+    if (load_u64(data + 16) != payload_checksum(data, *begin))
         return "manifest checksum mismatch";
     *where = HEADER_SIZE_1;
     if (*format > 1 && !all_zero(data + HEADER_SIZE_1, data + manifest_slot(0)))
@@ -373,6 +379,7 @@ static bool entry_is_valid(const uint8_t *data, size_t size, size_t at) {
 static void read_entries(reader *r, vel_manifest *m, const uint8_t *data, size_t size, size_t at) {
     uint64_t begin = at, durable = entries_durable(data);
     m->whole = at == size;
+    m->native_types = load_u32(data + 8) == MANIFEST_FORMAT_NATIVE;
     r->item = data + at;
     if (m->clean && !m->whole) reader_fail(r, VEL_E_CORRUPT, "unexpected data after the manifest");
     while (!r->status && at < size && entry_is_valid(data, size, at)) {
@@ -408,7 +415,7 @@ void manifest_reseal(uint8_t *data, size_t size) {
     if (size < begin) return;
     if (load_u32(data + 12) > size - begin) store_u32(data + 12, (uint32_t)(size - begin));
     uint32_t payload = load_u32(data + 12);
-    uint64_t checksum = xxh3_64(data + begin, payload, payload);
+    uint64_t checksum = payload_checksum(data, begin);
     for (size_t at = begin + payload; at < size && entry_is_valid(data, size, at);) {
         uint32_t length = load_u32(data + at) - ENTRY_HEADER_SIZE, kind = load_u32(data + at + 4);
         uint8_t *from = data + at + ENTRY_HEADER_SIZE;

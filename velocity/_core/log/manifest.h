@@ -2,7 +2,7 @@
  * atomically (file_replace), and changes to single collections are appended to it.
  *
  *   0   8  magic "VELMANI1"    8  4  format version    12  4  payload size
- *   16  8  checksum: XXH3-64 of the payload, seed = payload size
+ *   16  8  checksum: XXH3-64 of the payload, seed = payload size, plus 2^32 in format 3
  *   24  8  zero
  *   32  16 + 16  two slots: u64 bytes of entries that are durable, u64 XXH3-64 of those 8 bytes
  *          seeded with the checksum; written alternately, after an entry was synced
@@ -14,7 +14,7 @@
  *
  * An entry with a bad checksum ends the manifest, unless a slot records it as durable, in which
  * case the manifest is corrupt. Format 1 has a header of 24 bytes, and no slots, entries or
- * addresses.
+ * addresses. Format 3 has the layout of 2, and is written once a collection has had native types.
  *
  * The manifest holds the catalog (collections with their name dictionaries), the segments ordered
  * by sequence number, and the seeds. Segments with an id of next_segment_id or more are newer than
@@ -31,9 +31,16 @@
 #include "log/fileio.h"
 
 #define MANIFEST_FORMAT 2
+#define MANIFEST_FORMAT_NATIVE 3
 #define MANIFEST_HEADER_SIZE 64u
 #define MANIFEST_SIZE_MAX ((uint64_t)1 << 30)
 #define METADATA_SIZE_MAX ((size_t)1 << 20)  /* bytes per collection */
+#define METADATA_FORMAT_NATIVE 3
+
+/* Whether a collection has native types. The core reads no other part of its metadata. */
+VEL_INLINE bool metadata_native_types(const uint8_t *metadata, size_t size) {
+    return size && *metadata == METADATA_FORMAT_NATIVE;
+}
 
 typedef struct {
     uint32_t id;
@@ -69,7 +76,8 @@ typedef struct {
     uint32_t collection_count;
     manifest_segment *segments;
     uint32_t segment_count;
-    bool whole;  /* not stored: the file is format 2, with no entries, not even a torn one */
+    bool whole;  /* not stored: the format is above 1, with no entries, not even a torn one */
+    bool native_types;  /* the format is MANIFEST_FORMAT_NATIVE */
 } vel_manifest;
 
 /* Where the next entry is appended. Zeroed: appending is not possible, so the manifest must be

@@ -51,6 +51,7 @@
 #include "value/record.h"
 
 #define SEGMENT_FORMAT 2
+#define SEGMENT_FORMAT_NATIVE 3  /* the same layout; records may have native types */
 #define SEGMENT_HEADER_SIZE 128u
 #define WATERMARK_AT 64u
 #define WATERMARK_SIZE 16u
@@ -77,6 +78,7 @@ typedef struct {
     uint64_t salt;
     uint32_t kind;
     uint64_t first;        /* log address; 0: unknown */
+    bool native_types;     /* the format is SEGMENT_FORMAT_NATIVE */
 } segment_header;
 
 /* suffix: "seg" or "run". */

@@ -1,6 +1,7 @@
 /* pycodec.c: encoding of Python values. Decoding is in pydecode.c. See pycodec.h. */
 #include "python/pycodec.h"
 
+#include "python/pydecimal.h"
 #include "python/pydict.h"
 #include "python/pyint.h"
 #include "python/pynames.h"
@@ -83,12 +84,18 @@ static int reject(const encoder *e, const char *format, ...) {
     return -1;
 }
 
+#define NATIVE_REMEDY \
+    "create the collection with native_types=True. migrate_types() converts an existing one"
+
 static int reject_type(const encoder *e, PyObject *value) {
     if (pytime_is_missing(value))
         return reject(e, "%R is not supported. Use None for a missing value", value);
     if (pytime_check(value))
         return reject(e, "naive datetimes are not supported. Use datetime.now(timezone.utc) or set "
-                         "tzinfo");
+                         "tzinfo, or " NATIVE_REMEDY);
+    if (pydate_check(value) || pydecimal_check_exact(value))
+        return reject(e, "unsupported type %.100s. Convert it, or " NATIVE_REMEDY,
+                      Py_TYPE(value)->tp_name);
     return reject(e, "unsupported type %.100s. Convert it, or pass default= to velocity.open()",
                   Py_TYPE(value)->tp_name);
 }
@@ -181,11 +188,29 @@ VEL_INLINE int encode_text(encoder *e, PyObject *value) {
     return 0;
 }
 
+static int encode_naive(encoder *e, uint8_t tag, PyObject *value) {
+    if (!names_native_types(e->names) || pytime_is_missing(value)) return reject_type(e, value);
+    e->p = naive_write(e->p, tag, pytime_read_naive(value));
+    return 0;
+}
+
+static int encode_decimal(encoder *e, PyObject *value) {
+    vel_decimal d;
+    int valid = pydecimal_read(value, &d);
+    if (valid < 0) return -1;
+    if (!valid)
+        return reject(e, "decimals must be finite, with at most %d digits and an exponent from %d "
+                         "to %d, got %.80R. Round the value with quantize(), or store None",
+                      DECIMAL_DIGITS_MAX, INT8_MIN, INT8_MAX, value);
+    e->p = decimal_write(e->p, d);
+    return 0;
+}
+
 static int encode_time(encoder *e, PyObject *value) {
     int64_t utc, east;
     int aware = pytime_read(value, &utc, &east, &e->ran_python);
     if (aware < 0) return -1;
-    if (!aware) return reject_type(e, value);
+    if (!aware) return encode_naive(e, TAG_NAIVE_TIME, value);
     *e->p++ = east ? TAG_TIME_TZ : TAG_TIME;
     store_i64(e->p, utc);
     e->p += 8;
@@ -287,6 +312,16 @@ VEL_INLINE uint8_t *plain_write(uint8_t *p, PyObject *value) {
     return int_write(p, int_compact_value(value));
 }
 
+static __attribute__((noinline)) int encode_rare(encoder *e, PyObject *value) {
+    if (pydate_check(value)) return encode_naive(e, TAG_DATE, value);
+    e->ran_python = true;
+    int decimal = names_native_types(e->names) ? pydecimal_check(value) : 0;
+    if (decimal) return decimal < 0 ? -1 : encode_decimal(e, value);
+    int mapping = PyObject_IsInstance(value, mapping_type);
+    if (mapping < 0) return -1;
+    return mapping ? encode_nested(e, value, false) : reject_type(e, value);
+}
+
 /* Types are tested in order of frequency. Requires: FIELD_RESERVE bytes reserved. */
 static int encode_value(encoder *e, PyObject *value) {
     PyTypeObject *type = Py_TYPE(value);
@@ -310,10 +345,7 @@ static int encode_value(encoder *e, PyObject *value) {
         return encode_bytes(e, PyBytes_AS_STRING(value), (size_t)PyBytes_GET_SIZE(value),
                             TAG_BYTES8, TAG_BYTES32);
     if (pytime_check(value)) return encode_time(e, value);
-    e->ran_python = true;
-    int mapping = PyObject_IsInstance(value, mapping_type);
-    if (mapping < 0) return -1;
-    return mapping ? encode_nested(e, value, false) : reject_type(e, value);
+    return encode_rare(e, value);
 }
 
 static int reject_name(encoder *e, PyObject *key) {

@@ -1,6 +1,7 @@
 /* pydecode.c: decoding to Python values. See pycodec.h. */
 #include "python/pycodec.h"
 
+#include "python/pydecimal.h"
 #include "python/pynames.h"
 #include "python/pyshape.h"
 #include "python/pytime.h"
@@ -147,6 +148,15 @@ static PyObject *decode_sized(decoder *d, const uint8_t *p, const uint8_t *next)
     }
 }
 
+static __attribute__((noinline)) PyObject *decode_native(const uint8_t *p) {
+    if (tag_is_decimal(*p)) {
+        vel_decimal d = decimal_read(p);
+        return decimal_valid(d) ? pydecimal_make(d) : malformed("decimal out of range");
+    }
+    int64_t us = naive_read(p);
+    return time_valid(us, 0) ? pytime_make_naive(*p, us) : malformed("datetime out of range");
+}
+
 /* Decode [p, next), as delimited by value_skip. New reference, or NULL with an exception. */
 static PyObject *decode_other(decoder *d, const uint8_t *p, const uint8_t *next) {
     switch (*p) {
@@ -170,6 +180,8 @@ static PyObject *decode_other(decoder *d, const uint8_t *p, const uint8_t *next)
         int64_t utc = load_i64(p + 1), east = *p == TAG_TIME ? 0 : load_i64(p + 9);
         return time_valid(utc, east) ? pytime_make(utc, east) : malformed("datetime out of range");
     }
+    case TAG_DECIMAL64: case TAG_DECIMAL128: case TAG_DATE: case TAG_NAIVE_TIME:
+        return decode_native(p);
     default:
         return decode_sized(d, p, next);
     }

@@ -2,6 +2,7 @@
 #include "python/pyedit.h"
 
 #include "python/pycodec.h"
+#include "python/pydecimal.h"
 #include "python/pydict.h"
 #include "python/pynames.h"
 
@@ -76,7 +77,8 @@ static bool add_edit(compiler *c, PyObject *path, PyObject *argument) {
     size_t size;
     if (!PyUnicode_CheckExact(path) || c->count++ == EDITS_MAX) return false;
     bool calculates = c->op == EDIT_INC || c->op == EDIT_MUL;
-    if (calculates && !PyLong_CheckExact(argument) && !PyFloat_CheckExact(argument))
+    if (calculates && !PyLong_CheckExact(argument) && !PyFloat_CheckExact(argument) &&
+        !pydecimal_check_exact(argument))
         return false;  /* a subclass may define its own arithmetic */
     const uint8_t *text = pynames_bytes(path, &size);
     if (!text || size > EDIT_PATH_SIZE_MAX || buffer_reserve(out, size + 8)) return false;

@@ -2,6 +2,7 @@
 #include "python/pykey.h"
 
 #include "python/pycodec.h"
+#include "python/pydecimal.h"
 #include "python/pytime.h"
 
 /* The name dictionary for values that append_encoded encodes. Names are never removed. */
@@ -13,6 +14,7 @@ int pykey_init(void) {
         PyErr_NoMemory();
         return -1;
     }
+    names_enable_native_types(key_names);
     if (!field_name && !(field_name = PyUnicode_InternFromString("value"))) return -1;
     return 0;
 }
@@ -59,12 +61,13 @@ static vel_status append(PyObject *value, size_t limit, vel_buffer *out) {
 int pykey_append(PyObject *value, bool descending, size_t limit, vel_buffer *out) {
     size_t start = out->size;
     vel_status status = append(value, limit, out);
+    if (!status && descending) status = value_keys_descend(out, start, limit);
+    if (!status) return 0;
+    out->size = start;
     if (status == VEL_E_NOMEM) PyErr_NoMemory();
-    else if (status && status != VEL_E_PYTHON)
+    else if (status != VEL_E_PYTHON)
         PyErr_Format(PyExc_ValueError, "a key must be at most %zu bytes", limit);
-    if (status) return -1;
-    if (descending) value_key_invert(out->data + start, out->size - start);
-    return 0;
+    return -1;
 }
 
 PyObject *pykey_bytes(PyObject *value, bool descending) {
@@ -113,7 +116,8 @@ static PyObject *read_double(reader *r) {
     return PyFloat_FromDouble(d);
 }
 
-static PyObject *read_number(reader *r, int type) {
+static PyObject *read_int_or_float(reader *r, int type) {
+    if (type == KEY_NUMBER_BELOW || type == KEY_NUMBER_ABOVE) return read_double(r);
     bool negative = type < KEY_NUMBER_NEGATIVE;
     int n = negative ? KEY_NUMBER_NEGATIVE - type : type - KEY_NUMBER;
     uint64_t twice;
@@ -122,6 +126,17 @@ static PyObject *read_number(reader *r, int type) {
     if (twice & 1) return read_double(r);
     uint64_t floor = twice >> 1 | (negative ? (uint64_t)1 << 63 : 0);
     return PyLong_FromLongLong((int64_t)floor);
+}
+
+static PyObject *read_number(reader *r, int type, int depth) {
+    vel_decimal d;
+    PyObject *anchor = read_int_or_float(r, type);
+    if (!anchor || !decimal_key_is_extended(r->at, r->end, depth ? (uint8_t)~r->flip : 0xFF))
+        return anchor;
+    Py_DECREF(anchor);
+    if ((r->at = decimal_key_read(r->at, r->end, r->flip, &d))) return pydecimal_make(d);
+    malformed();
+    return NULL;
 }
 
 static int take_text(reader *r, vel_buffer *out) {
@@ -179,11 +194,13 @@ static PyObject *read_object(reader *r, int depth) {
     return dict;
 }
 
-static PyObject *read_time(reader *r) {
+static PyObject *read_time(reader *r, bool naive) {
     uint64_t us;
     if (take_big(r, 8, &us)) return NULL;
     us ^= (uint64_t)1 << 63;
-    if ((int64_t)us > TIME_MIN_US - DAY_US && (int64_t)us < TIME_MAX_US + DAY_US)
+    if (naive && time_valid((int64_t)us, 0))
+        return pytime_make_naive((int64_t)us % DAY_US ? TAG_NAIVE_TIME : TAG_DATE, (int64_t)us);
+    if (!naive && (int64_t)us > TIME_MIN_US - DAY_US && (int64_t)us < TIME_MAX_US + DAY_US)
         return pytime_make_instant((int64_t)us);
     malformed();
     return NULL;
@@ -191,19 +208,18 @@ static PyObject *read_time(reader *r) {
 
 static PyObject *read_key(reader *r, int depth) {
     int type = depth > VALUE_DEPTH_MAX ? malformed() : take(r);
-    if (type > KEY_NUMBER_BELOW && type < KEY_NUMBER_ABOVE) return read_number(r, type);
+    if (type >= KEY_NUMBER_BELOW && type <= KEY_NUMBER_ABOVE) return read_number(r, type, depth);
     switch (type) {
     case -1: return NULL;
     case KEY_NULL: Py_RETURN_NONE;
     case KEY_NAN: return PyFloat_FromDouble(Py_NAN);
-    case KEY_NUMBER_BELOW: case KEY_NUMBER_ABOVE: return read_double(r);
     case KEY_STRING: return read_text(r, true);
     case KEY_BYTES: return read_text(r, false);
     case KEY_OBJECT: return read_object(r, depth);
     case KEY_LIST: return read_list(r, depth);
     case KEY_FALSE: Py_RETURN_FALSE;
     case KEY_TRUE: Py_RETURN_TRUE;
-    case KEY_TIME: return read_time(r);
+    case KEY_TIME: case KEY_NAIVE: return read_time(r, type == KEY_NAIVE);
     default: malformed(); return NULL;
     }
 }

@@ -23,8 +23,9 @@ PyObject *pykey_bytes(PyObject *value, bool descending);
 
 /* Decode concatenated keys, each ascending or descending. Returns a new tuple, or NULL with an
  * exception (ValueError if a key is malformed). Equal values have the same key, so an integral
- * float decodes as an int, a time as UTC, an object with its fields in name order, and a missing
- * field as None. */
+ * float decodes as an int, a decimal as an equal int or float if there is one, a time as UTC, a
+ * naive midnight as a date, an object with its fields in name order, and a missing field
+ * as None. */
 PyObject *pykey_values(const uint8_t *key, size_t size);
 
 #endif

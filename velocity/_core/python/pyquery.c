@@ -1,6 +1,7 @@
 /* pyquery.c: see pyquery.h. */
 #include "python/pyquery.h"
 
+#include "python/pydecimal.h"
 #include "python/pydict.h"
 #include "python/pykey.h"
 #include "python/pytime.h"
@@ -12,10 +13,19 @@ VEL_INLINE bool add_part(query_shape *s, PyObject *part) {
     return true;
 }
 
-VEL_INLINE bool is_plain(PyObject *value) {
+/* An expression can distinguish equal values of the native types, such as 1.0 and 1.00. */
+static bool is_time_or_decimal(query_shape *s, PyObject *value) {
+    bool is_time = pytime_check(value);
+    if (is_time && pytime_has_zone(value)) return !pytime_is_folded(value);
+    if (!is_time && !pydate_check(value) && !pydecimal_check_exact(value)) return false;
+    s->has_native = true;
+    return !s->in_expression;
+}
+
+VEL_INLINE bool is_plain(query_shape *s, PyObject *value) {
     return PyUnicode_CheckExact(value) || PyLong_CheckExact(value) || value == Py_None ||
            PyBool_Check(value) || PyFloat_CheckExact(value) || PyBytes_CheckExact(value) ||
-           (pytime_check(value) && !pytime_is_folded(value));
+           (!PyDict_CheckExact(value) && !PyList_CheckExact(value) && is_time_or_decimal(s, value));
 }
 
 VEL_INLINE bool is_sequence(PyObject *value) {
@@ -117,7 +127,7 @@ static bool add_operator(query_shape *s, PyObject *name, PyObject *argument);
 static bool add_list(query_shape *s, PyObject *list);
 
 static bool add_item(query_shape *s, PyObject *item) {
-    if (vel_unlikely(!is_plain(item))) {
+    if (vel_unlikely(!is_plain(s, item))) {
         if (PyDict_CheckExact(item))
             return add_count(s, PyDict_GET_SIZE(item)) && add_entries(s, item, add_operator);
         if (is_sequence(item)) return add_list(s, item);
@@ -152,7 +162,7 @@ static bool add_set(query_shape *s, PyObject *list) {
     Py_ssize_t size = PyTuple_GET_SIZE(items);
     bool has_none = false;
     for (Py_ssize_t i = 0; i < size; i++) {
-        if (!is_plain(PyTuple_GET_ITEM(items, i))) {
+        if (!is_plain(s, PyTuple_GET_ITEM(items, i))) {
             s->value_count--;
             Py_DECREF(items);
             return add_list(s, list);
@@ -229,7 +239,7 @@ static bool add_sort(query_shape *s, PyObject *sort) {
 
 bool query_shape_read(query_shape *s, PyObject *filter, PyObject *sort, uint64_t limit) {
     s->item_count = s->part_count = s->value_count = 0;
-    s->in_expression = false;
+    s->in_expression = s->has_native = false;
     if (filter != Py_None && !PyDict_CheckExact(filter)) return false;
     return add_part(s, limit == UINT64_MAX ? Py_True : limit > QUERY_SMALL_LIMIT ? Py_None
                                                                                  : Py_False) &&

@@ -33,15 +33,16 @@
 typedef struct {
     uint32_t part_count, value_count;
     size_t item_count;                   /* of the values that are lists */
+    bool has_native;                     /* a value has a native type (value.h) */
     bool in_expression;                  /* during the traversal */
     PyObject *parts[QUERY_PARTS_MAX];    /* owned, like the values: str, int, bool, None */
     PyObject *values[QUERY_VALUES_MAX];  /* in the order of the filter. A list is a tuple */
 } query_shape;
 
 /* Fill *s for a query of `limit` documents (UINT64_MAX: all). Returns whether the query is simple:
- * its values are str, int, float, bool, bytes, datetime, None or patterns, in objects and lists, no
- * operator has NaN, no expression has $$NOW, and there are not too many parts and values. Call
- * query_shape_close in both cases. */
+ * its values are str, int, float, bool, bytes, Decimal, date, datetime, None or patterns, in
+ * objects and lists, no operator has NaN, no expression has $$NOW or a native type, and there are
+ * not too many parts and values. Call query_shape_close in both cases. */
 bool query_shape_read(query_shape *s, PyObject *filter, PyObject *sort, uint64_t limit);
 void query_shape_close(query_shape *s);
 

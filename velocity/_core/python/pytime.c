@@ -19,6 +19,8 @@ int pytime_init(void) {
 }
 
 bool pytime_check(PyObject *value) { return PyDateTime_Check(value); }
+bool pydate_check(PyObject *value) { return PyDate_Check(value) && !PyDateTime_Check(value); }
+bool pytime_has_zone(PyObject *value) { return PyDateTime_DATE_GET_TZINFO(value) != Py_None; }
 bool pytime_is_folded(PyObject *value) { return PyDateTime_DATE_GET_FOLD(value) != 0; }
 
 /* Days since 1970 of a date in the proleptic Gregorian calendar. Years are counted from March, so
@@ -62,15 +64,19 @@ static int read_offset(PyObject *value, int64_t *east_us, bool *ran_python) {
     return aware;
 }
 
-int pytime_read(PyObject *value, int64_t *utc_us, int64_t *east_us, bool *ran_python) {
-    int aware = read_offset(value, east_us, ran_python);
-    if (aware <= 0) return aware;
+int64_t pytime_read_naive(PyObject *value) {
     int64_t seconds = days_from_date(PyDateTime_GET_YEAR(value), PyDateTime_GET_MONTH(value),
                                      PyDateTime_GET_DAY(value)) * 86400;
+    if (!PyDateTime_Check(value)) return seconds * SECOND_US;
     seconds += PyDateTime_DATE_GET_HOUR(value) * 3600 + PyDateTime_DATE_GET_MINUTE(value) * 60 +
                PyDateTime_DATE_GET_SECOND(value);
-    *utc_us = seconds * SECOND_US + PyDateTime_DATE_GET_MICROSECOND(value) - *east_us;
-    return 1;
+    return seconds * SECOND_US + PyDateTime_DATE_GET_MICROSECOND(value);
+}
+
+int pytime_read(PyObject *value, int64_t *utc_us, int64_t *east_us, bool *ran_python) {
+    int aware = read_offset(value, east_us, ran_python);
+    if (aware > 0) *utc_us = pytime_read_naive(value) - *east_us;
+    return aware;
 }
 
 static PyObject *make_zone(int64_t east_us) {
@@ -82,21 +88,31 @@ static PyObject *make_zone(int64_t east_us) {
     return zone;
 }
 
-PyObject *pytime_make(int64_t utc_us, int64_t east_us) {
-    int64_t local = utc_us + east_us;
+VEL_INLINE PyObject *make_datetime(int64_t local, PyObject *zone) {
     int64_t seconds = local / SECOND_US, us = local % SECOND_US;
     if (us < 0) { us += SECOND_US; seconds--; }
     int64_t days = seconds / 86400, left = seconds % 86400;
     if (left < 0) { left += 86400; days--; }
     int year, month, day;
     date_from_days(days, &year, &month, &day);
-    PyObject *zone = make_zone(east_us);
-    if (!zone) return NULL;
-    PyObject *time = PyDateTimeAPI->DateTime_FromDateAndTime(
+    return PyDateTimeAPI->DateTime_FromDateAndTime(
         year, month, day, (int)(left / 3600), (int)(left / 60 % 60), (int)(left % 60), (int)us,
         zone, PyDateTimeAPI->DateTimeType);
+}
+
+PyObject *pytime_make(int64_t utc_us, int64_t east_us) {
+    PyObject *zone = make_zone(east_us);
+    if (!zone) return NULL;
+    PyObject *time = make_datetime(utc_us + east_us, zone);
     Py_DECREF(zone);
     return time;
+}
+
+PyObject *pytime_make_naive(uint8_t tag, int64_t us) {
+    int year, month, day;
+    if (tag != TAG_DATE) return make_datetime(us, Py_None);
+    date_from_days(us / DAY_US, &year, &month, &day);
+    return PyDate_FromDate(year, month, day);
 }
 
 PyObject *pytime_make_instant(int64_t utc_us) {

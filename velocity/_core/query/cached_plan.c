@@ -45,8 +45,8 @@ VEL_INLINE vel_status add_keys(vel_buffer *bytes, const plan_values *values, uin
                                bool descending) {
     size_t at = bytes->size;
     vel_status status = values->keys_of(values->all, position, bytes);
+    if (!status && descending) status = value_keys_descend(bytes, at, SIZE_MAX);
     if (status) return status;
-    if (descending) value_key_invert(bytes->data + at, bytes->size - at);
     return bytes->size > values->bytes_max ? VEL_E_TOO_LARGE : VEL_OK;
 }
 

@@ -32,10 +32,11 @@ static query_key tie_of(const vel_query *q, query_key key) {
     return (query_key){key.data + start, at - start};
 }
 
-/* Whether a key belongs to a tie. No key of a value is a prefix of another. */
+/* Whether a key belongs to a tie. */
 static bool is_in(const vel_query *q, query_key key, query_key tie) {
     if (q->ties.first) key = tie_of(q, key);
-    return key.size >= tie.size && bytes_equal(key.data, tie.data, tie.size);
+    return key.size >= tie.size && bytes_equal(key.data, tie.data, tie.size) &&
+           !decimal_key_is_extended(key.data + tie.size, key.data + key.size, 0xFF);
 }
 
 vel_status query_ties_keep(vel_query *q, query_key key) {

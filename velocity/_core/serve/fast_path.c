@@ -170,7 +170,8 @@ static bool names_valid(const uint8_t *body, const uint8_t *end, const vel_names
 
 /* Requires: the value has passed body_validate, which bounds the recursion depth. */
 static bool names_valid_in(const uint8_t *p, const uint8_t *end, const vel_names *names) {
-    if (vel_likely(*p < TAG_LIST8 || *p > TAG_OBJECT32)) return true;
+    if (vel_likely(*p < TAG_LIST8 || *p > TAG_OBJECT32))
+        return !tag_is_native(*p) || names_native_types(names);
     bool wide = *p == TAG_LIST32 || *p == TAG_OBJECT32;
     const uint8_t *inside = p + (wide ? 5 : 2);
     if (*p == TAG_OBJECT8 || *p == TAG_OBJECT32) return names_valid(inside, end, names, false);
@@ -183,12 +184,15 @@ static bool names_valid_in(const uint8_t *p, const uint8_t *end, const vel_names
     return true;
 }
 
+#define NOT_FOR_DICTIONARY \
+    "an inline field name is already in the name dictionary, or a value requires native types"
+
 vel_status fast_path_check_body(const uint8_t *body, size_t size, const vel_names *names,
                                 const char **why) {
     size_t where;
     vel_status status = body_validate(body, size, names_count(names), &where, why);
     if (status || !where || names_valid(body, body + size, names, true)) return status;
-    return refuse(why, "an inline field name is already in the name dictionary");
+    return refuse(why, NOT_FOR_DICTIONARY);
 }
 
 vel_status fast_path_check_edits(const uint8_t *edits, size_t size, const vel_names *names,
@@ -203,7 +207,7 @@ vel_status fast_path_check_edits(const uint8_t *edits, size_t size, const vel_na
         return refuse(why, "invalid edit program");
     while (!fields_next(&it, &edit))
         if (!names_valid_in(edit.value, edit.next, names))
-            return refuse(why, "an inline field name is already in the name dictionary");
+            return refuse(why, NOT_FOR_DICTIONARY);
     return VEL_OK;
 }
 

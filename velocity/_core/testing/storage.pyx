@@ -273,6 +273,7 @@ def record_decode(bytes data not None):
 
 cdef segment_header header_of(dict fields):
     cdef segment_header h
+    memset(&h, 0, sizeof(h))
     h.id, h.kind = fields["id"], fields["kind"]
     h.base_seq, h.durable_seq, h.salt = fields["base_seq"], fields["durable_seq"], fields["salt"]
     h.first = fields.get("first", 0)

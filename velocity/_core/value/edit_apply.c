@@ -189,6 +189,12 @@ static uint8_t *calculate(const editor *x, const uint8_t *stored, uint8_t *to) {
     value_parts a = parts_read(stored), b = parts_read(x->argument);
     bool adds = x->op == EDIT_INC;
     int64_t result;
+    if (vel_unlikely(a.kind == KIND_DECIMAL || b.kind == KIND_DECIMAL)) {
+        vel_decimal sum, more;
+        bool exact = adds && parts_decimal(&a, &sum) && parts_decimal(&b, &more) &&
+                     decimal_add(sum, more, &sum);
+        return exact ? decimal_write(to, sum) : NULL;
+    }
     if (a.kind != KIND_INT && a.kind != KIND_FLOAT) return NULL;
     if (a.kind == KIND_FLOAT || b.kind == KIND_FLOAT)
         return float_write(to, adds ? as_float(&a) + as_float(&b) : as_float(&a) * as_float(&b));
@@ -206,7 +212,7 @@ static int64_t change_bits(const editor *x, int64_t old) {
 /* Apply an operator that assigns a value. `created`: the slot holds only a placeholder. */
 static vel_status assign(editor *x, const slot *s, bool created) {
     const uint8_t *data = x->out->data;
-    uint8_t result[9], *end = result;
+    uint8_t result[DECIMAL_SIZE_MAX], *end = result;
     if (x->op == EDIT_CURRENT_DATE) {
         *end = TAG_TIME;
         store_i64(end + 1, x->now / 1000 - (x->now % 1000 < 0));

@@ -43,7 +43,16 @@ typedef struct vel_names {
     void (*drop_objects)(struct vel_names *n);
     void (*drop_shapes)(struct vel_names *n);
     bool read_only;                 /* another engine assigns the numbers: only names_read adds */
+    bool native_types;              /* atomic; never cleared */
 } vel_names;
+
+/* Whether values of the native types (value.h) may be encoded with this dictionary. */
+VEL_INLINE bool names_native_types(const vel_names *n) {
+    return atomic_get_acquire(&n->native_types);
+}
+VEL_INLINE void names_enable_native_types(vel_names *n) {
+    atomic_set_release(&n->native_types, true);
+}
 
 /* Returns NULL if out of memory. The caller frees the result with names_free. */
 vel_names *names_new(void);

@@ -7,7 +7,7 @@
 
 typedef struct {
     const uint8_t *at, *end;
-    bool failed;
+    bool failed, truncated;
 } text;
 
 static bool next_is(text *t, uint8_t a, uint8_t b) {
@@ -37,8 +37,10 @@ static int64_t number(text *t, int digits, int low, int high) {
 static int64_t fraction_us(text *t) {
     int64_t us = 0, unit = SECOND_US / 10;
     const uint8_t *start = t->at;
-    for (; t->at < t->end && *t->at >= '0' && *t->at <= '9'; t->at++, unit /= 10)
+    for (; t->at < t->end && *t->at >= '0' && *t->at <= '9'; t->at++, unit /= 10) {
         us += (*t->at - '0') * unit;
+        t->truncated |= !unit && *t->at != '0';
+    }
     if (t->at == start) t->failed = true;
     return us;
 }
@@ -81,11 +83,18 @@ static int64_t zone_us(text *t) {
 }
 
 bool rfc3339_read(const uint8_t *s, size_t size, int64_t *utc_us, int64_t *east_us) {
-    text t = {s, s + size, false};
+    text t = {.at = s, .end = s + size};
     int64_t local = date_us(&t);
     if (!next_is(&t, 'T', 't')) expect(&t, ' ', ' ');
     local += clock_us(&t);
     *east_us = zone_us(&t);
     *utc_us = local - *east_us;
     return !t.failed && t.at == t.end && time_valid(*utc_us, *east_us);
+}
+
+bool rfc3339_read_naive(const uint8_t *s, size_t size, int64_t *us) {
+    text t = {.at = s, .end = s + size};
+    *us = date_us(&t);
+    if (next_is(&t, 'T', 't') || next_is(&t, ' ', ' ')) *us += clock_us(&t);
+    return !t.failed && !t.truncated && t.at == t.end;
 }

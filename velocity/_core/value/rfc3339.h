@@ -12,5 +12,8 @@
  * microseconds are truncated. -00:00 is UTC. Returns false for anything else, including a missing
  * zone, a leap second, a nonexistent day and a year outside 1..9999. */
 bool rfc3339_read(const uint8_t *text, size_t size, int64_t *utc_us, int64_t *east_us);
+/* Parse a date, or a time without a zone, giving microseconds since 1970. Returns false if digits
+ * would be truncated. */
+bool rfc3339_read_naive(const uint8_t *text, size_t size, int64_t *us);
 
 #endif

@@ -1,7 +1,9 @@
 /* schema.c: see schema.h. */
 #include "value/schema.h"
 
+#include "value/decimal_text.h"
 #include "value/rfc3339.h"
+#include "value/value_parts.h"
 #include "value/value_write.h"
 
 #include <math.h>
@@ -110,7 +112,8 @@ VEL_INLINE uint8_t type_of(uint8_t tag) {
         TYPE_UNKNOWN, TYPE_NULL, SCHEMA_BOOL, SCHEMA_BOOL, SCHEMA_INT, SCHEMA_INT, SCHEMA_INT,
         SCHEMA_INT, SCHEMA_FLOAT, SCHEMA_TIME, SCHEMA_TIME, SCHEMA_BYTES, SCHEMA_BYTES,
         SCHEMA_STRING, SCHEMA_STRING, SCHEMA_STRING, SCHEMA_STRING, SCHEMA_ARRAY, SCHEMA_ARRAY,
-        SCHEMA_OBJECT, SCHEMA_OBJECT, [TAG_OBJECT32 + 1 ... TAG_SHORT - 1] = TYPE_UNKNOWN,
+        SCHEMA_OBJECT, SCHEMA_OBJECT, SCHEMA_DECIMAL, SCHEMA_DECIMAL, SCHEMA_DATE,
+        SCHEMA_NAIVE_TIME, [TAG_NAIVE_TIME + 1 ... TAG_SHORT - 1] = TYPE_UNKNOWN,
         [TAG_SHORT ... TAG_FIXINT - 1] = SCHEMA_STRING, [TAG_FIXINT ... 255] = SCHEMA_INT};
     return types[tag];
 }
@@ -129,50 +132,72 @@ VEL_INLINE schema_slot slot_of(const vel_schema *s, const vel_field *f) {
     return f->number < s->number_count ? s->by_number[f->number] : (schema_slot){0};
 }
 
-static int64_t int_of(const uint8_t *v) {
-    switch (*v) {
-    case TAG_I8: return (int8_t)v[1];
-    case TAG_I16: return load_i16(v + 1);
-    case TAG_I32: return load_i32(v + 1);
-    case TAG_I64: return load_i64(v + 1);
-    default: return *v - FIXINT_ZERO;
-    }
+#define CONVERTED_MAX DECIMAL_SIZE_MAX  /* bytes of a converted value */
+
+/* These write a converted value, and return the byte after it, or NULL if there is none. */
+static uint8_t *to_int(value_parts v, uint8_t *to) {
+    if (v.kind == KIND_FLOAT && v.real >= -0x1p63 && v.real < 0x1p63 && v.real == floor(v.real))
+        return int_write(to, (int64_t)v.real);
+    bool exact = v.kind == KIND_DECIMAL && decimal_to_int(decimal_read(v.data), &v.number);
+    return exact ? int_write(to, v.number) : NULL;
 }
 
-#define TWO_63 9223372036854775808.0
+static uint8_t *to_float(value_parts v, uint8_t *to) {
+    double real = (double)v.number;
+    bool exact = v.kind == KIND_DECIMAL ? decimal_to_float(decimal_read(v.data), &real)
+                                        : v.kind == KIND_INT && !int_order_float(v.number, real);
+    *to = TAG_F64;
+    store_f64(to + 1, real);
+    return exact ? to + 9 : NULL;
+}
 
-/* Write a value converted to `type`, in at most 17 bytes. Returns the byte after it, or NULL if it
- * cannot be converted. Requires: the value has a different type. */
-static uint8_t *convert(uint8_t type, const vel_field *f, uint8_t *to) {
-    uint8_t given = type_of(*f->value);
-    if (type == SCHEMA_INT && given == SCHEMA_FLOAT) {
-        double d = load_f64(f->value + 1);
-        if (!(d >= -TWO_63 && d < TWO_63) || d != floor(d)) return NULL;
-        return int_write(to, (int64_t)d);
-    }
-    if (type == SCHEMA_FLOAT && given == SCHEMA_INT) {
-        int64_t v = int_of(f->value);
-        double d = (double)v;
-        if (d >= TWO_63 || (int64_t)d != v) return NULL;  /* not exactly representable */
-        *to = TAG_F64;
-        store_f64(to + 1, d);
-        return to + 9;
-    }
-    if (type != SCHEMA_TIME || *f->value < TAG_SHORT || *f->value >= TAG_FIXINT) return NULL;
+static uint8_t *to_decimal(value_parts v, uint8_t *to) {
+    vel_decimal d;
+    bool valid = v.kind == KIND_STRING  ? decimal_parse(v.data, v.size, &d)
+                 : v.kind == KIND_FLOAT ? decimal_from_float(v.real, &d)
+                                        : parts_decimal(&v, &d);
+    return valid ? decimal_write(to, d) : NULL;
+}
+
+static uint8_t *to_naive(uint8_t tag, value_parts v, uint8_t *to) {
+    bool valid = v.kind == KIND_STRING ? rfc3339_read_naive(v.data, v.size, &v.number)
+                                       : v.kind == KIND_DATE || v.kind == KIND_NAIVE_TIME;
+    if (!valid || !time_valid(v.number, 0) || (tag == TAG_DATE && v.number % DAY_US)) return NULL;
+    return naive_write(to, tag, v.number);
+}
+
+static uint8_t *to_time(value_parts v, uint8_t *to) {
     int64_t utc, east;
-    if (!rfc3339_read(f->value + 1, (size_t)(f->next - f->value - 1), &utc, &east)) return NULL;
+    if (v.kind != KIND_STRING || v.size > SHORT_SIZE_MAX ||
+        !rfc3339_read(v.data, v.size, &utc, &east))
+        return NULL;
     *to++ = east ? TAG_TIME_TZ : TAG_TIME;
     store_i64(to, utc);
     if (east) store_i64(to + 8, east);
     return to + (east ? 16 : 8);
 }
 
+/* Requires: the value does not have the type. */
+static uint8_t *convert(uint8_t type, const vel_field *f, uint8_t to[CONVERTED_MAX]) {
+    value_parts v = parts_read(f->value);
+    switch (type) {
+    case SCHEMA_INT: return to_int(v, to);
+    case SCHEMA_FLOAT: return to_float(v, to);
+    case SCHEMA_TIME: return to_time(v, to);
+    case SCHEMA_DECIMAL: return to_decimal(v, to);
+    case SCHEMA_DATE: return to_naive(TAG_DATE, v, to);
+    case SCHEMA_NAIVE_TIME: return to_naive(TAG_NAIVE_TIME, v, to);
+    default: return NULL;
+    }
+}
+
 /* ---- errors ---- */
 
 static const char *const type_names[] = {"STRING", "INT", "FLOAT", "BOOL", "TIME", "BYTES",
-                                         "ARRAY", "OBJECT"};
+                                         "ARRAY", "OBJECT", "DECIMAL", "DATE", "NAIVE_TIME"};
 static const char *const value_names[] = {"str", "int", "float", "bool", "datetime", "bytes",
-                                          "list", "dict", "None", "an unknown type"};
+                                          "list", "dict", "Decimal", "date", "a naive datetime",
+                                          "None", "an unknown type"};
 
 /* Set the error `field '<name>'<text>`, truncating a long name. */
 static vel_status reject(vel_error *error, const uint8_t *name, uint32_t size, const char *before,
@@ -213,19 +238,30 @@ static vel_status reject_missing(const schema_field *field, vel_error *error) {
                   " is required but missing", "");
 }
 
+/* Why a value was not converted, by the type of the field and of the value. */
+static const char *const unconverted[SCHEMA_TYPES][TYPE_UNKNOWN + 1] = {
+    [SCHEMA_INT][SCHEMA_FLOAT] = "a float that is not a 64-bit integer",
+    [SCHEMA_INT][SCHEMA_DECIMAL] = "a Decimal that is not a 64-bit integer",
+    [SCHEMA_FLOAT][SCHEMA_INT] = "an integer that a float cannot hold exactly",
+    [SCHEMA_FLOAT][SCHEMA_DECIMAL] = "a Decimal that a float cannot hold exactly",
+    [SCHEMA_TIME][SCHEMA_STRING] =
+        "a string that is not an RFC 3339 datetime with a time zone, such as 2026-01-31T12:00:00Z",
+    [SCHEMA_DECIMAL][SCHEMA_STRING] =
+        "a string that is not a number of at most 34 digits, such as 19.90",
+    [SCHEMA_DECIMAL][SCHEMA_FLOAT] = "a float outside the range of decimals",
+    [SCHEMA_DATE][SCHEMA_STRING] = "a string that is not a date such as 2026-01-31",
+    [SCHEMA_DATE][SCHEMA_NAIVE_TIME] = "a datetime with a time of day",
+    [SCHEMA_NAIVE_TIME][SCHEMA_STRING] =
+        "a string that is not a datetime without a time zone, such as 2026-01-31T12:00:00",
+    [SCHEMA_NAIVE_TIME][SCHEMA_TIME] = "a datetime with a time zone",
+};
+
 static vel_status reject_value(const schema_field *field, const vel_field *f, vel_error *error) {
     uint8_t given = type_of(*f->value);
-    const char *why = value_names[given], *verb = " must be ";
-    if (given == TYPE_NULL) verb = " is required and must be ";
-    if (field->type == SCHEMA_INT && given == SCHEMA_FLOAT)
-        why = "a float that is not a 64-bit integer";
-    if (field->type == SCHEMA_FLOAT && given == SCHEMA_INT)
-        why = "an integer that a float cannot hold exactly";
-    if (field->type == SCHEMA_TIME && given == SCHEMA_STRING)
-        why = "a string that is not an RFC 3339 datetime with a time zone, such as "
-              "2026-01-31T12:00:00Z";
+    const char *why = unconverted[field->type][given];
+    const char *verb = given == TYPE_NULL ? " is required and must be " : " must be ";
     return reject(error, field->name, field->name_size, verb, type_names[field->type], ", got ",
-                  why);
+                  why ? why : value_names[given]);
 }
 
 /* ---- validation and rewriting ---- */
@@ -259,7 +295,7 @@ static vel_status write_filled(const validation *v, const uint8_t *body, size_t 
     const uint8_t *pending = it.at;
     to = varint_write(to, it.left + fills);
     while (fields_next(&it, &f) == VEL_OK) {
-        uint8_t stored[17];
+        uint8_t stored[CONVERTED_MAX];
         schema_slot slot = slot_of(s, &f);
         uint8_t given = type_of(*f.value);
         if (!slot.ordinal || given == TYPE_NULL || given == slot.type) continue;
@@ -301,8 +337,7 @@ static vel_status complete(const validation *v, const uint8_t *body, size_t size
     }
     if (!fills && !v->converted) return VEL_OK;
     if (!out) return VEL_MISMATCH;
-    /* An encoded time is smaller than its string; an int or a float grows by at most 8 bytes. */
-    size_t needed = size + 8 * (size_t)v->converted + (fills ? s->fill_size : 0) + 8;
+    size_t needed = size + CONVERTED_MAX * (size_t)v->converted + (fills ? s->fill_size : 0) + 8;
     vel_status status = buffer_reserve(out, needed);
     if (!status) status = write_filled(v, body, size, present, fills, out);
     if (status == VEL_E_TOO_LARGE)
@@ -315,7 +350,7 @@ static vel_status complete(const validation *v, const uint8_t *body, size_t size
 /* Validate a value whose type differs from its field's: allow null, count a conversion, or fail. */
 static vel_status validate_other(validation *v, const schema_field *field, const vel_field *f,
                                  vel_error *error) {
-    uint8_t unused[17];
+    uint8_t unused[CONVERTED_MAX];
     if (type_of(*f->value) == TYPE_NULL && !field->required) return VEL_OK;
     if (!convert(field->type, f, unused)) return reject_value(field, f, error);
     v->converted++;

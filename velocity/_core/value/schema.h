@@ -18,7 +18,7 @@
 /* Field types. The values never change: Python's FieldType has the same order. */
 typedef enum {
     SCHEMA_STRING, SCHEMA_INT, SCHEMA_FLOAT, SCHEMA_BOOL, SCHEMA_TIME, SCHEMA_BYTES, SCHEMA_ARRAY,
-    SCHEMA_OBJECT, SCHEMA_TYPES
+    SCHEMA_OBJECT, SCHEMA_DECIMAL, SCHEMA_DATE, SCHEMA_NAIVE_TIME, SCHEMA_TYPES
 } schema_type;
 
 typedef struct vel_schema vel_schema;
@@ -40,9 +40,10 @@ enum {
     SCHEMA_PARTIAL = 2 /* some fields of a document */
 };
 
-/* Validate a body. Some values are converted: an INT accepts an integral float, a FLOAT an int, and
- * a TIME a string. If a value is converted or a default is filled in, the body to store is appended
- * to *out. `out` may be NULL if only the status is needed. Safe on arbitrary bytes. Returns:
+/* Validate a body. Some values are converted, if that loses nothing: a number to another type of
+ * number, a string to a time or a native type, and a date to a naive time or back. If a value is
+ * converted or a default is filled in, the body to store is appended to *out. `out` may be NULL if
+ * only the status is needed. Safe on arbitrary bytes. Returns:
  *   VEL_OK        the body conforms as it is
  *   VEL_MISMATCH  the body that was appended to *out conforms
  *   VEL_E_SCHEMA  error->what has the field, the expected type and the actual type. If the field is

@@ -48,6 +48,7 @@ VEL_INLINE const uint8_t *skip_bytes(const uint8_t *p, const uint8_t *end, size_
 const uint8_t value_sizes[TAG_SHORT] = {
     [TAG_NULL] = 1, [TAG_FALSE] = 1, [TAG_TRUE] = 1, [TAG_I8] = 2,  [TAG_I16] = 3,
     [TAG_I32] = 5,  [TAG_I64] = 9,   [TAG_F64] = 9,  [TAG_TIME] = 9, [TAG_TIME_TZ] = 17,
+    [TAG_DECIMAL64] = 10, [TAG_DECIMAL128] = 18, [TAG_DATE] = 5, [TAG_NAIVE_TIME] = 9,
 };
 
 const uint8_t *value_skip_sized(const uint8_t *p, const uint8_t *end) {

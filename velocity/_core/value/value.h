@@ -22,6 +22,12 @@
  *              east of UTC (never 0)                  0x40..7F   ASCII string of tag-0x40 bytes
  *                                                     0x80..FF   the int tag-0x90, -16..111
  *
+ * The *native types* occur only in collections that enable them (vel_names.native_types):
+ *
+ *   0x15/0x16  decimal: i8 exponent, i64 / i128 coefficient (the smaller that holds it); decimal.h
+ *   0x17       date: i32 days since 1970
+ *   0x18       naive time: i64 microseconds since 1970
+ *
  * Strings and bytes use the shortest tag that fits, so equal strings have equal bytes. Lists and
  * objects may use either width. They nest at most VALUE_DEPTH_MAX deep, not counting the body. The
  * local date of a time is in the years 1..9999, and its zone is less than a day away from UTC.
@@ -45,8 +51,15 @@ enum {
     TAG_TIME = 0x09, TAG_TIME_TZ = 0x0A, TAG_BYTES8 = 0x0B, TAG_BYTES32 = 0x0C,
     TAG_ASCII8 = 0x0D, TAG_ASCII32 = 0x0E, TAG_UTF8_8 = 0x0F, TAG_UTF8_32 = 0x10,
     TAG_LIST8 = 0x11, TAG_LIST32 = 0x12, TAG_OBJECT8 = 0x13, TAG_OBJECT32 = 0x14,
+    TAG_DECIMAL64 = 0x15, TAG_DECIMAL128 = 0x16, TAG_DATE = 0x17, TAG_NAIVE_TIME = 0x18,
     TAG_SHORT = 0x40, TAG_FIXINT = 0x80, FIXINT_ZERO = 0x90
 };
+
+VEL_INLINE bool tag_is_decimal(uint8_t tag) {
+    return tag == TAG_DECIMAL64 || tag == TAG_DECIMAL128;
+}
+VEL_INLINE bool tag_is_naive(uint8_t tag) { return tag == TAG_DATE || tag == TAG_NAIVE_TIME; }
+VEL_INLINE bool tag_is_native(uint8_t tag) { return tag_is_decimal(tag) || tag_is_naive(tag); }
 
 #define SHORT_SIZE_MAX 63  /* the longest ASCII string whose size is encoded in the tag */
 #define FIXINT_MIN (-16)
@@ -59,6 +72,12 @@ VEL_INLINE bool time_valid(int64_t utc_us, int64_t east_us) {
     return east_us > -DAY_US && east_us < DAY_US && utc_us >= TIME_MIN_US - DAY_US &&
            utc_us <= TIME_MAX_US + DAY_US && utc_us + east_us >= TIME_MIN_US &&
            utc_us + east_us <= TIME_MAX_US;
+}
+/* The microseconds since 1970 of the date or naive time at p. Check them with time_valid. */
+VEL_INLINE int64_t naive_read(const uint8_t *p) {
+    int64_t us;
+    if (*p == TAG_NAIVE_TIME) return load_i64(p + 1);
+    return __builtin_mul_overflow((int64_t)load_i32(p + 1), DAY_US, &us) ? INT64_MAX : us;
 }
 
 /* Read a varint. Returns the byte after it, or NULL if it is truncated, too long or not in its
@@ -164,9 +183,12 @@ VEL_INLINE vel_status fields_next(vel_fields *it, vel_field *out) {
 
 /* Check everything: bounds, tags, counts, shortest forms, UTF-8, depth, no trailing bytes, name
  * numbers in 1..name_count, no name twice. Returns VEL_OK, or VEL_E_CORRUPT with the byte offset in
- * *where and a static string in *why. With VEL_OK *where is 0 unless a name is inline. */
+ * *where and a static string in *why. With VEL_OK *where is 0 unless a name is inline or a value
+ * has a native type. */
 vel_status body_validate(const uint8_t *body, size_t size, uint32_t name_count, size_t *where,
                          const char **why);
+/* Whether a body has a value of a native type, at any depth. Requires: it is valid. */
+bool body_has_native_types(const uint8_t *body, size_t size);
 
 /* Fill *error for a body that body_validate would reject. Returns VEL_E_CORRUPT. */
 vel_status body_unreadable(vel_error *error);
@@ -177,10 +199,11 @@ const uint8_t *body_find(const uint8_t *body, size_t size, uint32_t number, cons
 const uint8_t *body_find_inline(const uint8_t *body, size_t size, const uint8_t *name,
                                 size_t name_size, const uint8_t **end);
 
-/* Whether two values are equal, as defined for filters and compare-and-swap. An int and a float are
- * equal if they are exactly the same number. A bool is not a number. NaN equals NaN. The order of
- * an object's fields does not matter. Times are equal if they are the same instant. Malformed
- * values are unequal. Both values must use the same name dictionary. */
+/* Whether two values are equal, as defined for filters and compare-and-swap. Ints, floats and
+ * decimals are equal if they are exactly the same number. A bool is not a number. NaN equals NaN.
+ * The order of an object's fields does not matter. Times are equal if they are the same instant,
+ * and a date equals its naive midnight. Malformed values are unequal. Both values must use the same
+ * name dictionary. */
 bool value_equal(const uint8_t *a, const uint8_t *a_end, const uint8_t *b, const uint8_t *b_end);
 
 /* Whether every field of `expected` equals the same field of `body`. A missing field equals null.

@@ -1,10 +1,12 @@
 /* value_check.c: body_validate, which checks every byte of a body, for verify and for untrusted
  * input. Opening a database skips it, because readers stay in bounds on any bytes. */
+#include "value/decimal.h"
 #include "value/value_lookup.h"
 
 typedef struct {
     const uint8_t *base;   /* offsets are counted from here */
     uint32_t name_count;
+    bool has_native;
     size_t where;
     const char *why;
 } checker;
@@ -55,6 +57,17 @@ static const uint8_t *check_string(checker *c, const uint8_t *p, const uint8_t *
     return utf8_valid(p, size) ? next : reject(c, at, "invalid UTF-8 string");
 }
 
+static const uint8_t *check_native(checker *c, const uint8_t *p, const uint8_t *next) {
+    c->has_native = true;
+    c->where = (size_t)(p - c->base);
+    if (tag_is_naive(*p))
+        return time_valid(naive_read(p), 0) ? next : reject(c, p, "datetime out of range");
+    vel_decimal d = decimal_read(p);
+    if (*p == TAG_DECIMAL128 && !decimal_is_wide(d))
+        return reject(c, p, "a decimal is not in its shortest form");
+    return decimal_valid(d) ? next : reject(c, p, "decimal out of range");
+}
+
 static const uint8_t *check_value(checker *c, const uint8_t *p, const uint8_t *end, int depth) {
     const uint8_t *next = value_skip(p, end);
     if (!next)
@@ -71,6 +84,8 @@ static const uint8_t *check_value(checker *c, const uint8_t *p, const uint8_t *e
     case TAG_TIME_TZ:
         return load_i64(p + 9) != 0 && time_valid(load_i64(p + 1), load_i64(p + 9))
                    ? next : reject(c, p, "datetime out of range");
+    case TAG_DECIMAL64: case TAG_DECIMAL128: case TAG_DATE: case TAG_NAIVE_TIME:
+        return check_native(c, p, next);
     case TAG_OBJECT8: case TAG_OBJECT32:
         if (depth >= VALUE_DEPTH_MAX) return reject(c, p, "nested too deeply");
         return check_body(c, p + (tag == TAG_OBJECT8 ? 2 : 5), next, depth + 1);
@@ -152,4 +167,10 @@ vel_status body_validate(const uint8_t *body, size_t size, uint32_t name_count, 
     if (valid) return VEL_OK;
     *why = c.why;
     return VEL_E_CORRUPT;
+}
+
+bool body_has_native_types(const uint8_t *body, size_t size) {
+    checker c = {.base = body, .name_count = UINT32_MAX};
+    check_body(&c, body, body + size, 0);
+    return c.has_native;
 }

@@ -1,6 +1,6 @@
 /* value_compare.c: equality of values without decoding them. See value.h. */
 #include "value/value_lookup.h"
-#include "value/value_parts.h"
+#include "value/value_order.h"
 
 static bool values_equal(const uint8_t *a, const uint8_t *a_end, const uint8_t *b,
                          const uint8_t *b_end, int depth);
@@ -49,6 +49,7 @@ static bool values_equal(const uint8_t *a, const uint8_t *a_end, const uint8_t *
                          const uint8_t *b_end, int depth) {
     if (!value_skip(a, a_end) || !value_skip(b, b_end)) return false;
     if (a_end - a == b_end - b && memcmp(a, b, (size_t)(a_end - a)) == 0) return true;
+    if (tag_is_native(*a) || tag_is_native(*b)) return !value_order(NULL, a, a_end, b, b_end);
     value_parts x = parts_read(a), y = parts_read(b);
     if (x.kind == KIND_INT && y.kind == KIND_FLOAT) return int_order_float(x.number, y.real) == 0;
     if (x.kind == KIND_FLOAT && y.kind == KIND_INT) return int_order_float(y.number, x.real) == 0;

@@ -76,6 +76,15 @@ static vel_status put_float(writer *w, double d) {
     return put_number(w, floor, fraction, d);
 }
 
+static __attribute__((noinline)) vel_status put_decimal(writer *w, vel_decimal d, bool descending) {
+    size_t start = w->out->size;
+    key_anchor a = decimal_key_anchor(d, descending);
+    vel_status status = a.is_int ? put_number(w, a.integer, false, 0) : put_float(w, a.real);
+    if (!status && descending) key_bytes_invert(w->out->data + start, w->out->size - start);
+    if (status || a.exact || (status = buffer_reserve(w->out, KEY_EXTENSION_MAX))) return status;
+    return advance_to(w, decimal_key_extend(w->out->data + w->out->size, d, descending));
+}
+
 /* Nonzero when one of eight bytes is 00 or 01. */
 VEL_INLINE uint64_t escapes_in(uint64_t bytes) {
     return (bytes - 0x0202020202020202u) & ~bytes & 0x8080808080808080u;
@@ -274,6 +283,11 @@ static vel_status put_other(writer *w, const uint8_t *p, const uint8_t *end, int
     case TAG_FALSE: return put_byte(w, KEY_FALSE);
     case TAG_TRUE: return put_byte(w, KEY_TRUE);
     case TAG_F64: return put_float(w, load_f64(p + 1));
+    case TAG_DECIMAL64: case TAG_DECIMAL128:
+        if (!decimal_valid(decimal_read(p))) return VEL_E_CORRUPT;
+        return put_decimal(w, decimal_read(p), false);
+    case TAG_DATE: case TAG_NAIVE_TIME:
+        return put_wide(w, KEY_NAIVE, (uint64_t)naive_read(p) ^ (uint64_t)1 << 63);
     default: return put_sized(w, p, end, depth);
     }
 }
@@ -329,14 +343,29 @@ static size_t skip_text(const uint8_t *key, size_t at, size_t size, uint8_t flip
     return end ? (size_t)(end - key) + 1 : size;
 }
 
+VEL_INLINE bool is_number(uint8_t type) {
+    return type >= KEY_NUMBER_BELOW && type <= KEY_NUMBER_ABOVE;
+}
+
+/* Skip the key of an int or a float. */
+VEL_INLINE size_t skip_number(const uint8_t *key, size_t at, size_t size, uint8_t flip) {
+    uint8_t type = key[at++] ^ flip;
+    if (type == KEY_NUMBER_BELOW || type == KEY_NUMBER_ABOVE) return at + 8;
+    at += (size_t)(type > KEY_NUMBER ? type - KEY_NUMBER : KEY_NUMBER_NEGATIVE - type);
+    return at <= size && (key[at - 1] ^ flip) & 1 ? at + 8 : at;
+}
+
 static size_t skip_key(const uint8_t *key, size_t at, size_t size, uint8_t flip, int depth) {
     if (at >= size || depth > VALUE_DEPTH_MAX) return size;
     uint8_t type = key[at++] ^ flip;
-    if (type > KEY_NUMBER_BELOW && type < KEY_NUMBER_ABOVE) {
-        at += (size_t)(type > KEY_NUMBER ? type - KEY_NUMBER : KEY_NUMBER_NEGATIVE - type);
-        return at <= size && (key[at - 1] ^ flip) & 1 ? at + 8 : at;
+    if (is_number(type)) {
+        at = skip_number(key, at - 1, size, flip);
+        uint8_t marker = depth ? (uint8_t)~flip : 0xFF;
+        if (at >= size || !decimal_key_is_extended(key + at, key + size, marker)) return at;
+        at += KEY_MARKER_SIZE;
+        return skip_text(key, at + 2, size, key[at] & 0x80 ? 0xFF : 0);
     }
-    if (type == KEY_NUMBER_BELOW || type == KEY_NUMBER_ABOVE || type == KEY_TIME) return at + 8;
+    if (type == KEY_TIME || type == KEY_NAIVE) return at + 8;
     if (type == KEY_STRING || type == KEY_BYTES) return skip_text(key, at, size, flip);
     if (type != KEY_LIST && type != KEY_OBJECT) return at;
     while (at < size && key[at] != flip) {
@@ -347,6 +376,33 @@ static size_t skip_key(const uint8_t *key, size_t at, size_t size, uint8_t flip,
 }
 
 size_t value_key_size(const uint8_t *key, size_t size) {
-    size_t end = size ? skip_key(key, 0, size, *key > KEY_TIME ? 0xFF : 0, 0) : 0;
+    size_t end = size ? skip_key(key, 0, size, *key > KEY_NAIVE ? 0xFF : 0, 0) : 0;
     return end < size ? end : size;
+}
+
+/* --- descending keys -------------------------------------------------------------------------- */
+
+static vel_status put_descending(writer *w, uint8_t *key, size_t size) {
+    vel_decimal d;
+    size_t anchor_size = is_number(*key) ? skip_number(key, 0, size, 0) : size;
+    if (anchor_size < size && decimal_key_read(key + anchor_size, key + size, false, &d))
+        return put_decimal(w, d, true);
+    key_bytes_invert(key, size);
+    vel_status status = reserve(w, size);
+    return status ? status : buffer_append(w->out, key, size);
+}
+
+vel_status value_keys_descend_each(vel_buffer *keys, size_t start, size_t limit) {
+    uint8_t on_stack[64];
+    vel_buffer old;
+    writer w = {NULL, limit, keys};
+    buffer_borrow(&old, on_stack, sizeof on_stack);
+    vel_status status = buffer_append(&old, keys->data + start, keys->size - start);
+    keys->size = start;
+    for (size_t at = 0, size; !status && at < old.size; at += size) {
+        size = value_key_size(old.data + at, old.size - at);
+        status = put_descending(&w, old.data + at, size);
+    }
+    buffer_free(&old);
+    return status;
 }

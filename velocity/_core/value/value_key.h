@@ -1,9 +1,9 @@
 /* value_key.h: encodes values as keys whose memcmp order is the value order. Indexes, sorts and
  * groups use these keys.
  *
- * The order of types is: null and missing, numbers, strings, objects, lists, bytes, bools, times.
- * Two values have the same key exactly when value_equal is true. No key is a prefix of another, so
- * keys can be concatenated.
+ * The order is that of value_order.h, with missing equal to null. Two values have the same key
+ * exactly when value_equal is true. Keys can be concatenated: none is a prefix of another, except
+ * that a decimal's may extend another number's (decimal_key.h).
  *
  *   null, missing   10
  *   NaN             18
@@ -19,9 +19,10 @@
  *   bytes           60, bytes escaped, 00
  *   false, true     68, 69
  *   time            70, microseconds since 1970 UTC, 8 bytes, the sign bit inverted
+ *   naive time, date   78, microseconds since 1970, as for 70
  *
  * All big-endian. Escaped: 00 becomes 01 01, 01 becomes 01 02. Ordered double: its bits, inverted
- * when it is negative, else with the sign bit set. A key begins with 10..70, and with 8F..EF when
+ * when it is negative, else with the sign bit set. A key begins with 10..78, and with 87..EF when
  * all its bytes are inverted (descending): never with 00 or FF.
  *
  * Sorted runs (SSTables, runs/run.h) store these keys on disk. A format change requires a new
@@ -30,8 +31,8 @@
 #ifndef VEL_VALUE_KEY_H
 #define VEL_VALUE_KEY_H
 
+#include "value/decimal_key.h"
 #include "value/names.h"
-#include "value/value.h"
 
 #define KEY_FORMAT 1
 
@@ -39,7 +40,8 @@ enum {
     KEY_EMPTY_LIST = 0x08,  /* only in sorts, where it comes before null as in MongoDB */
     KEY_NULL = 0x10, KEY_NAN = 0x18, KEY_NUMBER_BELOW = 0x20, KEY_NUMBER_NEGATIVE = 0x29,
     KEY_NUMBER = 0x28, KEY_NUMBER_ABOVE = 0x31, KEY_STRING = 0x40, KEY_OBJECT = 0x50,
-    KEY_LIST = 0x58, KEY_BYTES = 0x60, KEY_FALSE = 0x68, KEY_TRUE = 0x69, KEY_TIME = 0x70
+    KEY_LIST = 0x58, KEY_BYTES = 0x60, KEY_FALSE = 0x68, KEY_TRUE = 0x69, KEY_TIME = 0x70,
+    KEY_NAIVE = 0x78
 };
 
 /* Append the key of one value to *out. `value` must have been accepted by value_skip, or be NULL
@@ -59,9 +61,19 @@ vel_status value_key_text(uint8_t type, const uint8_t *text, size_t size, size_t
  * also if the key is malformed. */
 size_t value_key_size(const uint8_t *key, size_t size);
 
-/* Invert a key, for a descending component of an index. */
-VEL_INLINE void value_key_invert(uint8_t *key, size_t size) {
+VEL_INLINE void key_bytes_invert(uint8_t *key, size_t size) {
     for (size_t i = 0; i < size; i++) key[i] = (uint8_t)~key[i];
+}
+/* The slow path of value_keys_descend, for keys that may be those of decimals. */
+vel_status value_keys_descend_each(vel_buffer *keys, size_t start, size_t limit);
+/* Replace the ascending keys from offset `start` on with descending ones, whose size may differ.
+ * Returns as value_key does. After a failure those keys are invalid. */
+VEL_INLINE vel_status value_keys_descend(vel_buffer *keys, size_t start, size_t limit) {
+    size_t size = keys->size - start;
+    if (size > KEY_EXTENSION_MIN && memchr(keys->data + start, 0xFF, size - KEY_MARKER_SIZE))
+        return value_keys_descend_each(keys, start, limit);
+    key_bytes_invert(keys->data + start, size);
+    return VEL_OK;
 }
 
 #endif

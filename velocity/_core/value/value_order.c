@@ -6,6 +6,14 @@
 static int values_order(const vel_names *names, const uint8_t *a, const uint8_t *a_end,
                         const uint8_t *b, const uint8_t *b_end, int depth);
 
+/* Compare two encoded numbers, of which the first is a decimal. */
+static __attribute__((noinline)) int decimal_order_number(const uint8_t *a, const uint8_t *b) {
+    value_parts other = parts_read(b);
+    vel_decimal exact;
+    return parts_decimal(&other, &exact) ? decimal_order(decimal_read(a), exact)
+                                         : decimal_order_float(decimal_read(a), other.real);
+}
+
 static int numbers_order(const value_parts *a, const value_parts *b) {
     if (a->kind == KIND_INT && b->kind == KIND_INT)
         return (a->number > b->number) - (a->number < b->number);
@@ -131,6 +139,8 @@ static int values_order(const vel_names *names, const uint8_t *a, const uint8_t 
     case CLASS_NULL:
         return 0;
     case CLASS_NUMBER:
+        if (x.kind == KIND_DECIMAL) return decimal_order_number(a, b);
+        if (y.kind == KIND_DECIMAL) return -decimal_order_number(b, a);
         return numbers_order(&x, &y);
     case CLASS_STRING: case CLASS_BYTES:
         return bytes_order(x.data, x.size, y.data, y.size);

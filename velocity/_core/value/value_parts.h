@@ -5,17 +5,19 @@
 #ifndef VEL_VALUE_PARTS_H
 #define VEL_VALUE_PARTS_H
 
-#include "value/value.h"
+#include "value/decimal.h"
 
+/* The numbers are part of replica checksums, and never change. */
 typedef enum { KIND_NULL, KIND_BOOL, KIND_INT, KIND_FLOAT, KIND_TIME, KIND_BYTES, KIND_STRING,
-               KIND_LIST, KIND_OBJECT } value_kind;
+               KIND_LIST, KIND_OBJECT, KIND_DECIMAL, KIND_DATE, KIND_NAIVE_TIME } value_kind;
 
 /* An unpacked value. parts_read requires that value_skip has accepted the value. */
 typedef struct {
     value_kind kind;
-    int64_t number;        /* bool, int, time (UTC) */
+    int64_t number;        /* bool, int; microseconds of a time (UTC), a date or a naive time */
     double real;
-    const uint8_t *data;   /* bytes, string, list, object: the payload after the size */
+    const uint8_t *data;   /* bytes, string, list, object: the payload after the size;
+                            * decimal: the tag */
     size_t size;
 } value_parts;
 
@@ -44,8 +46,17 @@ VEL_INLINE value_parts parts_read(const uint8_t *p) {
     case TAG_UTF8_8: case TAG_UTF8_32: return parts_sized(KIND_STRING, p, tag == TAG_UTF8_32);
     case TAG_LIST8: case TAG_LIST32: return parts_sized(KIND_LIST, p, tag == TAG_LIST32);
     case TAG_OBJECT8: case TAG_OBJECT32: return parts_sized(KIND_OBJECT, p, tag == TAG_OBJECT32);
-    default: return (value_parts){.kind = KIND_NULL};
+    case TAG_DECIMAL64: case TAG_DECIMAL128: return (value_parts){.kind = KIND_DECIMAL, .data = p};
+    case TAG_DATE: return (value_parts){.kind = KIND_DATE, .number = naive_read(p)};
+    case TAG_NAIVE_TIME: return (value_parts){.kind = KIND_NAIVE_TIME, .number = naive_read(p)};
+    default: return (value_parts){.kind = KIND_NULL};  /* value_skip rejects unknown tags */
     }
+}
+
+/* Whether the value is a decimal or an int, which *out gets. */
+VEL_INLINE bool parts_decimal(const value_parts *v, vel_decimal *out) {
+    *out = v->kind == KIND_DECIMAL ? decimal_read(v->data) : (vel_decimal){v->number, 0};
+    return v->kind == KIND_DECIMAL || v->kind == KIND_INT;
 }
 
 /* Compare an int and a float exactly: -1, 0 or 1. NaN comes before all numbers. */

@@ -1,4 +1,4 @@
-/* value_write.h: writes ints and text in their shortest encodings. Thread-safe: no state. */
+/* value_write.h: writes scalars in their shortest encodings. Thread-safe: no state. */
 #ifndef VEL_VALUE_WRITE_H
 #define VEL_VALUE_WRITE_H
 
@@ -28,6 +28,15 @@ VEL_INLINE uint8_t *int_write(uint8_t *p, int64_t v) {
     *p = TAG_I64;
     store_i64(p + 1, v);
     return p + 9;
+}
+
+/* Write microseconds since 1970 as TAG_DATE or TAG_NAIVE_TIME: up to 9 bytes. Returns the byte
+ * after it. Requires: time_valid, and midnight for a date. */
+VEL_INLINE uint8_t *naive_write(uint8_t *p, uint8_t tag, int64_t us) {
+    *p = tag;
+    if (tag == TAG_DATE) store_i32(p + 1, (int32_t)(us / DAY_US));
+    else store_i64(p + 1, us);
+    return p + value_sizes[tag];
 }
 
 #define TEXT_HEAD_MAX 5u  /* bytes before the characters of a string */

@@ -18,7 +18,7 @@ from velocity._core.usage import check_added, forwarder
 from velocity.py.api.collection import Collection, Filter, Level
 from velocity.py.api.interface import SearchFields
 from velocity.py.embedded import filtered_writes
-from velocity.py.embedded.metadata import has_native_types, read_metadata
+from velocity.py.embedded.metadata import read_metadata
 from velocity.py.embedded.queries import EmbeddedQueries
 from velocity.py.language.id_field import ID
 from velocity.py.language.projections import Project
@@ -78,10 +78,6 @@ class EmbeddedCollection(MatchWriter, EmbeddedQueries, Collection):  # type: ign
         self, since: int | None, position: int | None, filter: Any, make: MakeEvent
     ) -> Any:
         return self._backend.change_reader(self, since, position, filter, make)
-
-    @property
-    def _native_types(self) -> bool:
-        return has_native_types(self._engine.metadata(self))
 
     @property
     def _sharded(self) -> bool:

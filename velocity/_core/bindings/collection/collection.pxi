@@ -160,6 +160,10 @@ cdef class CollectionBase:
         return text_of(self._name)
 
     @property
+    def _native_types(self):
+        return names_native_types(self.c.names)
+
+    @property
     def level(self):
         return self.c.level
 
@@ -798,9 +802,9 @@ cdef class CollectionBase:
                 return self._swap_request(id, consistency, expected_revision)
             raise SchemaError("compare_and_swap requires value, the fields to write on a match")
         if type(value) is not dict:
-            value = as_object("value", value, self._engine.default)
+            value = as_object("value", value, self._engine.default, self._native_types)
         if expected is not None and type(expected) is not dict:
-            expected = as_object("expected", expected, self._engine.default)
+            expected = as_object("expected", expected, self._engine.default, self._native_types)
             if type(expected) is Document:
                 expected = (<Document>expected).to_dict()  # as it was read
         self._begin(&w, id, WRITE_PUT, REQUIRE_NONE)

@@ -1,5 +1,9 @@
 # Compilation of a schema from its Python form. Included by engine.pyx and codec.pyx.
 
+cdef extern from "value/schema.h":
+    enum:
+        SCHEMA_DECIMAL  # the first of the native types
+
 
 cdef vel_schema *compile_schema(vel_names *names, schema) except NULL:
     """`schema` is (strict, [(name, type number, required[, default])])."""
@@ -13,6 +17,8 @@ cdef vel_schema *compile_schema(vel_names *names, schema) except NULL:
         raise MemoryError()
     try:
         for name, kind, required, *default in fields:
+            if kind >= SCHEMA_DECIMAL and not names_native_types(names):
+                raise SchemaError(f"the type of field {name!r} requires native_types=True")
             encoded = name.encode()
             body.size = 0
             if default:

@@ -105,7 +105,7 @@ cdef int encode_foreign(vel_names *names, const char *collection, object default
     try:
         reraise()
     except SchemaError as error:
-        converted = plain(fields, default)
+        converted = plain(fields, default, names_native_types(names))
         if converted is fields:
             raise_unstorable(collection, id, error)
     if body_try_encode(converted, names, out) < 0:

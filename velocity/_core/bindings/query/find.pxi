@@ -125,6 +125,8 @@ cdef class QueryBase(QueryExecutor):
             return None
         if not query_shape_read(shape, filter, sort, limit):
             return None
+        if shape.has_native and not names_native_types(self.c.names):
+            return None  # the general path converts or rejects the value
         if shape.item_count > INLINE_ENTRIES:
             self._before_waiting()
         candidates = self._shapes.get(query_shape_hash(shape))

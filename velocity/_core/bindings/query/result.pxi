@@ -52,6 +52,7 @@ cdef extern from "python/pyquery.h":
     ctypedef struct query_shape:
         uint32_t part_count, value_count
         size_t item_count
+        bint has_native
         PyObject **values
     bint query_shape_read(query_shape *s, object filter, object sort, uint64_t limit)
     vel_status query_shape_keys(const void *shape, uint32_t position, vel_buffer *out)

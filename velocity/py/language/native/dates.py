@@ -30,26 +30,32 @@ _ORIGIN, _ORIGIN_WEEKDAY = 10_957 * _DAY, 5  # 2000-01-01, a Saturday
 _BIN_MAX = 10_000  # units
 
 
-def step_of(name: str, argument: Any) -> tuple[Op, Any, int, int]:
-    """Return the step of an operator, the expression of its date, and its two numbers."""
+def step_of(name: str, argument: Any) -> tuple[Op, Any, int, int, bytes]:
+    """Return the step of an operator, the expression of its date, its two numbers and its data."""
     if name != "$dateTrunc" and name not in _PARTS:
         raise UnsupportedError
     if not isinstance(argument, Mapping) or "date" not in argument:
         argument = {"date": argument[0] if isinstance(argument, (list, tuple)) else argument}
     date, east = argument["date"], _offset(argument.get("timezone", UTC))
     if name != "$dateTrunc":
-        return Op.DATE_PART, date, _PARTS.index(name), east
+        return Op.DATE_PART, date, _PARTS.index(name), east, _naive(argument, _DAY)
     unit, size = argument["unit"], argument.get("binSize", 1)
     start = argument.get("startOfWeek", "sunday")
     if type(unit) is not str or type(size) is not int or not 1 <= size <= _BIN_MAX:
         raise UnsupportedError
     weekday = _weekday(start)
     if unit in _MONTHS:
-        return Op.TRUNCATE_MONTHS, date, _MONTHS[unit] * size, east
+        return Op.TRUNCATE_MONTHS, date, _MONTHS[unit] * size, east, _naive(argument, _DAY)
     if unit not in _LENGTHS:
         raise UnsupportedError
     days = (weekday - _ORIGIN_WEEKDAY) % 7 if unit == "week" else 0
-    return Op.TRUNCATE, date, _LENGTHS[unit] * size, _ORIGIN + days * _DAY - east
+    length, origin = _LENGTHS[unit], _ORIGIN + days * _DAY - east
+    return Op.TRUNCATE, date, length * size, origin, _naive(argument, length)
+
+
+def _naive(argument: Mapping[str, Any], unit: int) -> bytes:
+    """Return the data for dates and naive datetimes, which Python rejects if there is a zone."""
+    return b"" if "timezone" in argument else bytes([unit >= _DAY])
 
 
 def _offset(name: Any) -> int:
