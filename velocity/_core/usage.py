@@ -39,6 +39,14 @@ def _warn(message: str) -> None:
         warnings.warn(message, UsageWarning, stacklevel=level)
 
 
+def warn_application(message: str) -> None:
+    """Warn of a call that only applications make, however deep in the library it is by now."""
+    frame, level = sys._getframe(), 1
+    while frame.f_back and str(frame.f_globals.get("__name__")).startswith("velocity."):
+        frame, level = frame.f_back, level + 1
+    warnings.warn(message, UsageWarning, stacklevel=level)
+
+
 def check_positional_sort(method: str, sort: Any) -> None:
     """Warn if the second argument of `find` or `find_one` looks like pymongo's projection."""
     if isinstance(sort, dict) and sort and -1 not in sort.values():
@@ -90,15 +98,10 @@ def warn_outside_transaction(name: str) -> None:
 
 def warn_of_local_default(name: str) -> None:
     """Warn a cluster's client of a new local collection, also if the library has created it."""
-    frame, level = sys._getframe(), 1
-    while frame.f_back and str(frame.f_globals.get("__name__")).startswith("velocity."):
-        frame, level = frame.f_back, level + 1
-    warnings.warn(
+    warn_application(
         f"created collection {name!r} with the default consistency level 'local', so it exists on "
         "one node only and disappears at failover. Create it with consistency='strong' to "
-        "replicate it, or with consistency='local' if that is intended",
-        UsageWarning,
-        stacklevel=level,
+        "replicate it, or with consistency='local' if that is intended"
     )
 
 

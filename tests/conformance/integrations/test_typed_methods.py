@@ -63,8 +63,9 @@ def test_write_that_raises_was_not_applied(jobs):
         with pytest.raises(SchemaError, match="Nothing was changed") as caught:
             take()
         assert "`untyped`" in caught.value.remedy
-    swapped = jobs.compare_and_swap("a", {"n": 1}, {"n": "one"})
-    assert swapped.version == 3
+    jobs.untyped.update("a", {"n": "one"})
+    swapped = jobs.compare_and_swap("a", {"state": "open"}, {"state": "done"})
+    assert swapped.version == 4
     with pytest.raises(SchemaError):
         swapped.current_value  # noqa: B018
     jobs.clear()

@@ -174,7 +174,7 @@ class Patch(BaseModel):
 def test_instances_of_other_models(make):
     pages = make(Page)
     pages["a"] = Page(n=5, day=AT.date())
-    pages.update("a", Patch(url="https://a.com", day=None))
+    pages.update("a", Patch(url="https://a.com", day=None), exclude_unset=False)
     assert pages["a"] == Page(n=5, url="https://a.com", email="patched")
     pages.put("b", Visit())
     with pytest.warns(UsageWarning, match="ignore its field 'logins'"):

@@ -1,8 +1,8 @@
 """Typed collections with coroutines.
 
 Most methods let the synchronous method plan its one untyped call, and await that on the untyped
-wrapper. Upserts and the writes that return a document take several calls, and run inline or in a
-thread.
+wrapper. Upserts, validated updates and the writes that return a document take several calls, and
+run inline or in a thread.
 """
 
 from __future__ import annotations
@@ -19,6 +19,7 @@ from velocity._core.limits import Limits
 from velocity._core.usage import forwarder
 from velocity.py.aio.arguments import ITEMS_MAX, are_small
 from velocity.py.aio.claims import uninterrupted_claim
+from velocity.py.aio.sampling import review
 from velocity.py.aio.watch import AsyncWatch
 from velocity.py.aio.wrappers import (
     CLAIMS,
@@ -32,6 +33,8 @@ from velocity.py.aio.wrappers import (
     scans,
 )
 from velocity.py.api.collection import REQUIRED, Filter, Level
+from velocity.py.api.methods import METHODS, Timeout
+from velocity.py.api.sampling import Check, Sampler
 from velocity.py.api.typed.collection import TypedCollection
 from velocity.py.api.typed.documents import Id, TypedDocuments, TypedTransaction, given
 from velocity.py.api.typed.results import TypedChangeEvent
@@ -56,6 +59,18 @@ def _plan(name: str, convert: Any, /, *args: Any, **options: Any) -> tuple[Any, 
     return name, convert, args, given(options)
 
 
+def _plan_steps(write: Callable[[], Any]) -> tuple[Any, ...]:
+    """Replaces TypedDocuments._steps."""
+    return None, write, (), {}
+
+
+def _review_inline(sampler: Sampler, checks: list[Check]) -> None:
+    """Replaces TypedDocuments._review on the event loop."""
+    if sampler.due(checks):
+        raise WouldBlock
+    sampler.report(checks)
+
+
 def _forwards(method: Callable[Concatenate[S, P], R]) -> Async[S, P, R]:
     """Wrap a method that makes one untyped call, or a claim."""
     name = method.__name__
@@ -70,13 +85,14 @@ def _forwards(method: Callable[Concatenate[S, P], R]) -> Async[S, P, R]:
 class AsyncTypedDocuments(AsyncWrapper[Sync], Generic[Sync, T]):
     """The methods that a collection and a transaction have in common."""
 
-    __slots__ = ("_planner", "type")
+    __slots__ = ("_checks", "_planner", "type")
 
     def __init__(self, sync: Sync, runner: Runner) -> None:
         super().__init__(sync, runner)
         self.type: type[T] = sync.type
         self._planner: Any = copy.copy(sync)
-        vars(self._planner)["_call"] = _plan
+        self._checks: list[Check] = []  # those of the call that is being planned
+        vars(self._planner).update(_call=_plan, _steps=_plan_steps, _review=self._checks.extend)
 
     def _method(self, name: str) -> Callable[..., Any]:
         """Return the untyped method of this name."""
@@ -84,20 +100,21 @@ class AsyncTypedDocuments(AsyncWrapper[Sync], Generic[Sync, T]):
 
     @forwarder
     async def _forward(self, name: str, /, *args: Any, **kwargs: Any) -> Any:
-        if kwargs.get("upsert"):
-            return await self._upsert(name, *args, **kwargs)
-        verb, convert, arguments, options = getattr(self._planner, name)(*args, **kwargs)
+        try:
+            verb, convert, arguments, options = getattr(self._planner, name)(*args, **kwargs)
+        finally:
+            checks, self._checks[:] = self._checks[:], ()
+        if checks:
+            await review(self._sync._sampler, self._sync._collection, checks, self._runner)
+        if verb is None:
+            if isinstance(self._sync, TypedCollection):
+                check_write(self._sync.untyped)
+            run = self._runner.wait_or_stop if METHODS[name].bounded else self._runner.wait
+            return await run(convert)
         result = await self._method(verb)(*arguments, **options)
         if isinstance(result, (list, QueryResult)) and len(result) > ITEMS_MAX:
             return await self._runner.wait(convert, result)
         return convert(result)
-
-    @forwarder
-    async def _upsert(self, name: str, /, *args: Any, **kwargs: Any) -> Any:
-        check_arguments(name, args, kwargs)
-        if isinstance(self._sync, TypedCollection):
-            check_write(self._sync.untyped)
-        return await self._runner.wait(partial(getattr(self._sync, name), *args, **kwargs))
 
     @overload
     async def get(self, id: Id, default: None = None, *, consistency: Level = None) -> T | None: ...
@@ -201,6 +218,7 @@ class AsyncTypedCollection(
         self.untyped = untyped
         self._inline = copy.copy(sync)
         self._inline.untyped = untyped._runner.inline
+        vars(self._inline)["_review"] = partial(_review_inline, sync._sampler)
 
     def __repr__(self) -> str:
         return f"<velocity.aio.AsyncTypedCollection {self.name!r} of {self.type.__name__}>"
@@ -257,6 +275,11 @@ class AsyncTypedCollection(
         """Open a change stream whose events have instances. See `TypedCollection.watch`."""
         _, _, arguments, _ = self._planner.watch(filter, since)
         return AsyncTypedWatch(self.untyped.watch(*arguments), self._sync._convert)
+
+    async def fill_defaults(self, *, batch_size: int = 1000, timeout: Timeout = None) -> int:
+        """Store the defaults that documents lack. See `TypedCollection.fill_defaults`."""
+        fill = self._sync.fill_defaults
+        return await self._runner.wait_or_stop(fill, batch_size=batch_size, timeout=timeout)
 
     evolve = never_inline(TypedCollection[T].evolve)
     """Change the collection's schema. See `TypedCollection.evolve`."""

@@ -41,7 +41,7 @@ def update_where(
     **options: Any,
 ) -> int:
     write: Callable[..., int] = partial(collection.update_where, fields=fields, **options)
-    count = _write_all(collection, filter, write, batch_size, limit)
+    count = write_all(collection, filter, write, batch_size, limit)
     if count or not upsert or limit == 0:
         return count
     return write(filter, limit=min(limit or batch_size, batch_size), upsert=True)
@@ -56,7 +56,7 @@ def delete_where(
     **options: Any,
 ) -> int:
     write = partial(collection.delete_where, **options)
-    return _write_all(collection, filter, write, batch_size, limit)
+    return write_all(collection, filter, write, batch_size, limit)
 
 
 def write_in_batches(
@@ -74,7 +74,7 @@ def all_ids(collection: Collection) -> Iterator[str]:
         yield from checked(scan(last.encode() + b"\0"))
 
 
-def _write_all(
+def write_all(
     collection: Collection, filter: Any, write: Callable[..., int], size: int, limit: int | None
 ) -> int:
     if type(size) is not int or size < 1:
@@ -96,7 +96,7 @@ def _write_all(
                 count += write(_restricted(rest, batch))
     except VelocityError as error:
         if count:
-            _report_progress(error, count)
+            report_progress(error, count)
         raise
     return count
 
@@ -154,7 +154,7 @@ def has_progress(error: VelocityError) -> bool:
     return error.effect not in (None, NOTHING_CHANGED)
 
 
-def _report_progress(error: VelocityError, count: int) -> None:
+def report_progress(error: VelocityError, count: int) -> None:
     """The error describes only the last batch."""
     progress = f"Earlier batches have written {count:,} of the documents"
     if isinstance(error, UnavailableError):

@@ -183,12 +183,13 @@ def claim(
     before_write: BeforeWrite | None = None,
     create: NewDocument = new_document,
     returns_stored: bool = False,
+    compile: Callable[..., CompiledUpdate] = CompiledUpdate,
 ) -> Any:
     """Collection.find_one_and_update. With `returns_stored`, `before_write` only checks the new
     document, and the result is that document with its revision."""
     returns_stored = return_new and (returns_stored or before_write is None)
     filter = collection._plain_filter(filter)
-    update = CompiledUpdate(collection, changes, filter, array_filters)
+    update = compile(collection, changes, filter, array_filters)
     inserts, lease = 0, APPLICATION_LEASE if before_write else None
     with Attempts("find_one_and_update", [collection], lease=lease) as attempts:
         while attempts.begin():

@@ -17,6 +17,7 @@ from velocity.py.api.attempts import Attempts
 from velocity.py.api.backend import Backend
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import METHODS, Call, Method, Target, intercepted
+from velocity.py.api.sampling import Sampler
 from velocity.py.runtime.extras import missing_extra
 from velocity.py.runtime.threads import native_lock
 
@@ -178,6 +179,7 @@ class CollectionEntries:
         self.by_name: dict[str, CollectionEntry] = {}
         # The entries' handles that need no new lookup. The core reads this dict.
         self.handles: dict[str, Collection] = {}
+        self._bindings: dict[str, Any] = {}  # of the samplers
         self.lock = native_lock()  # never held across a call
         self._is_closed = False
 
@@ -209,10 +211,13 @@ class CollectionEntries:
                 entry = self.by_name.get(name)
                 if entry is not None and entry.is_for(handle):
                     if name not in self.handles or entry.handle._backend is not handle._backend:
+                        handle._sampler = entry.handle._sampler
                         self.handles[name] = entry.handle = handle
                     return entry.handle
                 if entry is not before:  # another thread changed it, and either may be older
                     continue
+                handle._sampler = Sampler(self._bindings)
+                self._bindings.pop(name, None)
                 self.by_name[name], self.handles[name] = CollectionEntry(handle), handle
             self.discard(name, before)
             return handle
@@ -229,6 +234,7 @@ class CollectionEntries:
             with self.lock:
                 if self.by_name.get(name) is entry:
                     del self.by_name[name]
+                    self._bindings.pop(name, None)
                     self.handles.pop(name, None)
             entry.close(partial(collection_dropped_error, name))
 

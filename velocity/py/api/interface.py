@@ -22,6 +22,7 @@ from velocity.py.language.projections import Project, part_of, projection_of
 if TYPE_CHECKING:
     from velocity.py.api.aggregation import PipelineInput, PushedDown
     from velocity.py.api.collection import Collection
+    from velocity.py.api.sampling import Sampler
     from velocity.py.language.aggregate.registry import Stage
     from velocity.py.records.search_hit import SearchHit
 
@@ -34,6 +35,7 @@ class Handle(ABC):
 
     __slots__ = ()
     _backend: Backend
+    _sampler: Sampler  # only in the handles that a database returns
 
     @property
     @abstractmethod

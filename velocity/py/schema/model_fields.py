@@ -59,7 +59,7 @@ class _Declared(NamedTuple):
 def model_fields(model: type, native_types: bool) -> Iterator[tuple[str, dict[str, Any]]]:
     """Yield each field's name and its add_field arguments. Raises SchemaError if unsupported."""
     try:
-        declared = _declared(model)
+        declared = declared_fields(model)
     except NameError as error:
         raise SchemaError(
             f"cannot resolve the type annotations of {model.__name__}: {error}"
@@ -87,7 +87,7 @@ def model_fields(model: type, native_types: bool) -> Iterator[tuple[str, dict[st
         yield field.name, {**settings, "default": default}
 
 
-def _declared(model: Any) -> list[_Declared]:
+def declared_fields(model: Any) -> list[_Declared]:
     if dataclasses.is_dataclass(model) and isinstance(model, type):
         hints = hints_of(model, extras=False)
         return [

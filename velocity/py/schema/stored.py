@@ -216,6 +216,7 @@ class PydanticCodec:
         kinds = {node["type"] for node in nodes}
         # Only then can both modes of validation succeed, with different results.
         self._is_ambiguous = bool(kinds & {"union", "with-info"})
+        self.has_dependent_fields = "with-info" in kinds  # a validator may read other fields
         self._round_trip = "json" in kinds or any(map(_rejects_its_computed_fields, nodes))
         configs = [config, *(node["config"] for node in nodes if node.get("config"))]
         self._bytes_modes = {each.get("val_json_bytes", "utf8") for each in configs}

@@ -19,11 +19,12 @@ from functools import cache, partial
 from typing import TYPE_CHECKING, Any, TypeVar, cast, overload
 
 from velocity._core.document import Document
-from velocity._core.engine import check_write
+from velocity._core.engine import CASResult, check_write
 from velocity._core.errors import NOTHING_CHANGED, NotFoundError, SchemaError
 from velocity._core.foreign import TimeToLive
 from velocity._core.limits import within
-from velocity._core.usage import forwarder
+from velocity._core.usage import check_update, forwarder
+from velocity.py.api.batched_writes import write_all
 from velocity.py.api.collection import (
     REQUIRED,
     Collection,
@@ -38,17 +39,20 @@ from velocity.py.api.handles import ProxyCollection
 from velocity.py.api.indexes import IndexFields
 from velocity.py.api.interface import SearchFields
 from velocity.py.api.methods import METHODS, Call, Method, Timeout
+from velocity.py.api.typed import defaults, validation
 from velocity.py.api.typed.documents import Id, TypedDocuments, TypedTransaction, Update, given
 from velocity.py.api.typed.filters import stored_filter
 from velocity.py.api.typed.pipelines import stored_pipeline, stored_projection
 from velocity.py.api.typed.results import TypedChangeEvent, TypedSearchHit, TypedWatch
-from velocity.py.api.typed.updates import stored_array_filters, stored_update
+from velocity.py.api.typed.updates import stored_array_filters
+from velocity.py.api.typed.validation import ValidatedUpdate, is_harmless
 from velocity.py.api.usage import checks_arguments
 from velocity.py.language.arguments import SortOrder
 from velocity.py.language.id_field import ID
 from velocity.py.language.projections import returned_part
 from velocity.py.language.updates import Change
 from velocity.py.language.upsert import new_document
+from velocity.py.records.results import CASRequest
 from velocity.py.schema.binding import Binding
 from velocity.py.schema.places import Place
 
@@ -107,6 +111,23 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         method: Callable[..., Any] = getattr(self.untyped, name)
         return method
 
+    @forwarder
+    def _steps(self, write: Callable[[], R]) -> R:
+        check_write(self.untyped)
+        return write()
+
+    def _update_validated(self, key: str, update: Any, **options: Any) -> int:
+        def run(of: Collection) -> int:
+            filters = options.get("array_filters")
+            compiled = ValidatedUpdate(self._validate, of, update, None, filters)
+            return validation.update_one(of, key, compiled, options.get("ttl"))
+
+        return self._atomic("update", run, options.get("consistency"))
+
+    def _swap_validated(self, request: CASRequest, **options: Any) -> CASResult:
+        run = partial(validation.swap, request=request, validate=self._validate)
+        return self._atomic("compare_and_swap", run, **options)
+
     def _read_definition(self) -> None:
         """Store the id field and the version field only if the schema or an index needs them."""
         if names := {each.stored for each in self._binding.specials}:
@@ -163,6 +184,32 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         """Change the collection's schema. See `Collection.evolve`."""
         self.untyped.evolve(new_schema)
         self._read_definition()
+
+    @forwarder
+    def fill_defaults(self, *, batch_size: int = 1000, timeout: Timeout = None) -> int:
+        """Store the type's defaults in the documents that lack them, so that queries see them.
+
+        It adds fields at any depth, and keeps all stored values, also those of concurrent writes.
+        After an error, the earlier batches stay, and another call does the rest.
+
+        Args:
+            batch_size: The maximum number of documents that are read and written together.
+            timeout: The time limit of the entire call, in seconds.
+
+        Returns:
+            The number of documents that were changed.
+
+        Raises:
+            SchemaError: A document is not valid for the type.
+        """
+
+        def complete(old: Document) -> Any:
+            return self._binding.completed(self._name, old.id, old.to_dict(), self._kept)
+
+        run = partial(defaults.fill_defaults, complete=complete, size=batch_size)
+        count = self._atomic("update_where", run, None, timeout)
+        self._sampler.expire()
+        return count
 
     def create_index(
         self,
@@ -224,7 +271,7 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         `pairs` has `(id, instance)` pairs or instances whose id field is set, or is a mapping.
         """
         options = {"ttl": ttl, "consistency": consistency, "timeout": timeout}
-        return self._call("insert_many", int, self._pairs(pairs), **options)
+        return self._call("insert_many", int, self._pairs(pairs, False), **options)
 
     @forwarder
     def put_many(
@@ -240,13 +287,14 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         `pairs` has `(id, instance)` pairs or instances whose id field is set, or is a mapping.
         """
         options = {"ttl": ttl, "consistency": consistency, "timeout": timeout}
-        return self._call("put_many", int, self._pairs(pairs), **options)
+        return self._call("put_many", int, self._pairs(pairs, True), **options)
 
     @forwarder
-    def _pairs(self, pairs: Any) -> Iterator[tuple[str, Any]]:
+    def _pairs(self, pairs: Any, overwrites: bool) -> Iterator[tuple[str, Any]]:
         for each in pairs.items() if isinstance(pairs, Mapping) else pairs:
             is_pair = isinstance(each, (tuple, list)) and len(each) == 2
-            yield self._pair(*each) if is_pair else self._pair(each, None)
+            id, value = each if is_pair else (each, None)
+            yield self._pair(id, value, overwrites)
 
     @forwarder
     def delete_many(
@@ -324,7 +372,7 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         """Return an instance, inserting `default` if there is none. See `Collection.setdefault`."""
         if default is None:
             return self._call("get", self._existing, self._binding.key(key))
-        return self._call("setdefault", self._convert, *self._pair(key, default))
+        return self._call("setdefault", self._convert, *self._pair(key, default, False))
 
     def _existing(self, document: Document | None) -> T:
         if document is None:
@@ -368,6 +416,7 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
     ) -> list[Any]:
         """Return the distinct values of a field, in its type. See `Collection.distinct`."""
         path = self._path(field)
+        self._review(self._checks.of_paths("", [path]))
         place = self._scope.root.at(field) if isinstance(field, str) else self._scope.unknown()
         options = {"consistency": consistency, "timeout": timeout}
         convert = partial(_distinct, place, path == ID != field and self._binding.has_integer_ids)
@@ -377,7 +426,7 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         self, pipeline: Objects, *, consistency: Level = None, timeout: Timeout = None
     ) -> list[dict[str, Any]]:
         """Run a pipeline, and return dicts of stored values. See `Collection.aggregate`."""
-        stages = stored_pipeline(self._scope, pipeline)
+        stages = self._pipeline(pipeline)
         return self._call("aggregate", _same, stages, consistency=consistency, timeout=timeout)
 
     def aggregate_cursor(
@@ -390,7 +439,7 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
     ) -> Cursor[dict[str, Any]]:
         """Iterate over the results of a pipeline. See `Collection.aggregate_cursor`."""
         options: Any = {"batch_size": batch_size, "consistency": consistency, "timeout": timeout}
-        return self.untyped.aggregate_cursor(stored_pipeline(self._scope, pipeline), **options)
+        return self.untyped.aggregate_cursor(self._pipeline(pipeline), **options)
 
     def explain(
         self,
@@ -403,7 +452,7 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         timeout: Timeout = None,
     ) -> dict[str, Any]:
         """Run a query and report its plan. See `Collection.explain`."""
-        options = {"pipeline": stored_pipeline(self._scope, pipeline), "timeout": timeout}
+        options = {"pipeline": self._pipeline(pipeline), "timeout": timeout}
         return self._call("explain", _same, *self._query(filter, sort), limit, offset, **options)
 
     def search(
@@ -425,7 +474,12 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         """Open a change stream whose events have instances. See `Collection.watch`."""
         start = since.untyped if isinstance(since, TypedChangeEvent) else since
         convert = partial(TypedWatch, convert=self._convert)
-        return self._call("watch", convert, self._filter(filter), start)
+        return self._call("watch", convert, stored_filter(self._scope, filter), start)
+
+    def _pipeline(self, pipeline: Any) -> Any:
+        stages = stored_pipeline(self._scope, pipeline)
+        self._review(self._checks.of_pipeline(stages))
+        return stages
 
     def _path(self, path: Any) -> Any:
         return self._scope.locate(path)[0] if isinstance(path, str) else path
@@ -445,10 +499,12 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         self.untyped._check_level(consistency, True)
         return within(timeout, lambda: _run_as(name, self.untyped, function))
 
-    def _returned(self, fields: Iterable[str] | None) -> Callable[[Document], T]:
+    def _returned(
+        self, fields: Iterable[str] | None, removes: bool = False
+    ) -> Callable[[Document], T]:
         if fields is None:
             return partial(_validated, self._convert)
-        fields, convert = self._projection(fields)
+        fields, convert = self._projection(fields, removes)
         part: Any = returned_part(fields)
         return lambda document: _validated(convert, part(document))
 
@@ -468,6 +524,7 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         upsert: bool = False,
         return_new: bool = True,
         *,
+        exclude_unset: bool | None = None,
         fields: Iterable[str] | None = None,
         ttl: TimeToLive | None = None,
         array_filters: Objects | None = None,
@@ -476,20 +533,25 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
     ) -> T | None:
         """Atomically update and return the first match. See `Collection.find_one_and_update`.
 
+        For `exclude_unset`, see `update`.
+
         Raises:
-            SchemaError: The document to return is not valid for the type. Nothing was changed.
+            SchemaError: The new document, or the one to return, is not valid for the type. Nothing
+                was changed.
         """
-        matching, order = self._query(filter, sort)
-        changes = stored_update(self._scope, update)
+        matching, order = self._query(filter, sort, writes=True)
+        changes = self._update(update, None, exclude_unset)
         filters = stored_array_filters(self._scope, update, array_filters)
         arguments = matching, changes, order, upsert, return_new, ttl, filters
         convert, create = self._returned(fields), partial(self._new_document, filter)
 
         # The new document is converted before the write, but has no revision until then.
         again = bool(return_new and self._binding.revision)
+        is_checked = (return_new and fields is None) or is_harmless(self._rule, changes)
+        compile = CompiledUpdate if is_checked else partial(ValidatedUpdate, self._validate)
 
         def run(of: Collection) -> T | None:
-            found = claim(of, *arguments, before_write=convert, create=create, returns_stored=again)
+            found = claim(of, *arguments, convert, create, again, compile)
             return convert(found) if again and found is not None else cast("T | None", found)
 
         return self._atomic("find_one_and_update", run, consistency, timeout)
@@ -509,8 +571,8 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         Raises:
             SchemaError: The document is not valid for the type. It was not deleted.
         """
-        matching, order = self._query(filter, sort)
-        run = partial(take, filter=matching, sort=order, before_write=self._returned(fields))
+        matching, order = self._query(filter, sort, writes=True)
+        run = partial(take, filter=matching, sort=order, before_write=self._returned(fields, True))
         return cast("T | None", self._atomic("find_one_and_delete", run, consistency, timeout))
 
     @forwarder
@@ -519,6 +581,7 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         filter: Filter,
         fields: Update,
         *,
+        exclude_unset: bool | None = None,
         limit: int | None = None,
         upsert: bool = False,
         array_filters: Objects | None = None,
@@ -528,23 +591,36 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
     ) -> int:
         """Atomically update all matching documents. See `Collection.update_where`.
 
-        The results are not validated against the type until the documents are read. An upsert
-        inserts a valid document with all defaults, or raises `SchemaError`.
+        For `exclude_unset`, see `update`. An upsert inserts a document with all defaults.
+
+        Raises:
+            SchemaError: A document would not be valid for the type. Its batch was not changed.
         """
-        matching, update = self._filter(filter), stored_update(self._scope, fields)
+        matching = self._filter(filter, writes=True)
+        update = self._update(fields, None, exclude_unset)
         filters = stored_array_filters(self._scope, fields, array_filters)
         options = given({"limit": limit, "array_filters": filters, "batch_size": batch_size})
+        inserts = upsert and limit != 0
+        if (is_direct := is_harmless(self._rule, update)) and not inserts:
+            options |= {"consistency": consistency, "timeout": timeout}
+            return self._call("update_where", int, matching, update, **options)
 
         def run(of: Collection) -> int:
-            write = partial(of.update_where, fields=update, **options)
-            compiled = CompiledUpdate(of, update, matching, filters)
+            compiled = ValidatedUpdate(self._validate, of, update, matching, filters)
+            validated = partial(validation.update_matches, of, compiled)
+            if is_direct:
+                write = partial(of.update_where, fields=update, **options)
+            elif batch_size is None:
+                write = partial(validated, limit=limit)
+            else:
+                write = partial(write_all, of, write=validated, size=batch_size, limit=limit)
+            if not inserts:
+                return write(matching)
             create = partial(self._new_document, filter)
             return update_or_insert(of, matching, compiled, write, create)
 
-        if upsert and limit != 0:
-            return self._atomic("update_where", run, consistency, timeout)
-        options |= {"consistency": consistency, "timeout": timeout}
-        return self._call("update_where", int, matching, update, **options)
+        check_update(update)
+        return self._steps(lambda: self._atomic("update_where", run, consistency, timeout))
 
     @forwarder
     def delete_where(
@@ -559,7 +635,7 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         """Atomically delete all matching documents. See `Collection.delete_where`."""
         options = {"limit": limit, "consistency": consistency, "timeout": timeout}
         return self._call(
-            "delete_where", int, self._filter(filter), batch_size=batch_size, **options
+            "delete_where", int, self._filter(filter, writes=True), batch_size=batch_size, **options
         )
 
     # --- columns ---

@@ -9,18 +9,25 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
 from uuid import UUID
 
 from velocity._core.document import Document
+from velocity._core.engine import CASResult
 from velocity._core.errors import DuplicateKeyError, NotFoundError, SchemaError
-from velocity._core.foreign import TimeToLive
-from velocity._core.usage import check_same_id, forwarder
+from velocity._core.foreign import Fields, TimeToLive
+from velocity._core.usage import check_same_id, check_update, forwarder
 from velocity.py.api.attempts import Attempts
 from velocity.py.api.collection import Collection, Filter, Level, Objects
 from velocity.py.api.methods import Timeout
 from velocity.py.api.revisions import check_request_alone
+from velocity.py.api.sampling import Check, Sampler, sampler_of
+from velocity.py.api.swap import checked_swap
+from velocity.py.api.typed import origins
 from velocity.py.api.typed.filters import stored_filter, stored_sort
+from velocity.py.api.typed.patches import warn_of_defaults
 from velocity.py.api.typed.pipelines import stored_projection
+from velocity.py.api.typed.query_checks import checks_of
 from velocity.py.api.typed.results import TypedCASResult, TypedResult, TypedScan
 from velocity.py.api.typed.scope import Scope
 from velocity.py.api.typed.updates import stored_array_filters, stored_fields, stored_update
+from velocity.py.api.typed.validation import ValidatedUpdate, is_harmless, validate_result
 from velocity.py.api.usage import checks_arguments
 from velocity.py.language.arguments import SortOrder
 from velocity.py.language.id_field import ID
@@ -28,6 +35,7 @@ from velocity.py.language.updates import read_update
 from velocity.py.language.upsert import new_document
 from velocity.py.records.results import CASRequest
 from velocity.py.schema.binding import Binding
+from velocity.py.schema.field_rules import rule_of
 
 if TYPE_CHECKING:
     from velocity.py.api.transaction import Transaction
@@ -37,7 +45,7 @@ R = TypeVar("R")
 T = TypeVar("T")
 
 Id = str | int | UUID  # other types than str require an id field
-Update = Mapping[str, Any] | Sequence[Mapping[str, Any]]  # fields, operators or a pipeline
+Update = Fields | Sequence[Mapping[str, Any]]  # fields, operators or a pipeline
 
 
 class TypedDocuments(Generic[T]):
@@ -54,6 +62,11 @@ class TypedDocuments(Generic[T]):
         self._kept = kept  # the id field and version field, if they are also stored
         self._scope = Scope(binding.root, binding.form, binding, source=(name, binding))
         self._convert: Callable[[Document], T] = partial(binding.instance, name)
+        self._sampler = sampler_of(collection) or Sampler({})
+        self._sampler.bindings[name] = binding
+        self._rule = rule_of(binding.model)
+        self._checks = checks_of(self._sampler, self._rule)
+        self._validate = partial(validate_result, binding, name)
 
     def _method(self, name: str) -> Callable[..., Any]:
         """Return the untyped method of this name."""
@@ -64,6 +77,22 @@ class TypedDocuments(Generic[T]):
         """Make the untyped call. A method must return this result as it is (aio/typed.py)."""
         return convert(self._method(name)(*args, **given(options)))
 
+    def _steps(self, write: Callable[[], R]) -> R:
+        """Like `_call`, for a write that takes several untyped calls."""
+        return write()
+
+    def _review(self, checks: list[Check]) -> None:
+        """Make checks, which may read documents, and report their findings."""
+        self._sampler.review(self._collection, checks)
+
+    def _update_validated(self, key: str, update: Any, **options: Any) -> int:
+        """Like the untyped `update`, but raise SchemaError if the result is unreadable."""
+        raise NotImplementedError
+
+    def _swap_validated(self, request: CASRequest, **options: Any) -> CASResult:
+        """Like `_update_validated`, for `compare_and_swap`."""
+        raise NotImplementedError
+
     def _optional(self, document: Document | None, default: Any = None) -> Any:
         return default if document is None else self._convert(document)
 
@@ -73,7 +102,7 @@ class TypedDocuments(Generic[T]):
         return [self._binding.key(id) for id in ids]
 
     @forwarder
-    def _pair(self, id: Any, value: T | None) -> tuple[str, Any]:
+    def _pair(self, id: Any, value: T | None, overwrites: bool = True) -> tuple[str, Any]:
         """Return the id and the fields to store. Without a value, `id` is the instance."""
         binding = self._binding
         if value is None:
@@ -86,6 +115,8 @@ class TypedDocuments(Generic[T]):
         elif binding.id is not None:
             id = binding.key(id)
             check_same_id(id, binding.own_id(value))
+        if overwrites and (origins.TRACKED or binding.version or binding.revision):
+            origins.check_overwrite(self._name, self._sampler, binding, id, value)
         return id, binding.fields(self._name, id, value, self._kept, new=False)
 
     @forwarder
@@ -100,17 +131,37 @@ class TypedDocuments(Generic[T]):
         defaults = {name: each.default for name, each in declared.items()}
         return self._binding.completed(self._name, new.id, given(defaults) | new.fields, self._kept)
 
-    def _projection(self, fields: Any) -> tuple[Any, Callable[[Document], T]]:
+    def _projection(
+        self, fields: Any, removes: bool = False
+    ) -> tuple[Any, Callable[[Document], T]]:
         """Return the stored form of `fields`, and the conversion of the results."""
         if fields is None or fields == {}:
             return fields, self._convert
-        return stored_projection(self._scope, fields), partial(self._binding.part, self._name)
+        fields = stored_projection(self._scope, fields)
+        identity = None if removes else self._sampler
+        return fields, origins.part_reader(self._name, identity, self._binding, fields)
 
-    def _filter(self, filter: Filter) -> Any:
-        return stored_filter(self._scope, filter)
+    def _filter(self, filter: Filter, writes: bool = False) -> Any:
+        stored = stored_filter(self._scope, filter)
+        if type(stored) is dict and not self._checks.settled.issuperset(stored):
+            if checks := self._checks.of_filter(stored, writes):
+                self._review(checks)
+        return stored
 
-    def _query(self, filter: Filter, sort: SortOrder) -> tuple[Any, Any]:
-        return self._filter(filter), stored_sort(self._scope, sort)
+    def _query(self, filter: Filter, sort: SortOrder, writes: bool = False) -> tuple[Any, Any]:
+        order = stored_sort(self._scope, sort)
+        if order and (checks := self._checks.of_sort(order)):
+            self._review(checks)
+        return self._filter(filter, writes), order
+
+    def _update(self, given: Any, key: str | None, exclude_unset: bool | None) -> Any:
+        value = given.get("$set", given) if type(given) is dict else given
+        if not (exclude_unset and origins.is_shallow(value)):
+            origins.check_overwrite(self._name, self._sampler, self._binding, key, value)
+        update = stored_update(self._scope, given, key, exclude_unset)
+        if checks := self._checks.of_update(update):
+            self._review(checks)
+        return update
 
     @overload
     def get(self, id: Id, default: None = None, *, consistency: Level = None) -> T | None: ...
@@ -155,7 +206,8 @@ class TypedDocuments(Generic[T]):
 
         An instance whose id field is set can be passed alone.
         """
-        return self._call("insert", int, *self._pair(id, value), ttl=ttl, consistency=consistency)
+        pair = self._pair(id, value, overwrites=False)
+        return self._call("insert", int, *pair, ttl=ttl, consistency=consistency)
 
     @forwarder
     def put(
@@ -193,6 +245,7 @@ class TypedDocuments(Generic[T]):
         id: Id,
         fields: Update,
         *,
+        exclude_unset: bool | None = None,
         upsert: bool = False,
         ttl: TimeToLive | None = None,
         array_filters: Objects | None = None,
@@ -200,20 +253,34 @@ class TypedDocuments(Generic[T]):
     ) -> int:
         """Atomically change fields of a document. See `Collection.update`.
 
-        The result is not validated against the type until the document is read, unless it is
-        inserted. An upsert inserts a valid document with all defaults, or raises `SchemaError`.
+        `fields` may be an instance of any model. With `exclude_unset=True`, only the fields that
+        were set in it are written. False also writes its defaults, except None in another class
+        than the collection's. None does the same, with a `UsageWarning`.
+
+        An upsert inserts a document with all defaults.
+
+        Raises:
+            SchemaError: The document would not be valid for the type. Nothing was changed.
         """
         key = self._binding.key(id)
-        update = stored_update(self._scope, fields, key)
+        update = self._update(fields, key, exclude_unset)
         filters = stored_array_filters(self._scope, fields, array_filters)
         options = {"ttl": ttl, "consistency": consistency}
-        attempts = Attempts("update")  # without a lock, because the type's own code runs
-        while attempts.begin():  # an upsert takes several calls, of which exactly one takes effect
-            with suppress(*[NotFoundError] if upsert else []):
-                return self._call("update", int, key, update, array_filters=filters, **options)
-            new = new_document({ID: key}, read_update(update, None, filters))
-            with suppress(DuplicateKeyError):
-                return self._call("insert", int, key, self._completed(new), **options)
+        if (is_direct := is_harmless(self._rule, update)) and not upsert:
+            return self._call("update", int, key, update, array_filters=filters, **options)
+        check_update(update)
+        write = self._method("update") if is_direct else self._update_validated
+
+        def run() -> int:
+            attempts = Attempts("update")  # without a lock, because the type's own code runs
+            while attempts.begin():  # exactly one of these calls takes effect
+                with suppress(*[NotFoundError] if upsert else []):
+                    return write(key, update, **given({"array_filters": filters, **options}))
+                new = self._completed(new_document({ID: key}, read_update(update, None, filters)))
+                with suppress(DuplicateKeyError):
+                    return int(self._method("insert")(key, new, **given(options)))
+
+        return self._steps(run)
 
     @forwarder
     def delete(self, id: Id, *, consistency: Level = None) -> bool:
@@ -240,7 +307,7 @@ class TypedDocuments(Generic[T]):
         those of `value`.
 
         Raises:
-            SchemaError: `value` has a version or revision field, and was read with `fields`.
+            SchemaError: `value` was read with `fields`, or the result is not valid for the type.
         """
         if isinstance(id, CASRequest):
             check_request_alone(expected_revision)
@@ -257,17 +324,27 @@ class TypedDocuments(Generic[T]):
             expected_version = binding.own_version(expected) or binding.own_version(value)
             expected_revision = binding.own_revision(expected) or binding.own_revision(value)
         is_insert = expected is None and not expected_version and expected_revision is None
+        merges = not (replace or is_insert or value is None)
         fields: Any = value
-        if isinstance(value, Mapping) and not (replace or is_insert):
+        if isinstance(value, Mapping) and merges:
             fields = stored_fields(self._scope, value, key)
         elif value is not None:
-            fields = self._pair(key, fields)[1]
+            fields = self._pair(key, fields, overwrites=not is_insert)[1]
+        old = None if expected is None else stored_fields(self._scope, expected, key, False)
         read = partial(binding.read, self._name, key)
+        if merges and not binding.is_instance(value):
+            warn_of_defaults(binding, value, fields, "Pass a dict of the fields to change")
+            if not is_harmless(self._rule, fields):
+                terms = CASRequest(
+                    key, old, fields, expected_version, False, ttl, expected_revision
+                )
+                swap = partial(self._swap_validated, terms, **given({"consistency": consistency}))
+                return self._steps(lambda: TypedCASResult(swap(), read))
         return self._call(
             "compare_and_swap",
             lambda result: TypedCASResult(result, read),
             key,
-            None if expected is None else stored_fields(self._scope, expected, key, False),
+            old,
             fields,
             expected_version,
             replace,
@@ -362,6 +439,18 @@ class TypedTransaction(TypedDocuments[T]):
 
     def _method(self, name: str) -> Callable[..., Any]:
         return partial(getattr(self._transaction, name), self._name)
+
+    def _update_validated(self, key: str, update: Any, **options: Any) -> int:
+        if (old := self._transaction.get(self._name, key)) is not None:
+            filters = options.get("array_filters")
+            ValidatedUpdate(self._validate, self._collection, update, None, filters).write_of(old)
+        return self._transaction.update(self._name, key, update, **options)
+
+    def _swap_validated(self, request: CASRequest, **options: Any) -> CASResult:
+        swap = checked_swap(self._collection, request)
+        if (old := self._transaction.get(self._name, request.key)) is not None and swap.holds(old):
+            self._validate(old, swap.write(old)[1])
+        return self._transaction.compare_and_swap(self._name, request, **options)
 
     def contains(self, id: Id) -> bool:
         """Return True if the document exists. See `Transaction.contains`."""

@@ -9,37 +9,48 @@ from typing import Any
 
 from velocity._core.document import Document
 from velocity._core.errors import QueryError
+from velocity._core.foreign import fields_of
 from velocity.py.api.typed.expressions import stored_order
 from velocity.py.api.typed.filters import element_condition, stored_filter
 from velocity.py.api.typed.legacy import reject_decimals
+from velocity.py.api.typed.patches import patch_fields
 from velocity.py.api.typed.pipelines import stored_pipeline
 from velocity.py.api.typed.scope import Scope, limits_depth, require_order
 from velocity.py.api.typed.shapes import Shaped
 from velocity.py.language.arguments import has_operators
 from velocity.py.schema.coercion import by_name, stored_object, stored_value
 from velocity.py.schema.places import LISTS, Place
-from velocity.py.schema.stored import codec_of, is_pydantic
 
 _ARITHMETIC = frozenset({"$min", "$max", "$inc", "$mul", "$bit"})
 
 
 @limits_depth
-def stored_update(scope: Scope, update: Any, id: str | None = None) -> Any:
+def stored_update(
+    scope: Scope, update: Any, id: str | None = None, exclude_unset: bool | None = None
+) -> Any:
     """Return an update of stored values. `id` is that of the document, if it is known."""
     if isinstance(update, (list, tuple)):
         return stored_pipeline(scope, update)
     if not has_operators(update):
-        return stored_fields(scope, update, id)
+        return stored_fields(scope, update, id, exclude_unset=exclude_unset)
     made = {}
     for operator, changes in update.items():
         if isinstance(changes, Mapping) and all(isinstance(name, str) for name in changes):
             made[operator] = by_name(_change(scope, operator, *each) for each in changes.items())
+        elif operator == "$set" and fields_of(changes) is not None:
+            made[operator] = stored_fields(scope, changes, id, exclude_unset=exclude_unset)
         else:
             made[operator] = scope.plain(changes)
     return made
 
 
-def stored_fields(scope: Scope, fields: Any, id: str | None, assigned: bool = True) -> Any:
+def stored_fields(
+    scope: Scope,
+    fields: Any,
+    id: str | None,
+    assigned: bool = True,
+    exclude_unset: bool | None = None,
+) -> Any:
     """Return the stored form of some top-level fields, without the id and the version."""
     binding = scope.binding
     assert binding is not None
@@ -51,21 +62,13 @@ def stored_fields(scope: Scope, fields: Any, id: str | None, assigned: bool = Tr
         made = stored_object(scope.root, fields, assigned)
     elif not isinstance(made := scope.form.encode(fields), dict):
         return made
-    elif not binding.is_instance(fields):
-        unset = _unset_names(fields) if assigned else ()
-        given = {name: each for name, each in made.items() if each is not None or name not in unset}
-        made = stored_object(scope.root, given, assigned)
+    else:
+        if assigned:
+            made = patch_fields(binding, fields, made, exclude_unset)
+        if not binding.is_instance(fields):
+            made = stored_object(scope.root, made, assigned)
     names = {name for each in binding.specials for name in each.aliases}
     return {name: each for name, each in made.items() if name not in names}
-
-
-def _unset_names(patch: Any) -> set[str]:
-    """Return the stored names of the fields that a pydantic instance was built without."""
-    if not is_pydantic(type(patch)) or not hasattr(patch, "model_fields_set"):
-        return set()
-    codec = codec_of(type(patch))
-    unset = codec.fields.keys() - patch.model_fields_set
-    return {codec.stored_name(name, codec.fields[name]) for name in unset}
 
 
 def stored_array_filters(scope: Scope, update: Any, filters: Any) -> Any:

@@ -1,0 +1,58 @@
+"""TypedCollection.fill_defaults: stores the defaults that reads give to missing fields."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from typing import Any
+
+from velocity._core.document import Document
+from velocity._core.errors import ConflictError, QueryError, VelocityError
+from velocity._core.limits import checked
+from velocity.py.api.attempts import Attempts
+from velocity.py.api.backend import Op
+from velocity.py.api.batched_writes import all_ids, next_batch, report_progress
+from velocity.py.api.collection import Collection
+from velocity.py.api.filtered_writes import APPLICATION_LEASE
+from velocity.py.values.equality import values_equal
+
+Complete = Callable[[Document], Any]  # returns a document's fields with all defaults
+
+
+def fill_defaults(collection: Collection, complete: Complete, size: int) -> int:
+    """Complete all documents in batches, and return the number of those that changed."""
+    if type(size) is not int or size < 1:
+        raise QueryError(f"batch_size must be a positive integer, got {size!r:.80}")
+    count = 0
+    try:
+        for ids in iter(partial(next_batch, all_ids(collection), size), []):
+            if (written := _fill(collection, complete, ids)) is not None:
+                count += written
+                continue
+            for id in ids:  # a single document conflicts less often
+                count += _fill_one(collection, complete, id)
+    except VelocityError as error:
+        if count:
+            report_progress(error, count)
+        raise
+    return count
+
+
+def _fill_one(collection: Collection, complete: Complete, id: str) -> int:
+    with Attempts("fill_defaults", [collection], lease=APPLICATION_LEASE) as attempts:
+        while attempts.begin():
+            if (written := _fill(collection, complete, [id])) is not None:
+                return written
+
+
+def _fill(collection: Collection, complete: Complete, ids: list[str]) -> int | None:
+    """Return the number of documents written, or None if one has changed since it was read."""
+    ops: list[Op] = [
+        ("rewrite", collection, old.id, fields, None, old._stamp)
+        for old in checked(collection.get_many(ids))
+        if old is not None and not values_equal(fields := complete(old), old.to_dict())
+    ]
+    try:
+        return len(collection._backend.apply(ops)) if ops else 0
+    except ConflictError:
+        return None

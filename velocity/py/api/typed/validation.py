@@ -1,0 +1,182 @@
+"""Keeps updates from making a document unreadable.
+
+Most updates are proven harmless field by field, and run as untyped ones do. Any other is computed
+here, validated, and written on the condition that the document has not changed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from contextlib import suppress
+from dataclasses import MISSING
+from datetime import datetime, timezone
+from decimal import Decimal
+from functools import lru_cache
+from typing import Any
+
+from velocity._core.document import Document
+from velocity._core.engine import CASResult
+from velocity._core.errors import NOTHING_CHANGED, ConflictError, SchemaError
+from velocity._core.foreign import TimeToLive
+from velocity.py.api.attempts import Attempts
+from velocity.py.api.backend import Op
+from velocity.py.api.collection import Collection
+from velocity.py.api.filtered_writes import APPLICATION_LEASE, CompiledUpdate, FilteredWrite, Write
+from velocity.py.api.swap import checked_swap, swap_result
+from velocity.py.records.results import CASRequest
+from velocity.py.schema.binding import Binding
+from velocity.py.schema.field_rules import FieldRule, rule_of
+from velocity.py.values.equality import copied
+
+Validate = Callable[[Document, Mapping[str, Any]], None]  # gets a document and its new fields
+
+
+def is_harmless(root: FieldRule, update: Any) -> bool:
+    """Whether a stored update leaves every valid document valid, or is itself invalid."""
+    if type(update) is not dict:
+        return not isinstance(update, list)
+    fields = root.fields
+    for name, value in update.items():
+        if name in fields:
+            if not fields[name].accepts(value):
+                return False
+        elif type(value) is not dict or not str(name).startswith("$"):
+            if not _ignores_extras(root):
+                return False
+        elif name != "$setOnInsert":  # an upsert validates its document
+            for path, operand in value.items():
+                if not _is_harmless(name, _target(root, str(path)), operand):
+                    return False
+    return True
+
+
+def _ignores_extras(rule: FieldRule) -> bool:
+    if rule.kind is Any:
+        return rule.is_plain and not rule.is_union
+    return not rule.forbids_extras and any(each.read for each in rule.fields.values())
+
+
+@lru_cache(maxsize=4096)
+def _target(root: FieldRule, path: str) -> FieldRule | bool:
+    """Return the rule that decides on a change of a path, or else whether it is harmless."""
+    last = root
+    for parent, name, rule in root.walk(path):
+        is_list = parent.item is not None and parent.kind is not dict
+        if parent is not last or (is_list and name.isdigit()):  # which may pad a list with None
+            return False
+        if parent.default is not MISSING:  # the update may create it
+            if any(each.default is MISSING for each in parent.fields.values()):
+                return False
+        if rule is None:
+            return _ignores_extras(parent)
+        last = rule
+    return last
+
+
+def _is_harmless(operator: str, rule: FieldRule | bool, operand: Any) -> bool:
+    if isinstance(rule, bool):
+        return rule and operator != "$rename"
+    if operator in ("$set", "$min", "$max"):
+        return rule.accepts(operand)
+    if operator == "$unset":
+        return rule.read is not None and rule.default is not MISSING
+    if not rule.is_plain:
+        return False
+    if operator in ("$inc", "$mul"):
+        return rule.kind in (int, float, Decimal) and rule.accepts(operand)
+    if operator == "$currentDate":
+        return operand is True and rule.accepts(datetime.now(timezone.utc))
+    if operator in ("$push", "$addToSet"):
+        is_many = isinstance(operand, dict) and "$each" in operand
+        return rule.item is not None and rule.accepts(operand["$each"] if is_many else [operand])
+    return operator in ("$pull", "$pullAll", "$pop") and rule.item is not None
+
+
+def validate_result(
+    binding: Binding[Any], collection: str, old: Document, fields: Mapping[str, Any]
+) -> None:
+    """Raise SchemaError if a document's new fields are unreadable."""
+    try:
+        binding.read(collection, old.id, old.version + 1, copied(fields))  # it may modify them
+    except SchemaError as error:
+        if not _is_repair(binding, old, fields):
+            error.amend(problem=f"after this update, {error.problem}", effect=NOTHING_CHANGED)
+            raise
+
+
+def _is_repair(binding: Binding[Any], old: Document, fields: Mapping[str, Any]) -> bool:
+    """Whether a document was already unreadable, and gets no value that its field rejects."""
+    with suppress(SchemaError):
+        binding.instance("", old)
+        return False
+    return all(
+        rule.accepts(fields[name]) if name in fields else rule.default is not MISSING
+        for name, rule in rule_of(binding.model).fields.items()
+        if rule.read and fields.get(name, MISSING) != old.get(name, MISSING)
+    )
+
+
+class ValidatedUpdate(CompiledUpdate):
+    """An update that validates each resulting document before it is written."""
+
+    __slots__ = ("_validate",)
+
+    def __init__(self, validate: Validate, *arguments: Any) -> None:
+        super().__init__(*arguments)
+        self._validate = validate
+
+    def write_of(self, document: Document) -> Write:
+        kind, changed = super().write_of(document)
+        fields = {**document.to_dict(), **changed} if kind == "update" else changed
+        self._validate(document, fields)
+        return kind, changed
+
+
+def _attempts(name: str, collection: Collection) -> Attempts:
+    return Attempts(name, [collection], lease=APPLICATION_LEASE)
+
+
+def update_one(
+    collection: Collection, id: str, update: ValidatedUpdate, ttl: TimeToLive | None
+) -> int:
+    """Like `Collection.update`."""
+    with _attempts("update", collection) as attempts:
+        while attempts.begin() and (old := collection.get(id)) is not None:
+            kind, fields = update.write_of(old)
+            with suppress(ConflictError):
+                return collection._backend.apply([(kind, collection, id, fields, ttl, old._stamp)])[
+                    0
+                ]
+    update.validate()  # an invalid update is reported first
+    raise collection._not_found(id)
+
+
+def update_matches(
+    collection: Collection, update: ValidatedUpdate, filter: Any, limit: int | None = None
+) -> int:
+    """Like `Collection.update_where`."""
+    update.validate()
+    backend = collection._backend
+    write = FilteredWrite(collection, collection._plain_filter(filter), update, limit)
+
+    def apply(ops: Iterable[Op]) -> list[int]:
+        return backend.apply(list(ops))  # the model's code must not run within the write
+
+    with _attempts("update_where", collection) as attempts:
+        while attempts.begin():
+            found = backend.find(collection, write.filter, limit=write.limit)
+            if (count := write.attempt(found, apply)) is not None:
+                return count
+
+
+def swap(collection: Collection, request: CASRequest, validate: Validate) -> CASResult:
+    """Like `Collection.compare_and_swap`, for some fields of an existing document."""
+    checked = checked_swap(collection, request)
+    with _attempts("compare_and_swap", collection) as attempts:
+        while attempts.begin():
+            if (old := collection.get(request.key)) is None or not checked.holds(old):
+                return swap_result(False, old)
+            _, fields = checked.write(old)
+            validate(old, fields)
+            if (written := collection._rewrite(old, fields, request.ttl)) is not None:
+                return swap_result(True, written)

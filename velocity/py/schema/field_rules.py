@@ -1,0 +1,178 @@
+"""FieldRule: the values that a model's field accepts, and its default."""
+
+from __future__ import annotations
+
+import dataclasses
+import types
+from collections.abc import Callable, Iterator
+from dataclasses import MISSING
+from functools import cached_property, lru_cache, partial
+from typing import Any, get_args, get_origin
+
+from velocity.py.schema.model_fields import declared_fields, is_qualified, is_typed_dict
+from velocity.py.schema.models import UNIONS, Reader, value_reader
+from velocity.py.schema.stored import codec_of, is_pydantic
+
+COMPUTED = object()  # the default of a field whose factory may return any value
+
+
+class FieldRule:
+    """The rule for a field, for the items of a container, or for an entire document.
+
+    Args:
+        hint: The declared type.
+        read: Validates a stored value. None if that takes the entire document.
+        default: The value that reads give to a missing field, COMPUTED, or MISSING if required.
+        is_plain: Whether it has no constraints or validators in addition to its type.
+        library: That of the enclosing model, as in `_library_of`.
+    """
+
+    def __init__(
+        self, hint: Any, read: Reader | None, default: Any, is_plain: bool, library: str | None
+    ) -> None:
+        options = get_args(hint) if get_origin(hint) in UNIONS else (hint,)
+        others = [each for each in options if each is not types.NoneType]
+        self.is_union = len(others) != 1
+        hint = Any if self.is_union else others[0]
+        if is_qualified(hint):
+            hint, is_plain = get_args(hint)[0], False
+        self.kind: Any = get_origin(hint) or hint
+        self.read, self.default, self.is_plain = read, default, is_plain and read is not None
+        self._arguments, self._library = get_args(hint), library
+        is_scalar = self.is_plain and self.kind in (str, int, float, bool)
+        self._certain = frozenset(options if is_scalar else ())
+
+    def accepts(self, value: Any) -> bool:
+        """Whether the field certainly accepts a stored value."""
+        if type(value) in self._certain:
+            return True
+        if self.read is None:
+            return False
+        try:
+            self.read(value)
+        except Exception:  # a validator may raise anything
+            return False
+        return True
+
+    @cached_property
+    def fields(self) -> dict[str, FieldRule]:
+        """The rules of a model's fields by their stored names. Empty if these are not known."""
+        library = _library_of(self.kind)
+        if library is None or self._arguments:
+            return {}
+        is_separable = self.is_plain and self._library in (library, "standard")
+        is_separable &= not hasattr(self.kind, "__post_init__")
+        try:
+            return dict((_pydantic if library == "pydantic" else _others)(self.kind, is_separable))
+        except NameError:  # a nested class that only pydantic can resolve
+            return {}
+
+    @cached_property
+    def item(self) -> FieldRule | None:
+        """The rule for the elements of a list or a set, or for the values of a dict."""
+        if self.kind not in (list, set, frozenset, dict):
+            return None
+        *keys, hint = self._arguments or (Any,)
+        outer, is_dict = self.read, self.kind is dict
+
+        def read(value: Any) -> Any:
+            assert outer is not None
+            return outer({"0": value} if is_dict else [value])
+
+        is_separable = self.is_plain and keys in ([], [str])
+        default = None if is_dict else MISSING
+        return FieldRule(hint, read if is_separable else None, default, True, self._library)
+
+    @cached_property
+    def forbids_extras(self) -> bool:
+        """Whether the model rejects undeclared fields."""
+        if is_pydantic(self.kind):
+            return bool(_config_of(self.kind).get("extra") == "forbid")
+        config = getattr(self.kind, "__struct_config__", None)
+        return config is not None and config.forbid_unknown_fields
+
+    def walk(self, path: str) -> Iterator[tuple[FieldRule, str, FieldRule | None]]:
+        """Yield (parent, name, rule) for each part of a path, up to the first without a rule."""
+        parent = self
+        for name in path.split("."):
+            is_position = name.isdigit() or name.startswith("$")
+            while parent.item and parent.kind is not dict and not is_position:
+                parent = parent.item
+            rule = parent.item or parent.fields.get(name)
+            yield parent, name, rule
+            if rule is None:
+                return
+            parent = rule
+
+
+def _document_rule(model: Any) -> FieldRule:
+    return FieldRule(model, value_reader(model), MISSING, True, "standard")
+
+
+rule_of: Callable[[Any], FieldRule] = lru_cache(maxsize=512)(_document_rule)
+
+
+def _library_of(kind: Any) -> str | None:
+    if is_pydantic(kind):
+        return "pydantic"
+    if hasattr(kind, "__struct_fields__"):
+        return "msgspec"
+    return "standard" if dataclasses.is_dataclass(kind) or is_typed_dict(kind) else None
+
+
+def _config_of(model: Any) -> Any:
+    return model.__pydantic_config__ if dataclasses.is_dataclass(model) else model.model_config
+
+
+def _has_post_init(model: Any) -> bool:
+    """pydantic also uses that hook to initialize private attributes."""
+    has_hook = getattr(model, "__pydantic_post_init__", None) is not None
+    return has_hook and model.model_post_init.__name__ != "init_private_attributes"
+
+
+def _default(value: Any, factory: Any) -> Any:
+    if factory in (None, MISSING):
+        return value
+    return factory() if factory in (list, set, dict, int) else COMPUTED
+
+
+def _pydantic(model: Any, is_separable: bool) -> Iterator[tuple[str, FieldRule]]:
+    codec, decorators = codec_of(model), model.__pydantic_decorators__
+    if codec.may_be_scalar:
+        return
+    is_separable &= not (
+        decorators.model_validators
+        or decorators.root_validators
+        or codec.has_dependent_fields
+        or _has_post_init(model)
+        or getattr(model, "__pydantic_custom_init__", False)
+    )
+    validated = {name for each in decorators.field_validators.values() for name in each.info.fields}
+    if _config_of(model).keys() & {"str_min_length", "str_max_length", "allow_inf_nan", "strict"}:
+        validated.add("*")
+    for name in codec.names:  # those that remain are computed
+        yield name, FieldRule(Any, None, None, False, "pydantic")
+    for name, field in codec.fields.items():
+        default = None if field.exclude else _default(field.default, field.default_factory)
+        rule = FieldRule(
+            field.annotation,
+            partial(codec.validate_field, name) if is_separable else None,
+            MISSING if field.is_required() else default,
+            not field.metadata and validated.isdisjoint((name, "*")),
+            "pydantic",
+        )
+        yield codec.stored_name(name, field), rule
+
+
+def _others(model: Any, is_separable: bool) -> Iterator[tuple[str, FieldRule]]:
+    library = _library_of(model)
+    for name, hint, value, factory, _ in declared_fields(model):
+        default = _default(value, factory)
+        read: Reader | None = value_reader(hint) if is_separable else None
+        if library == "msgspec":
+            import msgspec
+
+            default = None if default is msgspec.UNSET else default
+            is_tag = name == model.__struct_config__.tag_field
+            read = None if read is None or is_tag else partial(msgspec.convert, type=hint)
+        yield name, FieldRule(hint, read, default, True, library)
