@@ -172,7 +172,7 @@ static vel_status copy_catalog(vel_backup *b, vel_buffer *out) {
     if (!e->options.read_only) b->out.end.address = log_end_address(&e->log);
     for (uint32_t i = 0; i < e->alive_count && !status; i++) {
         const vel_collection *c = e->alive[i];
-        if (collection_dropped(c)) continue;
+        if (collection_dropped(c) || collection_is_copy(c)) continue;
         backup_collection x = {(const uint8_t *)c->name, c->metadata, c->name_size,
                                c->metadata_size, collection_count(c), c->level};
         size_t at = out->size;

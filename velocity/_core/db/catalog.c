@@ -63,7 +63,7 @@ vel_status catalog_add(vel_engine *e, uint32_t id, uint8_t level, const uint8_t 
     c->id = id;
     c->index = e->collection_count;
     c->level = level;
-    c->name = malloc(name_size + 1);
+    c->name = calloc(1, name_size + 2);
     c->name_size = name_size;
     c->names = names_new();
     bool allocated = c->name && c->names && c->expiry;
@@ -74,7 +74,6 @@ vel_status catalog_add(vel_engine *e, uint32_t id, uint8_t level, const uint8_t 
         return status;
     }
     memcpy(c->name, name, name_size);
-    c->name[name_size] = 0;
     c->listed = true;
     c->names->read_only = e->options.read_only;
     keyspaces_add_keydir(e, c);
@@ -86,11 +85,15 @@ vel_status catalog_add(vel_engine *e, uint32_t id, uint8_t level, const uint8_t 
     return VEL_OK;
 }
 
-vel_status catalog_copy_name(vel_engine *e, const void *text, uint32_t size, catalog_name *out) {
+vel_status catalog_copy_name(vel_engine *e, const void *text, uint32_t size, bool native,
+                             catalog_name *out) {
     engine_requires_lock(e);
     if (buffer_reserve(&e->old_names, sizeof out->text)) return VEL_E_NOMEM;
-    *out = (catalog_name){strndup(text, size), size};
-    vel_status status = out->text ? slab_charge(&e->slab, size) : VEL_E_NOMEM;
+    *out = (catalog_name){calloc(1, size + 2), size};
+    if (!out->text) return VEL_E_NOMEM;
+    memcpy(out->text, text, size);
+    out->text[size + 1] = native;
+    vel_status status = slab_charge(&e->slab, size);
     if (status) free(out->text);
     return status;
 }
@@ -185,12 +188,12 @@ vel_status catalog_find(vel_engine *e, const char *name, size_t name_size, vel_c
     return *out ? VEL_OK : VEL_NOT_FOUND;
 }
 
-vel_status catalog_list(vel_engine *e, vel_buffer *out) {
+vel_status catalog_list(vel_engine *e, bool copies, vel_buffer *out) {
     vel_status status = VEL_OK;
     lookup_begin(e, MODE_BLOCKING);
     for (uint32_t i = 0; i < e->alive_count && !status; i++) {
         const vel_collection *c = e->alive[i];
-        if (c->dropped) continue;
+        if (c->dropped || collection_is_copy(c) != copies) continue;
         if ((status = buffer_reserve(out, c->name_size + 1))) break;
         memcpy(out->data + out->size, c->name, c->name_size + 1);
         out->size += c->name_size + 1;
@@ -225,6 +228,7 @@ void catalog_adopt_types(vel_engine *e, vel_collection *c) {
 }
 
 vel_status catalog_init_metadata(vel_collection *c, const uint8_t *data, size_t size) {
+    c->name[c->name_size + 1] = metadata_native_types(data, size);
     return size ? catalog_copy(data, size, &c->metadata, &c->metadata_size) : VEL_OK;
 }
 

@@ -13,8 +13,8 @@
 vel_status catalog_find(vel_engine *e, const char *name, size_t name_size, vel_collection **out);
 /* Like catalog_find, by id. Only a read-only engine returns VEL_BUSY. */
 vel_status catalog_find_id(vel_engine *e, uint32_t id, call_mode mode, vel_collection **out);
-/* Append the names of all collections, each NUL-terminated. */
-vel_status catalog_list(vel_engine *e, vel_buffer *out);
+/* Append the names of all collections, or of all copies (COPY_PREFIX), each NUL-terminated. */
+vel_status catalog_list(vel_engine *e, bool copies, vel_buffer *out);
 /* Append the collection's metadata, which is opaque to the core. */
 vel_status catalog_metadata(vel_engine *e, const vel_collection *c, vel_buffer *out);
 /* Set a new collection's metadata during recovery. Requires: not shared yet, or commit_lock. */
@@ -36,7 +36,8 @@ typedef struct {
 /* A rename in memory has three steps, of which only the first can fail: copy the new name, swap it
  * with the collection's (twice, to revert that), and retire the one that is left. Each requires
  * commit_lock, and no other rename may come in between. */
-vel_status catalog_copy_name(vel_engine *e, const void *text, uint32_t size, catalog_name *out);
+vel_status catalog_copy_name(vel_engine *e, const void *text, uint32_t size, bool native,
+                             catalog_name *out);
 void catalog_swap_name(vel_engine *e, vel_collection *c, catalog_name *name);
 void catalog_retire_name(vel_engine *e, catalog_name name);
 void catalog_free_old_names(vel_engine *e);

@@ -17,6 +17,9 @@
 #include "value/names.h"
 
 #define COLLECTION_NAME_MAX 255u
+#define NUMBER_NATIVE (1u << 30)  /* see collection_number */
+/* Begins the name of the copy that a migration builds. Lists and backups omit such collections. */
+#define COPY_PREFIX "\001migration "
 
 /* The order avoids padding, since a dropped collection keeps its struct until the engine closes. */
 typedef struct vel_collection {
@@ -85,16 +88,27 @@ typedef struct vel_collection {
 VEL_INLINE bool collection_dropped(const vel_collection *c) {
     return atomic_get_acquire(&c->dropped);
 }
-/* The current name. It needs no lock, and stays valid until the engine is freed. */
+/* The current name. It needs no lock, and stays valid until the engine is freed. The byte after its
+ * NUL is 1 if the collection has native types, so turning them on ends handles as a rename does. */
 VEL_INLINE const char *collection_name(const vel_collection *c) {
     return atomic_get_acquire(&c->name);
+}
+VEL_INLINE bool name_is_native(const char *name) { return name[strlen(name) + 1]; }
+/* The number by which handles, clients and the Raft log identify a collection, as of this result of
+ * collection_name. */
+VEL_INLINE uint32_t collection_number(const vel_collection *c, const char *name) {
+    return c->id | (name_is_native(name) ? NUMBER_NATIVE : 0);
+}
+VEL_INLINE bool collection_is_copy(const vel_collection *c) {
+    return !strncmp(collection_name(c), COPY_PREFIX, sizeof COPY_PREFIX - 1);
 }
 /* Whether the collection was dropped, or has another name than this result of collection_name.
  * NULL matches any name. */
 VEL_INLINE bool collection_gone(const vel_collection *c, const char *name) {
     const char *current = collection_name(c);
     return collection_dropped(c) ||
-           (vel_unlikely(current != name) && name && strcmp(current, name));
+           (vel_unlikely(current != name) && name &&
+            (strcmp(current, name) || name_is_native(current) != name_is_native(name)));
 }
 VEL_INLINE uint64_t collection_metadata_changes(const vel_collection *c) {
     return atomic_get_relaxed(&c->metadata_changes);

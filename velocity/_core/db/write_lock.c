@@ -33,12 +33,14 @@ static bool covers(const vel_write_lock *l, const vel_collection *c) {
     return false;
 }
 
-/* Whether a request before the first one of `thread` excludes it from a collection. */
+/* Whether a strict request, or one before the first of `thread`, excludes it from a collection. */
 static bool is_blocked(const vel_write_locks *all, pthread_t thread, const vel_collection *c,
                        bool exclusive) {
-    for (const vel_write_lock *l = all->first; l && !pthread_equal(l->thread, thread); l = l->next)
-        if ((exclusive || l->exclusive) && covers(l, c) &&
-            (!l->expires || clock_monotonic_ns() < l->expires))
+    bool precedes = true;
+    for (const vel_write_lock *l = all->first; l; l = l->next)
+        if (pthread_equal(l->thread, thread)) precedes = false;
+        else if ((precedes || l->strict) && (exclusive || l->exclusive) && covers(l, c) &&
+                 (!l->expires || clock_monotonic_ns() < l->expires))
             return true;
     return false;
 }
@@ -107,6 +109,12 @@ vel_status write_lock_wait(vel_engine *e, vel_write_lock *l, bool nonblock) {
     if (l->exclusive && !(status = mutex_acquire(&e->commit_lock, nonblock)))
         pthread_mutex_unlock(&e->commit_lock);
     return status;
+}
+
+void write_lock_make_strict(vel_engine *e, vel_write_lock *l) {
+    leaf_lock(&e->write_locks.mutex);
+    l->strict = true;
+    pthread_mutex_unlock(&e->write_locks.mutex);
 }
 
 void write_lock_release(vel_engine *e, vel_write_lock *l) {

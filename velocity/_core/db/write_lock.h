@@ -26,6 +26,7 @@ typedef struct vel_write_lock {
     vel_collection **collections;  /* owned */
     size_t count, capacity;
     bool exclusive;           /* otherwise it delays only exclusive requests */
+    bool strict;              /* see write_lock_make_strict */
     int64_t lease;            /* ns for which it counts once it is granted; 0: no limit */
     int64_t expires;          /* monotonic ns; 0: never */
 } vel_write_lock;
@@ -62,6 +63,9 @@ vel_status write_lock_request_shared(struct vel_engine *e, vel_write_lock *l,
  * VEL_OK; VEL_BUSY after a few milliseconds, or at once with `nonblock`: call it again;
  * VEL_E_CLOSED; VEL_E_STOPPED (limits.h). Requires: not pinned, no other lock is held. */
 vel_status write_lock_wait(struct vel_engine *e, vel_write_lock *l, bool nonblock);
+/* Make a granted exclusive request also exclude the threads that precede it, from their next commit
+ * on. Its holder must not wait for another write lock afterwards. */
+void write_lock_make_strict(struct vel_engine *e, vel_write_lock *l);
 /* Leave the queue and zero the request, in whatever state it is. */
 void write_lock_release(struct vel_engine *e, vel_write_lock *l);
 

@@ -87,8 +87,24 @@ static vel_status describe(vel_engine *e, bool clean, vel_manifest *m) {
     return VEL_OK;
 }
 
-/* Requires manifest_lock. */
-static vel_status store(vel_engine *e, bool clean, bool *in_place, vel_error *error) {
+typedef struct { vel_collection *c, *copy; } replacement;
+
+/* Apply a replacement to a manifest that lists both collections. */
+static void replace_in(vel_manifest *m, const replacement *r) {
+    manifest_collection *old = m->collections, *copy = m->collections;
+    while (old->id != r->c->id) old++;
+    while (copy->id != r->copy->id) copy++;
+    free(copy->name);
+    copy->name = old->name;
+    copy->name_size = old->name_size;
+    old->name = NULL;
+    manifest_free_collection(old);
+    memmove(old, old + 1, (size_t)(m->collections + --m->collection_count - old) * sizeof *old);
+}
+
+/* Store the engine's state, as it will be after `r` unless that is NULL. Requires manifest_lock. */
+static vel_status store(vel_engine *e, bool clean, const replacement *r, bool *in_place,
+                        vel_error *error) {
     vel_manifest m;
     if (e->options.read_only) return log_refuse(&e->log, error);
     /* Opening the engine creates the first manifest. */
@@ -102,6 +118,7 @@ static vel_status store(vel_engine *e, bool clean, bool *in_place, vel_error *er
                           "out of memory while writing the manifest");
     } else {
         reserve_loan loan = {.reserve = &e->log.reserve};
+        if (r) replace_in(&m, r);
         do status = manifest_store(e->directory, &m, &e->manifest_tail, in_place, error);
         while (reserve_retry(&loan, status == VEL_E_FULL, error));
     }
@@ -123,7 +140,7 @@ static vel_status record_result(vel_engine *e, vel_status status, const vel_erro
 vel_status catalog_store(void *engine, vel_error *error) {
     vel_engine *e = engine;
     pthread_mutex_lock(&e->manifest_lock);
-    vel_status status = record_result(e, store(e, false, NULL, error), error);
+    vel_status status = record_result(e, store(e, false, NULL, NULL, error), error);
     pthread_mutex_unlock(&e->manifest_lock);
     return status;
 }
@@ -143,7 +160,7 @@ void catalog_rewind_stamps(vel_engine *e) {
 vel_status catalog_sync_and_store(vel_engine *e, bool clean, vel_error *error) {
     vel_status status = log_sync_all(&e->log, &e->commit_lock, error);
     pthread_mutex_lock(&e->manifest_lock);
-    if (!status) status = record_result(e, store(e, clean, NULL, error), error);
+    if (!status) status = record_result(e, store(e, clean, NULL, NULL, error), error);
     pthread_mutex_unlock(&e->manifest_lock);
     return status;
 }
@@ -187,7 +204,7 @@ static vel_status store_collection(vel_engine *e, const vel_collection *c, bool 
     manifest_collection m = {0};
     bool new_format = metadata_native_types(c->metadata, c->metadata_size) &&
                       !atomic_get_acquire(&e->log.native_types);
-    if (new_format) return store(e, false, in_place, error);
+    if (new_format) return store(e, false, NULL, in_place, error);
     vel_status status = manifest_check_exists(e->directory, error);
     if (status) return status;
     pthread_mutex_lock(&e->commit_lock);
@@ -204,7 +221,7 @@ static vel_status store_collection(vel_engine *e, const vel_collection *c, bool 
         while (reserve_retry(&loan, status == VEL_E_IO && !*in_place, error));
     }
     manifest_free_collection(&m);
-    return status == VEL_NOT_FOUND ? store(e, false, in_place, error) : status;
+    return status == VEL_NOT_FOUND ? store(e, false, NULL, in_place, error) : status;
 }
 
 /* Apply a change in memory and on disk. Earlier writes are made durable first, which also orders
@@ -222,7 +239,7 @@ static vel_status change_store(vel_engine *e, catalog_change *x, vel_error *erro
         change_swap(e, x);
         /* The new manifest may be in place, with unknown durability. Write the old state back. If
          * that fails too, the state on disk is unknown: enter the failed state. */
-        if (in_place && store(e, false, NULL, &revert_error)) log_fail(&e->log, error);
+        if (in_place && store(e, false, NULL, NULL, &revert_error)) log_fail(&e->log, error);
     }
     if (e->directory) status = record_result(e, status, error);
     if (!status) catalog_adopt_types(e, x->c);
@@ -235,6 +252,13 @@ static vel_status list_collection(vel_engine *e, vel_collection *c, bool listed,
     return change_store(e, &x, error);
 }
 
+/* Take catalog_lock. Compaction yields the lock while catalog_waiters is not zero. */
+static void lock_catalog(vel_engine *e) {
+    atomic_add_relaxed(&e->catalog_waiters, 1);
+    pthread_mutex_lock(&e->catalog_lock);
+    atomic_add_relaxed(&e->catalog_waiters, -1);
+}
+
 /* --- metadata --------------------------------------------------------------------------------- */
 
 static vel_status metadata_check(size_t size, vel_error *error) {
@@ -245,6 +269,25 @@ static vel_status metadata_check(size_t size, vel_error *error) {
                     METADATA_SIZE_MAX, size);
 }
 
+/* change_store for metadata that turns native types on, which renews the name (collection_name). */
+static vel_status store_native(vel_engine *e, catalog_change *x, vel_error *error) {
+    vel_collection *c = x->c;
+    catalog_change renewal = {.c = c, .kind = SETS_NAME};
+    vel_status status = VEL_NOT_FOUND;
+    lock_catalog(e);
+    pthread_mutex_lock(&e->commit_lock);
+    if (!c->dropped) status = catalog_copy_name(e, c->name, c->name_size, true, &renewal.name);
+    pthread_mutex_unlock(&e->commit_lock);
+    if (!status) {
+        if (!(status = change_store(e, x, error))) change_swap(e, &renewal);
+        pthread_mutex_lock(&e->commit_lock);
+        catalog_retire_name(e, renewal.name);
+        pthread_mutex_unlock(&e->commit_lock);
+    }
+    pthread_mutex_unlock(&e->catalog_lock);
+    return status;
+}
+
 vel_status catalog_set_metadata(vel_engine *e, vel_collection *c, const uint8_t *data, size_t size,
                                 vel_error *error) {
     catalog_change x = {.c = c, .kind = SETS_METADATA};
@@ -253,20 +296,14 @@ vel_status catalog_set_metadata(vel_engine *e, vel_collection *c, const uint8_t 
     if (status) return status;
     if (collection_dropped(c)) status = VEL_NOT_FOUND;
     if (!status) status = catalog_copy(data, size, &x.metadata, &x.metadata_size);
-    if (!status) status = change_store(e, &x, error);
+    bool turns_native = metadata_native_types(data, size) && !name_is_native(collection_name(c));
+    if (!status) status = (turns_native ? store_native : change_store)(e, &x, error);
     free(x.metadata);
     engine_leave(e);
     return status;
 }
 
 /* --- create, rename and drop ------------------------------------------------------------------ */
-
-/* Take catalog_lock. Compaction yields the lock while catalog_waiters is not zero. */
-static void lock_catalog(vel_engine *e) {
-    atomic_add_relaxed(&e->catalog_waiters, 1);
-    pthread_mutex_lock(&e->catalog_lock);
-    atomic_add_relaxed(&e->catalog_waiters, -1);
-}
 
 static vel_status try_create(vel_engine *e, const char *name, size_t name_size, uint8_t level,
                              const uint8_t *metadata, size_t metadata_size, vel_collection **out,
@@ -337,7 +374,8 @@ static vel_status try_rename(vel_engine *e, const char *name, size_t name_size,
     if (!x.c) status = VEL_NOT_FOUND;
     else if (catalog_by_name(e, new_name, new_size)) status = VEL_MISMATCH;
     else if (atomic_get_relaxed(&e->log.failed)) status = log_refuse(&e->log, error);
-    else status = catalog_copy_name(e, new_name, (uint32_t)new_size, &x.name);
+    else status = catalog_copy_name(e, new_name, (uint32_t)new_size, name_is_native(x.c->name),
+                                    &x.name);
     pthread_mutex_unlock(&e->commit_lock);
     if (!status) {
         status = change_store(e, &x, error);
@@ -458,5 +496,57 @@ vel_status catalog_drop(vel_engine *e, const char *name, size_t name_size, vel_c
     if (!status) background_wake_flusher(e);  /* to release memory, and to consider compaction */
     if (!status && e->directory && file_system_free(e->directory->fd) < CHANGES_FREE_MIN)
         background_wake_compactor(e);
+    return status;
+}
+
+/* --- replace ---------------------------------------------------------------------------------- */
+
+/* Like change_store, but the disk comes first: a write to the copy would be lost if that failed. */
+static vel_status replacement_store(vel_engine *e, const replacement *r, catalog_name *name,
+                                    vel_error *error) {
+    mark_catalog();
+    vel_status status = e->directory ? log_sync_all(&e->log, &e->commit_lock, error) : VEL_OK;
+    if (status) return status;
+    pthread_mutex_lock(&e->manifest_lock);
+    if (e->directory) {
+        bool in_place = false;
+        status = record_result(e, store(e, false, r, &in_place, error), error);
+        if (status && in_place && store(e, false, NULL, NULL, &(vel_error){0}))
+            log_fail(&e->log, error);
+    }
+    if (!status) {
+        /* Both have the name for a moment, so a lookup always finds one of them. */
+        pthread_mutex_lock(&e->commit_lock);
+        leaf_lock(&e->lookup_lock);
+        catalog_swap_name(e, r->copy, name);
+        r->c->listed = false;
+        pthread_mutex_unlock(&e->lookup_lock);
+        catalog_mark_dropped(e, r->c);
+        pthread_mutex_unlock(&e->commit_lock);
+    }
+    pthread_mutex_unlock(&e->manifest_lock);
+    return status;
+}
+
+vel_status catalog_replace(vel_engine *e, vel_collection *c, vel_collection *copy,
+                           vel_error *error) {
+    catalog_name name;
+    vel_status status = engine_enter(e);
+    if (status) return status;
+    lock_catalog(e);
+    pthread_mutex_lock(&e->commit_lock);
+    if (c->dropped || copy->dropped) status = VEL_NOT_FOUND;
+    else if (atomic_get_relaxed(&e->log.failed)) status = log_refuse(&e->log, error);
+    else status = catalog_copy_name(e, c->name, c->name_size, name_is_native(copy->name), &name);
+    pthread_mutex_unlock(&e->commit_lock);
+    if (!status) {
+        status = replacement_store(e, &(replacement){c, copy}, &name, error);
+        pthread_mutex_lock(&e->commit_lock);
+        catalog_retire_name(e, name);
+        pthread_mutex_unlock(&e->commit_lock);
+    }
+    if (!status) catalog_clear(e, c);
+    pthread_mutex_unlock(&e->catalog_lock);
+    engine_leave(e);
     return status;
 }

@@ -20,13 +20,19 @@ vel_status catalog_drop(vel_engine *e, const char *name, size_t name_size, vel_c
  * on return; on failure the name is unchanged. Without the GIL. */
 vel_status catalog_rename(vel_engine *e, const char *name, size_t name_size, const char *new_name,
                           size_t new_size, vel_error *error);
+/* Drop `c` and give its name to `copy`, in one change of the manifest. The caller blocks the writes
+ * to `c`. VEL_NOT_FOUND: either was dropped. Durable on return; on failure nothing is changed.
+ * Without the GIL. */
+vel_status catalog_replace(vel_engine *e, vel_collection *c, vel_collection *copy,
+                           vel_error *error);
 /* Remove a collection from the live list once its drop is on disk. Requires commit_lock. */
 void catalog_mark_dropped(vel_engine *e, vel_collection *c);
 /* Free the memory of a collection after catalog_mark_dropped. Requires catalog_lock. */
 void catalog_clear(vel_engine *e, vel_collection *c);
 /* Replace a collection's metadata. On return, the change and all earlier writes are durable; on
  * failure the metadata is unchanged. Takes manifest_lock. Without the GIL. Returns VEL_NOT_FOUND if
- * the collection was dropped, and VEL_E_TOO_LARGE above METADATA_SIZE_MAX. */
+ * the collection was dropped, and VEL_E_TOO_LARGE above METADATA_SIZE_MAX. Turning native types on
+ * ends the collection's handles. */
 vel_status catalog_set_metadata(vel_engine *e, vel_collection *c, const uint8_t *data, size_t size,
                                 vel_error *error);
 /* Rewrite the manifest from the engine's state. Takes manifest_lock. The log calls it as

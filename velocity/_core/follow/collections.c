@@ -42,9 +42,12 @@ static vel_status update_collection(vel_follower *f, const manifest_collection *
         status = catalog_add(e, m->id, m->level, m->name, m->name_size, &c);
         if (status) return status;
         count_change(f);
-    } else if (c->name_size != m->name_size || memcmp(c->name, m->name, m->name_size)) {
+    }
+    bool native = metadata_native_types(m->metadata, m->metadata_size);
+    if (c->name_size != m->name_size || memcmp(c->name, m->name, m->name_size) ||
+        native != name_is_native(c->name)) {
         catalog_name name;
-        if ((status = catalog_copy_name(e, m->name, m->name_size, &name))) return status;
+        if ((status = catalog_copy_name(e, m->name, m->name_size, native, &name))) return status;
         catalog_swap_name(e, c, &name);
         catalog_retire_name(e, name);
         count_change(f);

@@ -27,8 +27,10 @@ void engine_stats(vel_engine *e, vel_stats *out) {
     for (uint32_t i = 0; i < e->alive_count; i++) {
         const vel_collection *c = e->alive[i];
         if (c->dropped) continue;
-        out->collections++;
-        out->documents += c->documents;
+        if (!collection_is_copy(c)) {
+            out->collections++;
+            out->documents += c->documents;
+        }
         out->table_memory += c->table.memory;
         out->name_memory += c->names_charged;
         out->index_memory += c->ids.memory + index_memory(c);

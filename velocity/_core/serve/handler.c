@@ -68,11 +68,13 @@ static vel_status acquire(vel_handler *a, uint32_t id, call_mode mode, vel_colle
     return VEL_OK;
 }
 
-vel_status handler_enter(vel_handler *a, uint32_t id, call_mode mode, vel_collection **out) {
+vel_status handler_enter(vel_handler *a, uint32_t number, call_mode mode, vel_collection **out) {
+    uint32_t id = number & ~NUMBER_NATIVE;
     leaf_lock(&a->lock);
     a->active++;
     vel_status status = (*out = known(a, id)) ? VEL_OK : acquire(a, id, mode, out);
-    if (!status && collection_dropped(*out)) status = VEL_NOT_FOUND;
+    if (!status && (collection_dropped(*out) || !handler_has_number(*out, number)))
+        status = VEL_NOT_FOUND;
     if (status) a->active--;
     pthread_mutex_unlock(&a->lock);
     return status;

@@ -38,8 +38,11 @@ void handler_close(vel_handler *a);
 
 /* Find a collection by its id, for use until handler_leave. Returns VEL_OK; VEL_NOT_FOUND if it
  * does not exist or was dropped; VEL_BUSY; VEL_E_NOMEM. */
-vel_status handler_enter(vel_handler *a, uint32_t id, call_mode mode, vel_collection **out);
+vel_status handler_enter(vel_handler *a, uint32_t number, call_mode mode, vel_collection **out);
 void handler_leave(vel_handler *a);
+VEL_INLINE bool handler_has_number(const vel_collection *c, uint32_t number) {
+    return collection_number(c, collection_name(c)) == number;
+}
 /* The collection's name, for a vel_write. NULL unless it is the one in the call, and Python has
  * installed the schema. */
 VEL_INLINE const char *handler_usable_name(const vel_collection *c, named_collection named) {

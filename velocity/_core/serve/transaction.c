@@ -27,7 +27,7 @@ typedef struct {
 } request_state;
 
 static vel_status enter_collection(request_state *q, const transaction_operation *op, bool writes) {
-    if (!q->collection || q->collection->id != op->collection.number) {
+    if (!q->collection || !handler_has_number(q->collection, op->collection.number)) {
         if (handler_enter(q->a, op->collection.number, q->mode, &q->collection)) return DECLINED;
         q->entered++;
     }

@@ -96,6 +96,7 @@ cdef class CollectionBase:
     cdef vel_engine *e
     cdef vel_collection *c
     cdef const char *_name  # the collection's when this handle was made; owned by the engine
+    cdef readonly uint32_t _number  # never reused after a drop or a migration
     cdef PyObject *holds[THREAD_STRIPES]  # created on first use, then constant
 
     def __cinit__(self, Engine engine not None, name):
@@ -104,7 +105,7 @@ cdef class CollectionBase:
         if type(name) is _InlineOf:
             self._waiting = (<_InlineOf>name).collection
             self._engine, self.e, self.c = engine, engine.e, self._waiting.c
-            self._name = self._waiting._name
+            self._name, self._number = self._waiting._name, self._waiting._number
             collection_hold(self.c)
             return
         encoded = name_bytes(name, COLLECTION_NAME_MAX)
@@ -125,6 +126,7 @@ cdef class CollectionBase:
         self._engine = engine
         self.e = engine.e
         self.c = c
+        self._number = collection_number(c, self._name)
 
     def __dealloc__(self):
         cdef int stripe
@@ -161,7 +163,7 @@ cdef class CollectionBase:
 
     @property
     def _native_types(self):
-        return names_native_types(self.c.names)
+        return bool(self._number & NUMBER_NATIVE)
 
     @property
     def level(self):
@@ -179,11 +181,6 @@ cdef class CollectionBase:
     @cython.final
     cdef inline bint _is_gone(self) noexcept:
         return collection_gone(self.c, self._name)
-
-    @property
-    def _number(self):
-        """The collection's number. Never reused after a drop, even for the same name."""
-        return self.c.id
 
     @property
     def change_count(self):

@@ -47,6 +47,11 @@ cdef class Scan:
             raise StopIteration
         return item
 
+    @property
+    def buffered_count(self):
+        """The number of items that are left of the current slice."""
+        return len(self.buffered) - self.at
+
     def next_nowait(self):
         """Return the next item, or None if that would block or the scan has ended."""
         return self._take(False)

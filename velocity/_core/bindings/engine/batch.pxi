@@ -277,7 +277,8 @@ cdef int raise_mismatch(vel_write *w, int unmet) except -1:
 
 cdef int raise_gone(vel_collection *c, const char *name) except -1:
     """Raise the exception for a handle whose collection no longer has its name."""
-    raise collection_dropped_error(text_of(name), "dropped" if collection_dropped(c) else "renamed")
+    how = "renamed" if strcmp(collection_name(c), name) else "migrated"
+    raise collection_dropped_error(text_of(name), "dropped" if collection_dropped(c) else how)
 
 
 cpdef int raise_unmet(str name, object id, int unmet) except -1:

@@ -248,22 +248,41 @@ cdef class Engine:
             status = catalog_drop(self.e, bytes, size, &c, &error)
         count_catalog_change(self.root)
         if status == VEL_OK:
-            for address, (number, *_) in list(self.index_filters.items()):
-                if number == c.id:
-                    self.index_filters.pop(address, None)
+            self._forget_filters(c.id)
         if c != NULL:
             collection_release(c)
         if status < 0:
             raise_status(self.e, status, &error)
         return status == VEL_OK
 
-    def list_collections(self):
+    def replace_collection(self, CollectionBase collection not None, CollectionBase copy not None):
+        """Drop a collection and give its name to another, atomically."""
+        cdef vel_error error
+        cdef vel_status status
+        self.check_changeable()
+        collection._check()  # as in set_metadata
+        with nogil:
+            status = catalog_replace(self.e, collection.c, copy.c, &error)
+        count_catalog_change(self.root)
+        if status == VEL_NOT_FOUND:
+            raise collection_dropped_error(collection.name)
+        if status:
+            raise_status(self.e, status, &error)
+        self._forget_filters(collection.c.id)
+
+    cdef int _forget_filters(self, uint32_t id) except -1:
+        """Release the filters of a dropped collection's indexes."""
+        for address, (number, *_) in list(self.index_filters.items()):
+            if number in (id, id | NUMBER_NATIVE):
+                self.index_filters.pop(address, None)
+
+    def list_collections(self, bint copies=False):
         cdef vel_buffer names
         cdef vel_status status
         memset(&names, 0, sizeof(names))
         self._check()
         with nogil:
-            status = catalog_list(self.e, &names)
+            status = catalog_list(self.e, copies, &names)
         try:
             if status:
                 raise_status(self.e, status, NULL)

@@ -17,6 +17,7 @@ cdef extern from "db/engine.h" nogil:
     vel_status write_lock_request_shared(vel_engine *e, vel_write_lock *l, const vel_write *writes,
                                          size_t count)
     vel_status write_lock_wait(vel_engine *e, vel_write_lock *l, bint nonblock)
+    void write_lock_make_strict(vel_engine *e, vel_write_lock *l)
     void write_lock_release(vel_engine *e, vel_write_lock *l)
 
     ctypedef struct vel_changed_ids:
@@ -181,6 +182,9 @@ cdef class WriteLock:
         except BaseException:
             write_lock_release(e, &self.request)
             raise
+
+    def make_strict(self):
+        write_lock_make_strict(self.engine.e, &self.request)
 
     def __exit__(self, kind, error, trace):
         write_lock_release(self.engine.e, &self.request)

@@ -119,7 +119,7 @@ cdef class BatchApplier:
     cdef CollectionBase _find(self, name, number):
         """Return the collection, or None if it is not open, or was dropped or renamed."""
         cdef CollectionBase found = self.handles.get(name)
-        if found is None or found.c.id != number or found._is_gone():
+        if found is None or found._number != number or found._is_gone():
             return None
         return found
 
