@@ -29,7 +29,12 @@ def test_a_rejected_token_is_raised_without_a_retry(silent_addresses):
         with pytest.raises(PermissionDeniedError, match="unknown token"):
             velocity.connect(*others, address, timeout=DEADLINE, token=SECRET)
     failover = {"fails_over": True} if others else {}
-    assert options.result(DEADLINE) == {"timeout": DEADLINE, "token": SECRET, **failover}
+    assert options.result(DEADLINE) == {
+        "timeout": DEADLINE,
+        "token": SECRET,
+        "types": True,
+        **failover,
+    }
 
 
 @pytest.mark.parametrize(("flag", "expected"), [(True, SECRET), (False, "inherited")])
@@ -71,7 +76,7 @@ def test_a_token_is_in_no_repr():
 
 @pytest.mark.parametrize("timeout", [0, math.inf])
 def test_a_timeout_that_bounds_nothing_is_not_sent(timeout):
-    assert check_hello(hello(bytes(16), timeout)) == {}
+    assert check_hello(hello(bytes(16), timeout)) == {"types": True}
 
 
 @pytest.mark.parametrize(
@@ -83,4 +88,4 @@ def test_a_timeout_that_bounds_nothing_is_not_sent(timeout):
 def test_invalid_options_are_rejected(body):
     head = hello(bytes(16))
     with pytest.raises(FrameError, match="invalid handshake"):
-        check_hello(head[: len(head) - len(encoded({}))] + body)
+        check_hello(head[: len(head) - len(encoded({"types": True}))] + body)

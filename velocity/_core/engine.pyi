@@ -1170,6 +1170,8 @@ class RemoteNames:
         edits: bool = False,
         renames: bool = False,
         revisions: bool = False,
+        *,
+        native_types: bool = False,
     ) -> None: ...
     get: Callable[..., FastPathCall]
     get_many: Callable[..., FastPathCall]
@@ -1243,7 +1245,7 @@ ON_BURST: int
 class Roles:
     """A client's role on each collection, or on all for None."""
 
-    def __init__(self, roles: Mapping[str | None, int]) -> None: ...
+    def __init__(self, roles: Mapping[str | None, int], has_types: bool) -> None: ...
     def replace(self, roles: Mapping[str | None, int]) -> None:
         """Change the roles of all connections that have this object."""
 
@@ -1261,6 +1263,9 @@ class Request:
     seconds: float  # the duration of a slow query
     origin: str  # in a handshake: describes the client
     names: list[str] | None  # in a handshake: those of its certificate, or None without TLS
+    @property
+    def has_types(self) -> bool:
+        """Whether its client has announced support for native types."""
     def has_hung_up(self) -> bool:
         """Poll its socket. After a pause of the process, `connected` can be out of date."""
     def begin(self) -> None:

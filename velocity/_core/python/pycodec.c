@@ -87,13 +87,19 @@ static int reject(const encoder *e, const char *format, ...) {
 #define NATIVE_REMEDY \
     "create the collection with native_types=True. migrate_types() converts an existing one"
 
+/* Whether a server has received this in place of a client's decimal or date (py/wire/values.py). */
+static bool is_native_placeholder(PyObject *value) {
+    const char *name = Py_TYPE(value)->tp_name;
+    return !strcmp(name, "Decimal") || !strcmp(name, "date");
+}
+
 static int reject_type(const encoder *e, PyObject *value) {
     if (pytime_is_missing(value))
         return reject(e, "%R is not supported. Use None for a missing value", value);
     if (pytime_check(value))
         return reject(e, "naive datetimes are not supported. Use datetime.now(timezone.utc) or set "
                          "tzinfo, or " NATIVE_REMEDY);
-    if (pydate_check(value) || pydecimal_check_exact(value))
+    if (pydate_check(value) || pydecimal_check_exact(value) || is_native_placeholder(value))
         return reject(e, "unsupported type %.100s. Convert it, or " NATIVE_REMEDY,
                       Py_TYPE(value)->tp_name);
     return reject(e, "unsupported type %.100s. Convert it, or pass default= to velocity.open()",

@@ -51,9 +51,21 @@ static uint8_t *field_write(uint8_t *p, const char *name, uint32_t value) {
     return int_write(p + size, value);
 }
 
+/* Whether the options of a HELLO have `types`. */
+static bool announces_types(const vel_message *m) {
+    vel_fields it;
+    vel_field f;
+    if (fields_begin(&it, m->payload + HELLO_HEAD, m->size - HELLO_HEAD)) return false;
+    while (!fields_next(&it, &f))
+        if (!f.number && equals((span){f.name, f.name + f.name_size}, "types"))
+            return *f.value == TAG_TRUE;
+    return false;
+}
+
 /* Send the prepared WELCOME, with the connection's request mark. Returns false if Python must
- * answer. The client's options do not apply to a shared directory. */
+ * answer. The client's other options do not apply to a shared directory. */
 static bool welcome(vel_server *s, vel_connection *c, const vel_message *m) {
+    static const vel_roles without_types = {.lacks_types = true};
     const vel_buffer *prepared = &s->options.welcome;
     if (!prepared->size || m->size < HELLO_HEAD || memcmp(m->payload, "VELWIRE1", 8)) return false;
     uint16_t version = load_u16(prepared->data);
@@ -67,6 +79,7 @@ static bool welcome(vel_server *s, vel_connection *c, const vel_message *m) {
     p = field_write(p + prepared->size, "place", slot_of(s, c));
     out->size = (size_t)(field_write(p, "turn", c->generation) - out->data);
     (void)frame_end(out, at, m->request, FRAME_WELCOME);
+    c->roles = announces_types(m) ? NULL : &without_types;
     admit(s, c);
     return true;
 }

@@ -155,9 +155,10 @@ static bool key_add_value(query_call *call, filter_value value) {
     return key_add(call, value.at, (size_t)(value.end - value.at));
 }
 
+/* Native types get their own key, so Python first checks that the collection has them. */
 static bool key_add_scalar(query_call *call, filter_value value) {
-    return !isnan(parts_read(value.at).real) &&
-           key_add_head(call, is_null(value) ? TAG_NULL : TAG_TRUE, 0);
+    uint8_t tag = is_null(value) ? TAG_NULL : tag_is_native(*value.at) ? TAG_DATE : TAG_TRUE;
+    return !isnan(parts_read(value.at).real) && key_add_head(call, tag, 0);
 }
 
 static bool collect(query_call *call, filter_value value) {
@@ -172,7 +173,7 @@ static bool key_add_set(query_call *call, filter_value list) {
     filter_value item;
     bool added = call_enter(list, KIND_LIST, &it) && key_add_head(call, TAG_LIST8, it.left);
     while (added && call_next_item(&it, &item))
-        added = parts_read(item.at).kind < KIND_LIST && key_add_scalar(call, item);
+        added = call_is_scalar(item) && key_add_scalar(call, item);
     return added && collect(call, list);
 }
 

@@ -57,6 +57,9 @@ VEL_INLINE bool call_name_is(const vel_field *f, const char *name) {
 VEL_INLINE bool call_name_is_operator(const vel_field *f) {
     return f->name_size && *f->name == '$';
 }
+VEL_INLINE bool call_is_scalar(filter_value value) {
+    return *value.at < TAG_LIST8 || *value.at > TAG_OBJECT32;
+}
 VEL_INLINE filter_value call_value_of(const vel_field *f) {
     return (filter_value){f->value, f->next};
 }

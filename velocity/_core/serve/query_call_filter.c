@@ -26,7 +26,7 @@ static uint32_t add_operator(vel_filter *f, uint32_t parent, const known_operato
 
 static bool add_scalar(vel_filter *f, uint32_t node, filter_value value) {
     size_t start = f->bytes.size, size = (size_t)(value.end - value.at);
-    if (parts_read(value.at).kind >= KIND_LIST || buffer_reserve(&f->bytes, size)) return false;
+    if (!call_is_scalar(value) || buffer_reserve(&f->bytes, size)) return false;
     memcpy(f->bytes.data + start, value.at, size);
     f->bytes.size += size;
     return !filter_add_value(f, node, start);

@@ -104,7 +104,7 @@ vel_status handle_queue(vel_handler *a, const vel_roles *roles, const queue_requ
         handler_enter(a, request->collection.number, mode, &q.c))
         return VEL_MISMATCH;
     q.name = handler_usable_name(q.c, request->collection);
-    bool usable = q.name && roles_allow(roles, q.name, queue_request_writes(request));
+    bool usable = q.name && roles_allow(roles, q.name, q.c->names, queue_request_writes(request));
     vel_status status = usable ? execute(&q, request, out) : VEL_MISMATCH;
     handler_leave(a);
     result->applied = !status && queue_request_writes(request);

@@ -32,7 +32,8 @@ static vel_status enter_collection(request_state *q, const transaction_operation
         q->entered++;
     }
     q->name = handler_usable_name(q->collection, op->collection);
-    return q->name && roles_allow(q->roles, q->name, writes) ? VEL_OK : DECLINED;
+    bool allowed = q->name && roles_allow(q->roles, q->name, q->collection->names, writes);
+    return allowed ? VEL_OK : DECLINED;
 }
 
 /* Append the body of a put to q->bodies, and replace w->body_size with its size. */

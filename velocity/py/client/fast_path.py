@@ -137,8 +137,7 @@ class FastPathCalls(FastPathClient):
         try:
             return backend.message(METHODS[method], collection, args, kwargs, LARGE)
         except SchemaError:  # reject an invalid document before it exhausts memory
-            names = RemoteNames(collection.name, collection._number, backend.default)
-            getattr(names, method)(*args, **kwargs)
+            getattr(self._new_names(), method)(*args, **kwargs)
             return backend.message(METHODS[method], collection, args, kwargs)
 
     def finish(self, connection: Connection, call: FastPathCall) -> Any:
@@ -176,9 +175,13 @@ class FastPathCalls(FastPathClient):
         if current != number:
             raise collection_dropped_error(name)
         offered = (each in connection.server_info.features for each in (EDITS, RENAMES, REVISIONS))
-        names = RemoteNames(name, number, self.backend.default, *offered)
-        self.server_names = cached = connection.instance, names
+        self.server_names = cached = connection.instance, self._new_names(*offered)
         return cached
+
+    def _new_names(self, *features: bool) -> RemoteNames:
+        collection = self._collection
+        known = collection.name, collection._number, self.backend.default
+        return RemoteNames(*known, *features, native_types=collection._native_types)
 
 
 def _lookup(name: str) -> bytes:

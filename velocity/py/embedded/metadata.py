@@ -34,11 +34,11 @@ Metadata = dict[str, Any]
 _metadata_lock = native_lock()  # held for each read-modify-write
 
 
-def pack(metadata: Metadata, version: int = FORMAT) -> bytes:
+def pack(metadata: Metadata, version: int = FORMAT, native_types: bool = True) -> bytes:
     """Encode metadata. Empty metadata has no bytes."""
     if not metadata:
         return b""
-    codec = Codec()
+    codec = Codec(native_types)
     body = codec.encode(metadata)
     names = codec.export_names()
     return bytes([version]) + len(names).to_bytes(4, "little") + names + body
@@ -48,7 +48,7 @@ def pack_definition(metadata: Metadata) -> bytes:
     """Encode the metadata of a collection, in the oldest version that can hold it."""
     if metadata.get(NATIVE_TYPES):
         return pack(metadata, FORMAT_WITH_TYPES)
-    return pack(metadata, FORMAT_WITH_RULES if QUEUE_RULES in metadata else FORMAT)
+    return pack(metadata, FORMAT_WITH_RULES if QUEUE_RULES in metadata else FORMAT, False)
 
 
 def empty_definition(native_types: bool) -> bytes:

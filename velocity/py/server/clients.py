@@ -24,6 +24,7 @@ from velocity.py.server.identities import Identities, Identity
 from velocity.py.server.permissions import UNRESTRICTED
 from velocity.py.server.rejections import RejectionLog
 from velocity.py.server.welcome import core_welcome, welcome
+from velocity.py.wire.features import TYPES
 from velocity.py.wire.frames import WELCOME, FramedSocket
 from velocity.py.wire.handshake import check_hello
 
@@ -114,7 +115,7 @@ class Clients:
         """Return None if the client has disconnected, and so has reported the request as failed."""
         client = self._admitted.get(request.connection)
         if client is None and self._shared:  # the core has admitted it
-            guard = self._guard(Identity(UNRESTRICTED), "a local process")
+            guard = self._guard(Identity(UNRESTRICTED, request.has_types), "a local process")
             created = Client(Session(self._engine), guard)
             client = self._admitted.setdefault(request.connection, created)
             if not request.connected:  # `end` may have missed it
@@ -148,7 +149,8 @@ class Clients:
         """Answer a HELLO."""
         try:
             options, names = check_hello(request.payload), self._names(request)
-            identity = self._identities.authenticate(options.get("token"), names or ())
+            has_types = options.get(TYPES) is True
+            identity = self._identities.authenticate(options.get("token"), names or (), has_types)
             self._check_capacity(names is not None)
             guard = self._guard(identity, request.origin)
             caller = caller_of(options)

@@ -18,7 +18,9 @@ def is_decimal(value: Any) -> bool:
 
 def is_naive(value: Any) -> bool:
     """Whether a value is a date, or a datetime without a time zone."""
-    return value.utcoffset() is None if isinstance(value, datetime) else isinstance(value, date)
+    if isinstance(value, datetime):
+        return value == value and value.utcoffset() is None  # pandas.NaT is neither
+    return isinstance(value, date)
 
 
 def as_datetime(value: date) -> datetime:

@@ -23,6 +23,7 @@ QUEUE_RULES = "queue_rules"  # the rules of queues, and the operation "done" in 
 RENAMES = "renames"  # a READ or an APPLY may have the tag of the collection's name
 REVALIDATION = "revalidation"  # the call `_revalidate`
 REVISIONS = "revisions"  # the argument `expected_revision`, in a CALL and in an APPLY
+TYPES = "types"  # collections with native types; a client announces it too, in its HELLO
 UNMET = "unmet"  # a commit may request an unmet condition as its result
 
 # The name of MAILBOX_CALLS in 0.2.0, which no server may list. A TLS client of that release would
@@ -40,6 +41,7 @@ OFFERED: tuple[str, ...] = (
     RENAMES,
     REVALIDATION,
     REVISIONS,
+    TYPES,
 )
 
 

@@ -8,6 +8,7 @@ from typing import Any
 
 from velocity._core.errors import VelocityError
 from velocity.py.wire.errors import error_of
+from velocity.py.wire.features import TYPES
 from velocity.py.wire.frames import ERROR, MAGIC, PROTOCOL, WELCOME, FrameError, Message
 from velocity.py.wire.legacy import STOP_DATA
 from velocity.py.wire.values import decoded, encoded
@@ -36,6 +37,7 @@ def hello(
     `fails_over` has other addresses.
     """
     options: dict[str, Any] = {"timeout": float(timeout)} if 0 < timeout < math.inf else {}
+    options[TYPES] = True
     if token is not None:
         options["token"] = token
     if fails_over:
@@ -44,7 +46,7 @@ def hello(
 
 
 def check_hello(payload: bytes) -> dict[str, Any]:
-    """Return the client's options, which may include `token`, `timeout` and `fails_over`.
+    """Return the client's options, which may include `token`, `timeout`, `fails_over` and `types`.
 
     Raises FrameError if the client is invalid or incompatible.
     """
