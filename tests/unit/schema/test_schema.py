@@ -113,7 +113,7 @@ def test_equality_depends_on_fields_and_order():
         ),
         (
             lambda: Schema().add_field("a", "time", default=datetime(2026, 1, 1)),
-            "default: a: naive datetimes are not supported",
+            "default: field 'a' must be TIME, got a naive datetime",
         ),
         (
             lambda: Schema().add_field("a", "int", default=1, unique=True),

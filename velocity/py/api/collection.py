@@ -183,7 +183,10 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
         """
         from velocity.py.schema.definition import schema_of
 
-        self._backend.evolve(self, None if new_schema is None else schema_of(new_schema))
+        schema = None if new_schema is None else schema_of(new_schema)
+        if schema is not None:
+            schema._check_types(self._native_types)
+        self._backend.evolve(self, schema)
 
     @property
     @intercepted

@@ -305,6 +305,10 @@ class VelocityDB:
         """Create a collection. Return False if it exists."""
         backend = self._backend
         if not native:
+            if schema is not None and schema._native_field():
+                if name in self:  # which may have native types
+                    return False
+                schema._check_types(native)
             create = backend.create_collection if shard else backend.create_unsharded_collection
             return create(name, schema, level)
         try:

@@ -18,6 +18,7 @@ from velocity._core.suggestions import similar
 from velocity.py.runtime.aliases import SchemaAliases
 from velocity.py.schema.field_type import FieldType
 from velocity.py.values.equality import copied, values_equal
+from velocity.py.values.native import has_native
 
 if TYPE_CHECKING:
     from typing_extensions import Self
@@ -78,7 +79,7 @@ class Field:
                 f"field {self.name!r}: a unique field cannot have a default, because only one "
                 "document could use it"
             )
-        codec = Codec()
+        codec = Codec(native_types=True)
         check = SchemaCheck(codec, (False, [(self.name, _NUMBERS[self.type], True)]))
         try:
             stored = codec.decode(check.fit(codec.encode({self.name: plain(self.default)})))
@@ -279,15 +280,19 @@ class Schema(SchemaAliases):
             schema.add_field(field_name, **settings)
         return schema
 
+    def _native_field(self) -> Field | None:
+        """Return the first field that needs native types."""
+        return next((it for it in self if it.type in _NATIVE or has_native(it.default)), None)
+
     def _check_types(self, native_types: bool) -> None:
         """Raise SchemaError if the schema needs native types, and the collection has none."""
-        for field in () if native_types else self:
-            if field.type in _NATIVE:
-                raise SchemaError(
-                    f"field {field.name!r}: type {field.type} requires native types",
-                    remedy="Create the collection with native_types=True, or convert it with "
-                    "migrate_types()",
-                )
+        if not native_types and (field := self._native_field()):
+            what = f"type {field.type}" if field.type in _NATIVE else "its default"
+            raise SchemaError(
+                f"field {field.name!r}: {what} requires native types",
+                remedy="Create the collection with native_types=True, or convert it with "
+                "migrate_types()",
+            )
 
     def _compiled(self) -> tuple[bool, list[tuple[Any, ...]]]:
         """Return the schema in the form that the core compiles."""
