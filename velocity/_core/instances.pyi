@@ -1,7 +1,13 @@
-from collections.abc import Callable
-from typing import Any, final
+from collections.abc import Callable, Mapping, Set
+from typing import Any, Generic, TypeVar, final
+
+from velocity._core.document import Document
 
 _Decode = Callable[[Any], Any]
+_T = TypeVar("_T")
+
+ROOT: str  # the field of a document whose model is not serialized as an object
+INVALID: tuple[type[Exception], ...]  # raised for a value that does not fit a model
 
 @final
 class Origin: ...
@@ -47,3 +53,35 @@ class Instances(Decoder):
     def __init__(
         self, model: Any, names: frozenset[str], read: _Decode, accepts: Any = ...
     ) -> None: ...
+
+class BindingBase(Generic[_T]):
+    def key(self, id: Any) -> Any:
+        """Return the document id for a value of the id field. The backend rejects other values."""
+    def own_id(self, value: Any) -> str | None:
+        """Return the document id that an instance's id field specifies, if it is set."""
+    def own_version(self, value: Any) -> int | None:
+        """Return the value of an instance's version field, if it is set."""
+    def own_revision(self, value: Any) -> str | None:
+        """Return the value of an instance's revision field, if it is set."""
+    def instance(self, collection: str, document: Document) -> _T:
+        """Return the instance for a document. Raises SchemaError."""
+    def read(
+        self,
+        collection: str,
+        id: str,
+        version: int,
+        fields: Mapping[str, Any],
+        revision: str | None = None,
+    ) -> _T:
+        """Return the instance for the parts of a document. Raises SchemaError."""
+    def _read_back(self, id: str, fields: Any) -> _T:
+        """Return the instance for fields that are about to be written. Raises one of INVALID."""
+    def _stored(self, id: str, value: Any, kept: Set[str]) -> Any:
+        """Return the fields of an instance. Of the special ones, only those in `kept` stay."""
+
+@final
+class ByShape(Generic[_T]):
+    def __init__(self, function: Callable[[dict[str, Any]], _T]) -> None: ...
+    def __len__(self) -> int: ...
+    def get(self, value: Any) -> _T | None:
+        """Return the function's result, or None for anything but a small dict."""

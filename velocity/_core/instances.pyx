@@ -4,10 +4,12 @@ py/schema decides once for each class how it is converted, and builds these obje
 """
 
 cimport cython
+from cpython.mapping cimport PyMapping_Check
 from cpython.object cimport PyObject_Call
 
 import datetime as _datetime
 from collections.abc import Mapping
+from types import GenericAlias
 
 
 cdef extern from "Python.h":
@@ -17,6 +19,11 @@ cdef extern from "Python.h":
 
 cdef enum:
     CLASSES_MAX = 1024  # whose encoders are cached
+    SHAPE_MAX = 128  # names and classes in one shape
+    SHAPES_MAX = 256  # in one cache
+
+ROOT = "root"
+INVALID = (TypeError, ValueError, RecursionError)
 
 cdef object datetime = _datetime.datetime
 cdef object MISSING = object()
@@ -203,3 +210,193 @@ cdef class Instances(Decoder):
 
     cdef object decode(self, value):
         return decoded(self.read, value if type(value) is dict else checked(value, self.accepts))
+
+
+# --- documents ---
+
+cdef inline bint is_mapping(value) except -1:
+    # Checking an abstract class takes longer than converting an instance.
+    return type(value) is dict or (PyMapping_Check(value) and isinstance(value, Mapping))
+
+
+cdef object value_of(special, value):
+    if special is None:
+        return None
+    if not is_mapping(value):
+        return getattr(value, special.attribute, None)
+    for name in sorted(special.aliases):
+        if name in value:
+            return value[name]
+    return None
+
+
+cdef class BindingBase:
+    """The methods of `Binding` that run for each document. It sets the attributes."""
+
+    cdef public object id, version, revision, specials, root, form
+    cdef public object _read, _before_write, _id_place
+    cdef public bint has_integer_ids, has_text_ids, _may_be_scalar
+
+    @classmethod
+    def __class_getitem__(cls, model):
+        return GenericAlias(cls, model)
+
+    def key(self, id):
+        return self.key_of(id)
+
+    def own_id(self, value):
+        own = value_of(self.id, value)
+        return None if own is None or own == "" else self.key_of(own)
+
+    def own_version(self, value):
+        return value_of(self.version, value) or None
+
+    def own_revision(self, value):
+        return value_of(self.revision, value) or None
+
+    def instance(self, collection, document):
+        revision = self.revision and document.revision
+        return self.valid(collection, document.id, document.version, document.fields, revision)
+
+    def read(self, collection, id, version, fields, revision=None):
+        return self.valid(collection, id, version, fields, revision)
+
+    def _read_back(self, id, fields):
+        instance = self.build(id, 1, fields, None)
+        if self.id is not None and self.id.stored not in fields and self.own_id(instance) != id:
+            raise ValueError(f"its id would be read as {self.own_id(instance)!r}")
+        return instance
+
+    def _stored(self, id, value, kept):
+        fields = (<Encoder?>self.form).value(value, foreign)
+        if self._before_write is not None:
+            fields = self._before_write(fields)
+        if self._may_be_scalar and (not isinstance(fields, dict) or fields.keys() == {ROOT}):
+            fields = {ROOT: fields}
+        if type(fields) is dict and isinstance(id, str):
+            self.set_specials(<dict>fields, id, kept)
+        return fields
+
+    @cython.final
+    cdef object key_of(self, id):
+        if type(id) is str or self.id is None:
+            return id
+        form = self._id_place.encode(id)
+        return str(int(form)) if isinstance(form, int) and type(form) is not bool else form
+
+    @cython.final
+    cdef int set_specials(self, dict fields, id, kept) except -1:
+        for special in self.specials:
+            stored = special.stored
+            for name in ("_id", "_version"):
+                if name in fields and name != stored and name in special.aliases:
+                    del fields[name]
+            if special is not self.id:
+                if stored not in kept:
+                    fields.pop(stored, None)
+            elif not special.implicit or self.can_hold(id):  # otherwise it is ordinary data
+                fields.pop(stored, None)
+                if stored in kept:
+                    fields[stored] = self.id_form(id)
+        return 0
+
+    @cython.final
+    cdef bint can_hold(self, id) except -1:
+        return self.has_text_ids or type(self._id_place.decode(self.id_form(id))) is not str
+
+    @cython.final
+    cdef object id_form(self, id):
+        return int(id) if self.has_integer_ids and id.removeprefix("-").isdecimal() else id
+
+    @cython.final
+    cdef bint is_data(self, id, own) except -1:
+        """Whether a stored value of the id field takes precedence over the document's id.
+
+        A class with an `_id` alias can have documents that store it as an ordinary field.
+        """
+        if not self.id.implicit:
+            return False
+        return (own not in (None, "") and self.id.stored != "_id") or not self.can_hold(id)
+
+    @cython.final
+    cdef object valid(self, collection, id, version, fields, revision):
+        try:
+            return self.build(id, version, fields, revision)
+        except INVALID as error:
+            raise self._invalid(collection, id, error) from error
+
+    @cython.final
+    cdef object build(self, id, version, fields, revision):
+        if self.root.has_aliases:
+            fields = self.root.without_aliases(fields)
+        if self.specials and is_mapping(fields):
+            fields = self.with_specials(dict(fields), id, version, revision)
+        if self._may_be_scalar and fields.keys() == {ROOT}:
+            try:
+                return decoded(self._read, fields[ROOT])
+            except ValueError:  # it may be an object with a field of that name
+                pass
+        return decoded(self._read, fields)
+
+    @cython.final
+    cdef dict with_specials(self, dict fields, id, version, revision):
+        for special in self.specials:
+            own = fields.pop(special.stored, MISSING)
+            if special is self.version:
+                own = version
+            elif special is self.revision:
+                own = revision or ""
+            elif own is MISSING or not self.is_data(id, own):
+                own = self.id_form(id)
+            fields[special.input] = own
+        return fields
+
+
+# --- filters and updates ---
+
+cdef bint add_shape(list shape, value) except -1:
+    """Append a value's names and classes. Return False if it is too large, or a name is invalid."""
+    if len(shape) > SHAPE_MAX:
+        return False
+    shape.append(type(value))
+    if type(value) is datetime:
+        shape.append(value.tzinfo is None)
+    elif type(value) is dict:
+        for name, item in (<dict>value).items():
+            shape.append(name)
+            if type(name) is not str or not add_shape(shape, item):
+                return False
+        shape.append(None)
+    elif type(value) is list:
+        last = None
+        for item in <list>value:  # a run of primitives of one class counts as one
+            if not (type(item) is last and is_primitive(item)) and not add_shape(shape, item):
+                return False
+            last = type(item)
+        shape.append(None)
+    return True
+
+
+@cython.final
+cdef class ByShape:
+    """Caches a function of a dict, whose result depends only on the names and classes in it."""
+
+    cdef object function
+    cdef dict results
+
+    def __init__(self, function):
+        self.function, self.results = function, {}
+
+    def __len__(self):
+        return len(self.results)
+
+    def get(self, value):
+        cdef list shape = []
+        if type(value) is not dict or not add_shape(shape, value):
+            return None
+        key = tuple(shape)
+        if (result := self.results.get(key, MISSING)) is MISSING:
+            if len(self.results) >= SHAPES_MAX:
+                self.results.clear()
+            result = self.results[key] = self.function(value)
+        return result

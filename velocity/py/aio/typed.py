@@ -91,6 +91,7 @@ class AsyncTypedDocuments(AsyncWrapper[Sync], Generic[Sync, T]):
         super().__init__(sync, runner)
         self.type: type[T] = sync.type
         self._planner: Any = copy.copy(sync)
+        self._planner._direct = None
         self._checks: list[Check] = []  # those of the call that is being planned
         vars(self._planner).update(_call=_plan, _steps=_plan_steps, _review=self._checks.extend)
 

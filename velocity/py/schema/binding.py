@@ -6,26 +6,24 @@ import uuid
 from collections.abc import Callable, Iterator, Mapping, Set
 from contextlib import suppress
 from functools import lru_cache
-from typing import Any, Generic, NamedTuple, TypeVar
+from typing import Any, NamedTuple, TypeVar
 
 from velocity._core.document import Document
 from velocity._core.errors import SchemaError
 from velocity._core.foreign import fields_of
+from velocity._core.instances import INVALID, BindingBase
 from velocity._core.suggestions import similar
 from velocity._core.usage import forwarder, warn_of_lost_field
 from velocity.py.schema.models import reader_of
 from velocity.py.schema.native import after_read, before_write
 from velocity.py.schema.places import Place, stored_names
-from velocity.py.schema.stored import ROOT, Form, codec_of, form_of, is_pydantic
+from velocity.py.schema.stored import Form, codec_of, form_of, is_pydantic
 from velocity.py.values.ids import new_id
 
 T = TypeVar("T")
 
 PARTIAL = -1  # the version of an instance that was read with `fields`
 PARTIAL_REVISION = "partial"  # its revision
-
-_MISSING = object()
-_INVALID = (TypeError, ValueError, RecursionError)
 
 
 class Special(NamedTuple):
@@ -38,7 +36,7 @@ class Special(NamedTuple):
     implicit: bool  # whether it was recognized by its alias
 
 
-class Binding(Generic[T]):
+class Binding(BindingBase[T]):
     """A model with its id, version and revision fields.
 
     Raises SchemaError if the model is unsupported, or does not have these fields.
@@ -56,6 +54,7 @@ class Binding(Generic[T]):
         self.model, self.form = model, form
         self._names = id_field, version_field, revision_field
         self.root = Place([model], form)
+        self.translations: Any = None  # see api/typed/translations.py
         self._before_write = before_write(self.root) if form.native_types else None
         if form.native_types and (restore := after_read(self.root)):
             read = self._read
@@ -87,18 +86,6 @@ class Binding(Generic[T]):
         form = form_of(self.form.default, collection._native_types)
         return _binding(type(self), self.model, self._names, form)
 
-    def key(self, id: Any) -> Any:
-        """Return the document id for a value of the id field. The backend rejects other values."""
-        if type(id) is str or self.id is None:
-            return id
-        form = self._id_place.encode(id)
-        return str(int(form)) if isinstance(form, int) and not isinstance(form, bool) else form
-
-    def instance(self, collection: str, document: Document) -> T:
-        """Return the instance for a document. Raises SchemaError."""
-        revision = self.revision and document.revision
-        return self.read(collection, document.id, document.version, document.fields, revision)
-
     def part(self, collection: str, document: Document) -> T:
         """Return the instance for some fields of a document. It must not pass as that version."""
         instance = self.instance(collection, document)
@@ -116,36 +103,9 @@ class Binding(Generic[T]):
         """Like isinstance, which rejects a TypedDict class."""
         return self.model in type(value).__mro__
 
-    def read(
-        self,
-        collection: str,
-        id: str,
-        version: int,
-        fields: Mapping[str, Any],
-        revision: str | None = None,
-    ) -> T:
-        """Return the instance for the parts of a document. Raises SchemaError."""
-        try:
-            return self._instance(id, version, fields, revision)
-        except _INVALID as error:
-            raise self._invalid(collection, id, error) from error
-
-    def own_id(self, value: Any) -> str | None:
-        """Return the document id that an instance's id field specifies, if it is set."""
-        own = _value_of(self.id, value)
-        return None if own is None or own == "" else self.key(own)
-
-    def own_version(self, value: Any) -> int | None:
-        """Return the value of an instance's version field, if it is set."""
-        return _value_of(self.version, value) or None
-
-    def own_revision(self, value: Any) -> str | None:
-        """Return the value of an instance's revision field, if it is set."""
-        return _value_of(self.revision, value) or None
-
     def new_id(self) -> str:
         """Generate an id that the id field can hold."""
-        if self.has_integer_ids and not (self.id and self.id.implicit):  # see _is_data
+        if self.has_integer_ids and not (self.id and self.id.implicit):  # see is_data
             raise SchemaError(
                 f"cannot generate an integer id for {self.model.__name__}. Set its id field"
             )
@@ -161,13 +121,11 @@ class Binding(Generic[T]):
         try:
             fields = self._stored(id, value, kept)
             if self.form.default is None and isinstance(id, str):
-                instance = self._instance(id, 1, fields)
-                if self.id and self.id.stored not in fields and self.own_id(instance) != id:
-                    raise ValueError(f"its id would be read as {self.own_id(instance)!r}")
+                instance = self._read_back(id, fields)
                 if (name := self._lost_field(value, fields, instance)) is not None:
                     warn_of_lost_field(type(value), name, self.model)
             return fields
-        except _INVALID as error:
+        except INVALID as error:
             raise self._invalid(collection, None if new else id, error) from error
 
     def completed(self, collection: str, id: str, fields: Any, kept: Set[str]) -> Any:
@@ -175,23 +133,13 @@ class Binding(Generic[T]):
         instance = self.read(collection, id, 1, fields)
         try:
             whole = self._stored(id, instance, kept)
-        except _INVALID as error:
+        except INVALID as error:
             raise self._invalid(collection, id, error) from error
         return _filled(fields, whole)
 
-    def _stored(self, id: str, value: Any, kept: Set[str]) -> Any:
-        fields = self.form.encode(value)
-        if self._before_write:
-            fields = self._before_write(fields)
-        if self._may_be_scalar and (not isinstance(fields, dict) or fields.keys() == {ROOT}):
-            fields = {ROOT: fields}
-        if isinstance(fields, dict) and isinstance(id, str):
-            self._set_specials(fields, id, kept)
-        return fields
-
     def _lost_field(self, value: Any, fields: Any, instance: T) -> str | None:
         """Return a field of a value that the instance which is read back does not have."""
-        if self.is_instance(value):
+        if type(value) is self.model or self.is_instance(value):
             if not self.root.has_excluded:
                 return None
             specials = [each.attribute for each in self.specials]
@@ -200,63 +148,6 @@ class Binding(Generic[T]):
             return None
         read = {*self.root.names, *(fields_of(instance) or fields)}
         return min(fields.keys() - read, default=None)
-
-    def _set_specials(self, fields: dict[str, Any], id: str, kept: Set[str]) -> None:
-        for special in self.specials:
-            for name in special.aliases - {special.stored}:
-                if name in ("_id", "_version"):
-                    fields.pop(name, None)
-        if self.version and self.version.stored not in kept:
-            fields.pop(self.version.stored, None)
-        if self.revision and self.revision.stored not in kept:
-            fields.pop(self.revision.stored, None)
-        if self.id is None:
-            return
-        if self.id.implicit and not self._can_hold(id):
-            return  # the field is ordinary data in this document
-        fields.pop(self.id.stored, None)
-        if self.id.stored in kept:
-            fields[self.id.stored] = self._id_form(id)
-
-    def _can_hold(self, id: str) -> bool:
-        place = self._id_place
-        return self.has_text_ids or type(place.decode(self._id_form(id))) is not str
-
-    def _id_form(self, id: str) -> str | int:
-        is_integer = self.has_integer_ids and id.removeprefix("-").isdecimal()
-        return int(id) if is_integer else id
-
-    def _is_data(self, id: str, own: Any) -> bool:
-        """Whether a stored value of the id field takes precedence over the document's id.
-
-        A class with an `_id` alias can have documents that store it as an ordinary field.
-        """
-        assert self.id is not None
-        if not self.id.implicit:
-            return False
-        return (own not in (None, "") and self.id.stored != "_id") or not self._can_hold(id)
-
-    def _instance(self, id: str, version: int, fields: Any, revision: str | None = None) -> T:
-        fields = self.root.without_aliases(fields)
-        if self.specials and isinstance(fields, Mapping):
-            fields = dict(fields)
-            if self.id:
-                own = fields.pop(self.id.stored, _MISSING)
-                if own is _MISSING or not self._is_data(id, own):
-                    own = self._id_form(id)
-                fields[self.id.input] = own
-            if self.version:
-                fields.pop(self.version.stored, None)
-                fields[self.version.input] = version
-            if self.revision:
-                fields.pop(self.revision.stored, None)
-                fields[self.revision.input] = revision or ""
-        if self._may_be_scalar and fields.keys() == {ROOT}:
-            try:
-                return self._read(fields[ROOT])
-            except ValueError:  # it may be an object with a field of that name
-                pass
-        return self._read(fields)
 
     def _invalid(self, collection: str, id: str | None, error: Exception) -> SchemaError:
         which = "the new document" if id is None else f"document {id!r}"
@@ -323,14 +214,6 @@ def _excluded(given: Any, read: Any) -> Iterator[str]:
             yield from _excluded(*pair)
     elif (fields := fields_of(given)) is not None:
         yield from _excluded(fields, fields_of(read))
-
-
-def _value_of(special: Special | None, value: Any) -> Any:
-    if special is None:
-        return None
-    if isinstance(value, Mapping):
-        return next((value[name] for name in sorted(special.aliases) if name in value), None)
-    return getattr(value, special.attribute, None)
 
 
 def _special(model: Any, argument: str, name: Any, alias: str | None) -> Special | None:

@@ -9,10 +9,10 @@ from functools import partial
 from itertools import chain, repeat
 from typing import Any
 
-from velocity._core.instances import Keep
+from velocity._core.instances import ROOT, Keep
 from velocity.py.schema.durations import duration_of
 from velocity.py.schema.places import Place
-from velocity.py.schema.stored import NATIVE, ROOT
+from velocity.py.schema.stored import NATIVE
 from velocity.py.schema.type_paths import ANY_FIELD
 
 Convert = Callable[[Any], Any]

@@ -21,6 +21,7 @@ from velocity.py.schema.models import UNIONS, value_reader
 from velocity.py.schema.stored import (
     PRIMITIVES,
     Form,
+    PydanticCodec,
     attributes_of,
     codec_of,
     is_pydantic,
@@ -133,11 +134,20 @@ class Place:
         """Whether a value has one of the declared classes."""
         return type(value) in self._own_classes
 
+    def keeps(self, value: Any) -> bool:
+        """Whether scalars like this one are stored as they are, if no serializer is involved."""
+        kind = type(value)
+        if self.as_text or (value is not None and self.classes not in ([], [kind])):
+            return False
+        if kind in PRIMITIVES or (kind is datetime and value.tzinfo is not None):
+            return True
+        return kind in self.native and kind is not timedelta
+
     def without_aliases(self, value: Any) -> Any:
         """Return a stored value without the aliases of fields that also have their stored name."""
-        if type(value) is list and self._has_aliases:
+        if type(value) is list and self.has_aliases:
             return [self.element.without_aliases(each) for each in value]
-        if type(value) is not dict or not self._has_aliases:
+        if type(value) is not dict or not self.has_aliases:
             return value
         names = self.names
         return {
@@ -261,11 +271,26 @@ class Place:
     @cached_property
     def has_excluded(self) -> bool:
         """Whether a pydantic model here or below has a field with `exclude=True`."""
-        models = [kind for place in self.reachable for kind in place.classes if is_pydantic(kind)]
-        return any(each.exclude for model in models for each in codec_of(model).fields.values())
+        return any(each.exclude for codec in self._codecs for each in codec.fields.values())
 
     @cached_property
-    def _has_aliases(self) -> bool:
+    def has_serializers(self) -> bool:
+        """Whether a pydantic model here or below may change a value when it is written."""
+        return any(codec.has_serializers for codec in self._codecs)
+
+    @cached_property
+    def has_validators(self) -> bool:
+        """Whether a pydantic model here or below may change a value that has the right type."""
+        return any(codec.has_validators for codec in self._codecs)
+
+    @cached_property
+    def _codecs(self) -> list[PydanticCodec]:
+        kinds = {kind for place in self.reachable for kind in place._own_classes}
+        return [codec_of(kind) for kind in kinds if is_pydantic(kind)]
+
+    @cached_property
+    def has_aliases(self) -> bool:
+        """Whether a field here or below has several names."""
         return any(name != own for place in self.reachable for name, own in place.names.items())
 
     @cached_property

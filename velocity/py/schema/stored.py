@@ -23,7 +23,6 @@ from velocity._core.instances import FOREIGN, INFER, Attributes, Encoder, Origin
 from velocity.py.schema.durations import seconds_of
 from velocity.py.schema.text_types import written
 
-ROOT = "root"  # the field of a document whose model is not serialized as an object
 PRIMITIVES = frozenset({str, int, float, bool, type(None)})
 
 _NOT_DUMPED = Origin()  # the model has not been serialized in JSON mode, which few values need
@@ -220,7 +219,12 @@ class PydanticCodec:
         self._round_trip = "json" in kinds or any(map(_rejects_its_computed_fields, nodes))
         configs = [config, *(node["config"] for node in nodes if node.get("config"))]
         self._bytes_modes = {each.get("val_json_bytes", "utf8") for each in configs}
-        self._has_serializers = "json" in kinds or any("serialization" in node for node in nodes)
+        self.has_serializers = "json" in kinds or any("serialization" in node for node in nodes)
+        self.has_validators = any(kind.startswith("function") for kind in kinds) or any(
+            each.get(name) or each.get(f"str_{name}")
+            for each in (*nodes, *configs)
+            for name in ("to_lower", "to_upper", "strip_whitespace")
+        )
         self._validators: dict[str, Any] = {}
         self._validation: dict[str, Any] = {}
         if tuple(map(int, pydantic.VERSION.split(".")[:2])) >= (2, 11):
@@ -294,7 +298,7 @@ class PydanticCodec:
 
     def dump_field(self, name: str, value: Any, form: Form) -> Any:
         """Return the stored form of a value of one field, using that field's serializer."""
-        if not self._has_serializers and is_stored_form(value):
+        if not self.has_serializers and is_stored_form(value):
             return value
         instance = object.__new__(self._model)
         state = {"extra": None, "private": None, "fields_set": {name}}

@@ -19,7 +19,7 @@ from functools import cache, partial
 from typing import TYPE_CHECKING, Any, TypeVar, cast, overload
 
 from velocity._core.document import Document
-from velocity._core.engine import CASResult, check_write
+from velocity._core.engine import CASResult, CollectionBase, check_write, simple_update_fields
 from velocity._core.errors import NOTHING_CHANGED, NotFoundError, SchemaError
 from velocity._core.foreign import TimeToLive
 from velocity._core.limits import within
@@ -46,7 +46,6 @@ from velocity.py.api.typed.pipelines import stored_pipeline, stored_projection
 from velocity.py.api.typed.results import TypedChangeEvent, TypedSearchHit, TypedWatch
 from velocity.py.api.typed.updates import stored_array_filters
 from velocity.py.api.typed.validation import ValidatedUpdate, is_harmless
-from velocity.py.api.usage import checks_arguments
 from velocity.py.language.arguments import SortOrder
 from velocity.py.language.id_field import ID
 from velocity.py.language.projections import returned_part
@@ -68,6 +67,8 @@ R = TypeVar("R")
 T = TypeVar("T")
 
 Pairs = Iterable[tuple[Id, T] | T] | Mapping[Any, T]
+
+_DECLINED = object()
 
 
 class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignore[misc]  # `update`
@@ -101,7 +102,7 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
 
     def __init__(self, collection: Collection, binding: Binding[T]) -> None:
         super().__init__(collection, binding, set())
-        self.untyped = collection
+        self.untyped = self._direct = collection
         self._read_definition()
 
     def __repr__(self) -> str:
@@ -514,7 +515,6 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         new = new_document(seed, change, self._binding.new_id)
         return Document(new.id, self._completed(new))
 
-    @checks_arguments
     @forwarder
     def find_one_and_update(
         self,
@@ -541,6 +541,15 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         """
         matching, order = self._query(filter, sort, writes=True)
         changes = self._update(update, None, exclude_unset)
+        if type(update) is not dict or "$set" not in update:
+            check_update(update)
+        if (
+            return_new
+            and not upsert
+            and fields is ttl is array_filters is consistency is timeout is None
+        ):
+            if (claimed := self._claim_at_once(matching, changes, order)) is not _DECLINED:
+                return claimed  # type: ignore[no-any-return]
         filters = stored_array_filters(self._scope, update, array_filters)
         arguments = matching, changes, order, upsert, return_new, ttl, filters
         convert, create = self._returned(fields), partial(self._new_document, filter)
@@ -555,6 +564,29 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
             return convert(found) if again and found is not None else cast("T | None", found)
 
         return self._atomic("find_one_and_update", run, consistency, timeout)
+
+    @forwarder
+    def _claim_at_once(self, filter: Any, update: Any, sort: Any) -> Any:
+        """Make the first attempt of `claim` for an embedded collection, without its setup."""
+        of, binding = self.untyped, self._binding
+        if not isinstance(of, CollectionBase) or of._intercepts or binding.revision:
+            return _DECLINED
+        if (old := of.find_one(filter, sort=sort)) is None:
+            CompiledUpdate(of, update, filter, None).validate()
+            check_write(of)
+            return None
+        changed = simple_update_fields(old, update) or simple_update_fields(old, {"$set": update})
+        if changed is None:
+            _, fields = CompiledUpdate(of, update, filter, None).write_of(old)
+        else:
+            fields = old.to_dict() | changed
+        try:
+            instance = binding.read(self._name, old.id, old.version + 1, fields)
+            check_write(of)
+            written = of._rewrite(old, changed or fields, None, changed is not None)
+        except SchemaError:  # `claim` reports it
+            return _DECLINED
+        return _DECLINED if written is None else instance
 
     @forwarder
     def find_one_and_delete(

@@ -20,13 +20,13 @@ from velocity.py.api.revisions import check_request_alone
 from velocity.py.api.sampling import Check, Sampler, sampler_of
 from velocity.py.api.swap import checked_swap
 from velocity.py.api.typed import origins
-from velocity.py.api.typed.filters import stored_filter, stored_sort
 from velocity.py.api.typed.patches import warn_of_defaults
 from velocity.py.api.typed.pipelines import stored_projection
 from velocity.py.api.typed.query_checks import checks_of
 from velocity.py.api.typed.results import TypedCASResult, TypedResult, TypedScan
 from velocity.py.api.typed.scope import Scope
-from velocity.py.api.typed.updates import stored_array_filters, stored_fields, stored_update
+from velocity.py.api.typed.translations import translations_of
+from velocity.py.api.typed.updates import stored_array_filters, stored_fields
 from velocity.py.api.typed.validation import ValidatedUpdate, is_harmless, validate_result
 from velocity.py.api.usage import checks_arguments
 from velocity.py.language.arguments import SortOrder
@@ -61,6 +61,8 @@ class TypedDocuments(Generic[T]):
         self._collection, self._name, self._binding = collection, name, binding
         self._kept = kept  # the id field and version field, if they are also stored
         self._scope = Scope(binding.root, binding.form, binding, source=(name, binding))
+        self._translations = translations_of(binding)
+        self._direct: Collection | None = None  # if set, `get` and `put` may skip `_call`
         self._convert: Callable[[Document], T] = partial(binding.instance, name)
         self._sampler = sampler_of(collection) or Sampler({})
         self._sampler.bindings[name] = binding
@@ -142,23 +144,25 @@ class TypedDocuments(Generic[T]):
         return fields, origins.part_reader(self._name, identity, self._binding, fields)
 
     def _filter(self, filter: Filter, writes: bool = False) -> Any:
-        stored = stored_filter(self._scope, filter)
+        stored = self._translations.filter(filter)
         if type(stored) is dict and not self._checks.settled.issuperset(stored):
             if checks := self._checks.of_filter(stored, writes):
                 self._review(checks)
         return stored
 
     def _query(self, filter: Filter, sort: SortOrder, writes: bool = False) -> tuple[Any, Any]:
-        order = stored_sort(self._scope, sort)
+        order = None if sort is None else self._translations.sort(sort)
         if order and (checks := self._checks.of_sort(order)):
             self._review(checks)
         return self._filter(filter, writes), order
 
     def _update(self, given: Any, key: str | None, exclude_unset: bool | None) -> Any:
-        value = given.get("$set", given) if type(given) is dict else given
-        if not (exclude_unset and origins.is_shallow(value)):
-            origins.check_overwrite(self._name, self._sampler, self._binding, key, value)
-        update = stored_update(self._scope, given, key, exclude_unset)
+        binding = self._binding
+        if origins.TRACKED or binding.version or binding.revision:
+            value = given.get("$set", given) if type(given) is dict else given
+            if not (exclude_unset and origins.is_shallow(value)):
+                origins.check_overwrite(self._name, self._sampler, binding, key, value)
+        update = self._translations.update(given, key, exclude_unset)
         if checks := self._checks.of_update(update):
             self._review(checks)
         return update
@@ -169,6 +173,9 @@ class TypedDocuments(Generic[T]):
     def get(self, id: Id, default: D, *, consistency: Level = None) -> T | D: ...
     def get(self, id: Id, default: Any = None, *, consistency: Level = None) -> Any:
         """Return the instance with this id, or `default`. See `Collection.get`."""
+        if self._direct is not None and consistency is None:
+            document = self._direct.get(self._binding.key(id))
+            return default if document is None else self._convert(document)
         convert = self._optional if default is None else partial(self._optional, default=default)
         return self._call("get", convert, self._binding.key(id), consistency=consistency)
 
@@ -222,7 +229,10 @@ class TypedDocuments(Generic[T]):
 
         An instance whose id field is set can be passed alone. Its version field is ignored.
         """
-        return self._call("put", int, *self._pair(id, value), ttl=ttl, consistency=consistency)
+        key, fields = self._pair(id, value)
+        if self._direct is not None and ttl is None and consistency is None:
+            return self._direct.put(key, fields)
+        return self._call("put", int, key, fields, ttl=ttl, consistency=consistency)
 
     @forwarder
     def replace(

@@ -15,7 +15,7 @@ from velocity.py.language.arguments import BRANCHES, has_operators, sort_of
 from velocity.py.schema.coercion import stored_value
 from velocity.py.schema.places import LISTS, Place
 
-_RANGES = frozenset({"$gt", "$gte", "$lt", "$lte"})
+RANGES = frozenset({"$gt", "$gte", "$lt", "$lte"})
 _ON_STORED_FORM = frozenset({"$exists", "$type", "$size", "$regex", "$options"})
 _NUMERIC_KEYWORDS = re.compile("'(minimum|maximum|multipleOf)':")  # of $jsonSchema
 
@@ -59,7 +59,7 @@ def stored_condition(scope: Scope, path: str, place: Place, given: Any, literal:
         return _operand(place, given) if spellings is None else {"$in": spellings}
     made: dict[str, Any] = {}
     for operator, value in given.items():
-        if operator in _RANGES:
+        if operator in RANGES:
             made[operator] = range_bound(operator, path, place, value)
         elif operator == "$not":
             made[operator] = stored_condition(scope, path, place, value, literal)

@@ -33,6 +33,9 @@ class _IdPlace(Place):
         self._key = binding.key
         self.as_text = frozenset([int] if by_field and binding.has_integer_ids else [])
 
+    def keeps(self, value: Any) -> bool:
+        return type(value) is str and not self.as_text
+
     def encode(self, value: Any) -> Any:
         return super().encode(self._key(value))
 

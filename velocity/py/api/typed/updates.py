@@ -88,25 +88,30 @@ def stored_array_filters(scope: Scope, update: Any, filters: Any) -> Any:
 
 def _change(scope: Scope, operator: str, name: str, value: Any) -> tuple[str, Any]:
     path, place = scope.locate(name)
+    return path, stored_operand(scope, operator, name, place, value)
+
+
+def stored_operand(scope: Scope, operator: str, name: str, place: Place, value: Any) -> Any:
+    """Return the operand of an update operator for one field."""
     if operator in _ARITHMETIC:
         require_order(operator, name, place, value)
     if operator in ("$set", "$setOnInsert", "$min", "$max"):
-        return path, stored_value(place, value, assigned=True)
+        return stored_value(place, value, assigned=True)
     if operator == "$mul" and place.native:  # a factor has no unit, and is not rounded
-        return path, Place([Decimal], scope.form).encode(value)
+        return Place([Decimal], scope.form).encode(value)
     if operator in ("$inc", "$mul"):
-        return path, place.encode(value)
+        return place.encode(value)
     if operator == "$rename" and isinstance(value, str):
-        return path, scope.locate(value)[0]
+        return scope.locate(value)[0]
     if operator == "$pull":
-        return path, element_condition(scope, name, place, value, literal=False)
+        return element_condition(scope, name, place, value, literal=False)
     if operator in ("$addToSet", "$pullAll"):
         reject_decimals(operator, name, place, value)
     if operator == "$pullAll" and isinstance(value, LISTS):
-        return path, [stored_value(place.element, each) for each in value]
+        return [stored_value(place.element, each) for each in value]
     if operator in ("$push", "$addToSet"):
-        return path, _pushed(scope, place.element, value)
-    return path, scope.plain(value)
+        return _pushed(scope, place.element, value)
+    return scope.plain(value)
 
 
 def _pushed(scope: Scope, element: Place, value: Any) -> Any:
