@@ -454,8 +454,8 @@ def test_import_reports_the_line_that_cannot_be_stored(run, tmp_path):
     lines = [{"id": f"d{n}", "fields": {"n": n if n != 1500 else 2**70}} for n in range(3000)]
     (tmp_path / "lines").write_text("\n".join(map(json.dumps, lines)))
     code, out, err = run("import", "-c", "c", tmp_path / "lines")
-    assert (code, out) == (2, "") and "line 1501:" in err and "1500 documents imported" in err
-    assert run("get", "c", "d1499")[0] == 0
+    assert (code, out) == (2, "") and "line 1501:" in err and "(0 documents imported)" in err
+    assert run("get", "c", "d1499")[0] != 0
 
 
 def test_import_keeps_the_order_of_lines(run, tmp_path):
@@ -481,9 +481,7 @@ def test_import_detects_truncated_msgpack(run, tmp_path):
         code, out, err = run("import", "--format", "msgpack", tmp_path / "cut", "-d", copy)
         assert (code, out) == (2, ""), missing
         assert "line 9: invalid msgpack: the file ends inside" in err
-        assert "(8 documents imported)" in err
-    with velocity.open(copy) as db:
-        assert [document["n"] for document in db["c"].scan()] == list(range(8))
+        assert "(0 documents imported)" in err and not copy.exists()
 
 
 def test_import_stores_documents_before_corruption(filled, tmp_path):
@@ -491,7 +489,9 @@ def test_import_stores_documents_before_corruption(filled, tmp_path):
     with (tmp_path / "out").open("ab") as file:
         file.write(b"\xc1")
     copy = tmp_path / "copy"
-    code, _, err = filled("import", "--format", "msgpack", tmp_path / "out", "-d", copy)
-    assert code == 2 and "line 4: invalid msgpack" in err and "(3 documents imported)" in err
+    code, _, err = filled(
+        "import", "--format", "msgpack", tmp_path / "out", "-d", copy, "--on-error", "skip"
+    )
+    assert code == 1 and "line 4: invalid msgpack" in err
     with velocity.open(copy) as db:
         assert len(db["users"]) == 3

@@ -232,7 +232,7 @@ UNREADABLE = {
         b"id name\n1 Jo\n",
         "line 1: invalid JSON: a document must start with '{', got 'id name'",
     ),
-    "cut": (b'{"id": "a"}\n{"id": "b', "line 2: invalid JSON: the document is incomplete (1 "),
+    "cut": (b'{"id": "a"}\n{"id": "b', "line 2: invalid JSON: the document is incomplete (0 "),
     "a line cut": (
         b'{"id": "a"\n{"id": "b"}\n',
         "line 1: invalid JSON: Expecting ',' delimiter in line 2",
@@ -316,14 +316,14 @@ def test_a_killed_import_can_be_repeated(tmp_path, load, stored, capsys):
     assert not list((tmp_path / "data").glob("import-*"))
 
 
-def test_failed_import_reports_how_to_resume(tmp_path, load, stored):
+def test_failed_import_can_be_repeated(tmp_path, load, stored):
     lines = [f'{{"n": {n}}}' for n in range(1500)]
     lines[1200] = "{"
     code, _, err = load("\n".join(lines), "-c", "logs", "--auto-id")
     assert code == 2 and "line 1201" in err
-    assert err.endswith("(1200 documents imported). Fix the line and resume with --skip 1200\n")
+    assert "(0 documents imported). Found 1 error" in err
     lines[1200] = '{"n": 1200}'
-    assert load("\n".join(lines), "-c", "logs", "--auto-id", "--skip", "1200")[0] == 0
+    assert load("\n".join(lines), "-c", "logs", "--auto-id")[0] == 0
     assert sorted(fields["n"] for fields in stored("logs").values()) == list(range(1500))
 
 

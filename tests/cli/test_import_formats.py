@@ -25,10 +25,10 @@ feather = pytest.importorskip("pyarrow.feather")
 parquet = pytest.importorskip("pyarrow.parquet")
 zstandard = pytest.importorskip("zstandard")
 UTC = dt.timezone.utc
-# test_import_guesses.py tests these notes.
+# test_import_guesses.py and test_import_plan.py test these notes.
 DIALECT = (
     "the delimiter is|the encoding is|spaces after|is read as a number with|dates are converted"
-    "|loses its trailing|cells are all empty"
+    "|loses its trailing|cells are all empty|are stored as strings|the stored documents have"
 )
 
 
@@ -643,15 +643,13 @@ def test_dry_run_reports_the_same_as_an_import(load, tmp_path, capsys):
     two = '{"id": 1}\n{"id": 2}\n{"id": 2}'
     dry_run = load(two, "--id-field", "id", "--insert-only", "--dry-run")
     done = load(two, "--id-field", "id", "--insert-only")
-    assert dry_run == (0, "1 documents would be imported\n", done[2])
+    assert dry_run[::2] == done[::2] and dry_run[1].endswith("\n1 documents would be imported\n")
     assert done[1] == "1 documents imported\n"
 
 
-def test_skip_option_resumes_after_an_invalid_line(load, rows):
+def test_skip_option_passes_over_an_invalid_line(rows):
     lines = '{"id": 1}\n{"id": }\n{"id": 3}'
-    error = load(lines, "--id-field", "id")[2]
-    assert "(1 documents imported). Fix the line and resume with --skip 1" in error
-    assert rows(lines, "--skip", "2") == [{"id": 1}, {"id": 3}]
+    assert rows(lines, "--skip", "2") == [{"id": 3}]
 
 
 def test_blank_cell_is_null_in_a_numeric_column_only(rows):
@@ -662,17 +660,16 @@ def test_blank_cell_is_null_in_a_numeric_column_only(rows):
 
 
 def test_two_digit_years_are_reported(load):
-    message = "column 'v' is imported as strings because '03/04/24' in line 2 has a two-digit year"
+    message = "use --date-format v=%d/%m/%y or --date-format v=%m/%d/%y"
     assert message in load("id,v\n1,03/04/24\n", "--id-field", "id", "--dates", "dmy")[2]
-    assert "two-digit year" not in load("id,v\n1,99.99.24\n", "--id-field", "id")[2]
+    assert "--date-format" not in load("id,v\n1,99.99.24\n", "--id-field", "id")[2]
 
 
 def test_dry_run_stores_nothing(load, tmp_path):
-    assert load(CLEAN, "--id-field", "id", "--dry-run") == (
-        0,
-        "2 documents would be imported\n",
-        "",
-    )
+    code, out, err = load(CLEAN, "--id-field", "id", "--dry-run")
+    *_, age, _, count = out.splitlines()
+    assert (code, count, err) == (0, "2 documents would be imported", "")
+    assert age.split() == ["age", "age", "int", "data", "30"]
     assert not (tmp_path / "data").exists()
     with velocity.open(tmp_path / "data") as db:
         db.create_collection("c", {"fields": {"name": {"type": "int"}}})

@@ -182,7 +182,7 @@ def test_stray_quotes_that_are_far_apart(load):
 def test_a_wide_row_is_not_the_header(load):
     outcome = load("name,note\nAnn,fine\nBob,tea, coffee, juice\nJo,ok\n")
     assert outcome.code == 2 and "line 3: the row has 4 cells" in outcome.messages
-    assert outcome.rows == [{"name": "Ann", "note": "fine"}]
+    assert outcome.documents is None
 
 
 REPORTED = {  # each file has the same two rows
@@ -349,7 +349,7 @@ def test_dotted_names_are_reported_or_nested(format, load):
 
 
 def test_fields_are_never_merged(load):
-    outcome = load("a,a.b\n,1\n2,\n3,4\n", "--nest")
+    outcome = load("a,a.b\n,1\n2,\n3,4\n", "--nest --on-error skip")
     assert outcome.rows == [{"a": {"b": 1}}, {"a": 2}] and "line 4: --nest" in outcome.messages
     assert "would merge" in load('{"a": 1, "a ": 2}', "--clean", "file.json").messages
 

@@ -6,6 +6,7 @@ import datetime as dt
 import io
 import itertools
 import json
+import re
 import zipfile
 from decimal import Decimal
 
@@ -38,7 +39,7 @@ def load(tmp_path, capsys):
         got = main(
             ["import", str(tmp_path / name), "-d", str(directory), "-c", "c", *ids, *options]
         )
-        error = capsys.readouterr().err
+        error = re.sub(".*For date values.*\n", "", capsys.readouterr().err)  # test_import_plan.py
         assert got == code, error
         with velocity.open(directory) as db:
             return [each.fields for each in db["c"].scan()] if "c" in db else [], error

@@ -111,11 +111,14 @@ def _parse(parser: Parser, arguments: Sequence[str] | None) -> argparse.Namespac
         resolve_place(options)
     except InputError as error:
         command.error(str(error))
+    lacks_collection = options.command == "import" and options.collection is None
+    if lacks_collection and not all(map(os.path.exists, options.file)):  # one may be its name
+        extra += options.file[1:]
     if extra:
         message = f"unexpected argument {extra[0]!r:.80}"
         if options.on_database and not (options.data_dir or getattr(options, "connect", None)):
             message += f". Did you mean -d {shlex.quote(extra[0]):.80}?"
-        elif options.command == "import" and options.collection is None:
+        elif lacks_collection:
             message += ". Name the collection with -c"
         command.error(message)
     if options.data_dir is not None and not options.on_database:

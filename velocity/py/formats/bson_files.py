@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import IO, Any
 
-from velocity.py.formats.conversion import datetimes_in, number, object_of
+from velocity.py.formats.conversion import datetimes_in, object_of
 from velocity.py.formats.errors import CorruptInputError, InputError, library
 from velocity.py.formats.extended_json import binary, date, timestamp
 from velocity.py.formats.limits import DOCUMENT_MAX, ENCODED_MAX, too_deep
@@ -81,7 +81,7 @@ def _converted(bson: Any, value: Any, notes: Notes) -> Any:
     if kind is bson.DatetimeMS:
         return date(int(value))
     if kind is bson.Decimal128:
-        return number(value.to_decimal())
+        return value.to_decimal()
     if kind is bson.Binary:
         return binary(bytes(value), value.subtype, notes)
     if kind is bson.Timestamp:

@@ -6,30 +6,28 @@ import datetime as dt
 import math
 import sys
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from decimal import Decimal
 from typing import Any
 from uuid import UUID
 
 from velocity.py.formats.errors import InputError
 
+NeedsText = Callable[[str], bool]  # whether a top-level field is read as a Literal
+
+
+class Literal(str):
+    """A value of a format with types, such as the number 3.10, as it is written."""
+
 
 def to_field_value(value: Any) -> Any:
-    """Convert a value recursively. Raises InputError for a type that has no equivalent.
-
-    Naive datetimes, dates and times of day become ISO 8601 strings, because the file does not
-    specify their time zone.
-    """
-    if value is None or isinstance(value, (bool, int, float, str, bytes)):
+    """Convert a value recursively. Raises InputError for a type that has no equivalent."""
+    if value is None or isinstance(value, (bool, int, float, str, bytes, dt.date, Decimal)):
         return value
-    if isinstance(value, dt.datetime):
-        return value if value.tzinfo else value.isoformat(" ")
-    if isinstance(value, (dt.date, dt.time)):
+    if isinstance(value, dt.time):
         return value.isoformat()
     if isinstance(value, dt.timedelta):
         return value.total_seconds()
-    if isinstance(value, Decimal):
-        return number(value)
     if isinstance(value, UUID):
         return str(value)
     if isinstance(value, Mapping):
@@ -37,6 +35,19 @@ def to_field_value(value: Any) -> Any:
     if isinstance(value, (list, tuple)):
         return [to_field_value(item) for item in value]
     raise InputError(f"unsupported type {type(value).__name__}: {value!r:.80}")
+
+
+def legacy_value(value: Any) -> Any:
+    """Convert a value for a collection without native types. Raises InputError."""
+    if isinstance(value, dt.datetime):
+        return value if value.tzinfo else value.isoformat(" ")
+    if isinstance(value, dt.date):
+        return value.isoformat()
+    if isinstance(value, Decimal):
+        return number(value)
+    if isinstance(value, dict):
+        return {name: legacy_value(item) for name, item in value.items()}
+    return list(map(legacy_value, value)) if isinstance(value, list) else value
 
 
 def object_of(pairs: Sequence[tuple[Any, Any]]) -> dict[str, Any]:
@@ -69,7 +80,8 @@ def number(value: Decimal) -> int | float:
         raise InputError(f"{value!s:.80} is too large for a float")
     if Decimal(repr(nearest)) != value:
         raise InputError(
-            f"{value!s:.80} has more digits than a float can hold. Convert it to a string"
+            f"{value!s:.80} has more digits than a float can hold. Convert it to a string with "
+            "--types, or use --native-types"
         )
     return nearest
 

@@ -15,7 +15,6 @@ from functools import partial
 from typing import Any
 from uuid import UUID
 
-from velocity.py.formats.conversion import number
 from velocity.py.formats.errors import InputError
 from velocity.py.formats.json_text import WRAPPERS, Wrappers, float_of, parse_time
 from velocity.py.formats.limits import YEARS
@@ -40,7 +39,7 @@ def extended_wrappers(notes: Notes) -> Wrappers:
         "$numberInt": _integer,
         "$numberLong": _integer,
         "$numberDouble": float_of,
-        "$numberDecimal": lambda inner: number(Decimal(str(inner))),
+        "$numberDecimal": lambda inner: Decimal(str(inner)),
         "$binary": partial(_binary, notes),
         "$timestamp": lambda inner: timestamp(_integer(inner["t"]), inner.get("i", 0), notes),
         "$undefined": lambda inner: None,

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from itertools import count
 from typing import Any
 
-from velocity.py.formats.conversion import duplicate_field, is_rounded
+from velocity.py.formats.conversion import Literal, NeedsText, duplicate_field, is_rounded
 from velocity.py.formats.errors import CorruptInputError, InputError, not_found
 from velocity.py.formats.json_text import is_out_of_float_range
 from velocity.py.formats.limits import TABLE_ADVICE, too_deep
@@ -23,13 +23,16 @@ VALUE_MAX = 1 << 27  # characters per value: enough for a 16 MiB document in any
 
 _TOKEN_MAX = 16  # an error this close to the end of the window may be an incomplete token
 _DIGITS_MAX = 100  # of an integer that is converted, which takes quadratic time
+_AS_WRITTEN = json.JSONDecoder(parse_float=Literal, parse_int=Literal)
 _SPACE = re.compile(r"[\s\ufeff]*")
 _NUMBER_END = re.compile(r"[-+.eE\d]*\Z")
 
 
-def values(text: Text, table: str | None, notes: Notes) -> Iterator[tuple[int, Any]]:
+def values(
+    text: Text, table: str | None, notes: Notes, needs_text: NeedsText | None = None
+) -> Iterator[tuple[int, Any]]:
     """Yield each value, or each item of its list `table`, with its line number."""
-    return _Json(text, table, notes).values()
+    return _Json(text, table, notes, needs_text).values()
 
 
 def decoded(data: bytes, otherwise: str) -> str:
@@ -41,7 +44,11 @@ def decoded(data: bytes, otherwise: str) -> str:
 class _Json:
     """Reads a file through a sliding window that grows to hold one value."""
 
-    def __init__(self, text: Text, table: str | None, notes: Notes) -> None:
+    def __init__(
+        self, text: Text, table: str | None, notes: Notes, needs_text: NeedsText | None
+    ) -> None:
+        self._needs_text = needs_text
+        self._rounded: list[str] = []  # the literals of the current value that a float rounds
         self._source = text
         self._table = table
         self._notes = notes
@@ -147,6 +154,7 @@ class _Json:
         """Return the next value, or the InputError for it. Raises InputError if it has no end."""
         while True:
             self._problem = None
+            self._rounded.clear()
             try:
                 value, end = self._decoder.raw_decode(self._text, self._at)
                 is_closed = self._text[end - 1] in '}]"'
@@ -160,9 +168,23 @@ class _Json:
                 raise too_deep() from None
             if len(self._text) - self._at > LARGE and self._text[self._at] in "[{":
                 self._fill_large()
+        if self._needs_text and isinstance(value, dict):
+            self._restore_text(value, self._needs_text)
+        if self._rounded:
+            self._notes.rounded(self._rounded[0])
         line = self._line
         self._move(end)
         return line, self._problem or value
+
+    def _restore_text(self, fields: dict[str, Any], needs_text: NeedsText) -> None:
+        if names := [
+            name for name, each in fields.items() if type(each) is float and needs_text(name)
+        ]:
+            written = _AS_WRITTEN.raw_decode(self._text, self._at)[0]
+            for name in names:
+                fields[name] = written[name]
+                if written[name] in self._rounded:
+                    self._rounded.remove(written[name])
 
     def _object(self, pairs: list[tuple[str, Any]]) -> dict[str, Any]:
         fields = dict(pairs)
@@ -176,7 +198,7 @@ class _Json:
             size = "large" if number else "small"
             self._problem = self._problem or InputError(f"{literal:.80} is too {size} for a float")
         elif is_rounded(literal, number):
-            self._notes.rounded(literal)
+            self._rounded.append(literal)
         return number
 
     def _integer(self, literal: str) -> int:

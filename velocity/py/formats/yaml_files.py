@@ -17,7 +17,14 @@ from collections.abc import Iterator
 from datetime import datetime, timedelta
 from typing import IO, Any
 
-from velocity.py.formats.conversion import datetimes_in, is_rounded, object_of, to_field_value
+from velocity.py.formats.conversion import (
+    Literal,
+    NeedsText,
+    datetimes_in,
+    is_rounded,
+    object_of,
+    to_field_value,
+)
 from velocity.py.formats.errors import CorruptInputError, InputError, library, not_found
 from velocity.py.formats.extended_json import NANOSECONDS
 from velocity.py.formats.json_text import is_out_of_float_range
@@ -43,14 +50,16 @@ _DECIMAL = re.compile(r"[-+]?\d*(?:\.\d*)?(?:[eE][-+]?\d+)?")
 _QUOTED = re.compile(r"[\W\d]|_[\d_]*\Z|(?:y|n|yes|no|on|off|true|false|null)\Z", re.IGNORECASE)
 
 
-def documents(text: Text, table: str | None, notes: Notes) -> Iterator[tuple[int, Any]]:
+def documents(
+    text: Text, table: str | None, notes: Notes, needs_text: NeedsText | None = None
+) -> Iterator[tuple[int, Any]]:
     """Yield the file's documents. A top-level list, or the list `table`, yields its items.
 
     Raises CorruptInputError.
     """
     yaml = library("ruamel.yaml", "--format yaml")
     try:
-        yield from enumerate(_Builder(yaml, _read_all(text), notes).documents(table), 1)
+        yield from enumerate(_Builder(yaml, _read_all(text), notes, needs_text).documents(table), 1)
     except yaml.error.MarkedYAMLError as error:
         line = f" in line {error.problem_mark.line + 1}" if error.problem_mark else ""
         problem = str(error.problem).partition("\n")[0]
@@ -83,7 +92,8 @@ def _read_all(text: Text) -> str:
 class _Builder:
     """Converts events to documents."""
 
-    def __init__(self, library: Any, text: str, notes: Notes) -> None:
+    def __init__(self, library: Any, text: str, notes: Notes, needs_text: NeedsText | None) -> None:
+        self._needs_text = needs_text
         self._library = library
         self._yaml = library.YAML(typ="safe", pure=True)
         self._text = text
@@ -162,7 +172,8 @@ class _Builder:
         try:
             if isinstance(event, self._library.ScalarEvent):
                 self._size += len(event.value) // _CHARACTERS
-                value = self._scalar(event, field)
+                is_literal = depth == 1 and self._is_literal(event, field)
+                value = Literal(event.value) if is_literal else self._scalar(event, field)
             else:
                 value = self._collection(event, field, depth + 1)
         except CorruptInputError:
@@ -173,6 +184,11 @@ class _Builder:
             self._anchors[event.anchor] = value, self._size - size, self._problem
         self._problem = earlier or self._problem
         return value
+
+    def _is_literal(self, event: Any, field: str) -> bool:
+        """An anchor keeps its type, because other fields may refer to it."""
+        is_needed = self._needs_text is not None and self._needs_text(field) and not event.anchor
+        return is_needed and self._tag(event) in (f"{TAG}int", f"{TAG}float", f"{TAG}bool")
 
     def _is_too_long(self) -> bool:
         """Return whether the indentation shows that the current document has too many lines."""

@@ -16,13 +16,17 @@ EXIT_INPUT = 2
 
 # An abbreviation that also fits another option means that one, because scripts may rely on it.
 _YIELDING = (
+    "--date-format",
     "--escape",
     "--filter",
     "--header-row",
     "--http-write",
+    "--native-types",
     "--nest",
     "--no-guess",
     "--skip-entry",
+    "--skip-footer",
+    "--timezone",
     "--types",
 )
 _NEGATIVE_NUMBER = re.compile(r"-\.?\d")

@@ -26,7 +26,7 @@ MISSING_MAX = 1000  # cells that a row may lack, so that a small file cannot pro
 
 _SHORT = (
     "the row has fewer cells than the header, and the missing ones are imported as null. Check "
-    "whether the file is truncated"
+    "whether the file is truncated, or use --skip-footer if it ends with remarks"
 )
 _SPANNING = "a quoted cell spans lines that could each be a row"
 _QUOTED_EMPTY = (
@@ -54,7 +54,7 @@ class Body:
         self._dialect, self._header, self._options = dialect, header, options
         self._guess = options.guess and not is_export
         self._width = len(header.names)
-        self._arrow = arrow_parser(dialect, self._width, size)
+        self._arrow = None if options.range else arrow_parser(dialect, self._width, size)
         # The first cells of the rows that may be empty or a header.
         marked = [f"\ufeff{q}{name}{q}" for name in header.names for q in ("", '"')]
         self._suspects = {"", "\ufeff", *header.names, *marked}
@@ -141,7 +141,7 @@ class Body:
 
     def _adjusted(self, line: int, cells: list[str]) -> list[str] | InputError:
         """Return a row with one cell per column, or without cells if it is not data."""
-        width = self._width
+        width, named = self._width, self._width - self._header.spare
         if not cells and width != 1:  # an empty line
             return []
         is_null = width == 1 and cells == [""]  # written as "", to differ from an empty line
@@ -150,24 +150,24 @@ class Body:
             self._empty.add(line)
             return []
         cells = cells or [""]
-        if any(map(str.strip, cells[width:])):
+        if len(cells) > width and any(map(str.strip, cells[named:])):
             return too_many_cells(len(cells), width)
         if len(cells) < width - MISSING_MAX:
             return InputError(
                 f"a row may lack at most {MISSING_MAX:,} cells, but has {len(cells)} of {width}"
             )
-        if self._options.guess and len(cells) >= width:
+        if self._options.guess and len(cells) >= named:
             # Only a byte-order mark distinguishes an appended export from a document.
             is_marked = cells[0].startswith("\ufeff")
             is_certain = is_marked or (self._guess and self._header.may_be_repeated())
             try:
                 if self._header.is_repeated_by(cells):
                     (self._repeated if is_certain else self._kept).add(line)
-                    return [] if is_certain else cells[:width]
+                    return [] if is_certain else cells[:width] + [""] * (width - len(cells))
             except InputError as error:
                 if is_certain:
                     return error
-        if len(cells) < width:
+        if len(cells) < named:
             self._short.add(line)
         return cells[:width] + [""] * (width - len(cells))
 

@@ -15,10 +15,20 @@ from velocity.py.formats.csv.blocks import Cells
 from velocity.py.formats.errors import InputError
 from velocity.py.formats.notes import quoted
 from velocity.py.formats.options import ReadOptions, null_advice, types_option
-from velocity.py.formats.tabular.cells import DATES, NUMBERS, TEXT, Shape, shape_of
+from velocity.py.formats.tabular.cells import (
+    DATES,
+    NUMBERS,
+    TEXT,
+    Shape,
+    amount_shape,
+    iso_shape,
+    shape_of,
+)
+from velocity.py.formats.tabular.converters import NUMBER_TYPES, TIME_TYPES, ambiguous_number, dated
 from velocity.py.language.id_field import ID
 
 _TEXTS_ENOUGH = 100  # this many more texts than values, and no note about the column is useful
+_DEFAULTS = ReadOptions()
 _MARKS = {"point": ".", "comma": ","}
 _DATE_NAME = re.compile(
     r"(?<![a-z])(?:date|datum|fecha|born|birth\w*|day|when)(?![a-z])|_(?:at|on)$", re.IGNORECASE
@@ -45,6 +55,7 @@ class Decision(NamedTuple):
     order: str | None = None
     plain: bool = False  # the cells are numbers that int() or float() accept as they are
     padded: Example | None = None  # a number that loses trailing zeros
+    format: str | None = None
 
 
 class Conventions(NamedTuple):
@@ -63,12 +74,17 @@ class Column:
         filled: The number of cells that are not empty.
     """
 
-    def __init__(self, name: str, is_forced: bool = False) -> None:
-        """`is_forced`: the column is converted even if some cells are text."""
+    def __init__(self, name: str, options: ReadOptions = _DEFAULTS) -> None:
         self.name = name
         self.shapes: dict[Shape, Example] = {}
         self.filled = 0
-        self._is_forced = is_forced
+        type = options.type_of(name)
+        self._is_forced = type in (*NUMBER_TYPES, *TIME_TYPES)  # even if some cells are text
+        self._second_look: Callable[[str], Shape] | None = None  # at a cell that seems to be text
+        if type in NUMBER_TYPES or options.stored_type(name) == "decimal":
+            self._second_look = amount_shape
+        elif options.native_types or options.timezone or options.stored_type(name) == "datetime":
+            self._second_look = iso_shape
         self._texts = 0
         self._blank = 0  # the first line whose cell contains only spaces
         self._bare = True  # no cell has surrounding spaces or non-ASCII characters
@@ -98,6 +114,8 @@ class Column:
             self._blank = self._blank or line
             return
         shape = shape_of(text)
+        if self._second_look and shape == TEXT:
+            shape = self._second_look(text)
         self._texts += shape == TEXT
         if shape not in self.shapes:
             self.shapes[shape] = Example(line, text[:80])
@@ -172,19 +190,38 @@ class Column:
 
     def decide(self, options: ReadOptions, usual: Conventions) -> Decision:
         """Decide the conversion. Raises InputError if the cells are ambiguous."""
-        type, kinds = options.type_of(self.name), self.kinds()
-        if type in ("int", "float"):
+        first = self._first(lambda shape: True)
+        type, format = dated(
+            self.name, options.type_of(self.name), first.cell if first else "", options
+        )
+        if type == "auto" and self._fits(stored := options.stored_type(self.name)):
+            type = str(stored)
+        kinds = self.kinds()
+        has_dates = bool(kinds) and kinds <= DATES
+        if format:
+            decision = Decision(type, format=format)
+        elif type in NUMBER_TYPES:
             decision = Decision(type, mark=self._mark(options.decimal, usual.mark, type == "int"))
-        elif type == "date":
-            decision = Decision(type, order=options.dates or self._order(None, usual.order))
+        elif type in TIME_TYPES:
+            is_known = options.dates or not kinds & {"day2", "dotted"}
+            decision = Decision(
+                type, order=options.dates if is_known else self._order(None, usual.order)
+            )
+        elif has_dates and (
+            type == "auto" or (type == "string" and options.may_hold_dates(self.name))
+        ):
+            decision = self._dates(options, usual.order)
+        elif type == "string" and options.stored_type(self.name) and self.is_numeric():
+            advice = types_option(self.name, "auto")
+            decision = self._strings(
+                f"the stored documents have strings. To convert it, use {advice}"
+            )
         elif type != "auto":
             decision = Decision(type)
         elif self.is_numeric():
             decision = self._numbers(options.decimal, usual)
         elif kinds in ({"boolean"}, {"time"}):
             decision = Decision("bool" if "boolean" in kinds else "datetime")
-        elif kinds and kinds <= DATES:
-            decision = self._dates(options.dates, usual.order)
         else:
             decision = self._text()
         if not self._blank or decision.type == "string":
@@ -195,16 +232,18 @@ class Column:
         )
         return decision._replace(notes=[*decision.notes, note])
 
+    def _fits(self, stored: str | None) -> bool:
+        """Return whether the type of the stored documents should replace the inferred one."""
+        if stored == "decimal":
+            return self.kinds() <= NUMBERS
+        return stored == "string" or (stored == "naive_time" and self.kinds() <= DATES)
+
     def _strings(self, reason: str) -> Decision:
         return Decision("string", [f"column {self.name!r} is imported as strings because {reason}"])
 
     def _text(self) -> Decision:
         if not self.shapes or 2 * self._texts > self.filled:
             return Decision("string")
-        if short := self._first(lambda shape: shape.kind == "short"):
-            return self._strings(
-                f"{short} has a two-digit year. If it is a date, save it with a four-digit year"
-            )
         if text := self.shapes.get(TEXT):
             return self._strings(f"line {text.line} has {text.cell!r}{null_advice(text.cell)}")
         return Decision("string")
@@ -217,15 +256,12 @@ class Column:
 
     def _mark(self, decimal: str | None, usual_mark: str | None, is_int: bool = False) -> str:
         marks = self.marks()
-        if not is_int and self._unproven_group(usual_mark):
+        has_currency = self._first(lambda shape: shape.currency)  # it may be from another country
+        if has_currency or (not is_int and self._unproven_group(usual_mark)):
             usual_mark = None
         mark = decimal or (marks.pop() if len(marks) == 1 else usual_mark)
         if mark is None and (three := self._first(lambda shape: "3" in shape.kind)):
-            raise InputError(
-                f"line {three.line}: {three.cell} in column {self.name!r} is ambiguous: it may "
-                "have a decimal mark or a thousands separator. Specify the decimal mark with "
-                f"--decimal ',' or --decimal '.', or use {types_option(self.name, 'string')}"
-            )
+            raise InputError(f"line {three.line}: {ambiguous_number(self.name, three.cell)}")
         return mark or "."
 
     def _numbers(self, decimal: str | None, usual: Conventions) -> Decision:
@@ -318,7 +354,9 @@ class Column:
             )
         return order or "dmy"
 
-    def _dates(self, dates: str | None, usual_order: str | None) -> Decision:
+    def _dates(self, options: ReadOptions, usual_order: str | None) -> Decision:
+        dates, is_native = options.dates, options.native_types or options.timezone
+        type = "naive_time" if is_native and self._first(lambda shape: shape.timed) else "date"
         if len({shape.order for shape in self.shapes} - {""}) > 1:
             return self._strings("some of its dates start with the day and others with the month")
         if not dates and (short := self._first(lambda shape: shape.versionlike)):
@@ -326,17 +364,18 @@ class Column:
                 f"{short} may be a version. If it is a date, use --dates dmy or --dates mdy"
             )
         order = self._order(dates, usual_order)
-        if order == dates:
-            return Decision("date", order=order)
+        if order == dates or self.kinds() == {"iso"}:
+            return Decision(type, order=order)
         first = next(iter(self.shapes.values()))
-        note = f"column {self.name!r}: dates are converted to YYYY-MM-DD, such as {first.cell!r}"
+        form = f"the type {type}" if options.native_types else "YYYY-MM-DD"
+        note = f"column {self.name!r}: dates are converted to {form}, such as {first.cell!r}"
         if proof := self._first(lambda shape: shape.order):
             note += f", in the order {order} because of {proof}"
             note += f", despite --dates {dates}" if dates else ""
         elif "dotted" in self.kinds():
             note += ", with the day first. Use --dates mdy if the month is first"
         note += f". To keep them as written, use {types_option(self.name, 'string')}"
-        return Decision("date", [note], order=order)
+        return Decision(type, [note], order=order)
 
 
 def decide_all(
@@ -351,11 +390,16 @@ def decide_all(
     def is_string(column: Column) -> bool:
         name, type = column.name, options.type_of(column.name)
         is_id = name in (ID, options.id_field) or (not has_exact_name and options.is_id(name))
-        if is_id and type == "auto":
+        is_date = name in options.date_formats or (
+            options.id_parts and column.kinds() <= {*DATES, "short", "time"}
+        )
+        if is_id and type == "auto" and not is_date:
             return not column.has_integer_ids(is_export or name == ID)
-        return type == "string"
+        return type == "string" and (is_id or not options.may_hold_dates(name))
 
-    converted = [column for column in columns if not is_string(column)]
+    converted = [
+        each for each in columns if not is_string(each) and options.type_of(each.name) != "string"
+    ]
     has_month_first = any(shape.order == "mdy" for each in converted for shape in each.shapes)
     usual = Conventions(
         "," if is_export else separator,
@@ -368,16 +412,19 @@ def decide_all(
     ]
 
 
-def padding_notes(names: Sequence[str], decisions: Sequence[Decision]) -> list[str]:
+def padding_notes(
+    names: Sequence[str], decisions: Sequence[Decision], native_types: bool
+) -> list[str]:
     """Return one note for all columns whose numbers lose trailing zeros."""
     padded = {name: each.padded for name, each in zip(names, decisions) if each.padded}
     if not padded:
         return []
     first, *others = padded
+    exact = f". For money, use {types_option(first, 'decimal')}" if native_types else ""
     return [
         f"column {first!r}: {padded[first]} loses its trailing zeros"
         f"{f', as do numbers in {quoted(others)}' if others else ''}. For versions or codes, use "
-        f"{types_option(first, 'string')}"
+        f"{types_option(first, 'string')}{exact}"
     ]
 
 

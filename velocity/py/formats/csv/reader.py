@@ -27,10 +27,11 @@ from velocity.py.formats.csv.inference import (
 )
 from velocity.py.formats.csv.tokenizer import PIECE, QUOTED_EMPTY, Tokenizer
 from velocity.py.formats.errors import CorruptInputError, InputError
-from velocity.py.formats.options import ALL_COLUMNS, ReadOptions
+from velocity.py.formats.options import ALL_COLUMNS, CellRange, ReadOptions
 from velocity.py.formats.streams import Text
-from velocity.py.formats.tabular.cells import converter, mismatch, to_float, unguarded
-from velocity.py.formats.tabular.header import SAMPLE_ROWS, Row, find_header
+from velocity.py.formats.tabular.cells import to_float, unguarded
+from velocity.py.formats.tabular.converters import Converter
+from velocity.py.formats.tabular.header import SAMPLE_ROWS, Row, find_header, footer_note
 from velocity.py.formats.tabular.totals import Sum, are_totals, totals_columns
 
 COLUMN_NOTES_MAX = 50
@@ -52,7 +53,11 @@ class Run(NamedTuple):
 
 
 class Delimited:
-    """The rows of a file as documents."""
+    """The rows of a file as documents.
+
+    Attributes:
+        dated: The columns to which --date-format applies.
+    """
 
     def __init__(
         self, file: io.BufferedReader, start: bytes, options: ReadOptions, notes: list[str]
@@ -71,8 +76,12 @@ class Delimited:
         # An export has no titles or totals, and its names and line breaks are meant as they are.
         self._layout = options._replace(guess=options.guess and not exported)
         self._skipped = 0
+        _, self._last_line, self._columns = options.range or CellRange()
         declared = declared_separator(self._sample())
-        self._skipped = options.header_row - 1 if options.header_row else int(declared is not None)
+        self._skipped = top - 1 if (top := options.first_row()) else int(declared is not None)
+        if options.skip_footer and (footer := self._tokenizer().last_lines(options.skip_footer)):
+            self._last_line = footer[0][0] - 1
+            notes.append(footer_note("line", footer[0][0], [text for _, text in footer]))
         separator = options.separator or declared or exported
         self._dialect = detect(self._sample(), self._layout._replace(separator=separator), notes)
         self._header = find_header(self._first_rows(), self._layout, "line", notes)
@@ -80,7 +89,13 @@ class Delimited:
         size = os.fstat(file.fileno()).st_size
         self._body = Body(self._dialect, self._header, options, self._is_export, size)
         self._totals_line = 0
-        self._decisions = self._decide(self._inspect())
+        self._decisions = dict(zip(self._header.names, self._decide(self._inspect())))
+        self.dated = {name for name, each in self._decisions.items() if each.format}
+        self._converters = {
+            name: Converter(name, each.type, options, each.mark, each.order, each.format)
+            for name, each in self._decisions.items()
+            if each.type != "string"
+        }
 
     def __iter__(self) -> Iterator[tuple[int, dict[str, Any] | InputError]]:
         for run in self.runs():
@@ -97,7 +112,7 @@ class Delimited:
     def _tokenizer(self) -> Tokenizer:
         self._file.seek(self._begin)
         text = Text(self._file, self._start, self._options.encoding, self._layout.guess)
-        return Tokenizer(text, self._skipped)
+        return Tokenizer(text, self._skipped, self._last_line, self._columns)
 
     def _blocks(self) -> Iterator[Block]:
         blocks = self._body.blocks(self._tokenizer(), self._totals_line)
@@ -139,10 +154,7 @@ class Delimited:
 
     def _inspect(self) -> list[Column]:
         """Read the file, and return what was found in each column."""
-        forced = ("int", "float", "date")
-        columns = [
-            Column(each, self._options.type_of(each) in forced) for each in self._header.names
-        ]
+        columns = [Column(name, self._options) for name in self._header.names]
         rows, held = 0, None  # the last block is held back, since it may end with a row of totals
         for block in self._body.blocks(self._tokenizer(), notes=self._notes):
             if isinstance(block, Block):
@@ -187,7 +199,7 @@ class Delimited:
         self._notes += notes[:COLUMN_NOTES_MAX]
         if notes[COLUMN_NOTES_MAX:]:
             self._notes.append(f"{len(notes) - COLUMN_NOTES_MAX} more notes on columns are omitted")
-        self._notes += padding_notes(self._header.names, decisions)
+        self._notes += padding_notes(self._header.names, decisions, self._options.native_types)
         return decisions
 
     def _converted(self, block: Block) -> Iterator[Run | Failure]:
@@ -195,7 +207,7 @@ class Delimited:
         errors: dict[int, InputError] = {}  # by the index of the row
         columns = [
             self._values(name, decision, cells, errors)
-            for name, decision, cells in zip(names, self._decisions, block.columns)
+            for (name, decision), cells in zip(self._decisions.items(), block.columns)
         ]
         documents = list(map(dict, map(zip, repeat(names), zip(*columns))))
         if self._header.unnamed:
@@ -219,16 +231,17 @@ class Delimited:
         if decision.plain:
             with suppress(ValueError):  # the file has changed since it was inspected
                 return cells.numbers(int if decision.type == "int" else float)
-        convert = converter(decision.type, decision.mark, decision.order)
-        texts, values = cells.texts(), {}
-        for cell in set(texts):
-            with suppress(ValueError):
+        convert, texts = self._converters[name], cells.texts()
+        values, invalid = {}, {}
+        for cell in dict.fromkeys(texts):
+            try:
                 text = unguarded(cell).strip()
                 values[cell] = convert(text) if text else None
-        if not all(map(values.__contains__, texts)):
-            for at, cell in enumerate(texts):
-                if cell not in values:
-                    errors.setdefault(at, mismatch(name, decision.type, cell))
+            except InputError as error:
+                invalid[cell] = error
+        for at, cell in enumerate(texts) if invalid else ():
+            if cell in invalid:
+                errors.setdefault(at, invalid[cell])
         return list(map(values.get, texts))
 
     def _strings(self, cells: Cells) -> list[Any]:

@@ -41,12 +41,12 @@ class Tokenizer:
         size: The number of their characters.
     """
 
-    def __init__(self, text: Text, skipped: int) -> None:
-        """The first `skipped` lines are not parsed."""
+    def __init__(self, text: Text, skipped: int, last_line: int | None, columns: slice) -> None:
+        """The first `skipped` lines and those after `last_line` are not parsed."""
         self.line, self.first_line, self.size = 0, 1, 0
         self.lines: list[str] = []
-        self._skipped = skipped
-        self._pieces = _pieces(text)
+        self._skipped, self._columns = skipped, columns
+        self._pieces = _pieces(text) if last_line is None else _until(last_line, _pieces(text))
         self._pending: deque[str] = deque()
 
     def piece(self) -> str:
@@ -76,7 +76,7 @@ class Tokenizer:
             self.first_line = first = self.line + 1
             self.lines.clear()
             try:
-                yield first, next(rows)
+                yield first, next(rows)[self._columns]
             except csv.Error as error:  # the next row begins on the next line
                 rest = f" (the row continues to line {self.line})" if self.line > first else ""
                 advice = self.escape_advice(dialect) or QUOTE_ADVICE
@@ -102,7 +102,7 @@ class Tokenizer:
         if not pair or "" not in cells or pair not in text:
             return cells
         with suppress(csv.Error):  # a cell has become too long
-            doubled = next(dialect.reader([text.replace(pair, 2 * pair)]))
+            doubled = next(dialect.reader([text.replace(pair, 2 * pair)]))[self._columns]
             return [cell or (other and QUOTED_EMPTY) for cell, other in zip(cells, doubled)]
         return cells
 
@@ -111,6 +111,16 @@ class Tokenizer:
         with suppress(CorruptInputError):
             while piece := self.piece():
                 yield from self.rows(piece, dialect)
+
+    def last_lines(self, count: int) -> list[tuple[int, str]]:
+        """Return the numbers and beginnings of the last lines that have more than delimiters."""
+        last: deque[tuple[int, str]] = deque(maxlen=count)
+        while piece := self.piece():
+            for line in io.StringIO(piece, newline=""):
+                self.line += 1
+                if line.strip(' ,;|"\t\r\n'):
+                    last.append((self.line, line[:80]))
+        return list(last)
 
     def _lines(self, dialect: Dialect) -> Iterator[str]:
         check_at = 0
@@ -156,6 +166,13 @@ def bounded_lines(chunks: Iterable[bytes]) -> Iterator[bytes]:
         if size > 4 * ROW_MAX:
             raise InputError(LONG_ROW)
         yield chunk
+
+
+def _until(last_line: int, pieces: Iterator[str]) -> Iterator[str]:
+    while last_line and (piece := next(pieces, "")):
+        lines = list(islice(io.StringIO(piece, newline=""), last_line))
+        last_line -= len(lines)
+        yield "".join(lines)
 
 
 def _pieces(text: Text) -> Iterator[str]:

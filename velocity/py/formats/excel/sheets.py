@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain, islice
 from typing import Any
 
 from velocity.py.formats.conversion import to_field_value
 from velocity.py.formats.errors import InputError
-from velocity.py.formats.options import ReadOptions, null_advice, types_option
+from velocity.py.formats.options import CellRange, ReadOptions, null_advice, types_option
 from velocity.py.formats.tabular.cells import shape_of
+from velocity.py.formats.tabular.converters import NATIVE_TYPES
 from velocity.py.formats.tabular.header import (
     EMPTY_ROW,
     REPEATED_HEADER,
@@ -19,6 +21,7 @@ from velocity.py.formats.tabular.header import (
     Row,
     filled,
     find_header,
+    footer_note,
     too_many_cells,
 )
 from velocity.py.formats.tabular.totals import Sum, are_totals, totals_columns
@@ -28,14 +31,21 @@ _TYPES = {"integer": "int", "long": "int", "boolean": "bool", "time": "datetime"
     **dict.fromkeys(("point", "point3", "comma", "comma3", "power", "special"), "float"),
     **dict.fromkeys(("day2", "dotted", "slashed", "month"), "date"),
 }
+_BEYOND = (
+    "cells to the right of the header are imported as 'column N'. To omit remarks, use --range "
+    "or --skip-footer"
+)
+
+_Row = tuple[int, Sequence[Any]]
 
 
 def documents(
     rows: Iterable[tuple[int, Sequence[Any]]], options: ReadOptions, notes: list[str]
 ) -> Iterator[tuple[int, dict[str, Any] | InputError]]:
     """Yield the documents of a sheet with their row numbers. `rows` has the values of the cells."""
-    start = options.header_row or 0
-    used = (row for row in rows if row[0] >= start)
+    used = _within_range(rows, options)
+    if options.skip_footer:
+        used = _without_footer(used, options.skip_footer, notes)
     first = list(islice(used, SAMPLE_ROWS))
     if first and first[0][1][0] == ID:  # an export
         options = options._replace(guess=False)
@@ -54,6 +64,24 @@ def documents(
     notes += filter(None, (column.note() for column in columns))
 
 
+def _within_range(rows: Iterable[_Row], options: ReadOptions) -> Iterator[_Row]:
+    top, (_, bottom, columns) = options.first_row(), options.range or CellRange()
+    for number, cells in rows:
+        if bottom and number > bottom:
+            return
+        if number >= top and (not options.range or filled(cells := cells[columns])):
+            yield number, cells
+
+
+def _without_footer(rows: Iterator[_Row], count: int, notes: list[str]) -> Iterator[_Row]:
+    footer = deque(islice(rows, count))
+    for row in rows:
+        footer.append(row)
+        yield footer.popleft()
+    if footer:
+        notes.append(footer_note("row", footer[0][0], [" ".join(_texts(row[1])) for row in footer]))
+
+
 def _texts(cells: Sequence[Any]) -> list[str]:
     return ["" if cell is None else str(cell) for cell in cells]
 
@@ -64,32 +92,41 @@ def _body(
     options: ReadOptions,
     notes: list[str],
 ) -> Iterator[tuple[int, list[Any] | InputError]]:
-    """Yield the rows below the header, each with one cell per column."""
+    """Yield the rows below the header, each with at least one cell per column."""
     width, names = len(header.names), set(header.names)
     is_checked = options.guess and header.may_be_repeated()
     repeated, empty = Occurrences("row", REPEATED_HEADER), Occurrences("row", EMPTY_ROW)
+    beyond = Occurrences("row", _BEYOND)
     for number, cells in rows:
         if number <= header.last_line:
             continue
         try:
             if filled(cells[width:]):
-                raise too_many_cells(len(cells), width)
+                if options.header or not names.isdisjoint(_beyond(width, cells)):
+                    raise too_many_cells(len(cells), width)
+                beyond.add(number)
             may_repeat = is_checked and not names.isdisjoint(cells[:2])
             if may_repeat and header.is_repeated_by(_texts(cells)):
                 repeated.add(number)
             elif options.guess and not filled(cells) and any(cells):  # only spaces
                 empty.add(number)
             else:
-                yield number, [*cells[:width], *[None] * (width - len(cells))]
+                yield number, [*cells, *[None] * (width - len(cells))]
         except InputError as error:
             yield number, error
-    notes += repeated.notes() + empty.notes()
+    notes += repeated.notes() + empty.notes() + beyond.notes()
+
+
+def _beyond(width: int, cells: Sequence[Any]) -> dict[str, Any]:
+    """Return the values to the right of the header, with generated names."""
+    numbered = enumerate(cells[width:], width + 1)
+    return {f"column {at}": to_field_value(cell) for at, cell in numbered if filled([cell])}
 
 
 def _is_totals(
     columns: list[_Column], rows: int, number: int, cells: list[Any] | InputError, notes: list[str]
 ) -> bool:
-    if isinstance(cells, InputError):
+    if isinstance(cells, InputError) or filled(cells[len(columns) :]):
         return False
     summed = totals_columns(_texts(cells), rows, [column.filled for column in columns])
     if summed is None:
@@ -107,7 +144,8 @@ def _document(
         if cell is not None:
             column.add(number, cell)
     try:
-        return header.drop_unnamed(dict(zip(header.names, map(to_field_value, cells))))
+        named = header.drop_unnamed(dict(zip(header.names, map(to_field_value, cells))))
+        return named | _beyond(len(columns), cells)
     except InputError as error:
         return error
 
@@ -118,7 +156,9 @@ class _Column:
     def __init__(self, name: str, options: ReadOptions) -> None:
         self.filled, self.total = 0, Sum()
         self._name, self._nulls = name, options.nulls
-        self._is_checked = options.type_of(name) == "auto"
+        self._is_checked = options.type_of(name) == "auto" and not (
+            options.date_formats or options.stored_type(name) in NATIVE_TYPES
+        )
         self._texts = 0
         self._first = 0, ""  # the first text, with its row
         self._types: set[str] = set()  # that the texts could be converted to

@@ -3,28 +3,27 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from contextlib import suppress
 from datetime import date, datetime
 from decimal import Decimal
 from functools import lru_cache
 from typing import Any, NamedTuple
 
-from velocity.py.formats.errors import InputError
-from velocity.py.formats.json_text import dump_json, is_out_of_float_range, load_json, parse_time
+from velocity.py.formats.json_text import dump_json, is_out_of_float_range, parse_time
+from velocity.py.formats.tabular.amounts import split_currency
 
 DATE_ORDERS = ("dmy", "mdy")
-TYPES = ("string", "int", "float", "bool", "date", "datetime", "json", "auto")
 
 NUMBERS = {"integer", "long", "point3", "comma3", "point", "comma", "power", "special"}
-DATES = {"day2", "dotted", "slashed", "month"}
+DATES = {"day2", "dotted", "slashed", "month", "iso"}
 
-_VALUE_MAX = 400  # characters of a number or date
+VALUE_MAX = 400  # characters of a number or date
 _DIGITS_EXACT = 15  # a float preserves any number with this many digits
 _SPACES = "\u00a0\u202f"  # thousands separators of spreadsheets
 _WIDE = str.maketrans("\u2212－．，０１２３４５６７８９", "--.,0123456789")  # non-ASCII forms
 _TO_PYTHON = {
-    ".": str.maketrans("", "", f",{_SPACES}"),
-    ",": str.maketrans(",", ".", f".{_SPACES}"),
+    ".": str.maketrans("", "", f",'’{_SPACES}"),
+    ",": str.maketrans(",", ".", f".'’{_SPACES}"),
 }
 _MONTHS = (
     "january february march april may june july august september october november december".split()
@@ -62,18 +61,23 @@ _KIND = re.compile(
     """,
     re.VERBOSE | re.ASCII,
 )
-_ANY_NUMBER = {  # what a column of the type int or float accepts, by decimal mark
+_ANY_NUMBER = {  # what a numeric type accepts, by decimal mark, including 1'800 and 1,80,000
     mark: re.compile(
-        rf"[-+]?(?:(?:{_GROUP}(?:[{group} {_SPACES}]\d{{3}})+|\d*)(?:[{mark}]\d*)?"
+        rf"[-+]?(?:(?:{_GROUP}(?:[{group} '’{_SPACES}]\d{{3}})+"
+        rf"|[1-9]\d?(?:[{group}]\d\d)+[{group}]\d{{3}}|\d*)(?:[{mark}]\d*)?"
         rf"(?:[eE][-+]?\d{{1,4}})?|{_SPECIAL})",
         re.ASCII,
     )
     for mark, group in (".,", ",.")
 }
-_BOOLEANS = {
-    **dict.fromkeys(("true", "t", "yes", "y", "1"), True),
-    **dict.fromkeys(("false", "f", "no", "n", "0"), False),
-}
+_ZONE = r" ?(?:(?:UTC|GMT)?([-+]\d\d(?::?[0-5]\d)?)|UTC|GMT|Z)"
+_ZONED = re.compile(rf"(.*:\d\d(?:[.,]\d+)?(?: ?[AaPp][Mm])?){_ZONE}", re.ASCII)
+_ISO = re.compile(
+    rf"\d{{4}}-\d\d-\d\d(?:[T ]\d\d?:\d\d(?::\d\d(?:[.,]\d{{1,6}}0*)?)?(?:{_ZONE})?)?", re.ASCII
+)
+_COMMON_DAY = "[12][0-9]{3}-(?:0[1-9]|1[0-2])-(?:0[1-9]|1[0-9]|2[0-8])"
+_COMMON_TIME = _COMMON_DAY + "[T ](?:[01][0-9]|2[0-3]):[0-5][0-9]:[0-5][0-9](?:[.][0-9]{1,6})?"
+_NAIVE = re.compile(r"\d{4}-\d\d-\d\d(?:[T ](?!24)\d\d:\d\d(?::\d\d)?)?", re.ASCII)
 _DAY = re.compile(rf"(\d{{1,4}})[./-](\d{{1,2}})[./-](\d{{1,4}})({_CLOCK})", re.ASCII)
 _NAMED = re.compile(
     rf"(?:(\d\d?)\.?[ -])?([A-Za-z]{{3,9}})\.?,?[ -](?:(\d\d?),?[ ])?(\d{{4}})({_CLOCK})", re.ASCII
@@ -81,8 +85,6 @@ _NAMED = re.compile(
 # Spreadsheets may skip leading white space, and some accept full-width operators. A sign followed
 # only by digits and their punctuation, as in a phone number, cannot call or refer to anything.
 _FORMULA = re.compile(r"'*(?:[\t\r\n]|[\s\0]*(?:[=@＝＠]|[-+－＋](?![\d ().-]*$)))")
-
-Convert = Callable[[str], Any]  # raises ValueError
 
 
 class Shape(NamedTuple):
@@ -95,6 +97,8 @@ class Shape(NamedTuple):
     accounting: bool = False  # a negative number such as (3.25)
     order: str = ""  # the only order of day and month that gives a valid date
     versionlike: bool = False  # a date such as 1.2.2019
+    timed: bool = False  # a date with a time of day
+    currency: bool = False
 
     def pattern(self) -> str:
         """Return a pattern for common cells of this shape, or "". Every match is a valid value.
@@ -103,6 +107,8 @@ class Shape(NamedTuple):
         """
         if self.grouped or self.accounting:
             return ""
+        if self.kind == "iso":
+            return _COMMON_TIME if self.timed else _COMMON_DAY
         if 0 < self.decimals < _DIGITS_EXACT:
             mark = "[.]" if self.kind.startswith("point") else ","
             more = _DIGITS_EXACT - self.decimals - 1
@@ -115,15 +121,14 @@ _COMMON = {
     "integer": "0|-?[1-9][0-9]{0,14}",
     "long": "-?[1-9][0-9]{15,17}",
     "boolean": "true|false|True|False|TRUE|FALSE",
-    "time": "[12][0-9]{3}-(?:0[1-9]|1[0-2])-(?:0[1-9]|1[0-9]|2[0-8])[T ](?:[01][0-9]|2[0-3])"
-    ":[0-5][0-9]:[0-5][0-9](?:[.][0-9]{1,6})?(?:Z|[-+][01][0-9]:[0-5][0-9])",
+    "time": _COMMON_TIME + "(?:Z|[-+][01][0-9]:[0-5][0-9])",
 }
 TEXT = Shape("text")
 
 
 def shape_of(cell: str) -> Shape:
     """Classify a stripped cell. It is TEXT unless it can be converted without loss."""
-    return TEXT if len(cell) > _VALUE_MAX else _shape_of(cell)
+    return TEXT if len(cell) > VALUE_MAX else _shape_of(cell)
 
 
 @lru_cache(maxsize=4096)
@@ -139,12 +144,35 @@ def _shape_of(cell: str) -> Shape:
             parse_time(cell)
         if kind in ("day2", "dotted", "short"):
             is_short = kind == "dotted" and len(cell) < len("01.02.2019")
-            return Shape(kind, order=_order(cell), versionlike=is_short)
+            return Shape(kind, order=_order(cell), versionlike=is_short, timed=":" in cell)
         if kind in DATES:
             to_date(cell, None)
+            return Shape(kind, timed=":" in cell)
     except ValueError:
         return TEXT
     return Shape(kind)
+
+
+def iso_shape(cell: str) -> Shape:
+    """Classify a cell that `shape_of` takes for text, in case it is an ISO 8601 date or time."""
+    if _ISO.fullmatch(cell):
+        with suppress(ValueError):
+            return Shape("time") if to_time(cell, None).tzinfo else Shape("iso", timed=":" in cell)
+    return TEXT
+
+
+def amount_shape(cell: str) -> Shape:
+    """Classify a cell by the decimal marks with which a numeric type accepts it."""
+    if len(cell) > VALUE_MAX or not any(map(str.isdigit, cell)):
+        return TEXT
+    number, currency = split_currency(cell)
+    text = _standard(number)
+    marks = [mark for mark, pattern in _ANY_NUMBER.items() if pattern.fullmatch(text)]
+    if len(marks) == 2:
+        kind = "point3" if "." in text else "comma3" if "," in text else "integer"
+    else:
+        kind = "point" if marks == ["."] else "comma"
+    return Shape(kind, grouped=True, currency=bool(currency)) if marks else TEXT
 
 
 def _number_shape(kind: str, text: str, accounting: bool) -> Shape:
@@ -188,16 +216,16 @@ def _standard(cell: str) -> str:
     return f"-{text[:-1]}" if text[-1:] == "-" and ("." in text or "," in text) else text
 
 
-def _digits(cell: str, mark: str) -> str:
+def digits_of(cell: str, mark: str) -> str:
     """Return a number in Python's notation."""
     text = _standard(cell)
-    if len(text) > _VALUE_MAX or not _ANY_NUMBER[mark].fullmatch(text):
+    if len(text) > VALUE_MAX or not _ANY_NUMBER[mark].fullmatch(text):
         raise ValueError("not a number")
     return text.replace(" ", "").translate(_TO_PYTHON[mark])
 
 
 def to_int(cell: str, mark: str) -> int:
-    whole, _, fraction = _digits(cell, mark).partition(".")
+    whole, _, fraction = digits_of(cell, mark).partition(".")
     if fraction.strip("0"):
         raise ValueError("not an integer")
     return _checked_integer(int(whole))
@@ -205,26 +233,13 @@ def to_int(cell: str, mark: str) -> int:
 
 def to_float(cell: str, mark: str) -> int | float:
     """Convert to float, or to int if the cell is an integer that a float would round."""
-    digits = _digits(cell, mark)
+    digits = digits_of(cell, mark)
     number = float(digits)
     if is_out_of_float_range(digits, number):
         raise ValueError("out of range")
     if 1 << 53 <= abs(number) <= 1 << 63 and digits.lstrip("+-").isdigit():
         return number if int(digits) == number else _checked_integer(int(digits))
     return number
-
-
-def _to_bool(cell: str) -> bool:
-    if cell.lower() not in _BOOLEANS:
-        raise ValueError("not a boolean")
-    return _BOOLEANS[cell.lower()]
-
-
-def _from_json(cell: str) -> Any:
-    try:
-        return load_json(cell)
-    except InputError as error:
-        raise ValueError(error) from None
 
 
 def _order(cell: str) -> str:
@@ -272,38 +287,26 @@ def _clock(text: str) -> str:
     return f"{text[0]}{number:02}:{rest}"
 
 
-def converter(type: str, mark: str = ".", order: str | None = None) -> Convert:
-    """Return the function that converts a stripped cell to one of TYPES, except the strings."""
-    converters: dict[str, Convert] = {
-        "int": lambda cell: to_int(cell, mark),
-        "float": lambda cell: to_float(cell, mark),
-        "bool": _to_bool,
-        "date": lambda cell: to_date(cell, order),
-        "datetime": parse_time,
-        "json": _from_json,
-    }
-    return converters[type]
-
-
-def mismatch(name: str, type: str, cell: str) -> InputError:
-    """Return the error for a cell that does not have the type of its column."""
-    expected = {
-        "int": "a 64-bit integer",
-        "float": "a number with the decimal mark of --decimal",
-        "bool": "a boolean",
-        "date": "a date with a four-digit year, in the order of --dates",
-        "datetime": "an ISO 8601 datetime with a UTC offset",
-        "json": "JSON",
-    }
-    return InputError(f"column {name!r} must be {expected[type]}, got {cell!r:.80}")
+def to_time(cell: str, order: str | None) -> datetime:
+    """Parse a date with an optional time of day and UTC offset. Raises ValueError."""
+    if _NAIVE.fullmatch(cell):
+        return datetime.fromisoformat(cell)
+    with suppress(ValueError):
+        return parse_time(cell)
+    if len(cell) <= VALUE_MAX and (zoned := _ZONED.fullmatch(cell)):
+        return parse_time(to_date(zoned[1], order) + (zoned[2] or "Z"))
+    text = to_date(cell, order)
+    return parse_time(f"{text}Z" if ":" in text else f"{text}T00:00Z").replace(tzinfo=None)
 
 
 def text_of(value: Any) -> str:
     """Return a value as the text of a cell."""
     if value is None or isinstance(value, str):
         return value or ""
-    if isinstance(value, datetime):
+    if isinstance(value, date):
         return value.isoformat()
+    if isinstance(value, Decimal):
+        return f"{value:f}" if abs(value.adjusted()) < VALUE_MAX else str(value)
     if isinstance(value, float):
         short = repr(value)
         return short if "." in short else short.replace("e", ".0e")  # 1e+300 could be a code

@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Sequence
+from itertools import pairwise
 from typing import Any, NamedTuple
 
 from velocity.py.formats.errors import InputError
@@ -18,6 +19,7 @@ from velocity.py.formats.tabular.cells import NUMBERS, TEXT, shape_of
 
 SAMPLE_ROWS = 100  # rows that are searched for the header
 
+_SPARE_MAX = 100  # spreadsheets may write thousands of empty columns
 _WORDS_MAX = 100  # of a name, whose white space is normalized
 _NUMBER = re.compile(r"[-+]?\d[\d.,]*|\d+[./-]\d+[./-]\d+(?:[T ]\d\d?:\d\d.*)?", re.ASCII)
 _YEAR = re.compile(r"(?:19|20)\d\d", re.ASCII)
@@ -44,6 +46,7 @@ class Header(NamedTuple):
     names: Sequence[str]
     unnamed: Sequence[str] = ()
     last_line: int = 0
+    spare: int = 0  # the number of unnamed columns at the end, which a row may lack
 
     def drop_unnamed(self, document: dict[str, Any]) -> dict[str, Any]:
         """Remove the unnamed columns that have no value."""
@@ -57,7 +60,7 @@ class Header(NamedTuple):
 
         With --header alone it must count as a document, since --skip 1 may be meant to remove it.
         """
-        return self.last_line > 0 and len(self.names) > 1
+        return self.last_line > 0 and len(self.names) - self.spare > 1
 
     def is_repeated_by(self, cells: Sequence[str]) -> bool:
         """Return whether a row is the header of an appended file.
@@ -67,7 +70,7 @@ class Header(NamedTuple):
         found = _names(cells)
         found[:1] = [name.lstrip("\ufeff").strip('"') for name in found[:1]]
         unnamed = set(self.unnamed)
-        names = ["" if name in unnamed else name for name in self.names]
+        names = ["" if name in unnamed else name for name in self.names[: -self.spare or None]]
         if found != names and sorted(found) == sorted(names):
             raise InputError(
                 "the row repeats the header in another order. Import the files separately, or use "
@@ -84,6 +87,8 @@ def find_header(rows: list[Row], options: ReadOptions, unit: str, notes: list[st
     """Find the header in the first rows, from --header-row on. Raises InputError if ambiguous."""
     if options.header and not options.header_row:
         return Header(options.header)
+    if options.first_row() and not options.header_row and rows:  # a range begins with its header
+        options = options._replace(header_row=rows[0].line)
     if options.header_row and not (rows and rows[0].line == options.header_row):
         raise InputError(f"--header-row {options.header_row}: that {unit} is empty or missing")
     if not rows:
@@ -97,7 +102,9 @@ def find_header(rows: list[Row], options: ReadOptions, unit: str, notes: list[st
         _check_names(rows[at], rows[at + 1 :], options, unit)
         notes += _header_notes(rows, at, options, unit)
         rows = rows[at:]
-    header = _header(rows[0], _names(rows[0].cells), unit)
+    names = _names(rows[0].cells)
+    spare = min(len(rows[0].cells) - len(names), _SPARE_MAX)
+    header = _header(rows[0], names + [""] * spare, unit)._replace(spare=spare)
     if not _has_units([row for row in rows if row.cells != rows[0].cells]):
         return header
     notes.append(
@@ -197,7 +204,9 @@ def _is_preamble(above: list[Row], header: Row, below: list[Row], options: ReadO
         return is_evident or (all(map(_is_title, others)) and not recurs)
     if all(_first_value(row.cells).endswith(":") for row in pairs):  # such as "Account:", 12
         return True
-    return is_evident and len(pairs) == 1 and 2 * filled(pairs[0].cells) <= _size(header)
+    are_apart = all(lower.line > upper.line + 1 for upper, lower in pairwise(pairs))
+    are_narrow = all(2 * filled(row.cells) <= _size(header) for row in pairs)
+    return is_evident and are_narrow and (are_apart or any(map(options.is_id, header.cells)))
 
 
 def _is_title(row: Row) -> bool:
@@ -292,6 +301,10 @@ def too_many_cells(cells: int, columns: int) -> InputError:
         f"the row has {cells} cells, but the header has only {columns}. If the header or the "
         "delimiter was misdetected, use --header-row or --separator"
     )
+
+
+def footer_note(unit: str, first: int, texts: Sequence[str]) -> str:
+    return f"skipped the footer from {unit} {first} on ({quoted(texts)})"
 
 
 class Occurrences:

@@ -1,12 +1,12 @@
-"""Adjusts imported fields: names with a dot, and --null and --types on values that have types."""
+"""Adjusts the names of imported fields: --rename, and names with a dot or a leading $."""
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Any
 
 from velocity.py.formats.errors import InputError
-from velocity.py.formats.options import ALL_COLUMNS, ReadOptions
-from velocity.py.formats.tabular.cells import converter, mismatch, text_of
+from velocity.py.formats.options import named_option
 
 NAMES_SHOWN = 10
 
@@ -37,7 +37,11 @@ class Nesting:
         names = [f"{name!r:.80}" for name in list(self._dotted)[:NAMES_SHOWN]]
         listing = ", ".join([*names, "..."] if len(self._dotted) > NAMES_SHOWN else names)
         can_nest = any(all(name.split(".")) for name in self._dotted)
-        advice = "Use --nest to import them as nested fields" if can_nest else "Rename them"
+        advice = (
+            "Use --nest to import them as nested fields"
+            if can_nest
+            else "Rename them with --rename"
+        )
         return [f"queries cannot reach fields whose names contain a dot ({listing}). {advice}"]
 
 
@@ -56,37 +60,18 @@ def _place(document: dict[str, Any], name: str, value: Any) -> None:
         raise InputError(f"--nest: {name!r:.80} overlaps another field. Rename one of them")
 
 
-class Retyping:
-    """Converts the top-level fields of documents."""
-
-    def __init__(self, options: ReadOptions) -> None:
-        self._options = options._replace(guess=True)  # --no-guess must not make strings of them
-        self._unseen = options.types.keys() - {ALL_COLUMNS}
-
-    def applied(self, fields: dict[str, Any]) -> dict[str, Any]:
-        """Return the converted document. Raises InputError if a value does not have its type."""
-        if not self._options.types and not self._options.nulls:
-            return fields
-        self._unseen -= fields.keys()
-        return {name: self._converted(name, value) for name, value in fields.items()}
-
-    def notes(self) -> list[str]:
-        return [f"--types: no document has a field {name!r}" for name in sorted(self._unseen)]
-
-    def _converted(self, name: str, value: Any) -> Any:
-        options, is_text = self._options, isinstance(value, str)
-        type = options.type_of(name)
-        is_scalar = isinstance(value, (str, int, float))
-        if value is None or (is_scalar and text_of(value).strip() in options.nulls):
-            return None
-        if type == "auto" or (type == "json" and not is_text):
-            return value
-        if type == "string":
-            return text_of(value)
-        if not (text := text_of(value).strip()):
-            return None
-        mark = (options.decimal if is_text else None) or "."
-        try:
-            return converter(type, mark, options.dates)(text)
-        except ValueError:
-            raise mismatch(name, type, text) from None
+def renamed(fields: dict[str, Any], rename: Mapping[str, str]) -> dict[str, Any]:
+    """Return a document with the new names. Raises InputError if one cannot be stored."""
+    if rename:
+        names = [rename.get(name, name) for name in fields]
+        fields = dict(zip(names, fields.values()))
+        if len(fields) < len(names):
+            merged = next(name for name in rename.values() if names.count(name) > 1)
+            raise InputError(f"--rename: two fields would have the name {merged!r:.80}")
+    for name in fields:
+        if type(name) is str and name[:1] == "$":
+            option = named_option("rename", name, name.lstrip("$ ")[:80] or "amount")
+            raise InputError(
+                f"top-level field names must not start with $, got {name!r:.80}. Use {option}"
+            )
+    return fields

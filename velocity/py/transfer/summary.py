@@ -6,14 +6,17 @@ from collections.abc import Iterable
 from itertools import repeat
 from typing import Any, NamedTuple
 
+from velocity.py.formats.errors import CorruptInputError
+
 ERRORS_SHOWN = 20
+OWN = -1  # in place of the commit timestamp of a document that this import has written
 
 
 class Position(NamedTuple):
     """The position of a document in its file.
 
-    `number` counts the file's documents. `line` is the line, row or document number, according to
-    `unit`. `nth` counts the documents within that line.
+    `number` counts the documents of all files. `line` is the line, row or document number,
+    according to `unit`, which may start with a file name. `nth` counts the documents in a line.
     """
 
     number: int
@@ -40,7 +43,11 @@ class InputDocument(NamedTuple):
 
     @classmethod
     def of_rows(
-        cls, positions: list[Position], collection: str, ids: list[str], rows: list[dict[str, Any]]
+        cls,
+        positions: Iterable[Position],
+        collection: str,
+        ids: list[str],
+        rows: Iterable[dict[str, Any]],
     ) -> list[InputDocument]:
         values = zip(positions, repeat(collection), ids, rows, repeat(0))
         return list(map(tuple.__new__, repeat(cls), values))  # much faster than calling the class
@@ -49,14 +56,25 @@ class InputDocument(NamedTuple):
 class Summary:
     """Counts the outcomes of the documents that were read."""
 
-    def __init__(self, unit: str) -> None:
-        self.first_stamp = 0  # commit timestamp of the first document that was stored
-        self.documents = self.repeated = self.replaced = self.skipped_existing = self.expired = 0
-        self.errors = 0  # lines skipped because of --on-error skip
+    def __init__(self) -> None:
+        self.expired = self.invalid = 0
+        self.errors: list[str] = []  # of the first invalid documents
         self.corrupt_at = ""  # the position after which the file could not be read
         self.hidden_ids = False
-        self.unit = unit
+        self.unit = "line"
+        self.forget_writes()
+
+    def forget_writes(self) -> None:
+        self.first_stamp = 0  # commit timestamp of the first document that was stored
+        self.documents = self.repeated = self.replaced = self.skipped_existing = 0
         self._first_repeated = ""
+
+    def count_error(self, position: Position, error: Exception) -> None:
+        self.invalid += 1
+        if isinstance(error, CorruptInputError):
+            self.corrupt_at = str(position)
+        if self.invalid <= ERRORS_SHOWN:
+            self.errors.append(f"{position}: {error}")
 
     def count(
         self,
@@ -78,10 +96,10 @@ class Summary:
             else:
                 self.documents += 1
                 self.replaced += stamp is not None
-                existing[key] = -1  # written by this batch
+                existing[key] = OWN
 
     def _is_repeated(self, stamp: int | None) -> bool:
-        return stamp is not None and (stamp == -1 or 0 < self.first_stamp <= stamp)
+        return stamp is not None and (stamp == OWN or 0 < self.first_stamp <= stamp)
 
     def _repeat(self, each: InputDocument) -> None:
         self.repeated += 1
@@ -94,7 +112,8 @@ class Summary:
             kept = "first" if insert_only else "last"
             notes.append(
                 f"{self.repeated} of {total} {self.unit}s repeat an earlier id "
-                f"(first: {self._first_repeated}). The {kept} document with each id was kept"
+                f"(first: {self._first_repeated}). The {kept} document with each id was kept. To "
+                "keep all, use --auto-id, or --id-field for each column of a compound id"
             )
         if self.replaced:
             notes.append(f"existing documents replaced: {self.replaced}")
@@ -107,9 +126,9 @@ class Summary:
                 "the imported field '_id' cannot be queried, because '_id' in a query refers to "
                 "the document's id. Use --id-field _id to make it the id"
             )
-        if self.errors:
+        if self.invalid:
             notes.append(
-                f"invalid documents were skipped: {self.errors} could not be taken from the input"
+                f"invalid documents were skipped: {self.invalid} could not be taken from the input"
             )
         if self.corrupt_at:
             notes.append(

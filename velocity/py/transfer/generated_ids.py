@@ -7,7 +7,6 @@ same documents the same ids.
 
 from __future__ import annotations
 
-import argparse
 import os
 import re
 import secrets
@@ -15,73 +14,62 @@ import stat
 import time
 from contextlib import suppress
 from hashlib import blake2b
-from typing import IO
 
-from velocity.py.cli.common.options import address_of_server, data_dir
-from velocity.py.cli.common.settings import warn
+from velocity.py.formats.options import ReadOptions
 from velocity.py.runtime.files import (
     inherit_permissions,
     retry_interrupted,
     sync_directory,
     sync_file,
 )
+from velocity.py.transfer.summary import InputDocument
 from velocity.py.values.ids import encode_ascending
 
 _RANDOM_BITS = 80
 _STEP_BITS = 32  # a random gap between ids, so that one does not predict the next
+# The options that decide which row has which number.
+_LAYOUT = "format encoding table member separator quote escape header header_row range guess"
 
 
-def seed_directory(options: argparse.Namespace) -> str | None:
-    """Return the data directory, or with --connect one in the user's state directory.
-
-    Returns None, with a warning, if that cannot be created.
-    """
-    if address_of_server(options) is None:
-        return data_dir(options)
+def state_directory() -> str:
+    """Create the directory for the seeds of imports into a server. Raises OSError."""
     state = os.environ.get("XDG_STATE_HOME") or os.path.expanduser("~/.local/state")
     directory = os.path.join(state, "velocity")
-    try:
-        os.makedirs(directory, 0o700, exist_ok=True)
-    except OSError as error:
-        warn(
-            options,
-            f"cannot create {directory}: {error.strerror}. If this import is interrupted, a second "
-            "attempt generates other ids. Set XDG_STATE_HOME to a writable directory",
-        )
-        return None
+    os.makedirs(directory, 0o700, exist_ok=True)
     return directory
 
 
-class IdGenerator:
-    """Derives ascending ids from the positions of the documents in one file."""
+def identity_of(status: os.stat_result, options: ReadOptions) -> object:
+    """Return a value that identifies the rows of a file, or None for a pipe."""
+    if not stat.S_ISREG(status.st_mode):
+        return None
+    layout = [getattr(options, name) for name in _LAYOUT.split()]
+    return status.st_dev, status.st_ino, status.st_size, status.st_mtime_ns, layout
 
-    def __init__(self, directory: str | None, collection: str, file: IO[bytes]) -> None:
+
+class IdGenerator:
+    """Derives ascending ids from the positions of the documents in the input."""
+
+    def __init__(self, directory: str | None, identity: object) -> None:
         self._seed = time.time_ns() // 1_000_000 << _RANDOM_BITS | secrets.randbits(_RANDOM_BITS)
         self._seed_path = ""
-        status = os.fstat(file.fileno())
-        if directory and stat.S_ISREG(status.st_mode):  # a pipe cannot be identified later
-            identity = (
-                collection,
-                status.st_dev,
-                status.st_ino,
-                status.st_size,
-                status.st_mtime_ns,
-            )
+        if directory:
             name = blake2b(repr(identity).encode(), digest_size=8).hexdigest()
             self._seed_path = os.path.join(directory, f"import-{name}")
             self._load_or_save_seed(directory)
         self._keyed = blake2b(digest_size=_STEP_BITS // 8, key=self._seed.to_bytes(16, "big"))
 
-    def ids(self, numbers: range) -> list[str]:
-        """Return the ids of the documents with these numbers."""
+    def assigned(self, batch: list[InputDocument]) -> list[InputDocument]:
+        """Return the documents of one collection with their ids."""
         keyed, values = self._keyed, []
-        for number in numbers:
+        positions, collections, _, rows, _ = zip(*batch)
+        for number, _, _, _ in positions:
             step = keyed.copy()
             step.update(number.to_bytes(8, "big"))
             values.append(
                 self._seed + (number << _STEP_BITS) + int.from_bytes(step.digest(), "big")
             )
-        return encode_ascending(values)
+        return InputDocument.of_rows(positions, collections[0], encode_ascending(values), rows)
 
     def done(self) -> None:
         """Remove the seed once all documents are on disk. Another import then stores new copies."""

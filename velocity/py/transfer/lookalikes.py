@@ -5,8 +5,8 @@ from __future__ import annotations
 import unicodedata
 from typing import Any
 
-from velocity.py.cli.transfer.summary import Position
 from velocity.py.formats.errors import InputError
+from velocity.py.transfer.summary import Position
 
 _NO_BREAK = "\u00a0\u202f"
 _WHITESPACE = " \t" + _NO_BREAK

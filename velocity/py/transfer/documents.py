@@ -1,0 +1,205 @@
+"""Converts the values of files to documents with ids."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from datetime import timedelta
+from typing import Any, Protocol
+
+from velocity._core.errors import VelocityError
+from velocity.py.formats.csv.reader import Delimited, Run
+from velocity.py.formats.errors import CorruptInputError, InputError
+from velocity.py.formats.json_text import Wrappers, from_plain, parse_time, wrappers_of
+from velocity.py.formats.options import ReadOptions
+from velocity.py.formats.readers import Source
+from velocity.py.language.id_field import ID
+from velocity.py.transfer.ids import IdFields, field_list
+from velocity.py.transfer.lookalikes import Normalizer, has_lookalikes
+from velocity.py.transfer.names import Nesting, renamed
+from velocity.py.transfer.plan import Plan
+from velocity.py.transfer.retyping import Retyping
+from velocity.py.transfer.schema_lines import create_collection, is_schema_line
+from velocity.py.transfer.settings import Settings
+from velocity.py.transfer.storing import EPOCH, FATAL
+from velocity.py.transfer.summary import InputDocument, Position
+from velocity.py.transfer.target import Target
+from velocity.py.transfer.validation import Validation
+from velocity.py.wire.values import encoded
+
+RECORD_KEYS = {"collection", "id", "fields", "expires", "version", "created", "modified"}
+
+
+class Model(Protocol):
+    """The type of a typed collection.
+
+    Attributes:
+        types: The column types that its fields require.
+    """
+
+    types: Mapping[str, str]
+
+    def stored(self, id: str, fields: dict[str, Any]) -> dict[str, Any]:
+        """Return a document in its stored form. Raises SchemaError if it could not be read."""
+
+
+class Documents:
+    """Passes the documents of files to their validation."""
+
+    def __init__(
+        self,
+        settings: Settings,
+        target: Target,
+        plan: Plan,
+        validation: Validation,
+        model: Model | None,
+    ) -> None:
+        self._settings, self._target, self._plan = settings, target, plan
+        self._validation, self._model = validation, model
+        self._is_plain, self._name = settings.is_plain, settings.collection or ""
+        self._collection: str | None = None  # the first collection that a record names
+        self._position = Position(0, "", 0, 0)  # of the last value
+        self._normalizer = Normalizer(settings.clean)
+        self._nesting = Nesting(settings.nest)
+
+    def add_all(self, source: Source, options: ReadOptions, prefix: str) -> None:
+        """Add the values of a file. Its positions are shown with `prefix`."""
+        values = source.values
+        self._position = Position(self._position.number, prefix + source.unit, 0, 0)
+        self._wrappers, self._validation.summary.unit = source.wrappers, source.unit
+        self._ids = IdFields(self._settings.id_fields)
+        # Delimited text is converted while it is read.
+        self._retyping = Retyping(ReadOptions() if isinstance(values, Delimited) else options)
+        for each in values.runs() if isinstance(values, Delimited) else values:
+            if isinstance(each, Run):
+                self._add_run(each)
+            else:
+                self._add(*each)
+        self._plan.dated |= (values if isinstance(values, Delimited) else self._retyping).dated
+
+    def notes(self) -> list[str]:
+        settings, reading = self._settings, self._settings.reading
+        notes = self._nesting.notes() + self._normalizer.notes()
+        if not self._is_plain and (reading.nulls or reading.types or settings.nest):
+            notes.append("--null, --types and --nest have no effect on export records")
+        if not self._is_plain and (settings.rename or reading.date_formats or reading.timezone):
+            notes.append("--rename, --date-format and --timezone have no effect on export records")
+        return notes
+
+    def _add(self, line: int, value: Any) -> None:
+        number, unit, last, nth = self._position
+        self._position = position = Position(number + 1, unit, line, nth + 1 if line == last else 1)
+        if number < self._settings.skip and not isinstance(value, CorruptInputError):
+            return
+        try:
+            if not self._is_plain and is_schema_line(value):
+                self._define(value)
+                return
+            document = self._document(position, value)
+            if self._model:
+                document = document._replace(
+                    fields=self._model.stored(document.id, document.fields)
+                )
+            size = len(encoded({"fields": document.fields}))
+        except FATAL:
+            raise
+        except (InputError, VelocityError, RecursionError) as error:
+            deep = isinstance(error, RecursionError)
+            self._validation.reject(position, InputError("nested too deeply") if deep else error)
+        else:
+            self._validation.add([document], size)
+
+    def _define(self, line: dict[str, Any]) -> None:
+        name, shard = self._collection_for(line["collection"]), self._target.shard
+        if self._target.native_types:
+            line["native_types"] = True
+        self._validation.define(name, lambda db: create_collection(db, name, line, shard))
+
+    def _add_run(self, run: Run) -> None:
+        """Add the rows of a table at once, unless one may require more than storing it."""
+        settings, first = self._settings, self._position.number + 1
+        numbers = range(first, first + len(run.lines))
+        is_changed = settings.clean or settings.nest or settings.rename or self._model
+        is_simple = self._is_plain and first > settings.skip and not is_changed
+        ids = None
+        if is_simple and not any(name.startswith("$") for name in run.columns):
+            ids = list(map(str, numbers)) if settings.auto_id else self._ids.of_columns(run.columns)
+        if ids is None or not self._plan.accepts(run.columns):
+            for line, document in zip(run.lines, run.documents):
+                self._add(line, document)
+            return
+        positions = Position.of_rows(numbers, self._position.unit, run.lines)
+        self._position = positions[-1]
+        self._validation.summary.hidden_ids |= settings.auto_id and ID in run.columns
+        self._nesting.applied(run.columns)  # only records the dotted names
+        if any(map(has_lookalikes, run.columns.values())):
+            for position, document in zip(positions, run.documents):
+                self._normalizer.checked(position, document)
+        documents = InputDocument.of_rows(positions, self._name, ids, run.documents)
+        self._validation.add(documents, run.size // len(documents) + 1)
+
+    def _document(self, position: Position, value: Any) -> InputDocument:
+        if isinstance(value, InputError):
+            raise value
+        if not isinstance(value, dict):
+            raise InputError(f"a document must be an object, got {type(value).__name__}")
+        if not self._is_plain:
+            return self._record(position, value)
+        fields = self._plan.finished(self._retyping.applied(_fields(value, self._wrappers)))
+        fields = self._normalizer.checked(position, fields)
+        auto_id = self._settings.auto_id  # the number is replaced when the document is stored
+        id = str(position.number) if auto_id else self._ids.of_document(value, fields)
+        fields = self._nesting.applied(renamed(fields, self._settings.rename))
+        self._validation.summary.hidden_ids |= auto_id and ID in fields
+        return InputDocument(position, self._name, id, fields, 0)
+
+    def _record(self, position: Position, value: dict[str, Any]) -> InputDocument:
+        id, plain = value.get("id"), value.get("fields")
+        if not isinstance(id, str) or not isinstance(plain, dict):
+            names = f" with one of {field_list(value)}," if value else ""
+            raise InputError(f"no id field given. Use --id-field{names} or --auto-id")
+        if not RECORD_KEYS.issuperset(value):
+            extra = next(name for name in value if name not in RECORD_KEYS)
+            raise InputError(
+                f"unexpected key {extra!r} in an export record. "
+                "Use --id-field id to import the entire object as a document"
+            )
+        collection = self._collection_for(value.get("collection"))
+        expiry = _expiry(value.get("expires"))
+        wrappers = wrappers_of(self._validation.has_native_types(collection))
+        return InputDocument(position, collection, id, _fields(plain, wrappers), expiry)
+
+    def _collection_for(self, named: Any) -> str:
+        """Return the target collection of a record that names the collection `named`, or None."""
+        if named is not None and not isinstance(named, str):
+            raise InputError(f"collection must be a string, got {named!r:.80}")
+        requested = self._settings.collection
+        if requested is None:
+            if named is None:
+                raise InputError("the record has no collection. Use --collection")
+            return named
+        self._collection = self._collection or named
+        if named and named != self._collection:
+            raise InputError(
+                f"--collection {requested} would mix documents of {self._collection!r} and "
+                f"{named!r}. Export them separately, or import without --collection"
+            )
+        return requested
+
+
+def _expiry(expires: Any) -> int:
+    """Convert a string (export) or a $time (scan --meta) to ns since 1970, and None to 0."""
+    if expires is None:
+        return 0
+    try:
+        instant = parse_time(expires) if isinstance(expires, str) else from_plain(expires)
+        ns = (instant - EPOCH) // timedelta(microseconds=1) * 1000
+    except (TypeError, ValueError, InputError):
+        raise InputError(f"expires must be an RFC 3339 datetime, got {expires!r:.80}") from None
+    if ns >= 1 << 63:
+        raise InputError(f"expires must be no later than 2262-04-11, got {expires!r}")
+    return max(ns, 1)
+
+
+def _fields(plain: dict[str, Any], wrappers: Wrappers) -> dict[str, Any]:
+    """Unwrap a document's values. The document itself is never a wrapper."""
+    return {name: from_plain(value, wrappers) for name, value in plain.items()}

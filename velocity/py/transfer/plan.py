@@ -1,0 +1,269 @@
+"""The column plan: types from the options, the target and the data, in that order of precedence."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from datetime import date, datetime, timedelta, timezone, tzinfo
+from decimal import Decimal
+from itertools import islice
+from typing import Any
+
+from velocity._core.suggestions import did_you_mean
+from velocity.py.api.collection import Collection
+from velocity.py.formats.conversion import legacy_value, number
+from velocity.py.formats.errors import InputError
+from velocity.py.formats.notes import Notes, quoted
+from velocity.py.formats.options import ALL_COLUMNS, ReadOptions, TargetType, types_option
+from velocity.py.formats.tabular.advice import advice, are_iso_dates
+from velocity.py.formats.tabular.cells import text_of
+from velocity.py.formats.tabular.converters import NUMBER_TYPES
+from velocity.py.language.id_field import ID
+from velocity.py.records.importing import ImportColumn
+from velocity.py.transfer.settings import Settings
+
+COLUMNS_MAX = 1000  # that are reported
+SAMPLE = 100  # stored documents, and distinct strings of a column
+TYPE_NAMES: dict[type, str] = {
+    str: "string", int: "int", float: "float", bool: "bool", Decimal: "decimal", date: "date",
+    datetime: "datetime", list: "json", dict: "json", bytes: "json",
+}  # fmt: skip
+
+_SCHEMA_TYPES = {"time": "datetime", "array": "json", "object": "json", "bytes": "json"}
+_FINAL = frozenset({str, int, float, bool, bytes, type(None)})
+
+
+class _Values:
+    """The types of a column's values, and a sample of its strings."""
+
+    def __init__(self) -> None:
+        self.types: set[str] = set()
+        self.texts: dict[str, None] = {}
+        self.example = ""
+
+    def add(self, value: Any) -> None:
+        if value is None:
+            return
+        kind = type(value)
+        if not self.types and kind in TYPE_NAMES:
+            self.example = (repr(value) if TYPE_NAMES[kind] == "json" else text_of(value))[:80]
+        is_naive = kind is datetime and value.tzinfo is None
+        self.types.add("naive_time" if is_naive else TYPE_NAMES.get(kind, "json"))
+        if kind is str and len(self.texts) < SAMPLE:
+            self.texts[value[:80]] = None
+
+    def add_column(self, values: Sequence[Any]) -> None:
+        """Add values that have one type."""
+        self.add(first := next((each for each in values if each is not None), None))
+        if type(first) is str and len(self.texts) < SAMPLE:
+            for each in islice(dict.fromkeys(each for each in values if type(each) is str), SAMPLE):
+                self.add(each)
+
+    @property
+    def type(self) -> str:
+        types = self.types - {"int"} if self.types & {"float", "decimal"} else self.types
+        return " or ".join(sorted(types)) or "null"
+
+
+class Plan:
+    """Tells the readers which types are required, and completes and records their values.
+
+    Attributes:
+        dated: The columns to which --date-format was applied.
+    """
+
+    def __init__(
+        self,
+        settings: Settings,
+        target: Collection | None,
+        native_types: bool,
+        model_types: Mapping[str, str] | None,
+    ) -> None:
+        """`target` is None if it is new. A model takes native values, and converts them itself."""
+        self._settings, self._is_new = settings, target is None
+        types = {} if target is None else _types_of(target, settings.reading)
+        types |= {name: TargetType(type, "model") for name, type in (model_types or {}).items()}
+        renamed = {old: types[new] for old, new in settings.rename.items() if new in types}
+        types = {
+            name: each for name, each in types.items() if name not in settings.rename
+        } | renamed
+        self._options = settings.reading._replace(
+            native_types=native_types or model_types is not None, target_types=types
+        )
+        self._named = {*self._options.types, *self._options.date_formats, *settings.rename}
+        self._columns: dict[str, _Values] = {}
+        self._lines: list[str] = []
+        self._notes = Notes(self._lines)
+        self.dated: set[str] = set()
+
+    def read_options(self) -> ReadOptions:
+        """Return the options for the next file. Earlier files count as stored documents."""
+        return self._options._replace(
+            target_types={**_uniform(self._columns), **self._options.target_types}
+        )
+
+    def finished(self, fields: dict[str, Any]) -> dict[str, Any]:
+        """Convert a document in place to the values that the target stores. Raises InputError."""
+        columns = self._columns
+        for name, value in fields.items():
+            if type(value) not in _FINAL:
+                try:
+                    value = fields[name] = self._final(name, value)
+                except InputError as error:
+                    raise InputError(f"{error} (column {name!r})") from None
+            if column := columns.get(name) or self._column(name):
+                column.add(value)
+        return fields
+
+    def accepts(self, columns: Mapping[str, Sequence[Any]]) -> bool:
+        """Record the columns of a table, unless their rows need to be `finished`."""
+        options = self._options
+        for values in columns.values():
+            first = next((each for each in values if each is not None), None)
+            kinds = set(map(type, values)) - _FINAL
+            if kinds == {datetime} and not options.timezone:
+                is_final = options.native_types or getattr(first, "tzinfo", None) is not None
+            elif kinds == {Decimal}:
+                is_final = options.native_types and all(
+                    each.is_finite() for each in values if type(each) is Decimal
+                )
+            else:
+                is_final = not kinds or (options.native_types and kinds == {date})
+            if not is_final:
+                return False
+        for name, values in columns.items():
+            if column := self._columns.get(name) or self._column(name):
+                column.add_column(values)
+        return True
+
+    def _column(self, name: str) -> _Values | None:
+        if type(name) is str and (len(self._columns) < COLUMNS_MAX or name in self._named):
+            return self._columns.setdefault(name, _Values())
+        return None
+
+    def _final(self, name: str, value: Any) -> Any:
+        options = self._options
+        if type(value) in _FINAL:
+            return value
+        if isinstance(value, dict):
+            return {key: self._final(name, item) for key, item in value.items()}
+        if isinstance(value, list):
+            return [self._final(name, item) for item in value]
+        if isinstance(value, Decimal) and not value.is_finite():
+            return number(value)
+        if options.timezone and isinstance(value, datetime) and value.tzinfo is None:
+            if options.type_of(name) != "naive_time":
+                return self._in_zone(name, value, options.timezone)
+        return value if options.native_types else legacy_value(value)
+
+    def _in_zone(self, name: str, value: datetime, zone: tzinfo) -> datetime:
+        first, second = (
+            value.replace(tzinfo=zone, fold=n).utcoffset() or timedelta() for n in (0, 1)
+        )
+        if first < second:
+            raise InputError(
+                f"{value} does not exist in {zone}, where clocks were set forward. Check --timezone"
+            )
+        if first > second:
+            text = (
+                f"column {name!r}: times such as {value} occur twice in {zone}. The first is used"
+            )
+            self._notes.add(text, name)
+        return value.replace(tzinfo=timezone(first))
+
+    def check(self) -> None:
+        """Raise InputError for an option that matched nothing in the input."""
+        formats, seen = self._options.date_formats, self._columns
+        if not seen:
+            return
+        for option, names in ("rename", self._settings.rename), ("date-format", formats):
+            for name in sorted(names.keys() - {ALL_COLUMNS, *seen}):
+                raise InputError(f"--{option}: column {name!r} not found{did_you_mean(name, seen)}")
+        if ALL_COLUMNS in formats and not self.dated - formats.keys():
+            raise InputError(
+                f"--date-format {formats[ALL_COLUMNS]!r} fits the first value of no column"
+            )
+
+    def columns(self) -> list[ImportColumn]:
+        rename = self._settings.rename
+        return [
+            ImportColumn(name, rename.get(name, name), each.type, self._origin(name), each.example)
+            for name, each in self._columns.items()
+        ]
+
+    def _origin(self, name: str) -> str:
+        origin = "option" if name in self.dated else self._options.origin_of(name)
+        is_other = (
+            origin == "documents" and self._options.stored_type(name) != self._columns[name].type
+        )
+        return "data" if is_other else origin
+
+    def notes(self, earlier: Iterable[str], has_several_files: bool) -> list[str]:
+        """Report columns whose type may be unintended, unless an `earlier` note has a remedy."""
+        options, iso = self._options, []
+        advised = "\n".join(note for note in earlier if " --" in note)
+        for name in sorted(options.types.keys() - {ALL_COLUMNS, *self._columns}):
+            self._notes.add(f"--types: no document has a field {name!r}")
+        for name, column in self._columns.items():
+            if note := self._type_note(name, column, has_several_files):
+                self._notes.add(note)
+            is_open = options.type_of(name) == "auto" and name not in (ID, options.id_field)
+            if is_open and f"column {name!r} is imported as strings" not in advised:
+                if note := advice(name, column.texts, options):
+                    self._notes.add(note)
+                elif self._is_new and are_iso_dates(list(column.texts)):
+                    iso.append(name)
+        if iso:
+            self._notes.add(
+                f"the dates in {quoted(iso)} are stored as strings. For date values, use "
+                "--native-types"
+            )
+        return self._lines
+
+    def _type_note(self, name: str, column: _Values, has_several_files: bool) -> str:
+        options = self._options
+        stored, is_number = options.stored_type(name), column.type in NUMBER_TYPES
+        if options.type_of(name) in ("decimal", "naive_time") and not options.native_types:
+            return (
+                f"column {name!r} is stored with the type {column.type}. The type "
+                f"{options.type_of(name)} requires a collection that is created with --native-types"
+            )
+        if (
+            stored
+            and column.type not in (stored, "null")
+            and not (is_number and stored in NUMBER_TYPES)
+        ):
+            return (
+                f"column {name!r} has the type {column.type}, but the stored documents have "
+                f"{stored}. To match them, use {types_option(name, stored)}"
+            )
+        if has_several_files and " or " in column.type:
+            return f"column {name!r} has the type {column.type}. Select one with --types"
+        return ""
+
+
+def _types_of(collection: Collection, options: ReadOptions) -> dict[str, TargetType]:
+    """Return the types that a schema declares, and those on which some stored documents agree."""
+    sample: dict[str, _Values] = {}
+    for document in collection.find(limit=SAMPLE):
+        for name, value in islice(document.fields.items(), COLUMNS_MAX):
+            sample.setdefault(name, _Values()).add(value)
+    if options.nulls or options.decimal or options.dates or options.timezone:
+        # The strings may be what an earlier import left for lack of these options.
+        native = options._replace(native_types=True)
+        sample = {
+            name: each
+            for name, each in sample.items()
+            if options.nulls.isdisjoint(each.texts) and not advice(name, each.texts, native)
+        }
+    declared = {field.name: field.type.value for field in collection.schema or ()}
+    return _uniform(sample) | {
+        name: TargetType(_SCHEMA_TYPES.get(type, type), "schema") for name, type in declared.items()
+    }
+
+
+def _uniform(columns: Mapping[str, _Values]) -> dict[str, TargetType]:
+    return {
+        name: TargetType(each.type, "documents")
+        for name, each in columns.items()
+        if each.type in each.types
+    }

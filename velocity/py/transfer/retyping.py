@@ -1,0 +1,122 @@
+"""Applies the types of a plan to the top-level fields of a format that has types of its own."""
+
+from __future__ import annotations
+
+from decimal import Decimal
+from typing import Any
+
+from velocity.py.formats.conversion import Literal, legacy_value
+from velocity.py.formats.errors import InputError
+from velocity.py.formats.options import ReadOptions
+from velocity.py.formats.tabular.cells import amount_shape, iso_shape, text_of
+from velocity.py.formats.tabular.converters import (
+    NATIVE_TYPES,
+    NUMBER_TYPES,
+    Converter,
+    ambiguous_number,
+    dated,
+)
+
+_FIELDS_MAX = 10_000  # whose conversion is remembered
+_CLASSES = {"int": int, "float": float, "bool": bool, "decimal": Decimal}
+
+
+class Retyping:
+    """Converts documents.
+
+    Attributes:
+        dated: The fields to which --date-format was applied.
+    """
+
+    def __init__(self, options: ReadOptions) -> None:
+        self._options = options = options._replace(guess=True)  # --no-guess makes no strings here
+        self._fields: dict[str, _Field] = {}
+        self._is_needed = bool(
+            options.types or options.nulls or options.date_formats or options.timezone
+        ) or any(
+            origin != "documents" or type in NATIVE_TYPES
+            for type, origin in options.target_types.values()
+        )
+        self.dated: set[str] = set()
+
+    def applied(self, fields: dict[str, Any]) -> dict[str, Any]:
+        """Return the converted document. Raises InputError if a value does not have its type."""
+        if not self._is_needed:
+            return fields
+        return {name: self._converted(name, value) for name, value in fields.items()}
+
+    def _converted(self, name: str, value: Any) -> Any:
+        nulls = self._options.nulls
+        if value is None or (
+            nulls and not isinstance(value, (dict, list)) and _text(value).strip() in nulls
+        ):
+            return None
+        field = self._fields.get(name)
+        if field is None:
+            field = _Field(name, value, self._options)
+            if len(self._fields) < _FIELDS_MAX and value != "":
+                self._fields[name] = field
+                self.dated.update([name] if field.format else [])
+        return field.converted(value)
+
+
+class _Field:
+    def __init__(self, name: str, first: Any, options: ReadOptions) -> None:
+        self._name, self._options = name, options
+        text = str(first).strip() if isinstance(first, (str, int)) else ""
+        type, self.format = dated(name, options.type_of(name), text, options)
+        self._is_required = type != "auto"
+        self._is_option = options.origin_of(name) == "option"
+        # Most formats cannot express these. Otherwise the file's type outranks the stored one.
+        if type == "auto" and options.stored_type(name) in NATIVE_TYPES:
+            type = str(options.stored_type(name))
+        elif type == "auto" and options.timezone and iso_shape(text).timed:
+            type = "datetime"
+        self._type = type
+        self._mark = options.decimal
+        if type not in ("auto", "string"):
+            self._from_value = Converter(name, type, options)
+            self._from_text = Converter(
+                name, type, options, order=options.dates, format=self.format
+            )
+
+    def converted(self, value: Any) -> Any:
+        if self._type == "auto" or type(value) is _CLASSES.get(self._type):
+            return value
+        if isinstance(value, (dict, list, bytes)) and not self._is_option:
+            return value  # for the schema to reject
+        if self._type == "string":
+            return _text(value)
+        if self._type == "json" and not isinstance(value, str):
+            return value
+        try:
+            return self._parsed(value)
+        except InputError:
+            if self._is_required:
+                raise
+            return str(value) if type(value) is Literal else value
+
+    def _parsed(self, value: Any) -> Any:
+        if not (text := _text(value).strip()):
+            return None
+        if type(value) is not str and not (self.format and type(value) is int):
+            return self._from_value(text)
+        if self._type in NUMBER_TYPES:
+            self._mark = self._mark or self._mark_of(text)
+            self._from_text.mark = self._mark or "."
+        return self._from_text(text)
+
+    def _mark_of(self, text: str) -> str | None:
+        """Return the decimal mark that a text implies. Later ones must have the same."""
+        shape = amount_shape(text)
+        if shape.kind in ("text", "integer"):
+            return None
+        if self._type != "decimal" and not shape.currency and self._is_option:
+            return "."
+        if shape.kind == "comma3" or (shape.kind == "point3" and shape.currency):
+            raise InputError(ambiguous_number(self._name, text))
+        return "," if shape.kind == "comma" else "."
+
+
+def _text(value: Any) -> str:
+    return str(text_of(value if isinstance(value, Decimal) else legacy_value(value)))
