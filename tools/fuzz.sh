@@ -29,8 +29,9 @@ core=(base buffer xxh3 lz value value_check value_compare value_lookup value_mer
     transaction_request queue_request limits merge_sort projection
     query_call query_call_filter query_call_update edit_check edit_apply
     cell key_table program evaluator operator_numbers operator_dates operator_containers
-    operator_reshape join pipeline pattern_compile pattern_search nested_column)
-codec=(pynames pycodec pydecode pydict pyshape pytime)
+    operator_reshape join pipeline pattern_compile pattern_search nested_column
+    decimal decimal_key decimal_text unknown_tags)
+codec=(pynames pycodec pydecimal pydecode pydict pyshape pytime)
 
 if ! command -v "$clang" > /dev/null; then
     echo "fuzz: $clang not found. Install it (Debian: clang, libclang-rt-dev) or set CLANG" >&2

@@ -24,6 +24,7 @@ static void check_row(const vel_column *c, size_t row, size_t at, const uint8_t 
         [KIND_NULL] = COLUMN_NULL, [KIND_BOOL] = COLUMN_BOOL, [KIND_INT] = COLUMN_INT,
         [KIND_FLOAT] = COLUMN_FLOAT, [KIND_TIME] = COLUMN_TIME, [KIND_BYTES] = COLUMN_BYTES,
         [KIND_STRING] = COLUMN_STRING, [KIND_LIST] = COLUMN_OTHER, [KIND_OBJECT] = COLUMN_OTHER,
+        [KIND_DECIMAL ... KIND_NAIVE_TIME] = COLUMN_OTHER,
     };
     value_parts x = v ? parts_read(v) : (value_parts){.kind = KIND_NULL};
     uint8_t type = c->types.data[row];

@@ -22,12 +22,13 @@ static bool decoded(PyObject *result) {
     return false;
 }
 
-static void find_fields(const uint8_t *body, size_t size, vel_names *names) {
+static void find_fields(const uint8_t *body, size_t size, vel_names *names, bool valid) {
     for (uint32_t number = 1; number <= names_count(names) && number <= 3; number++) {
         uint32_t name_size;
         const char *bytes = (const char *)names_bytes(names, number, &name_size);
         PyObject *name = PyUnicode_DecodeUTF8(bytes, name_size, "strict");
-        CHECK(name && body_has_field(body, size, names, name) >= 0);
+        CHECK(name);
+        if (body_has_field(body, size, names, name) < 0) CHECK(!decoded(NULL) && !valid);
         PyObject *value = body_decode_field(body, size, names, name);
         if (value || PyErr_Occurred()) (void)decoded(value);
         Py_XDECREF(value);
@@ -66,7 +67,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     PyObject *list = body_decode_names(body, size, names);
     (void)decoded(list);
     Py_XDECREF(list);
-    find_fields(body, size, names);
+    find_fields(body, size, names, valid);
     names_free(names);
     free(body);
     return 0;

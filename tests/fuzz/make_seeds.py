@@ -11,7 +11,8 @@ from __future__ import annotations
 import struct
 import sys
 import tempfile
-from datetime import datetime, timedelta, timezone
+from datetime import date, datetime, timedelta, timezone
+from decimal import Decimal
 from pathlib import Path
 
 import corpus_file
@@ -238,6 +239,38 @@ def seed_programs():
     corpus_file.add("program", "put", head + program.code(outputs))
 
 
+def seed_native_types():
+    """Add documents with decimals, dates and naive datetimes, and the values that are near them."""
+    from velocity._core.codec import Codec
+    from velocity.py.language.expr_conditions import Condition
+
+    price, wide, day = Decimal("19.99"), Decimal("-9223372036854775807.5"), date(2026, 3, 1)
+    tiny, huge = Decimal("1E-128"), Decimal("9" * 34 + "E+127")
+    rows = (
+        [price, day, datetime(1926, 3, 1, 8), wide, [tiny, {"n0": huge}, price], Decimal("2.00")],
+        [19.99, "2026-03-01", "1926-03-01T08:00:00.5", -(2**63), [1e-128, 1e161], "-2.50e1"],
+    )
+    codec = Codec(native_types=True)
+    a, b = (codec.encode({f"n{n}": value for n, value in enumerate(row)}) for row in rows)
+    first, second = (len(body).to_bytes(2, "little") + body for body in (a, b))
+    update = {"$inc": {"n0": wide, "n5": 1}, "$max": {"n2": day}, "$pull": {"n4": price}}
+    total = {"$subtract": [{"$multiply": ["$n0", "$n5"]}, {"$avg": ["$n3", "$n0", 1]}]}
+    expression = [total, {"$dateTrunc": {"date": "$n1", "unit": "week"}}, {"$year": "$n2"}]
+    inputs = {
+        "body": first + b,
+        "decode": a,
+        "edit": first + codec.encode_edits(update),
+        "order": first + second,
+        "filter": first + second + b"".join(bytes([op, 0, op % 6, op, 1]) for op in range(5, 12)),
+        "group": b"\x11\0\3\1\0\0\2\0\5" + first + first,
+        "schema": bytes([5, 0, 32, 1, 33, 2, 34, 3, 32, 5, 32]) + first + second,
+        "program": first + second + Condition(expression).code(),
+        **dict.fromkeys(("keys", "columns", "sort"), b"\x16\0\0\0\1\0\4" + first + second),
+    }
+    for target, data in inputs.items():
+        corpus_file.add(target, "native", b"\6" + data)
+
+
 def seed_backup(db, name, directory):
     path = Path(directory) / name
     db.backup(path)
@@ -363,6 +396,7 @@ def main():
     seed_queues()
     seed_readers()
     seed_programs()
+    seed_native_types()
     seed_wire()
     seed_calls()
     seed_sent()

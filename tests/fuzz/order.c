@@ -11,11 +11,29 @@
 
 typedef struct {
     const uint8_t *at, *end;
-    vel_buffer key;
+    vel_buffer key, descending;
     bool valid;
 } item;
 
 static int sign(int order) { return (order > 0) - (order < 0); }
+
+/* Append the greatest hash that follows a key in an index. It must not count as the key's. */
+static void append_hash(vel_buffer *key) {
+    size_t size = key->size;
+    CHECK(!buffer_append(key, &(uint64_t){UINT64_MAX}, sizeof(uint64_t)));
+    CHECK(value_key_size(key->data, key->size) == size);
+}
+
+static int keys_order(const vel_buffer *a, const vel_buffer *b) {
+    return sign(bytes_order(a->data, a->size, b->data, b->size));
+}
+
+static void free_items(item *items, uint32_t count) {
+    for (item *x = items; x < items + count; x++) {
+        buffer_free(&x->key);
+        buffer_free(&x->descending);
+    }
+}
 
 /* Encode the key. A size limit that is too low must give an error, not a truncated key. */
 static void make_key(item *x, const vel_names *names) {
@@ -28,6 +46,11 @@ static void make_key(item *x, const vel_names *names) {
     CHECK(value_key(x->at, x->end, names, 2 * again.size - 1, &again) == VEL_E_TOO_LARGE);
     CHECK(again.size == x->key.size);
     buffer_free(&again);
+    CHECK(!buffer_append(&x->descending, x->key.data, x->key.size));
+    CHECK(value_keys_descend(&x->descending, 0, SIZE_MAX) == VEL_OK);
+    if (!x->valid) return;
+    append_hash(&x->key);
+    append_hash(&x->descending);
 }
 
 static uint32_t read_items(const document *d, const vel_names *names, item *items) {
@@ -48,9 +71,8 @@ static void compare(const item *x, const item *y, const vel_names *names) {
     bool equal = value_equal(x->at, x->end, y->at, y->end);
     if (!x->valid || !y->valid) return;
     CHECK(order == -turned && equal == !order);
-    size_t shorter = x->key.size < y->key.size ? x->key.size : y->key.size;
-    CHECK(sign(memcmp(x->key.data, y->key.data, shorter)) == order);
-    CHECK(order || x->key.size == y->key.size);
+    CHECK(keys_order(&x->key, &y->key) == order);
+    CHECK(keys_order(&x->descending, &y->descending) == -order);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
@@ -64,8 +86,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
         compare(&xs[i], &xs[i], names);
         for (uint32_t j = 0; j < y_count; j++) compare(&xs[i], &ys[j], names);
     }
-    for (uint32_t i = 0; i < x_count; i++) buffer_free(&xs[i].key);
-    for (uint32_t i = 0; i < y_count; i++) buffer_free(&ys[i].key);
+    free_items(xs, x_count);
+    free_items(ys, y_count);
     names_free(names);
     document_free(&a);
     document_free(&b);

@@ -2,8 +2,8 @@
  *
  * Input: u8 count of names, u8 fields and mode (fields: bits 0 to 2; mode: bits 3 and 4; strict:
  * bit 7), for each field u8 name and u8 type (bits 0 to 2; required:
- * bit 3; has a default: bit 4), two documents. Defaults are the values of the first, when it is
- * valid; the type is then the value's.
+ * bit 3; has a default: bit 4; a native type: bit 5), two documents. Defaults are the values of the
+ * first, when it is valid; the type is then the value's.
  */
 #include "documents.h"
 #include "value/schema.h"
@@ -30,7 +30,8 @@ static schema_type type_of(const uint8_t *value) {
     static const uint8_t types[] = {
         [KIND_BOOL] = SCHEMA_BOOL, [KIND_INT] = SCHEMA_INT, [KIND_FLOAT] = SCHEMA_FLOAT,
         [KIND_TIME] = SCHEMA_TIME, [KIND_BYTES] = SCHEMA_BYTES, [KIND_STRING] = SCHEMA_STRING,
-        [KIND_LIST] = SCHEMA_ARRAY, [KIND_OBJECT] = SCHEMA_OBJECT,
+        [KIND_LIST] = SCHEMA_ARRAY, [KIND_OBJECT] = SCHEMA_OBJECT, [KIND_DECIMAL] = SCHEMA_DECIMAL,
+        [KIND_DATE] = SCHEMA_DATE, [KIND_NAIVE_TIME] = SCHEMA_NAIVE_TIME,
     };
     return (schema_type)types[parts_read(value).kind];
 }
@@ -42,6 +43,7 @@ static void add_fields(vel_schema *s, vel_names *names, const document *values, 
     for (uint32_t i = 0; i < count; i++) {
         uint8_t which = input_byte(in) % NAMES, type = input_byte(in);
         int name_size = snprintf(name, sizeof name, "n%u", which);
+        schema_type kind = type >> 5 & 1 ? SCHEMA_DECIMAL + (type & 7) % 3 : type & 7;
         vel_field from;
         uint8_t *body = NULL;
         size_t size = 0;
@@ -49,13 +51,13 @@ static void add_fields(vel_schema *s, vel_names *names, const document *values, 
         taken |= (uint64_t)1 << which;
         if (type >> 4 & 1 && document_field(values, i, &from) && *from.value != TAG_NULL) {
             uint32_t number;
-            type = (uint8_t)((type & ~7) | type_of(from.value));
+            kind = type_of(from.value);
             body = malloc(values->size + 16);
             CHECK(!names_add(names, (const uint8_t *)name, (size_t)name_size, &number));
             size = default_body(names, name, (size_t)name_size, &from, body);
         }
-        CHECK(schema_add(s, (const uint8_t *)name, (size_t)name_size, (schema_type)(type & 7),
-                         type >> 3 & 1, body, size) == VEL_OK);
+        CHECK(schema_add(s, (const uint8_t *)name, (size_t)name_size, kind, type >> 3 & 1, body,
+                         size) == VEL_OK);
         free(body);
     }
 }

@@ -58,7 +58,7 @@ def filter(log, input):
                 {"$elemMatch": {"$ne": value}},
             ):
                 try:
-                    alone = Filter({name: condition})
+                    alone = Filter({name: condition}, native_types=True)
                 except QueryError:
                     continue
                 with suppress(*REFUSED):  # a regex on invalid UTF-8
@@ -76,8 +76,8 @@ def keys(log, input):
     paths = [input.path() for _ in range(count)]
     bodies = [input.body(), input.body()]
     with log.open(bodies, "memory-first") as data:
-        before = {document.id for document in data.find({paths[0]: {"$gte": 0}})}
         with suppress(SchemaError, *REFUSED):
+            before = {document.id for document in data.find({paths[0]: {"$gte": 0}})}
             data.create_index(list(dict.fromkeys(paths)))
             assert {document.id for document in data.find({paths[0]: {"$gte": 0}})} == before
         return len(decoded(data)) == len(bodies)

@@ -79,3 +79,42 @@ def test_key_with_an_unknown_name_number_raises_corruption_error(log, mode, read
         with pytest.raises(CorruptionError, match="a document is corrupt"):
             READERS[reader](data)
         assert data.put("whole", {"n1": 1}) == 1
+
+
+UNKNOWN_TAG = b"\x02\x01\x19\x00\x02\x91"  # n0 has the first unassigned tag, and n1 is 1
+TOTAL = {"$group": {"_id": None, "n": {"$sum": "$n1"}}}
+SEARCHERS = READERS | {
+    "count": lambda data: data.count({"n1": 1}),
+    "find": lambda data: data.find({"$or": [{"n1": 1}, {"n1.n0": 1}]}),
+    "by id": lambda data: data.find_one({"_id": "d0", "n1": 1}),
+    "top": lambda data: data.find(sort=["-n1"], limit=1),
+    "column": lambda data: data.column("n1"),
+    "sum": lambda data: data.aggregate([TOTAL]),
+    "sum by id": lambda data: data.aggregate([{"$match": {"_id": "d0"}}, TOTAL]),
+    "delete": lambda data: data.delete_where({"n1": {"$exists": False}}),
+}
+
+
+@pytest.mark.parametrize("reader", SEARCHERS)
+def test_unknown_tag_is_an_error(log, mode, reader):
+    """The fields from that tag on counted as missing."""
+    with log.open([UNKNOWN_TAG, *[b"\x01\x02\x90"] * 200], mode) as data:
+        for _ in range(3):  # repeated calls use cached columns
+            with pytest.raises(CorruptionError, match="a document is corrupt"):
+                SEARCHERS[reader](data)
+        assert data.delete("d0")
+        SEARCHERS[reader](data)
+
+
+def test_field_after_an_unknown_tag_is_not_missing(log, mode):
+    with log.open([UNKNOWN_TAG], mode) as data, pytest.raises(ValueError, match="unknown type tag"):
+        data["d0"].get("n1")
+
+
+def test_unknown_tag_is_not_indexed_as_null(tmp_path, mode):
+    log = HostileLog(tmp_path, ["n0", "n1"], index="n1")
+    with (
+        pytest.raises(CorruptionError, match="unknown type"),
+        log.open([UNKNOWN_TAG], mode) as data,
+    ):
+        data.count({"n1": 1})

@@ -17,10 +17,12 @@ UNKNOWN = 0xFFFFFFFF  # the lag of a frame that makes no durability claim
 class HostileLog:
     """The files of a database with these field names, to whose log bodies are added directly."""
 
-    def __init__(self, directory: Path, names: Iterable[str]) -> None:
+    def __init__(self, directory: Path, names: Iterable[str], index: str | None = None) -> None:
         self._directory = directory
         with velocity.open(directory / "first", storage_mode="persistent") as db:
-            data = db.create_collection("data")
+            data = db.create_collection("data", native_types=True)
+            if index:
+                data.create_index([index])
             data.put("names", dict.fromkeys(names, None))
             data.delete("names")
             db.flush()

@@ -7,6 +7,7 @@
 #include "index/index_pending.h"
 #include "keydir/partition.h"
 #include "scan/scan.h"
+#include "value/unknown_tags.h"
 
 #define BULK_LOAD_MAX ((size_t)256 << 20)  /* bytes of entries sorted at a time */
 
@@ -61,7 +62,8 @@ vel_status index_fill(vel_engine *e, vel_collection *c, vel_error *error) {
     f.of = calloc(c->indexes->count, sizeof *f.of);
     index_keys_open(&f.keys);
     vel_status status = f.of ? partitions_fault_in_all(e, c, error) : VEL_E_NOMEM;
-    while (!status && !walk.done) status = walk_next(e, c, &walk, add_document, &f, error);
+    while (!status && !walk.done)
+        status = REJECT_UNKNOWN_TAGS(walk_next(e, c, &walk, add_document, &f, error), error);
     if (!status) status = insert_bulk(&f);
     for (uint32_t i = 0; f.of && i < c->indexes->count; i++) bulk_load_free(&f.of[i]);
     free(f.of);

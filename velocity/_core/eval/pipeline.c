@@ -2,6 +2,7 @@
 #include "eval/pipeline.h"
 
 #include "base/limits.h"
+#include "value/unknown_tags.h"
 
 /* Not a power of two, so that the rows of different registers use different cache sets. */
 #define ROWS_MIN (PIPELINE_BATCH + 8)
@@ -107,8 +108,8 @@ static void load_records(const void *records, vel_evaluator *x, size_t count) {
 
 vel_status pipeline_next_records(vel_pipeline *p, const uint8_t *const *records, size_t count,
                                  size_t *taken) {
-    vel_status status =
-        pipeline_next(p, &(pipeline_source){load_records, records, false}, count, taken);
+    pipeline_source source = {load_records, records, false};
+    vel_status status = REJECT_UNKNOWN_TAGS(pipeline_next(p, &source, count, taken), NULL);
     if (status != VEL_E_CORRUPT) return status;
     for (size_t i = 0, where; i < *taken; i++) {
         const char *why;

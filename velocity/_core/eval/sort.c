@@ -5,6 +5,7 @@
 #include "base/merge_sort.h"
 #include "value/projection.h"
 #include "value/record.h"
+#include "value/unknown_tags.h"
 #include "value/value_key.h"
 #include "value/value_parts.h"
 #include "base/xxh3.h"
@@ -193,7 +194,7 @@ vel_status sort_add(vel_sort *s, const uint8_t *record, vel_error *error) {
     vel_record r;
     record_read(record, &r);
     vel_status status = buffer_reserve(&s->entries, sizeof(sort_entry));
-    if (!status) status = add_key(s, &r);
+    if (!status) status = REJECT_UNKNOWN_TAGS(add_key(s, &r), error);
     uint64_t order = xxh3_64(r.id, r.id_size, s->hash_seed) & s->hash_mask;
     if (!status && is_past_cutoff(s, key, order)) {
         s->keys.size = key;

@@ -3,6 +3,7 @@
 #include "db/engine.h"
 #include "eval/filter.h"
 #include "index/index.h"
+#include "value/unknown_tags.h"
 #include "value/value_key.h"
 
 void index_keys_open(index_keys *k) {
@@ -235,5 +236,6 @@ vel_status index_keys_of(vel_index *ix, const uint8_t *body, size_t size, index_
         path_resolve(&ix->paths[i], ix->collection->names);
     if (ix->where) filter_resolve(ix->where);
     k->count = k->lists = 0;
-    return index_includes(ix, b, NULL) ? index_keys_found(ix, b, NULL, k, error) : VEL_OK;
+    return REJECT_UNKNOWN_TAGS(
+        index_includes(ix, b, NULL) ? index_keys_found(ix, b, NULL, k, error) : VEL_OK, error);
 }

@@ -5,6 +5,7 @@
 #include "python/pynames.h"
 #include "python/pyshape.h"
 #include "python/pytime.h"
+#include "value/unknown_tags.h"
 
 typedef struct {
     vel_names *names;
@@ -215,6 +216,18 @@ PyObject *value_decode(const uint8_t *value, const uint8_t *end, vel_names *name
     return decode_value(&d, &value, end);
 }
 
+/* Returns 0, or -1 with an exception if an unknown tag hides some of the fields. */
+static int confirm_absent(const uint8_t *body, size_t size) {
+    vel_fields it;
+    vel_field field;
+    if (vel_likely(!unknown_tags_met)) return 0;
+    vel_status status = fields_begin(&it, body, size);
+    while (!status) status = fields_next(&it, &field);
+    if (status == VEL_END) return 0;
+    malformed("unknown type tag or truncated value");
+    return -1;
+}
+
 /* Find a field's value: 1 with *value and *end, 0 when absent, -1 with an exception. */
 VEL_INLINE int find_field(const uint8_t *body, size_t size, vel_names *names, PyObject *name,
                           const uint8_t **value, const uint8_t **end) {
@@ -234,11 +247,11 @@ VEL_INLINE int find_field(const uint8_t *body, size_t size, vel_names *names, Py
         }
         if (!number) {
             *value = body_find_inline(body, size, bytes, name_size, end);
-            return *value != NULL;
+            return *value ? 1 : confirm_absent(body, size);
         }
     }
     *value = body_find(body, size, number, end);
-    return *value != NULL;
+    return *value ? 1 : confirm_absent(body, size);
 }
 
 PyObject *body_decode_field(const uint8_t *body, size_t size, vel_names *names, PyObject *name) {

@@ -7,6 +7,7 @@
 #include "db/wake.h"
 #include "db/work.h"
 #include "query/column_rows.h"
+#include "value/unknown_tags.h"
 #include "value/value_write.h"
 #include "write/reap.h"
 
@@ -97,8 +98,8 @@ static bool populate(vel_engine *e, vel_collection *c, const column_request *r) 
     for (uint32_t i = 0; i < r->count; i++)
         populated &= cached_column_find(x, r->paths[i])->populated;
     if (!populated && !add_columns(e, c, r)) return false;
-    vel_status status = populated ? VEL_OK : column_rows_fill(e, c);
-    if (!status) status = column_rows_refresh(e, c);
+    vel_status status = populated ? VEL_OK : REJECT_UNKNOWN_TAGS(column_rows_fill(e, c), NULL);
+    if (!status) status = REJECT_UNKNOWN_TAGS(column_rows_refresh(e, c), NULL);
     if (status) column_cache_invalidate(e, c);
     return !status;
 }

@@ -1,6 +1,8 @@
 /* column_filter.c: see column_filter.h. */
 #include "query/column_filter.h"
 
+#include "value/unknown_tags.h"
+
 VEL_INLINE void keep_range(const int64_t *restrict values, size_t count, int64_t low, int64_t high,
                            uint8_t flip, uint8_t *restrict matches) {
     for (size_t i = 0; i < count; i++)
@@ -65,6 +67,7 @@ static bool test_row(const column_filter *x, uint32_t i, const cached_column *co
 }
 
 vel_status column_filter_open(column_filter *x, const column_request *r) {
+    uint64_t unknown = unknown_tags_met;
     for (uint32_t i = 0; x->filter && i < x->filter->fused_count; i++) {
         const column_codes *codes = &r->columns[x->positions[i]]->codes;
         uint32_t matching = 0;
@@ -76,7 +79,7 @@ vel_status column_filter_open(column_filter *x, const column_request *r) {
             if (x->answers[i][code]) x->only[i] = ++matching == 1 ? (int64_t)code : -1;
         }
     }
-    return VEL_OK;
+    return unknown == unknown_tags_met ? VEL_OK : VEL_NOT_FOUND;  /* a scan reports the error */
 }
 
 void column_filter_close(column_filter *x) {

@@ -22,8 +22,8 @@ typedef struct {
 
 /* Request the columns of a filter, which may be NULL. Returns false if it is not supported. */
 bool column_filter_request(column_filter *x, vel_filter *f, column_request *r);
-/* Call it after column_cache_enter. VEL_OK or VEL_E_NOMEM. Call column_filter_close in both
- * cases. */
+/* Call it after column_cache_enter. VEL_OK, VEL_E_NOMEM, or VEL_NOT_FOUND if the documents must be
+ * scanned. Call column_filter_close in all cases. */
 vel_status column_filter_open(column_filter *x, const column_request *r);
 void column_filter_close(column_filter *x);
 

@@ -4,6 +4,7 @@
 #include "base/limits.h"
 #include "keydir/read.h"
 #include "query/column_filter.h"
+#include "value/unknown_tags.h"
 
 void column_scan_close(vel_column_scan *s) {
     columns_close(&s->columns);
@@ -146,7 +147,7 @@ static vel_status read_record(void *context, vel_engine *e, const uint8_t *recor
     return matches ? column_scan_add(r->collection, r->scan, record) : VEL_OK;
 }
 
-vel_status column_scan_next(vel_engine *e, vel_collection *c, vel_column_scan *s,
+static vel_status scan_step(vel_engine *e, vel_collection *c, vel_column_scan *s,
                             vel_error *error) {
     if (limits_check()) return VEL_E_STOPPED;
     s->columns.now = engine_now(e);
@@ -155,4 +156,9 @@ vel_status column_scan_next(vel_engine *e, vel_collection *c, vel_column_scan *s
     if (memory_order_is_faster(e, c, &s->walk)) return read_memory(e, c, s);
     read_context r = {s, c};
     return engine_visit_next(e, c, &s->walk, read_record, &r, error);
+}
+
+vel_status column_scan_next(vel_engine *e, vel_collection *c, vel_column_scan *s,
+                            vel_error *error) {
+    return REJECT_UNKNOWN_TAGS(scan_step(e, c, s, error), error);
 }

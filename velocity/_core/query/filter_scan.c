@@ -7,6 +7,7 @@
 #include "query/column_filter.h"
 #include "query/ordered_scan.h"
 #include "scan/memory_scan.h"
+#include "value/unknown_tags.h"
 
 #define SCAN_BYTES (1u << 20)       /* a call ends after collecting this many bytes */
 
@@ -47,7 +48,7 @@ static bool count_cached(vel_engine *e, vel_collection *c, vel_scan *s) {
                !s->walk.cursor && !engine_count_cached(e, c, s->filter, &s->count);
 }
 
-vel_status engine_scan_next(vel_engine *e, vel_collection *c, vel_scan *s, vel_error *error) {
+static vel_status scan_step(vel_engine *e, vel_collection *c, vel_scan *s, vel_error *error) {
     vel_status status = VEL_OK;
     if (counts_all(s))
         return count_cached(e, c, s) ? VEL_OK
@@ -75,6 +76,10 @@ vel_status engine_scan_next(vel_engine *e, vel_collection *c, vel_scan *s, vel_e
         status = VEL_OK;
     }
     return status;
+}
+
+vel_status engine_scan_next(vel_engine *e, vel_collection *c, vel_scan *s, vel_error *error) {
+    return REJECT_UNKNOWN_TAGS(scan_step(e, c, s, error), error);
 }
 
 void scan_close(vel_scan *s) {

@@ -6,6 +6,7 @@
 #include "query/column_filter.h"
 #include "scan/memory_scan.h"
 #include "value/projection.h"
+#include "value/unknown_tags.h"
 
 #define COPIED_MAX 512u        /* bytes of a record that is worth copying into a batch */
 #define COPIES 64u             /* records in such a batch */
@@ -218,8 +219,8 @@ static vel_status read_cached(vel_engine *e, vel_collection *c, vel_pipeline_sca
 
 /* --- all documents ---------------------------------------------------------------------------- */
 
-vel_status pipeline_scan_next(vel_engine *e, vel_collection *c, vel_pipeline_scan *s,
-                              vel_error *error) {
+static vel_status scan_step(vel_engine *e, vel_collection *c, vel_pipeline_scan *s,
+                            vel_error *error) {
     if (limits_check()) return VEL_E_STOPPED;
     s->error = error;
     vel_status status = s->walk.cursor ? VEL_NOT_FOUND : read_cached(e, c, s);
@@ -229,4 +230,9 @@ vel_status pipeline_scan_next(vel_engine *e, vel_collection *c, vel_pipeline_sca
     }
     begin_step(s);
     return memory_order_is_faster(e, c, &s->walk) ? read_memory(e, c, s) : read_table(e, c, s);
+}
+
+vel_status pipeline_scan_next(vel_engine *e, vel_collection *c, vel_pipeline_scan *s,
+                              vel_error *error) {
+    return REJECT_UNKNOWN_TAGS(scan_step(e, c, s, error), error);
 }

@@ -5,6 +5,7 @@
 #include "index/index_cold.h"
 #include "keydir/read.h"
 #include "value/projection.h"
+#include "value/unknown_tags.h"
 
 #define SET_MIN 1024u
 #define CLAIM_PREFETCH 2u  /* documents prefetched for the next claims */
@@ -421,7 +422,7 @@ static vel_status consume_slice(vel_query *q, call_mode mode, vel_error *error) 
 }
 
 vel_status query_step(vel_query *q, call_mode mode, vel_error *error) {
-    if (q->first_only) return read_first(q, mode, error);
+    if (q->first_only) return REJECT_UNKNOWN_TAGS(read_first(q, mode, error), error);
     if (limits_check() || limits_hold(q->records.size)) return VEL_E_STOPPED;
     if (!q->other_read) return read_other(q, mode, error);
     if ((q->entry_limit && q->keys_examined > q->entry_limit) ||
@@ -435,7 +436,8 @@ vel_status query_step(vel_query *q, call_mode mode, vel_error *error) {
     vel_status status = VEL_OK;
     if ((q->done = !needs_more(q) || is_exhausted(q))) return VEL_OK;
     if (q->slice.at == q->slice.count) status = fill_slice(q, mode, error);
-    if (!status && q->slice.at < q->slice.count) status = consume_slice(q, mode, error);
+    if (!status && q->slice.at < q->slice.count)
+        status = REJECT_UNKNOWN_TAGS(consume_slice(q, mode, error), error);
     if (!status && !q->done) q->done = !needs_more(q) || is_exhausted(q);
     return status;
 }

@@ -8,6 +8,7 @@
 #include "keydir/publish.h"
 #include "replay/entries.h"
 #include "replay/tail.h"
+#include "value/unknown_tags.h"
 #include "write/ids.h"
 
 /* The change of one document. */
@@ -58,7 +59,7 @@ static vel_status plan_indexes(replayed *x) {
 static vel_status reserve(replayed *x) {
     vel_engine *e = x->e;
     vel_collection *c = x->write.collection;
-    vel_status status = c->indexes ? plan_indexes(x) : VEL_OK;
+    vel_status status = c->indexes ? REJECT_UNKNOWN_TAGS(plan_indexes(x), x->error) : VEL_OK;
     if (!status) status = ids_fault_in(e, &x->write, &x->plan, false, x->error);
     if (status || x->plan.deletes) return status;
     if (x->plan.record.expiry) {

@@ -2,6 +2,8 @@
  * value_compare.c and merging in value_merge.c. See value.h. */
 #include "value/value.h"
 
+#include "value/unknown_tags.h"
+
 bool ascii_valid(const uint8_t *s, size_t size) {
     const uint8_t *end = s + size;
     uint64_t high = 0;
@@ -51,6 +53,8 @@ const uint8_t value_sizes[TAG_SHORT] = {
     [TAG_DECIMAL64] = 10, [TAG_DECIMAL128] = 18, [TAG_DATE] = 5, [TAG_NAIVE_TIME] = 9,
 };
 
+static __attribute__((noinline, cold)) void count_unknown_tag(void) { unknown_tags_met++; }
+
 const uint8_t *value_skip_sized(const uint8_t *p, const uint8_t *end) {
     switch (*p++) {
     case TAG_BYTES8: case TAG_ASCII8: case TAG_UTF8_8: case TAG_LIST8: case TAG_OBJECT8:
@@ -58,6 +62,7 @@ const uint8_t *value_skip_sized(const uint8_t *p, const uint8_t *end) {
     case TAG_BYTES32: case TAG_ASCII32: case TAG_UTF8_32: case TAG_LIST32: case TAG_OBJECT32:
         return end - p < 4 ? NULL : skip_bytes(p + 4, end, load_u32(p));
     default:
+        count_unknown_tag();
         return NULL;
     }
 }

@@ -110,7 +110,7 @@ extern const uint8_t value_sizes[TAG_SHORT];
 /* value_skip for a value with a size prefix. */
 const uint8_t *value_skip_sized(const uint8_t *p, const uint8_t *end);
 /* The byte after the value at p, or NULL if the value is malformed or goes beyond `end`. A list or
- * an object is skipped by its size; nothing inside it is checked. */
+ * an object is skipped by its size; nothing inside it is checked. See also unknown_tags.h. */
 VEL_INLINE const uint8_t *value_skip(const uint8_t *p, const uint8_t *end) {
     if (vel_unlikely(p >= end)) return NULL;
     if (*p >= TAG_FIXINT) return p + 1;
