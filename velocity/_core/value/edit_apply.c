@@ -354,9 +354,10 @@ static vel_status edit_body(editor *x, size_t start, edit_operator op, const uin
     return contents_read(x, start, x->out->size, false, &c) ? edit_path(x, &c, path) : DECLINED;
 }
 
-/* Find the field at a path, which must pass only through objects. Returns as find_field does. */
+/* Find the field at a path, which must not pass through a list. Returns as find_field does, or
+ * `through_scalar` if it passes through a scalar. */
 static vel_status find_nested(editor *x, size_t start, const uint8_t *path, const uint8_t *path_end,
-                              slot *s) {
+                              vel_status through_scalar, slot *s) {
     x->path_end = path_end;
     for (size_t end = x->out->size;; end = s->next) {
         contents c;
@@ -365,7 +366,7 @@ static vel_status find_nested(editor *x, size_t start, const uint8_t *path, cons
         vel_status status = find_field(x, &c, &part, s);
         if (status || !(path = part.rest)) return status;
         value_parts inner = parts_read(x->out->data + s->value);
-        if (inner.kind != KIND_OBJECT) return DECLINED;
+        if (inner.kind != KIND_OBJECT) return inner.kind == KIND_LIST ? DECLINED : through_scalar;
         start = s->next - inner.size;
     }
 }
@@ -378,8 +379,8 @@ static vel_status rename_field(editor *x, size_t start, const uint8_t *from,
     size_t depth = 1;
     vel_buffer value;
     slot s;
-    if (find_nested(x, start, to, to_end, &s) == DECLINED) return DECLINED;
-    vel_status status = find_nested(x, start, from, from_end, &s);
+    if (find_nested(x, start, to, to_end, VEL_NOT_FOUND, &s) == DECLINED) return DECLINED;
+    vel_status status = find_nested(x, start, from, from_end, DECLINED, &s);
     if (status) return status == VEL_NOT_FOUND ? VEL_OK : status;
     for (const uint8_t *p = to; p < to_end; p++) depth += *p == '.';
     if (!value_nests_within(x->out->data + s.value, VALUE_DEPTH_MAX - depth)) return DECLINED;
