@@ -5,6 +5,7 @@
  */
 #include "documents.h"
 #include "eval/pipeline.h"
+#include "value/unknown_tags.h"
 
 /* Append the keys of the output's cells, row by row, and group them with every accumulator. */
 static bool collect(const vel_pipeline *p, vel_group *g, vel_buffer *out) {
@@ -31,8 +32,10 @@ static bool run(vel_pipeline *p, const uint8_t *const records[2], size_t most, v
     for (uint8_t op = 0; op < GROUP_OPS; op++) ops[op] = op;
     CHECK(group_open(&g, p->program.names, 1, false, ops, GROUP_OPS) == VEL_OK);
     for (size_t at = 0, taken; at < 2 && complete; at += taken) {
+        uint64_t unknown = unknown_tags_met;
         vel_status status = pipeline_next_records(p, records + at, at ? 1 : most, &taken);
-        CHECK((status == VEL_OK || status == VEL_MISMATCH) && taken >= 1 && taken <= most);
+        CHECK(status == VEL_OK || status == VEL_MISMATCH || unknown_tags_met != unknown);
+        CHECK(taken >= 1 && taken <= most);
         complete = !status && collect(p, &g, out);
     }
     for (uint32_t i = 0; complete && i < g.keys.count * GROUP_OPS; i++) {

@@ -20,7 +20,7 @@ static vel_names *some_names(void) {
 
 static void check_scalar(filter_value v) {
     vel_buffer key = {0};
-    CHECK(parts_read(v.at).kind < KIND_LIST && !value_key(v.at, v.end, NULL, SIZE_MAX, &key));
+    CHECK(call_is_scalar(v) && !value_key(v.at, v.end, NULL, SIZE_MAX, &key));
     buffer_free(&key);
 }
 

@@ -150,7 +150,7 @@ def test_watermark_of_another_segment_is_ignored():
         (bytes(128), "magic"),
         (python_header(HEADER, magic=b"VELSEG02"), "magic"),
         (python_header(HEADER, version=0), "unsupported segment format version"),
-        (python_header(HEADER, version=3), "unsupported segment format version"),
+        (python_header(HEADER, version=4), "unsupported segment format version"),
         (python_header(HEADER | {"kind": 5}), "unknown segment type"),
         (python_header(HEADER, version=1), "reserved bytes .* are not zero"),
         (python_header(HEADER, tail=bytes(32) + b"\1"), "reserved bytes .* are not zero"),
