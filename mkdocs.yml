@@ -94,6 +94,7 @@ nav:
           - guides/indexes.md
           - guides/schemas.md
           - guides/typed-collections.md
+          - guides/money-and-dates.md
           - guides/full-text-search.md
           - guides/dataframes.md
           - guides/import-export.md
