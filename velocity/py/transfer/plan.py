@@ -122,12 +122,8 @@ class Plan:
             kinds = set(map(type, values)) - _FINAL
             if kinds == {datetime} and not options.timezone:
                 is_final = options.native_types or getattr(first, "tzinfo", None) is not None
-            elif kinds == {Decimal}:
-                is_final = options.native_types and all(
-                    each.is_finite() for each in values if type(each) is Decimal
-                )
             else:
-                is_final = not kinds or (options.native_types and kinds == {date})
+                is_final = not kinds or (options.native_types and kinds <= {date, Decimal})
             if not is_final:
                 return False
         for name, values in columns.items():
@@ -244,7 +240,7 @@ class Plan:
 def _types_of(collection: Collection, options: ReadOptions) -> dict[str, TargetType]:
     """Return the types that a schema declares, and those on which some stored documents agree."""
     sample: dict[str, _Values] = {}
-    for document in collection.find(limit=SAMPLE):
+    for document in collection.cursor(limit=SAMPLE, batch_size=10):
         for name, value in islice(document.fields.items(), COLUMNS_MAX):
             sample.setdefault(name, _Values()).add(value)
     if options.nulls or options.decimal or options.dates or options.timezone:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable
 from datetime import date, datetime, time
 from decimal import Decimal
@@ -104,7 +105,8 @@ class Converter:
 
     def _decimal(self, cell: str) -> Decimal:
         digits = digits_of(self._number(cell), self.mark)
-        float(digits)  # whether Decimal rejects "-" depends on the thread's context
+        if not math.isfinite(float(digits)):  # unlike Decimal, it raises in any decimal context
+            raise ValueError("not finite")
         return Decimal(digits)
 
     def _time(self, cell: str) -> datetime:

@@ -10,7 +10,7 @@ from velocity.py.formats.errors import InputError
 
 _TEXT_MAX = 100
 _EXAMPLE = datetime(2001, 11, 23, 14, 35, 46, tzinfo=timezone.utc)
-_PARTS = re.compile(r"\w{1,9}([-/., ]+)\w{1,9}([-/., ]+)\d{1,4}(?:(T|,? )\d.*)?", re.ASCII)
+_PARTS = re.compile(r"\w{1,9}([-/., ]+)\w{1,9}([-/., ]+)\d{1,4}(\.?)(?:(T|,? )\d.*)?", re.ASCII)
 _ORDERS = ("Ymd", "dmY", "mdY", "dbY", "dBY", "bdY", "BdY", "dmy", "mdy", "dby", "dBy", "bdy")
 _CLOCKS = ("%H:%M", "%H:%M:%S", "%H:%M:%S.%f", "%I:%M %p", "%I:%M:%S %p", "%I:%M%p", "%H.%M.%S")
 
@@ -68,10 +68,10 @@ def formats_of(texts: Sequence[str]) -> list[str]:
     found = _PARTS.fullmatch(texts[0])
     if found is None:
         return []
-    first, second, gap = found.groups()
+    first, second, end, gap = found.groups()
     clocks = [gap + each + zone for each in _CLOCKS for zone in ("", "%z", " %z")] if gap else [""]
-    day = texts[0][: found.start(3)] if gap else texts[0]
-    days = [f"%{order[0]}{first}%{order[1]}{second}%{order[2]}" for order in _ORDERS]
+    day = texts[0][: found.start(4)] if gap else texts[0]
+    days = [f"%{order[0]}{first}%{order[1]}{second}%{order[2]}{end}" for order in _ORDERS]
     readings: dict[tuple[datetime, ...], str] = {}
     for format in (each + clock for each in days if fits(day, each) for clock in clocks):
         if all(fits(text, format) for text in texts):
