@@ -238,7 +238,7 @@ UNREADABLE = {
         "line 1: invalid JSON: Expecting ',' delimiter in line 2",
     ),
     "latin": (b'{"id": "a"}\n{"id": "\xe9"}\n', "line 2: the file is not valid UTF-8"),
-    "zip": (b"PK\x03\x04....", "zip archives are not supported"),
+    "zip": (b"PK\x03\x04....", "the zip file is truncated"),
     "msgpack": (b"\x83\xa2id\xa1a", "line 1: invalid msgpack: the file ends inside an object"),
     "cut gzip": (
         gzip.compress(b'{"id": "a"}' * 50)[:-12],

@@ -472,7 +472,6 @@ def test_compressed_sqlite_file(tmp_path, rows):
 
 NOT_TEXT = "the file is neither text nor a supported binary format"
 UNSUPPORTED = {
-    "a legacy Excel": b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1" + bytes(600),
     "a mongodump archive": b"\x6d\xe2\x99\x81\x63\0\0\0\x10" + bytes(50),
     "a web page": b"\n<!DOCTYPE html>\n<html><body>Sign in, please</body></html>\n",
     "a PNG image": b"\x89PNG\r\n\x1a\n\0\0\0\rIHDR" + bytes(50),

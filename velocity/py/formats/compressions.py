@@ -64,12 +64,16 @@ def _content(file: io.BufferedReader, ending: str) -> Iterator[bytes]:
     source = buffered(counted())
     for chunk in _gzip(source) if ending == "gz" else _streams(source, *_codec(ending)):
         produced += len(chunk)
-        if produced > max(EXPANSION_FREE, EXPANSION_MAX * consumed):
-            raise CorruptInputError(
-                f"a compressed file may expand to at most {EXPANSION_FREE >> 20} MiB or "
-                f"{EXPANSION_MAX} times its size. If you trust this one, decompress it first"
-            )
+        check_expansion(produced, consumed)
         yield chunk
+
+
+def check_expansion(size: int, compressed_size: int) -> None:
+    if size > max(EXPANSION_FREE, EXPANSION_MAX * compressed_size):
+        raise CorruptInputError(
+            f"a compressed file may expand to at most {EXPANSION_FREE >> 20} MiB or "
+            f"{EXPANSION_MAX} times its size. If you trust this one, decompress it first"
+        )
 
 
 def has_compression_extension(path: str) -> bool:

@@ -9,14 +9,14 @@ from __future__ import annotations
 
 import base64
 import re
+from collections.abc import Callable
 from datetime import datetime, timedelta, timezone
-from decimal import Decimal
 from functools import partial
 from typing import Any
 from uuid import UUID
 
 from velocity.py.formats.errors import InputError
-from velocity.py.formats.json_text import WRAPPERS, Wrappers, float_of, parse_time
+from velocity.py.formats.json_text import Wrappers, decimal_of, float_of, parse_time, wrappers_of
 from velocity.py.formats.limits import YEARS
 from velocity.py.formats.notes import Notes
 
@@ -27,11 +27,12 @@ _UNSUPPORTED = ("$regularExpression", "$code", "$minKey", "$maxKey")
 _UUID = 4  # the subtype of binary data
 
 
-def extended_wrappers(notes: Notes) -> Wrappers:
+def extended_wrappers(notes: Notes, native_types: bool = False) -> Wrappers:
     """Return the decoders of our own wrappers and those of MongoDB."""
+    own = wrappers_of(native_types)
     return {
-        **WRAPPERS,
-        "$time": partial(_time, notes),
+        **own,
+        "$time": partial(_time, own["$time"], notes),
         "$oid": _string,
         "$symbol": _string,
         "$uuid": lambda inner: str(UUID(inner)),
@@ -39,7 +40,7 @@ def extended_wrappers(notes: Notes) -> Wrappers:
         "$numberInt": _integer,
         "$numberLong": _integer,
         "$numberDouble": float_of,
-        "$numberDecimal": lambda inner: Decimal(str(inner)),
+        "$numberDecimal": decimal_of,
         "$binary": partial(_binary, notes),
         "$timestamp": lambda inner: timestamp(_integer(inner["t"]), inner.get("i", 0), notes),
         "$undefined": lambda inner: None,
@@ -71,16 +72,16 @@ def binary(data: bytes, subtype: int, notes: Notes) -> bytes | str:
     return data
 
 
-def _time(notes: Notes, inner: Any) -> datetime:
+def _time(parse: Callable[[str], datetime], notes: Notes, inner: Any) -> datetime:
     if NANOSECONDS.search(inner):
         notes.nanoseconds()
-    return parse_time(inner)
+    return parse(inner)
 
 
 def _date(notes: Notes, inner: Any) -> datetime:
     """Parse an RFC 3339 string, or milliseconds since 1970."""
     if isinstance(inner, str):
-        return _time(notes, inner)
+        return _time(parse_time, notes, inner)
     return date(_integer(inner["$numberLong"] if isinstance(inner, dict) else inner))
 
 

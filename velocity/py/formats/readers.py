@@ -9,7 +9,14 @@ from contextlib import ExitStack
 from itertools import islice
 from typing import Any, NamedTuple
 
-from velocity.py.formats import bson_files, json_values, msgpack_values, sqlite, yaml_files
+from velocity.py.formats import (
+    archives,
+    bson_files,
+    json_values,
+    msgpack_values,
+    sqlite,
+    yaml_files,
+)
 from velocity.py.formats.arrow import parquet_folders
 from velocity.py.formats.arrow import reader as columnar
 from velocity.py.formats.compressions import decompressed
@@ -18,8 +25,9 @@ from velocity.py.formats.csv.reader import Delimited
 from velocity.py.formats.csv.tokenizer import bounded_lines
 from velocity.py.formats.errors import CorruptInputError, InputError
 from velocity.py.formats.excel import reader as excel
+from velocity.py.formats.excel.binary_workbooks import is_xls
 from velocity.py.formats.extended_json import extended_wrappers
-from velocity.py.formats.extensions import format_of
+from velocity.py.formats.extensions import extension_of, format_of
 from velocity.py.formats.json_text import Wrappers
 from velocity.py.formats.notes import Notes
 from velocity.py.formats.options import ReadOptions, unused_options
@@ -47,7 +55,6 @@ _CONTAINERS = ("parquet", "arrow", "sqlite", "xlsx")  # never empty, even withou
 _NAMED = ("yaml", "csv", "tsv", "bson")  # the extension is more reliable than the first bytes
 
 _UNSUPPORTED = {
-    b"\xd0\xcf\x11\xe0": "a legacy Excel or Word file. Save the sheet as .xlsx or CSV",
     b"\x6d\xe2\x99\x81": "a mongodump archive. Dump without --archive and import a .bson file",
     b"\x89PNG": "a PNG image",
     b"%PDF": "a PDF. Export the data from its original source instead",
@@ -70,7 +77,7 @@ class Source(NamedTuple):
 
 def read(file: io.BufferedReader, path: str, options: ReadOptions, opened: ExitStack) -> Source:
     """Read a file. `path` is its name, or "-" for standard input. `opened` closes temporaries."""
-    content = decompressed(file if file.seekable() else buffered(chunks_of(file)), path)
+    content, path = _unpacked(file, path, options.member, opened)
     content = strip_code_fence(content, content.peek(START)[:START])
     start = content.peek(START)[:START]
     _reject_unsupported(start, not options.format and not options.encoding)
@@ -90,15 +97,18 @@ def read(file: io.BufferedReader, path: str, options: ReadOptions, opened: ExitS
     if format in ("json", "msgpack"):
         if format == "json":
             values = json_values.values(
-                Text(content, start, options.encoding), options.table, notes
+                Text(content, start, options.encoding), options.table, notes, options.needs_text
             )
             if not (options.format or format_of(path) or _is_json(start)) and is_text(start):
                 values = _with_format_advice(values)
         else:
             values = msgpack_values.values(content, options.table, notes)
-        return Source(_until_damage(values), "line", extended_wrappers(notes), lines)
+        wrappers = extended_wrappers(notes, options.native_types)
+        return Source(_until_damage(values), "line", wrappers, lines)
     if format == "yaml":
-        values = yaml_files.documents(Text(content, start, options.encoding), options.table, notes)
+        values = yaml_files.documents(
+            Text(content, start, options.encoding), options.table, notes, options.needs_text
+        )
     elif format == "bson":
         values = bson_files.documents(content, notes)
     elif format == "sqlite":
@@ -112,6 +122,20 @@ def read(file: io.BufferedReader, path: str, options: ReadOptions, opened: ExitS
             parquet_folders.note_partition(path, notes)
         values = columnar.rows(seekable(content, opened), format, options, notes)
     return Source(_until_damage(values), "row" if format in _CONTAINERS else "document", {}, lines)
+
+
+def _unpacked(
+    file: io.BufferedReader, path: str, member: str | None, opened: ExitStack
+) -> tuple[io.BufferedReader, str]:
+    """Return the content of a file that may be compressed or zipped, and the content's name."""
+    file = file if file.seekable() else buffered(chunks_of(file))
+    if file.peek(START).startswith(archives.MAGIC) and format_of(path) != "xlsx":
+        file = seekable(file, opened)
+        if found := archives.extracted(file, member, opened):
+            return found
+    if member is not None:
+        raise InputError("--member requires a zip archive. To select a sheet or table, use --table")
+    return decompressed(file, path), path
 
 
 def read_folder(parts: list[parquet_folders.Part], options: ReadOptions) -> Source:
@@ -164,7 +188,9 @@ def _format(start: bytes, path: str) -> str:
     if start.startswith(_ZIP):
         if b"xl/" in start or b"[Content_Types].xml" in start or path.lower().endswith("xlsx"):
             return "xlsx"
-        raise InputError("zip archives are not supported. Extract the file first")
+        raise InputError(f"nested zip archives are not supported. {archives.EXTRACT}")
+    if is_xls(start, extension_of(path)):
+        return "xlsx"
     named = format_of(path)
     if named in _CONTAINERS and any(magic.startswith(start) for magic in (*_MAGIC, _ZIP)):
         raise InputError(f"the {named} file is truncated: it has {len(start)} bytes")

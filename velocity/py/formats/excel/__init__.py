@@ -1,1 +1,1 @@
-"""Excel workbooks (xlsx)."""
+"""Excel workbooks (xlsx and xls)."""

@@ -7,12 +7,20 @@ import re
 import shlex
 from collections.abc import Iterator
 from datetime import datetime, time
+from decimal import Decimal
 from functools import cache
 from typing import IO, Any
 
 from velocity.py.formats.errors import InputError, library, not_found
 from velocity.py.formats.excel import sheets
-from velocity.py.formats.excel.workbooks import Cell, Range, Workbook, reporting_corruption
+from velocity.py.formats.excel.binary_workbooks import BinaryWorkbook, is_xls
+from velocity.py.formats.excel.workbooks import (
+    Cell,
+    Range,
+    Workbook,
+    cell_name,
+    reporting_corruption,
+)
 from velocity.py.formats.notes import Notes
 from velocity.py.formats.options import ReadOptions
 
@@ -32,15 +40,17 @@ _LEAP_DAY = 60  # 1900-02-29, which exists only in Excel
 def rows(file: IO[bytes], options: ReadOptions, notes: list[str]) -> Iterator[tuple[int, Any]]:
     """Yield the rows of a sheet as documents, with their row numbers. Raises CorruptInputError."""
     library("openpyxl", "reading an Excel file")
+    start = file.read(4)
+    file.seek(0)
     with reporting_corruption():
-        book = Workbook(file)
+        book = BinaryWorkbook(file) if is_xls(start, "xls") else Workbook(file)
         sheet = _sheet(book, options.table)
     if book.is_export:
         options = options._replace(guess=False)
     yield from sheets.documents(_cells(book, sheet, Notes(notes)), options, notes)
 
 
-def _sheet(book: Workbook, table: str | None) -> str:
+def _sheet(book: Workbook | BinaryWorkbook, table: str | None) -> str:
     names = list(book.sheets)
     if table is not None:
         if table not in names:
@@ -55,7 +65,9 @@ def _sheet(book: Workbook, table: str | None) -> str:
     return (used or names)[0]
 
 
-def _cells(book: Workbook, sheet: str, notes: Notes) -> Iterator[tuple[int, list[Any]]]:
+def _cells(
+    book: Workbook | BinaryWorkbook, sheet: str, notes: Notes
+) -> Iterator[tuple[int, list[Any]]]:
     """Yield the number and the values of each row that is not empty."""
     with reporting_corruption():
         if link := book.first_link(sheet):
@@ -98,8 +110,8 @@ class _Merged:
 class _Values:
     """Converts stored cells to values."""
 
-    def __init__(self, book: Workbook, notes: Notes) -> None:
-        self._notes = notes
+    def __init__(self, book: Workbook | BinaryWorkbook, notes: Notes) -> None:
+        self._notes, self._is_export = notes, book.is_export
         formats = dict(enumerate(book.formats))
         self._format = cache(lambda style: NumberFormat(formats.get(style, 0), book.starts_in_1904))
 
@@ -107,8 +119,9 @@ class _Values:
         kind, text, style = cell
         if text is None:
             self._notes.add(
-                f"formulas without a calculated value, as in {_name(row, column)}, are imported as "
-                "null. To calculate them, open the file in a spreadsheet program and save it",
+                f"formulas without a calculated value, as in {cell_name(row, column)}, are "
+                "imported as null. To calculate them, open the file in a spreadsheet program and "
+                "save it",
                 "formulas",
             )
         elif kind == "n":
@@ -121,8 +134,8 @@ class _Values:
             return self._format(style).shown(from_ISO8601(text))
         elif kind == "e":
             self._notes.add(
-                f"the error value {text!r:.20}, as in {_name(row, column)}, is a string unless "
-                f"you pass --null {shlex.quote(text[:20])}",
+                f"the error value {text!r:.20}, as in {cell_name(row, column)}, is a string "
+                f"unless you pass --null {shlex.quote(text[:20])}",
                 text,
             )
         return text
@@ -135,20 +148,16 @@ class _Values:
             if (value := format.date(number)) is not None:
                 return value
             effect = f"{number} is not a valid date, and is imported as a number"
+        elif self._is_export and format.code.rstrip("0") in ("", "0."):  # it marks decimals so
+            return Decimal(text)
         elif not format.pads:
             return number
         elif (value := format.padded(number)) is not None:
             effect = f"numbers with the format {format.code!r} become strings, such as {value!r}"
         else:
             effect = f"{number} is imported as a number, without its format {format.code!r}"
-        self._notes.add(f"cell {_name(row, column)}: {effect}", (column, format, value is None))
+        self._notes.add(f"cell {cell_name(row, column)}: {effect}", (column, format, value is None))
         return number if value is None else value
-
-
-def _name(row: int, column: int) -> str:
-    from openpyxl.utils import get_column_letter
-
-    return f"{get_column_letter(column)}{row}"
 
 
 class NumberFormat:

@@ -1,7 +1,8 @@
 """The parts of an xlsx file (ECMA-376): its sheets, strings, number formats and stored cells.
 
 openpyxl's streaming reader is not used. It omits merged ranges and rows that are out of order,
-corrupts escaped text, and has no limits.
+corrupts escaped text, and has no limits. Nor is python-calamine, which omits number formats, rounds
+long integers, and allocates the whole rectangle around a sheet's cells.
 """
 
 from __future__ import annotations
@@ -261,6 +262,12 @@ class _Parser:
 
     def _doctype(self, *_: object) -> None:
         raise ValueError("the XML has a document type, whose entities could expand without limit")
+
+
+def cell_name(row: int, column: int) -> str:
+    from openpyxl.utils import get_column_letter
+
+    return f"{get_column_letter(column)}{row}"
 
 
 def _position(reference: str) -> tuple[int, int]:
