@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from decimal import Decimal
+from functools import partial
 from typing import IO, Any
 
 from velocity.py.formats.conversion import datetimes_in, object_of
@@ -11,6 +13,7 @@ from velocity.py.formats.extended_json import binary, date, timestamp
 from velocity.py.formats.limits import DOCUMENT_MAX, ENCODED_MAX, too_deep
 from velocity.py.formats.notes import Notes
 from velocity.py.formats.selection import Selection
+from velocity.py.values.native import is_naive
 
 _EMPTY = 5  # bytes of an empty document
 _PLAIN = (type(None), bool, int, float, str, bytes)
@@ -98,6 +101,8 @@ def write(file: IO[bytes], selection: Selection) -> None:
     bson = _bson()
     for id, fields in selection.rows():
         for name, value in fields.items():
+            if selection.native_types:
+                value = fields[name] = _exported(bson, value, partial(selection.warn, name, id))
             for instant in datetimes_in(value):
                 if instant.microsecond % 1000:
                     effect = "datetimes are truncated to milliseconds, the precision of BSON"
@@ -112,3 +117,15 @@ def write(file: IO[bytes], selection: Selection) -> None:
             effect = f"MongoDB rejects documents of more than {DOCUMENT_MAX >> 20} MiB"
             selection.warn(selection.id_field, id, effect)
         file.write(data)
+
+
+def _exported(bson: Any, value: Any, warn: Callable[[str], None]) -> Any:
+    """Convert native types. The driver would take a naive datetime for UTC."""
+    if isinstance(value, dict):
+        return {name: _exported(bson, item, warn) for name, item in value.items()}
+    if isinstance(value, list):
+        return [_exported(bson, item, warn) for item in value]
+    if is_naive(value):
+        warn("dates and naive datetimes become strings")
+        return value.isoformat()
+    return bson.Decimal128(value) if isinstance(value, Decimal) else value

@@ -7,9 +7,11 @@ import tempfile
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from datetime import datetime
+from decimal import Decimal
 from typing import IO, Any
 
 from velocity._core.document import Document
+from velocity.py.api.arrow_types import DecimalWidth, kind_of
 from velocity.py.api.collection import Collection
 from velocity.py.formats.errors import InputError
 from velocity.py.language.id_field import ID
@@ -31,6 +33,8 @@ class Selection:
     def __init__(self, collection: Collection, filter: Mapping[str, Any], id_field: str) -> None:
         self.collection = collection
         self.id_field = id_field
+        self.native_types = collection.native_types
+        self.count = 0  # of the documents that have been read
         self._filter = filter
         self._effects: dict[str, dict[str, str | None]] = {}  # the first id of each field
         self._general: dict[str, None] = {}
@@ -40,6 +44,11 @@ class Selection:
 
     def documents(self) -> Iterator[Document]:
         """Yield the documents in id order."""
+        for document in self._matches():
+            self.count += 1
+            yield document
+
+    def _matches(self) -> Iterator[Document]:
         if not self._filter:
             # Without an end, the scan would follow a writer of ascending ids for ever.
             for last in list(self.collection.scan(reverse=True, limit=1)):
@@ -152,7 +161,8 @@ class Shape:
         self.fields: dict[str, Shape] = {}  # of the objects
         self.items: Shape | None = None  # of the lists
         self.objects = 0
-        self.has_long_integer = False  # beyond EXACT_MAX
+        self.largest_integer = 0  # in magnitude
+        self.width = DecimalWidth()  # of the decimals
         self.has_offset = False  # a datetime that is not in UTC
         self._depth = depth
 
@@ -160,10 +170,12 @@ class Shape:
         self.count += 1
         if value is None:
             return
-        kind = type(value)
+        kind = kind_of(value)
         self.kinds.add(kind)
         if kind is int:
-            self.has_long_integer |= abs(value) > EXACT_MAX
+            self.largest_integer = max(self.largest_integer, abs(value))
+        elif kind is Decimal:
+            self.width.add(value)
         elif kind is datetime:
             self.has_offset |= bool(value.utcoffset())
         elif kind is dict and not self.is_irregular():

@@ -8,12 +8,21 @@ import sqlite3
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
-from datetime import datetime
+from datetime import date, datetime
+from decimal import Decimal
 from typing import Any
 from urllib.parse import quote
 
+from velocity.py.api.arrow_types import NaiveDatetime
 from velocity.py.formats.errors import CorruptInputError, InputError, not_found
-from velocity.py.formats.json_text import load_json, parse_time
+from velocity.py.formats.json_text import (
+    NATIVE_WRAPPERS,
+    decimal_of,
+    dump_json,
+    load_json,
+    parse_any_time,
+    parse_time,
+)
 from velocity.py.formats.limits import ENCODED_MAX, too_large
 from velocity.py.formats.selection import Selection, Table
 from velocity.py.formats.tabular.cells import text_of
@@ -21,11 +30,17 @@ from velocity.py.formats.tabular.cells import text_of
 # Declared types with which export marks the columns whose values SQLite has no type for. The second
 # word selects the affinity, and distinguishes them from the types that other programs declare.
 BOOLEAN, DATETIME, JSON = "BOOLEAN INT", "DATETIME TEXT", "JSON TEXT"
+DECIMAL, DATE, NATIVE_JSON = "DECIMAL TEXT", "DATE TEXT", "NATIVE_JSON TEXT"
+NAIVE_TIME = "NAIVE_TIME TEXT"
 
 _RESTORE: dict[str, Callable[[Any], Any]] = {
     BOOLEAN: {0: False, 1: True}.__getitem__,
     DATETIME: parse_time,
     JSON: load_json,
+    DECIMAL: decimal_of,
+    DATE: parse_any_time,
+    NAIVE_TIME: parse_any_time,
+    NATIVE_JSON: lambda text: load_json(text, NATIVE_WRAPPERS),
 }
 
 
@@ -76,8 +91,8 @@ def _document(
         if isinstance(value, UnicodeDecodeError):
             return InputError(f"column {name!r} is not valid UTF-8: {value.object[:40]!r}")
         if name in restore:
-            with suppress(InputError, KeyError, TypeError, ValueError):  # null, or edited since
-                fields[name] = restore[name](value)
+            with suppress(InputError, ArithmeticError, KeyError, TypeError, ValueError):
+                fields[name] = restore[name](value)  # unless it is null, or was edited
     return fields
 
 
@@ -114,7 +129,10 @@ def staged(selections: Sequence[Selection]) -> Iterator[sqlite3.Connection]:
 
 
 def _create(connection: sqlite3.Connection, selection: Selection, table: Table) -> None:
-    types = {name: _declared_type(shape.kinds) for name, shape in table.columns.items()}
+    types = {
+        name: _declared_type(shape.kinds, selection.native_types)
+        for name, shape in table.columns.items()
+    }
     name, key = quoted(selection.collection.name), quoted(selection.id_field)
     columns = ", ".join(f"{quoted(column)} {kind}".strip() for column, kind in types.items())
     connection.execute(f"CREATE TABLE {name} ({columns}, PRIMARY KEY ({key}))")
@@ -127,13 +145,19 @@ def _create(connection: sqlite3.Connection, selection: Selection, table: Table) 
     )
 
 
-def _declared_type(kinds: set[type]) -> str:
+def _declared_type(kinds: set[type], native_types: bool) -> str:
     """Return the type from which import restores a column's values. "" keeps SQLite's own types."""
     if kinds == {bool}:
         return BOOLEAN
     if kinds == {datetime}:
         return DATETIME
-    return JSON if kinds and kinds <= {list, dict} else ""
+    if kinds - {int} == {Decimal}:
+        return DECIMAL
+    if kinds and kinds <= {date, NaiveDatetime}:
+        return DATE if kinds == {date} else NAIVE_TIME
+    if kinds and kinds <= {list, dict}:
+        return NATIVE_JSON if native_types else JSON
+    return ""
 
 
 def _value(selection: Selection, id: str, name: str, value: Any, declared: str) -> Any:
@@ -141,6 +165,14 @@ def _value(selection: Selection, id: str, name: str, value: Any, declared: str) 
         selection.warn(name, id, "NaN becomes null")
     elif isinstance(value, bool) and not declared:
         selection.warn(name, id, "booleans among other types become 0 and 1")
+    elif isinstance(value, int) and declared == DECIMAL:
+        selection.warn(name, id, "integers among decimals are exported as decimals")
+    elif value is not None and declared == NATIVE_JSON:
+        return dump_json(value, taken=NATIVE_WRAPPERS)
+    elif type(value) in (Decimal, date):
+        if not declared:
+            selection.warn(name, id, "decimals and dates among other types become strings")
+        return str(value)
     elif isinstance(value, (list, dict, datetime)):
         if not declared:
             effect = "lists, objects and datetimes among other types become strings"

@@ -13,8 +13,9 @@ import io
 import math
 import re
 import warnings
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from datetime import datetime, timedelta
+from decimal import Decimal
 from typing import IO, Any
 
 from velocity.py.formats.conversion import (
@@ -321,6 +322,9 @@ def write(file: IO[bytes], selection: Selection) -> None:
         for name, value in fields.items():
             if not all(map(_has_plain_offset, datetimes_in(value))):
                 selection.warn(name, id, "datetimes whose UTC offset has seconds become strings")
+            if selection.native_types and _has_decimal(value):
+                effect = "decimals become strings. Import them with --types NAME=decimal"
+                selection.warn(name, id, effect)
         text = io.StringIO()
         yaml.dump([fields], text)
         data = text.getvalue()
@@ -341,8 +345,15 @@ def write(file: IO[bytes], selection: Selection) -> None:
 
 def _count(value: Any) -> int:
     """Return the number of values, including lists and objects."""
-    items = value.values() if isinstance(value, dict) else value if isinstance(value, list) else ()
-    return 1 + sum(map(_count, items))
+    return 1 + sum(map(_count, _items(value)))
+
+
+def _has_decimal(value: Any) -> bool:
+    return isinstance(value, Decimal) or any(map(_has_decimal, _items(value)))
+
+
+def _items(value: Any) -> Iterable[Any]:
+    return value.values() if isinstance(value, dict) else value if isinstance(value, list) else ()
 
 
 def _has_plain_offset(value: datetime) -> bool:
@@ -363,6 +374,7 @@ def _dumper() -> Any:
     Representer.add_representer(str, _string)
     Representer.add_representer(float, _float)
     Representer.add_representer(datetime, _datetime)
+    Representer.add_representer(Decimal, lambda each, value: _string(each, str(value)))
     yaml = YAML(typ="safe", pure=True)
     yaml.Representer = Representer
     yaml.default_flow_style, yaml.width = False, TEXT_MAX

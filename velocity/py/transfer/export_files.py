@@ -7,8 +7,10 @@ import os
 import shutil
 import sqlite3
 import tempfile
+import threading
 from collections.abc import Iterator, Sequence
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
+from pathlib import Path
 from typing import IO
 
 from velocity._core.errors import StorageError
@@ -38,8 +40,7 @@ def check_replaceable(path: str, format: str, selections: Sequence[Selection]) -
     if not _has_content(path):
         return
     try:
-        with _content(path) as content:
-            start = content.read(16)
+        start = _start(path)
     except (InputError, OSError):
         if format in _CONTAINERS:
             raise
@@ -60,6 +61,19 @@ def check_replaceable(path: str, format: str, selections: Sequence[Selection]) -
             raise InputError(f"{path} has other sheets, which would be lost: {listed}. {_REMEDY}")
 
 
+def _start(path: str) -> bytes:
+    """Return the first bytes of a file's content.
+
+    Only SQLite may open a database: closing it here would release this process's locks on it.
+    """
+    uri = f"{Path(path).absolute().as_uri()}?mode=ro&immutable=1"
+    with suppress(sqlite3.Error), closing(sqlite3.connect(uri, uri=True)) as connection:
+        if connection.execute("PRAGMA page_count").fetchone()[0]:
+            return _CONTAINERS["sqlite"][0]
+    with _content(path) as content:
+        return content.read(16)
+
+
 @contextmanager
 def replacing(path: str) -> Iterator[IO[bytes]]:
     """Open the output. A regular file is replaced atomically, and only if the export succeeds.
@@ -71,7 +85,7 @@ def replacing(path: str) -> Iterator[IO[bytes]]:
             yield content
         return
     target = os.path.realpath(path)  # preserve a symbolic link
-    temporary = f"{target}.{os.getpid()}.tmp"
+    temporary = f"{target}.{os.getpid()}.{threading.get_native_id()}.tmp"
     try:
         with open_stream(temporary, "xb", named=path) as file:
             if os.path.exists(target):
@@ -108,7 +122,8 @@ def _in_place(path: str) -> Iterator[str]:
     target = os.path.realpath(path)
     is_new = not os.path.exists(target)
     try:
-        open_stream(target, "ab", named=path).close()  # SQLite's error would omit the reason
+        if not os.access(target, os.W_OK):  # SQLite's error would omit the reason
+            open_stream(target, "ab", named=path).close()
         yield target
     except BaseException:
         with suppress(OSError):

@@ -7,21 +7,58 @@ has a TTL.
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Sequence
-from typing import Any
+import os
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any, NamedTuple
 
 from velocity._core.document import Document
+from velocity._core.errors import SchemaError
+from velocity._core.usage import warn_application
 from velocity.py.api.collection import Collection
 from velocity.py.formats.errors import InputError
 from velocity.py.formats.extensions import extension_of, format_of
-from velocity.py.formats.json_text import to_plain
+from velocity.py.formats.json_text import to_plain, wrappers_of
 from velocity.py.formats.msgpack_values import msgpack
+from velocity.py.formats.readers import FORMATS
 from velocity.py.formats.selection import Selection
 from velocity.py.formats.writers import SINGLE_COLLECTION, write
 from velocity.py.language.id_field import ID
 from velocity.py.transfer.export_files import check_replaceable, replacing, write_sqlite
+from velocity.py.transfer.keywords import as_keywords
 from velocity.py.transfer.progress import NoProgress, Progress
-from velocity.py.transfer.schema_lines import schema_line
+from velocity.py.transfer.schema_lines import flag_line, schema_line
+
+
+class Exported(NamedTuple):
+    documents: int
+    warnings: list[str]
+
+
+def export_file(
+    collection: Collection,
+    path: Any,
+    format: str | None,
+    filter: Mapping[str, Any] | None,
+    id_field: str | None,
+    schemas: bool,
+) -> int:
+    """Implement Collection.export_file."""
+    if not isinstance(path, (str, os.PathLike)):
+        raise SchemaError(f"path must be a string or a path, got {type(path).__name__}")
+    if format not in (None, *FORMATS):
+        raise SchemaError(f"format must be one of {', '.join(FORMATS)}, got {format!r:.80}")
+    if not isinstance(id_field, str | None):
+        raise SchemaError(f"id_field must be a string, got {type(id_field).__name__}")
+    path, filter = os.path.abspath(path), collection._plain_filter(filter) or {}
+    try:
+        done = export(
+            [collection], path, format=format, filter=filter, id_field=id_field, schemas=schemas
+        )
+    except InputError as error:
+        raise SchemaError(as_keywords(str(error))) from None
+    for warning in done.warnings:
+        warn_application(as_keywords(warning))
+    return done.documents
 
 
 def export(
@@ -29,12 +66,12 @@ def export(
     path: str,
     *,
     format: str | None,
-    filter: dict[str, Any],
+    filter: Mapping[str, Any],
     id_field: str | None,
     schemas: bool,
     progress: Callable[[str, int], Progress] = NoProgress,
-) -> list[str]:
-    """Write a file, or standard output for "-", and return the warnings. Raises InputError."""
+) -> Exported:
+    """Write a file, or standard output for "-". Raises InputError."""
     warnings = []
     if not format and not format_of(path) and extension_of(path):
         warnings.append(
@@ -47,7 +84,7 @@ def export(
     if id_field is None and format in ("json", "msgpack"):
         bar = progress("export", sum(map(len, selections)))
         _write_records(path, selections, schemas, format == "msgpack", bar)
-        return warnings
+        return Exported(sum(each.count for each in selections), warnings)
     if schemas:
         raise InputError("--schemas requires the json or msgpack format, without --id-field")
     if format in SINGLE_COLLECTION and len(selections) != 1:
@@ -61,7 +98,7 @@ def export(
     for selection in selections:
         where = f"collection {selection.collection.name!r}: " if len(selections) > 1 else ""
         warnings += [where + warning for warning in selection.warnings()]
-    return warnings
+    return Exported(sum(each.count for each in selections), warnings)
 
 
 def _write_records(
@@ -70,18 +107,22 @@ def _write_records(
     pack = msgpack().packb if binary else _line
     count = 0
     with replacing(path) as file:
-        for selection in selections if schemas else ():
-            file.write(pack(schema_line(selection.collection, binary)))
+        for selection in selections:
+            if schemas:
+                file.write(pack(schema_line(selection.collection, binary)))
+            elif selection.native_types:
+                file.write(pack(flag_line(selection.collection)))
         for selection in selections:
             for document in selection.documents():
-                file.write(pack(_to_line(selection.collection.name, document, binary)))
+                file.write(pack(_to_line(selection, document, binary)))
                 count += 1
                 progress.show(count)
     progress.end(count)
 
 
-def _to_line(collection: str, document: Document, binary: bool) -> dict[str, Any]:
-    fields = {name: to_plain(value, binary) for name, value in document.fields.items()}
+def _to_line(selection: Selection, document: Document, binary: bool) -> dict[str, Any]:
+    collection, taken = selection.collection.name, wrappers_of(selection.native_types)
+    fields = {name: to_plain(value, binary, taken) for name, value in document.fields.items()}
     line: dict[str, Any] = {"collection": collection, "id": document.id, "fields": fields}
     if document.expires is not None:
         line["expires"] = document.expires.isoformat()

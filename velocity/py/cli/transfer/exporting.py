@@ -11,7 +11,7 @@ from velocity.py.cli.common.database import collection_of, open_database
 from velocity.py.cli.common.options import add_command, add_database
 from velocity.py.cli.common.skipping import SkipReport, add_skip_entry
 from velocity.py.cluster.offline import with_complete_log
-from velocity.py.formats.json_text import load_fields
+from velocity.py.formats.json_arguments import load_object
 from velocity.py.formats.readers import FORMATS
 from velocity.py.language.id_field import ID
 from velocity.py.transfer.exporting import export
@@ -71,13 +71,13 @@ def add_commands(commands: Any) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    filter = load_fields(options.filter, "the filter")
+    filter = load_object(options.filter, "the filter")
     with (
         open_database(options, read_only=True) as opened,
         with_complete_log(SkipReport(options).attach(opened)) as db,
     ):
         names = list(dict.fromkeys(options.collection)) or db.list_collections()
-        warnings = export(
+        _, warnings = export(
             [collection_of(db, name) for name in names],
             options.output,
             format=options.format,

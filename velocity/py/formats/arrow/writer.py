@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from datetime import datetime
+from datetime import date, datetime
+from decimal import Decimal
 from itertools import islice
 from typing import IO, Any
 
-from velocity.py.formats.errors import library
-from velocity.py.formats.selection import Selection, Shape, Table
+from velocity.py.api.arrow_types import NaiveDatetime, fitted
+from velocity.py.formats.errors import InputError, library
+from velocity.py.formats.selection import EXACT_MAX, Selection, Shape, Table
 from velocity.py.formats.tabular.cells import text_of
 
 BATCH = 100_000  # rows per row group or record batch
@@ -34,7 +36,10 @@ def write(file: IO[bytes], selection: Selection, format: str) -> None:
         count = max(1, min(BATCH, BATCH_BYTES * len(table) // max(table.size, 1)))
         with writer:
             while batch := [fields for _, fields in islice(rows, count)]:
-                arrays = [_array([row.get(name) for row in batch], t) for name, t in types.items()]
+                arrays = [
+                    _array([row.get(name) for row in batch], t, selection.native_types)
+                    for name, t in types.items()
+                ]
                 writer.write_table(pyarrow.table(arrays, schema=schema))
 
 
@@ -58,9 +63,14 @@ def _type(shape: Shape, path: str, format: str, effects: list[tuple[str, str]]) 
     """Return the Arrow type of a shape, and append what it changes to `effects`."""
     import pyarrow
 
-    if shape.kinds == {int, float} and not shape.has_long_integer:
+    if shape.kinds == {int, float} and shape.largest_integer <= EXACT_MAX:
         effects.append((path, "integers among floats are exported as floats"))
         return pyarrow.float64()
+    if shape.kinds - {int} == {Decimal}:
+        return _decimal_type(shape, path, format, effects)
+    if shape.kinds == {date, NaiveDatetime}:
+        effects.append((path, "dates among naive datetimes are exported as their midnight"))
+        return pyarrow.timestamp("us")
     if len(shape.kinds) > 1 or shape.is_irregular():
         raise _NoCommonType
     if shape.items:
@@ -81,13 +91,31 @@ def _type(shape: Shape, path: str, format: str, effects: list[tuple[str, str]]) 
         str: pyarrow.large_string(),
         bytes: pyarrow.large_binary(),
         datetime: pyarrow.timestamp("us", "UTC"),
+        NaiveDatetime: pyarrow.timestamp("us"),
+        date: pyarrow.date32(),
     }
     return scalars[next(iter(shape.kinds))] if shape.kinds else pyarrow.null()
 
 
-def _array(values: list[Any], kind: Any) -> Any:
+def _decimal_type(shape: Shape, path: str, format: str, effects: list[tuple[str, str]]) -> Any:
+    import pyarrow
+
+    if shape.width.scales != {shape.width.scale}:
+        effects.append((path, "decimals are padded with zeros to the largest scale"))
+    if int in shape.kinds:
+        effects.append((path, "integers among decimals are exported as decimals"))
+        shape.width.add(shape.largest_integer)
+    try:
+        return shape.width.arrow_type(pyarrow)
+    except ValueError as error:
+        raise InputError(
+            f"{format} cannot hold field {path!r:.80}: {error}. Export JSON instead"
+        ) from None
+
+
+def _array(values: list[Any], kind: Any, native_types: bool) -> Any:
     import pyarrow
 
     if kind is not None:
-        return pyarrow.array(values, kind)
+        return pyarrow.array([fitted(v, kind) for v in values] if native_types else values, kind)
     return pyarrow.array([v if v is None else text_of(v) for v in values], pyarrow.large_string())

@@ -6,21 +6,33 @@ import csv
 import io
 import re
 from collections.abc import Iterator
-from datetime import datetime
+from datetime import date, datetime
+from decimal import Decimal
 from typing import IO, Any
 
+from velocity.py.api.arrow_types import NaiveDatetime
 from velocity.py.formats.csv.blocks import block_of
 from velocity.py.formats.csv.dialect import writer
 from velocity.py.formats.csv.inference import Column, decide_all
 from velocity.py.formats.csv.tokenizer import COLUMNS_MAX, PIECE, ROW_MAX
 from velocity.py.formats.errors import InputError
+from velocity.py.formats.json_text import dump_json, wrappers_of
 from velocity.py.formats.options import ReadOptions
 from velocity.py.formats.selection import Selection, Table
 from velocity.py.formats.tabular.cells import guarded, text_of
 from velocity.py.language.id_field import ID
 
 _SPECIAL = re.compile(r'^ |[,\t"\r\n]')
-_TYPES = {str: "string", int: "int", float: "float", bool: "bool", datetime: "datetime"}
+_TYPES = {
+    str: "string",
+    int: "int",
+    float: "float",
+    bool: "bool",
+    datetime: "datetime",
+    Decimal: "decimal",
+    date: "date",
+    NaiveDatetime: "naive_time",
+}
 
 
 def write(file: IO[bytes], selection: Selection, separator: str) -> None:
@@ -31,7 +43,8 @@ def write(file: IO[bytes], selection: Selection, separator: str) -> None:
         # With quotes, a single column does not depend on the delimiter.
         quoting = csv.QUOTE_MINIMAL if len(table.columns) > 1 else csv.QUOTE_ALL
         lines = writer(text, delimiter=separator, quoting=quoting)
-        columns = [Column(name) for name in table.columns]
+        options = ReadOptions(id_field=selection.id_field, native_types=selection.native_types)
+        columns = [Column(name, options) for name in table.columns]
         for rows in _chunks(table, selection):
             for cells in rows:
                 lines.writerow(cells)
@@ -40,7 +53,7 @@ def write(file: IO[bytes], selection: Selection, separator: str) -> None:
                 column.add_all(block.lines, values)
         _check_names(table, selection)
         for column in columns:
-            _check_type(column, table.columns[column.name].kinds, selection)
+            _check_type(column, table.columns[column.name].kinds, options, selection)
     text.detach()
 
 
@@ -59,7 +72,7 @@ def _chunks(table: Table, selection: Selection) -> Iterator[list[list[str]]]:
     """Yield the cells of the rows, in lists of limited size."""
     rows, total = [], 0
     for id, document in table.rows():
-        cells = [_cell(document.get(name)) for name in table.columns]
+        cells = [_cell(document.get(name), selection.native_types) for name in table.columns]
         if "" in document.values():
             for name in (name for name, value in document.items() if value == ""):
                 selection.warn(name, id, "empty strings are imported as null")
@@ -74,7 +87,9 @@ def _chunks(table: Table, selection: Selection) -> Iterator[list[list[str]]]:
     yield rows
 
 
-def _cell(value: Any) -> str:
+def _cell(value: Any, native_types: bool) -> str:
+    if isinstance(value, (list, dict)):
+        return dump_json(value, taken=wrappers_of(native_types))
     return guarded(value) if isinstance(value, str) else text_of(value)
 
 
@@ -85,11 +100,13 @@ def _check_names(table: Table, selection: Selection) -> None:
         selection.add_warning(f"import rejects files with more than {COLUMNS_MAX:,} columns")
 
 
-def _check_type(column: Column, kinds: set[type], selection: Selection) -> None:
+def _check_type(
+    column: Column, kinds: set[type], options: ReadOptions, selection: Selection
+) -> None:
     """Warn if import would infer another type for a column than its values have."""
     types = {_TYPES.get(kind, "json") for kind in kinds - {type(None)}}
     try:
-        (decision,) = decide_all([column], ReadOptions(id_field=selection.id_field), ",", True)
+        (decision,) = decide_all([column], options, ",", True)
         read = decision.type
     except InputError:  # ambiguous dates
         read = "date"

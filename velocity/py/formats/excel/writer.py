@@ -7,9 +7,12 @@ import re
 import shutil
 import tempfile
 from collections.abc import Sequence
+from datetime import date, datetime
+from decimal import Decimal
 from typing import IO, Any
 from zipfile import ZipFile, ZipInfo
 
+from velocity.py.api.arrow_types import NaiveDatetime
 from velocity.py.formats.errors import InputError, library
 from velocity.py.formats.excel.workbooks import (
     AUTHOR,
@@ -20,8 +23,11 @@ from velocity.py.formats.excel.workbooks import (
 )
 from velocity.py.formats.selection import EXACT_MAX, Selection, Table
 from velocity.py.formats.tabular.cells import text_of
+from velocity.py.values.native import as_datetime, is_naive
 
 TITLE_MAX = 31  # characters of a sheet's name
+DIGITS_MAX = 15  # of a number that Excel keeps
+FIRST_DAY = datetime(1900, 3, 1)  # spreadsheet programs disagree about earlier dates
 
 _NOT_XML = r"\x00-\x08\x0b-\x1f\ufffe\uffff"  # also \r, which an XML parser would turn into \n
 _ESCAPED = re.compile(f"[{_NOT_XML}]|_(?=x[0-9A-Fa-f]{{4}}[_{_NOT_XML}])")
@@ -86,6 +92,8 @@ def _title(name: str, taken: list[str]) -> str:
 
 
 def _fill(sheet: Any, selection: Selection, table: Table) -> None:
+    from openpyxl.utils import get_column_letter
+
     for what, count, limit in (
         ("documents", len(table), ROWS_MAX - 1),
         ("fields", len(table.columns), COLUMNS_MAX),
@@ -95,6 +103,9 @@ def _fill(sheet: Any, selection: Selection, table: Table) -> None:
                 f"collection {selection.collection.name!r} has more {what} than the {limit:,} "
                 "that fit in an Excel sheet"
             )
+    for number, shape in enumerate(table.columns.values(), 1):
+        if shape.kinds & {Decimal, date, NaiveDatetime}:  # a narrow column would show ####
+            sheet.column_dimensions[get_column_letter(number)].width = 20
     sheet.append([_text_cell(sheet, selection, None, name, name) for name in table.columns])
     for id, fields in table.rows():
         sheet.append([_cell(sheet, selection, id, n, fields.get(n)) for n in table.columns])
@@ -108,9 +119,33 @@ def _cell(sheet: Any, selection: Selection, id: str, name: str, value: Any) -> A
             return _typed_cell(sheet, "n", repr(value))  # openpyxl would round to 16 digits
         selection.warn(name, id, "NaN, infinities and integers beyond 2**53 become strings")
         value = str(value)
+    elif isinstance(value, Decimal):
+        _, digits, exponent = value.as_tuple()
+        if len(digits) <= DIGITS_MAX and 0 <= (scale := -int(exponent)) <= DIGITS_MAX:
+            return _number_cell(sheet, f"{value:f}", f"{0:.{scale}f}")
+        effect = f"decimals with more than {DIGITS_MAX} digits or with an exponent become strings"
+        selection.warn(name, id, effect)
+    elif is_naive(value):
+        if as_datetime(value) >= FIRST_DAY and not as_datetime(value).microsecond % 1000:
+            return _date_cell(sheet, value)
+        effect = "dates before March 1900 and datetimes with microseconds become strings"
+        selection.warn(name, id, effect)
     elif not isinstance(value, str):
         selection.warn(name, id, "lists, objects, bytes and datetimes become strings")
     return _text_cell(sheet, selection, id, name, text_of(value))
+
+
+def _date_cell(sheet: Any, value: date) -> Any:
+    from openpyxl.utils.datetime import to_excel
+
+    format = "yyyy-mm-dd hh:mm:ss" if isinstance(value, datetime) else "yyyy-mm-dd"
+    return _number_cell(sheet, repr(to_excel(value)), format)
+
+
+def _number_cell(sheet: Any, text: str, format: str) -> Any:
+    cell = _typed_cell(sheet, "n", text)
+    cell.number_format = format
+    return cell
 
 
 def _text_cell(sheet: Any, selection: Selection, id: str | None, name: str, text: str) -> Any:
