@@ -75,7 +75,9 @@ def test_import_options(cluster, run, tmp_path, level):
     )
     by_id = ["-c", "jobs", "--id-field", "k"]
 
-    assert run("import", "jobs.csv", *by_id, "--dry-run").out == "2 documents would be imported\n"
+    assert run("import", "jobs.csv", *by_id, "--dry-run").out.endswith(
+        "\n2 documents would be imported\n"
+    )
     assert run("import", "jobs.csv", *by_id, "--insert-only").out == "1 documents imported\n"
     printed = run("import", "bad.jsonl", *by_id, "--insert-only", "--on-error", "skip", code=1)
     assert "line 2: " in printed.err and "because their id exists: 1\n" in printed.err
@@ -85,13 +87,19 @@ def test_import_options(cluster, run, tmp_path, level):
     eventually(lambda: len(jobs) == 6)
 
 
-def test_repeated_import_generates_the_same_ids(cluster, run, tmp_path):
+def test_repeated_import_generates_the_same_ids(cluster, run, tmp_path, monkeypatch):
     jobs = create(cluster, "jobs", "strong", {"fields": {"n": "int"}})
-    write_lines(tmp_path / "jobs.jsonl", [{"n": 1}, {"n": "two"}])
+    write_lines(tmp_path / "jobs.jsonl", [{"n": 1}, {"n": 2}])
     arguments = ["import", "jobs.jsonl", "-c", "jobs", "--auto-id"]
-    assert "resume with --skip 1" in run(*arguments, code=2).err
-    run(*arguments, "--on-error", "skip", code=1)
-    assert len(jobs) == 1
+
+    def interrupt(*_):
+        raise KeyboardInterrupt
+
+    with monkeypatch.context() as patched:
+        patched.setattr("tqdm.tqdm.update", interrupt)
+        assert "Resume with --skip 2" in run(*arguments, code=130).err
+    run(*arguments)
+    assert len(jobs) == 2
 
 
 def test_import_of_more_than_one_log_entry(cluster, run, tmp_path):

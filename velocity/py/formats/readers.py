@@ -138,6 +138,12 @@ def _unpacked(
     return decompressed(file, path), path
 
 
+def read_database(path: str, options: ReadOptions) -> Source:
+    """Read an SQLite database that the application may have open."""
+    values = sqlite.rows(path, options.table)
+    return Source(_until_damage(values), "row", {}, unused_options("sqlite", options))
+
+
 def read_folder(parts: list[parquet_folders.Part], options: ReadOptions) -> Source:
     """Read the Parquet files of a directory."""
     lines = unused_options("parquet", options)

@@ -44,14 +44,30 @@ _RESTORE: dict[str, Callable[[Any], Any]] = {
 }
 
 
+def is_database(path: str) -> bool:
+    """Only SQLite may open a database: closing it elsewhere releases this process's locks on it."""
+    if not os.path.isfile(path):
+        return False
+    uri = f"{_read_only_uri(path)}&immutable=1"
+    with (
+        suppress(sqlite3.Error, UnicodeError),
+        closing(sqlite3.connect(uri, uri=True)) as connection,
+    ):
+        return bool(connection.execute("PRAGMA page_count").fetchone()[0])
+    return False
+
+
+def _read_only_uri(path: str) -> str:
+    return f"file:{quote(os.fsencode(os.path.abspath(path)))}?mode=ro"
+
+
 def rows(path: str, table: str | None) -> Iterator[tuple[int, Any]]:
     """Yield the rows of a table as documents, each with its row number.
 
     Raises CorruptInputError.
     """
     try:
-        uri = f"file:{quote(os.fsencode(os.path.abspath(path)))}?mode=ro"
-        with closing(sqlite3.connect(uri, uri=True)) as connection:
+        with closing(sqlite3.connect(_read_only_uri(path), uri=True)) as connection:
             yield from _rows(connection, os.path.getsize(path), table)
     except sqlite3.DataError:
         raise CorruptInputError(str(too_large())) from None

@@ -28,6 +28,8 @@ from velocity.py.wire.values import encoded
 
 RECORD_KEYS = {"collection", "id", "fields", "expires", "version", "created", "modified"}
 
+_placeholder = "(generated id {})".format  # until the document is stored
+
 
 class Model(Protocol):
     """The type of a typed collection.
@@ -122,7 +124,11 @@ class Documents:
         is_simple = self._is_plain and first > settings.skip and not is_changed
         ids = None
         if is_simple and not any(name.startswith("$") for name in run.columns):
-            ids = list(map(str, numbers)) if settings.auto_id else self._ids.of_columns(run.columns)
+            ids = (
+                list(map(_placeholder, numbers))
+                if settings.auto_id
+                else self._ids.of_columns(run.columns)
+            )
         if ids is None or not self._plan.accepts(run.columns):
             for line, document in zip(run.lines, run.documents):
                 self._add(line, document)
@@ -146,8 +152,8 @@ class Documents:
             return self._record(position, value)
         fields = self._plan.finished(self._retyping.applied(_fields(value, self._wrappers)))
         fields = self._normalizer.checked(position, fields)
-        auto_id = self._settings.auto_id  # the number is replaced when the document is stored
-        id = str(position.number) if auto_id else self._ids.of_document(value, fields)
+        auto_id = self._settings.auto_id
+        id = _placeholder(position.number) if auto_id else self._ids.of_document(value, fields)
         fields = self._nesting.applied(renamed(fields, self._settings.rename))
         self._validation.summary.hidden_ids |= auto_id and ID in fields
         return InputDocument(position, self._name, id, fields, 0)

@@ -9,8 +9,7 @@ import sqlite3
 import tempfile
 import threading
 from collections.abc import Iterator, Sequence
-from contextlib import ExitStack, closing, contextmanager, suppress
-from pathlib import Path
+from contextlib import ExitStack, contextmanager, suppress
 from typing import IO
 
 from velocity._core.errors import StorageError
@@ -20,7 +19,7 @@ from velocity.py.formats.errors import InputError
 from velocity.py.formats.excel.workbooks import Workbook, reporting_corruption
 from velocity.py.formats.excel.writer import titles
 from velocity.py.formats.selection import Selection
-from velocity.py.formats.sqlite import staged
+from velocity.py.formats.sqlite import is_database, staged
 from velocity.py.formats.sqlite_tables import replace_tables
 from velocity.py.formats.streams import open_stream, seekable
 from velocity.py.runtime.files import retry_interrupted, sync_file
@@ -62,14 +61,9 @@ def check_replaceable(path: str, format: str, selections: Sequence[Selection]) -
 
 
 def _start(path: str) -> bytes:
-    """Return the first bytes of a file's content.
-
-    Only SQLite may open a database: closing it here would release this process's locks on it.
-    """
-    uri = f"{Path(path).absolute().as_uri()}?mode=ro&immutable=1"
-    with suppress(sqlite3.Error), closing(sqlite3.connect(uri, uri=True)) as connection:
-        if connection.execute("PRAGMA page_count").fetchone()[0]:
-            return _CONTAINERS["sqlite"][0]
+    """Return the first bytes of a file's content."""
+    if is_database(path):
+        return _CONTAINERS["sqlite"][0]
     with _content(path) as content:
         return content.read(16)
 

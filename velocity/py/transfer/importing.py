@@ -13,7 +13,9 @@ from velocity.py.api.database import VelocityDB
 from velocity.py.config.settings import Config
 from velocity.py.formats.arrow.parquet_folders import parts_of
 from velocity.py.formats.errors import InputError
-from velocity.py.formats.readers import read, read_folder
+from velocity.py.formats.options import ReadOptions
+from velocity.py.formats.readers import Source, read, read_database, read_folder
+from velocity.py.formats.sqlite import is_database
 from velocity.py.formats.streams import open_stream
 from velocity.py.records.importing import ImportReport
 from velocity.py.transfer.documents import Documents, Model
@@ -92,20 +94,28 @@ def _read(
         prefix = f"{os.fsencode(path).decode(errors='replace')}: " if len(paths) > 1 else ""
         if settings.is_plain and settings.collection:
             notes += define_indexes(path, settings.collection, settings.rename, validation)
-        parts = parts_of(path) if path != "-" and os.path.isdir(path) else []
         with ExitStack() as opened:
-            stream = opened.enter_context(open_stream(parts[0].path if parts else path, "rb"))
             options = plan.read_options()
-            statuses = [os.stat(each.path) for each in parts] or [os.fstat(stream.fileno())]
-            identities += [identity_of(status, options) for status in statuses]
             try:
-                file = cast(io.BufferedReader, stream)
-                source = read_folder(parts, options) if parts else read(file, path, options, opened)
+                source, statuses = _open(path, options, opened)
             except InputError as error:
-                raise InputError(f"{prefix}{error}") from None
+                raise InputError(prefix + str(error).removeprefix(prefix)) from None
+            identities += [identity_of(status, options) for status in statuses]
             documents.add_all(source, options, prefix)
         notes += [prefix + note for note in source.notes]
     return notes, identities
+
+
+def _open(
+    path: str, options: ReadOptions, opened: ExitStack
+) -> tuple[Source, list[os.stat_result]]:
+    """Return the documents at a path, and the status of each of its files."""
+    if path != "-" and os.path.isdir(path) and (parts := parts_of(path)):
+        return read_folder(parts, options), [os.stat(each.path) for each in parts]
+    if path != "-" and options.format in (None, "sqlite") and is_database(path):
+        return read_database(path, options), [os.stat(path)]
+    file = cast(io.BufferedReader, opened.enter_context(open_stream(path, "rb")))
+    return read(file, path, options, opened), [os.fstat(file.fileno())]
 
 
 def _store(

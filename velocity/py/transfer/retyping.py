@@ -83,8 +83,12 @@ class _Field:
     def converted(self, value: Any) -> Any:
         if self._type == "auto" or type(value) is _CLASSES.get(self._type):
             return value
-        if isinstance(value, (dict, list, bytes)) and not self._is_option:
+        if (value == "" or isinstance(value, (dict, list, bytes))) and not (
+            self._is_option or self.format
+        ):
             return value  # for the schema to reject
+        if type(value) is float and self._type == "int" and value.is_integer():
+            return int(value)
         if self._type == "string":
             return _text(value)
         if self._type == "json" and not isinstance(value, str):

@@ -29,6 +29,7 @@ from velocity.py.language.id_field import ID
 
 _TEXTS_ENOUGH = 100  # this many more texts than values, and no note about the column is useful
 _DEFAULTS = ReadOptions()
+_PLAIN = {"int": {"integer", "long"}, "float": {"integer", "point", "point3"}}
 _MARKS = {"point": ".", "comma": ","}
 _DATE_NAME = re.compile(
     r"(?<![a-z])(?:date|datum|fecha|born|birth\w*|day|when)(?![a-z])|_(?:at|on)$", re.IGNORECASE
@@ -201,7 +202,9 @@ class Column:
         if format:
             decision = Decision(type, format=format)
         elif type in NUMBER_TYPES:
-            decision = Decision(type, mark=self._mark(options.decimal, usual.mark, type == "int"))
+            mark = self._mark(options.decimal, usual.mark, type == "int")
+            plain = mark == "." and type in _PLAIN and kinds <= _PLAIN[type] and self._is_plain()
+            decision = Decision(type, mark=mark, plain=plain)
         elif type in TIME_TYPES:
             is_known = options.dates or not kinds & {"day2", "dotted"}
             decision = Decision(
