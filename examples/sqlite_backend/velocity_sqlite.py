@@ -11,7 +11,7 @@ import sqlite3
 import threading
 import time
 import weakref
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import replace
 from typing import Any
@@ -135,6 +135,13 @@ class SQLiteBackend(StorageBackend):
             for change, entry in zip(changes, entries):
                 _write(sql, change, entry)
             return True
+
+    def commit_parts(self, parts: Iterable[Change], last: Change) -> bool:
+        with self.write_lock() as sql:
+            committed = all(self.commit([part]) for part in parts) and self.commit([last])
+            if not committed:
+                sql.rollback()
+            return committed
 
     def purge(self, now: int) -> None:
         self.query("DELETE FROM velocity_records WHERE expires > 0 AND expires <= ?", now)

@@ -61,6 +61,7 @@ VALID = {
     "evolve": [velocity.Schema().add_field("m", "int", default=1).to_dict()],
     "create_index": [["n"], False, {"n": {"$gt": 1}}, "index"],
     "drop_index": ["index"],
+    "migrate_types": [{"n": "decimal"}],
     "create_collection": {"name": "d", "schema": None, "consistency": "strong"},
     "rename_collection": ["c", "d"],
     "drop_collection": ["c"],
@@ -121,7 +122,7 @@ def applied(cluster):
 
 
 def reset(db, level):
-    if list(db) != ["c"] or db["c"].indexes or db["c"].schema:
+    if list(db) != ["c"] or db["c"].indexes or db["c"].schema or db["c"].native_types:
         for name in db:
             db.drop_collection(name)
         db.create_collection("c", consistency=level)

@@ -140,6 +140,7 @@ def _collection_arguments(name: str, value: Any) -> tuple[Any, ...]:
         "drop_index": ("by_n",),
         "search": ("word", ["text"]),
         "evolve": (None,),
+        "migrate_types": ({"n": "decimal"},),
     }
     return next((args for names, args in groups.items() if name in names.split()), ())
 

@@ -45,6 +45,7 @@ NOT_COMPARED = {
     "level": "describes the backend",
     "memoize": "takes a function, and calls only other methods of the table",
     "metrics": "reports timings and sizes",
+    "migrate_types": "is optional; tests/conformance/documents/test_migrate_types.py covers it",
     "owner": "describes the backend",
     "rename_collection": "is optional; tests/conformance/documents/test_rename.py covers it",
     "run_transaction": "takes a function, and calls only transaction",

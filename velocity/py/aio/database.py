@@ -124,10 +124,20 @@ class AsyncCollection(AsyncCollectionBase[Collection]):
     `async for` yields its ids.
     """
 
-    __slots__ = ()
+    __slots__ = ("_wrap",)
+
+    def __init__(
+        self, sync: Collection, runner: Runner, wrap: Callable[[Collection], AsyncCollection]
+    ) -> None:
+        super().__init__(sync, runner)
+        self._wrap = wrap
 
     def __repr__(self) -> str:
         return f"<velocity.aio.AsyncCollection {self.name!r}, {self.consistency.value}>"
+
+    async def migrate_types(self, types: Mapping[str, str]) -> AsyncCollection:
+        """Convert to native types, and return a new handle. See `Collection.migrate_types`."""
+        return self._wrap(await self._runner.wait(_with_level, self._sync.migrate_types, types))
 
     get = cast(Get, reads(Collection.get))
     """Return a document by its id. See `Collection.get`."""
@@ -338,17 +348,18 @@ def _queue_runner(db: VelocityDB, runner: Runner) -> Runner:
 
 def _wrapped(collection: Collection, runner: Runner, loops: LoopPools) -> AsyncCollection:
     """Wrap a collection, given the runner of its database."""
+    wrap = functools.partial(_wrapped, runner=runner, loops=loops)
     if isinstance(collection, RemoteCollection):
         runner = RemoteCollectionRunner(runner, loops, collection)
     elif isinstance(collection, RpcCollection):
         from velocity.py.aio.replicated import ReplicatedRunner  # requires the `cluster` extra
 
         runner = ReplicatedRunner(runner, cast("ReplicatedCollection", collection))
-        return AsyncReplicatedCollection(collection, runner)
+        return AsyncReplicatedCollection(collection, runner, wrap)
     # A follower of an owner in this process first applies that owner's writes, which may wait.
     elif isinstance(collection, EmbeddedCollection) and not collection._engine.has_local_owner:
         runner = InlineRunner(runner, collection)
-    return AsyncCollection(collection, runner)
+    return AsyncCollection(collection, runner, wrap)
 
 
 def _with_level(find: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:

@@ -188,6 +188,32 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
             schema._check_types(self._native_types)
         self._backend.evolve(self, schema)
 
+    @intercepted
+    def migrate_types(self, types: Mapping[str, str]) -> Collection:
+        """Turn on native types, and convert stored strings and numbers to them atomically.
+
+        Writes to the collection wait meanwhile. Its existing handles and change streams then raise
+        `NotFoundError`, unless it was native and nothing had to change. Documents keep their
+        versions, times and expiry. The schema and the filters of partial indexes are converted.
+
+        Args:
+            types: The new type of each path: `"decimal"`, `"date"`, `"naive_time"`, `"time"`
+                (aware) or `"duration"` (decimal seconds). A path passes through lists, and `*`
+                stands for every field of an object. `{}` only sets the flag, and copies nothing.
+
+        Returns:
+            A new handle of the collection.
+
+        Raises:
+            SchemaError: A value cannot be converted without loss. Nothing was changed.
+            UniqueError: Converted values collide in a unique index. Nothing was changed.
+            ConfigError: The collection is a queue, or the backend does not support native types.
+            ConsistencyError: It is an eventual collection of a cluster.
+        """
+        from velocity.py.api.migration import migrate_types
+
+        return migrate_types(self, types)
+
     @property
     @intercepted
     def indexes(self) -> list[IndexInfo]:

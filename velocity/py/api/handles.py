@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from functools import partial
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
@@ -107,6 +107,9 @@ class ProxyCollection(CollectionHandle):
     ) -> Any:
         return self._around(Call(method, self._inner, args, kwargs, method.invoke))
 
+    def migrate_types(self, types: Mapping[str, str]) -> Collection:
+        return ProxyCollection(super().migrate_types(types), self._around)
+
     def _in_batches(self, name: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> int:
         count: int = self._intercept(METHODS[name], METHODS[name].invoke, args, kwargs)
         return count
@@ -164,7 +167,9 @@ class CollectionEntry:
         """A forked child reaches the same collection through another backend."""
         own = self.handle
         return own is handle or (
-            own._number == handle._number and own._backend.current() is handle._backend.current()
+            own._number == handle._number
+            and own._migrations == handle._migrations
+            and own._backend.current() is handle._backend.current()
         )
 
     def close(self, error: Callable[[], Exception]) -> None:

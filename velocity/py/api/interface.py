@@ -43,6 +43,11 @@ class Handle(ABC):
         """Distinguishes the collection from earlier and later ones of the same name."""
 
     @property
+    def _migrations(self) -> int:
+        """The migrations before this handle was made, on a backend where they keep `_number`."""
+        return 0
+
+    @property
     def _wire_number(self) -> int:
         """The `_number` for clients, which get one number from all nodes of a cluster."""
         return self._number

@@ -230,6 +230,7 @@ _TABLE = (
     _collection("schema", _READ, is_property=True),
     _collection("indexes", _READ, is_property=True),
     _collection("evolve", _WRITE, **_DDL),
+    _collection("migrate_types", _WRITE, **_DDL),
     _collection("create_index", _WRITE, **_DDL),
     _collection("drop_index", _WRITE, removes=True, **_DDL),
     # Job queues, as in JobStore

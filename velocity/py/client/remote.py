@@ -198,6 +198,10 @@ class RemoteBackend(RpcBackend):
                     warn_of_local_default(name)
         return created
 
+    def migrate_types(self, collection: Collection, types: Mapping[str, str]) -> None:
+        super().migrate_types(collection, types)
+        time.sleep(NAME_LEASE)  # unlike a server, a node replies while old handles may be cached
+
     def load(self, collection: Collection, documents: Sequence[Document]) -> None:
         try:
             super().load(collection, documents)

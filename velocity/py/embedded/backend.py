@@ -28,6 +28,7 @@ from velocity.py.api.handles import ProxyCollection
 from velocity.py.config.settings import NAME_LEASE, Config
 from velocity.py.embedded import evolve, indexes
 from velocity.py.embedded.collection import EmbeddedCollection, direct
+from velocity.py.embedded.copies import reject_copy_name
 from velocity.py.embedded.follower import refresh
 from velocity.py.embedded.metadata import pack_definition, read_metadata
 from velocity.py.embedded.opening import close_handle, open_handle
@@ -162,6 +163,7 @@ class EmbeddedBackend(Backend):
         level: Consistency | None,
         native_types: bool = False,
     ) -> bool:
+        reject_copy_name(name)
         level = level or self._config.default_consistency
         metadata = pack_definition(evolve.first_metadata(schema, native_types))
         return self.engine.create_collection(name, level.level, metadata)
@@ -182,6 +184,7 @@ class EmbeddedBackend(Backend):
             self.local_collection(name)  # a concurrent call dropped it first: raises
 
     def rename_collection(self, name: str, new_name: str) -> bool:
+        reject_copy_name(new_name)
         renamed = evolve.rename(self.local_collection(name), new_name)
         self._outwait_name_leases()
         return renamed
@@ -195,6 +198,12 @@ class EmbeddedBackend(Backend):
 
     def evolve(self, collection: Collection, schema: Schema | None) -> None:
         evolve.evolve(direct(collection), schema)
+
+    def migrate_types(self, collection: Collection, types: Mapping[str, str]) -> None:
+        from velocity.py.embedded.migration import migrate
+
+        migrate(direct(collection), types)
+        self._outwait_name_leases()
 
     def indexes(self, collection: Collection) -> list[IndexInfo]:
         return indexes.infos(direct(collection))

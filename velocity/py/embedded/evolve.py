@@ -97,14 +97,20 @@ def evolve(collection: CollectionBase, schema: Schema | None) -> None:
                 _fill(collection)
 
 
-@uninterrupted
-def rename(collection: CollectionBase, new_name: str) -> bool:
-    """Rename a collection. Return False if the new name exists.
+@contextmanager
+def unchanging(collection: CollectionBase) -> Iterator[None]:
+    """Wait for changes of the schema and the indexes, and admit no others.
 
-    It waits for changes of the schema and the indexes, which could neither finish nor be reverted
-    through a handle of the old name.
+    They could neither finish nor be reverted through a handle that has ended.
     """
     with _schema_lock, indexes.unchanging(collection):
+        yield
+
+
+@uninterrupted
+def rename(collection: CollectionBase, new_name: str) -> bool:
+    """Rename a collection. Return False if the new name exists."""
+    with unchanging(collection):
         return collection._engine.rename_collection(collection.name, new_name)
 
 

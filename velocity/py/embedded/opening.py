@@ -15,6 +15,7 @@ import threading
 import time
 import weakref
 from collections import deque
+from contextlib import suppress
 from dataclasses import fields
 from enum import Enum
 from typing import TYPE_CHECKING, Any
@@ -32,12 +33,14 @@ from velocity._core.errors import (
     DatabaseClosedError,
     DatabaseLockedError,
     NotFoundError,
+    ReadOnlyError,
     StorageError,
 )
 from velocity._core.interrupts import reraise_interrupt
 from velocity.py.api.attempts import Attempts
 from velocity.py.config.settings import MEGABYTE, Config
 from velocity.py.config.values import shown, warn_of_unit
+from velocity.py.embedded.copies import drop_copies
 from velocity.py.embedded.evolve import make_ready
 from velocity.py.embedded.follower import refresh, start_following
 from velocity.py.embedded.indexes import build_all
@@ -295,6 +298,8 @@ def _open_engine(config: Config, entry: _Directory) -> OpenEngine:
     engine.searches, engine.searches_lock = {}, native_lock()
     engine.slow, engine.changes_indexed = deque(maxlen=SLOW_KEPT), 0
     try:
+        with suppress(ReadOnlyError, StorageError):  # a replica resumes its migration instead
+            drop_copies(engine)
         build_all(engine)
         for name in engine.list_collections():  # complete work that a crash interrupted
             make_ready(CollectionBase(engine, name))

@@ -178,6 +178,9 @@ class RpcBackend(Backend):
     def evolve(self, collection: Collection, schema: Schema | None) -> None:
         self.call("evolve", collection, schema)
 
+    def migrate_types(self, collection: Collection, types: Mapping[str, str]) -> None:
+        self.call("migrate_types", collection, types)
+
     def indexes(self, collection: Collection) -> list[IndexInfo]:
         indexes: list[IndexInfo] = self.call("indexes", collection)
         return indexes

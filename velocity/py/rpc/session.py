@@ -109,6 +109,10 @@ def _create_collection(db: VelocityDB, session: Session, *args: Any, **kwargs: A
     return db._handle(db.create_collection(*args, **kwargs).name)._wire_number
 
 
+def _migrate_types(collection: Collection, session: Session, types: Any) -> None:
+    collection.migrate_types(types)  # the client looks up its own new handle
+
+
 def _commit(db: VelocityDB, session: Session, ops: list[list[Any]]) -> list[int]:
     """Apply a transaction's conditions and writes as one batch."""
     return db._backend.apply(_resolved(db, ops))
@@ -271,6 +275,7 @@ HANDLERS: dict[str, Callable[..., Any]] = {
     "expire": _expire,
     "first_match": _first_match,
     "load": _load,
+    "migrate_types": _migrate_types,
     "open_cursor": _open_cursor,
     "read_backup": _read_backup,
     "read_cursor": _read_cursor,

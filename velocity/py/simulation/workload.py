@@ -84,6 +84,7 @@ _ARGUMENTS: dict[str, Callable[[Arguments], Given]] = {
     "delete_where": lambda a: _given(a.filter(), limit=a.limit()),
     "column": lambda a: _given("rank", a.filter()),
     "to_arrow": lambda a: _given(["state"], a.filter()),
+    "migrate_types": lambda a: _given(a.one_of({}, {"n": "decimal"}, {"state": "date"})),
     "evolve": lambda a: _given(a.schema()),
     "create_index": lambda a: _given(*a.index()),
     "drop_index": lambda a: _given(a.index()[-1]),
@@ -144,7 +145,7 @@ WRITE_WEIGHT = 3
 _WEIGHTS = {
     "find_one_and_update": 24, "update": 14, "update_where": 14, "put_many": 12, "batch": 8,
     "transact": 8, "find_one_and_delete": 6, "create_index": 6, "aggregate": 4, "search": 3,
-    "clear": 1, "drop_collection": 1,
+    "clear": 1, "drop_collection": 1, "migrate_types": 1,
 }  # fmt: skip
 
 

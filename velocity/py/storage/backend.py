@@ -22,7 +22,7 @@ from velocity._core.errors import (
     database_closed,
 )
 from velocity.py.api.attempts import Attempts
-from velocity.py.api.backend import Admin, Backend, Capabilities, DocumentScan, Op
+from velocity.py.api.backend import Admin, Backend, Capabilities, DocumentScan, Op, unsupported
 from velocity.py.api.collection import Collection
 from velocity.py.api.dry_run import validate_ops
 from velocity.py.api.outcomes import finishing
@@ -36,9 +36,9 @@ from velocity.py.records.index_info import IndexDefinition, IndexInfo, signed_fi
 from velocity.py.records.results import Health, Stats
 from velocity.py.runtime.locks import LimitedLock
 from velocity.py.schema.definition import Schema
-from velocity.py.storage import definitions, loading, reads, writes
+from velocity.py.storage import definitions, loading, migration, reads, writes
 from velocity.py.storage.handle import StorageCollection
-from velocity.py.storage.pending import definition_of, metadata_of
+from velocity.py.storage.pending import definition_of, is_entry_of, metadata_of
 from velocity.py.storage.primitives import CatalogEntry, Record, Storage
 from velocity.py.storage.stage import StagePool
 
@@ -120,6 +120,7 @@ class StorageBackend(Storage, Backend):
         self._closed = False
         self._last_write = object()  # replaced by each write
         self._next_purge = 0.0
+        self._migrating: int | None = None  # the collection whose writes must take the lock
 
     def __str__(self) -> str:
         return f"{type(self).__name__}, {'closed' if self.closed else 'open'}"
@@ -159,11 +160,11 @@ class StorageBackend(Storage, Backend):
             collection: The collection's handle.
 
         Raises:
-            NotFoundError: The collection was dropped or renamed.
+            NotFoundError: The collection was dropped, renamed or migrated.
         """
         self.check_open()
         entry = self.catalog_entry(collection.name)
-        if entry is None or entry.number != collection._number:
+        if entry is None or not is_entry_of(entry, collection):
             raise collection_dropped_error(collection.name)
         return entry
 
@@ -341,6 +342,20 @@ class StorageBackend(Storage, Backend):
         # After a concurrent rename, the first lookup of the new name fills in the rest.
         with finishing(unfilled), evolve.filling(), suppress(NotFoundError):
             definitions.fill(self, collection)
+
+    def migrate_types(self, collection: Collection, types: Mapping[str, str]) -> None:
+        """Convert a collection to native types with `commit_parts`, under the write lock.
+
+        Args:
+            collection: The collection's handle.
+            types: The paths and their new types.
+
+        Raises:
+            ConfigError: The backend lacks the capability `native_types`.
+        """
+        if not self.capabilities.native_types:
+            raise unsupported("native_types")
+        migration.migrate(self, collection, types)
 
     def indexes(self, collection: Collection) -> list[IndexInfo]:
         """Return a collection's index definitions. Their `entries` and `memory` are 0.

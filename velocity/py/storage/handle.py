@@ -16,6 +16,7 @@ from velocity.py.embedded.metadata import has_native_types
 from velocity.py.language.arguments import Sort
 from velocity.py.runtime.threads import released_on_fork
 from velocity.py.storage import reads, writes
+from velocity.py.storage.pending import is_entry_of, migrations_of
 from velocity.py.storage.primitives import CatalogEntry
 from velocity.py.storage.streams import stream
 
@@ -35,11 +36,13 @@ class StorageCollection(CollectionHandle):
     """
 
     _backend: StorageBackend
+    _migrations = 0
     _observes_expiry = False  # purging leaves the change count as it is
 
     def __init__(self, backend: StorageBackend, entry: CatalogEntry) -> None:
         native_types = has_native_types(entry.metadata)
         super().__init__(backend, entry.name, entry.number, entry.level, native_types)
+        self._migrations = migrations_of(entry)
         self._claiming = released_on_fork(threading.RLock())
 
     @property
@@ -56,7 +59,7 @@ class StorageCollection(CollectionHandle):
     def _stale(self) -> bool:
         self._backend.check_open()
         entry = self._backend.catalog_entry(self.name)
-        return entry is None or entry.number != self._number
+        return entry is None or not is_entry_of(entry, self)
 
     def _count(self, filter: Mapping[str, Any]) -> int:
         return reads.count(self._backend, self, filter)

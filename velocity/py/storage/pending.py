@@ -13,6 +13,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from velocity._core.errors import SchemaError, UniqueError
+from velocity.py.api.collection import Collection
 from velocity.py.embedded import evolve, indexes
 from velocity.py.embedded.metadata import (
     Metadata,
@@ -26,11 +27,21 @@ from velocity.py.storage.primitives import CatalogEntry, Record
 from velocity.py.storage.stage import Stage
 
 PENDING = "pending"
+MIGRATIONS = "migrations"  # their count (migration.py)
 FILLING = "filling"  # a token for each new schema, while documents may still lack its defaults
 
 
 def metadata_of(entry: CatalogEntry) -> Metadata:
     return unpack_stored(entry.name, entry.metadata)
+
+
+def migrations_of(entry: CatalogEntry) -> int:
+    count: int = metadata_of(entry).get(MIGRATIONS, 0) if has_native_types(entry.metadata) else 0
+    return count
+
+
+def is_entry_of(entry: CatalogEntry, handle: Collection) -> bool:
+    return entry.number == handle._number and migrations_of(entry) == handle._migrations
 
 
 def packed_definition(metadata: Metadata) -> bytes:

@@ -278,6 +278,26 @@ class Storage(ABC):
         """
         raise unsupported("rename_collection")
 
+    def commit_parts(self, parts: Iterable[Change], last: Change) -> bool:
+        """Commit changes of one collection as a whole, for `migrate_types`.
+
+        The caller holds `write_lock`. By default, the parts are joined in memory for one `commit`.
+        A storage with transactions can instead write each as it arrives.
+
+        Args:
+            parts: Changes that replace distinct records. Iterating reads the collection. If it
+                raises an exception, nothing may be changed.
+            last: The conditions on the collection, and its new metadata.
+
+        Returns:
+            As for `commit`.
+        """
+        for part in parts:
+            last.stamps |= part.stamps
+            last.puts += part.puts
+            last.replaced += part.replaced
+        return self.commit([last])
+
     def catalog_entry(self, name: str) -> CatalogEntry | None:
         """Return a collection's entry, or `None` if it does not exist.
 

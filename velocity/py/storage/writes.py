@@ -45,8 +45,9 @@ def apply(
         for attempt in count():
             if attempt >= ATTEMPTS_MIN and time.monotonic() > deadline:
                 break
+            waits = attempt or any(op[1]._number == backend._migrating for op in batch)
             try:
-                with backend.write_lock() if attempt else nullcontext():
+                with backend.write_lock() if waits else nullcontext():
                     evaluated = _evaluate(backend, stage, batch)
                     if evaluated is not None and commit(evaluated[1]):
                         return evaluated
@@ -93,8 +94,8 @@ def _evaluate(
     touched: dict[int, tuple[Collection, dict[str, None]]] = {}
     for kind, collection, id, *_ in batch:
         first, ids = touched.setdefault(collection._number, (collection, {}))
-        if collection.name != first.name:  # handles from before and after a rename
-            backend.entry_of(collection)
+        if (collection.name, collection._migrations) != (first.name, first._migrations):
+            backend.entry_of(collection)  # handles from before and after a rename or a migration
         if id is not None and kind not in SEARCH_CONDITIONS:
             ids[id] = None
     parts = {}

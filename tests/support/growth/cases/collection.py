@@ -24,6 +24,11 @@ Atomic = partial(Case, needs=("atomic",))
 Indexed = partial(Case, indexed=True)
 
 
+def _small_collection(d):
+    d.db.create_collection(d.new).put("a", {"net": "1.50"})
+    d.cleanup.callback(d.db.drop_collection, d.new)
+
+
 def ten(d: Dataset) -> dict:
     return {"n": {"$gte": d.n, "$lt": d.n + 10}}
 
@@ -192,6 +197,11 @@ DEFINITION = {
         lambda d: d.users.evolve({"fields": {"n": "int"}}) is None,
         SCAN,
         before=lambda d: d.cleanup.callback(d.users.evolve, None),
+    ),
+    "migrate_types": Case(
+        lambda d: d.db[d.new].migrate_types({"net": "decimal"}).native_types,
+        before=_small_collection,
+        needs=("native_types",),
     ),
     "create_index": Case(
         lambda d: d.users.create_index("m", name="m"),

@@ -11,7 +11,7 @@ GROUPS = {
     "Data": (
         "get", "put", "update", "delete", "scan", "find", "count", "aggregate", "search", "watch",
     ),
-    "Collections": ("collections", "index", "rename", "drop"),
+    "Collections": ("collections", "index", "migrate-types", "rename", "drop"),
     "Import and export": ("import", "export", "copy"),
     "Administration": (
         "status", "stats", "top", "ui", "queue", "compact", "verify", "backup", "restore", "repair",

@@ -1,4 +1,4 @@
-"""The commands collections, rename and drop."""
+"""The commands collections, migrate-types, rename and drop."""
 
 from __future__ import annotations
 
@@ -21,6 +21,26 @@ def add_commands(commands: Any) -> None:
     )
     add_database(parser)
     add_json(parser, "output one JSON line per collection, with its schema and indexes")
+
+    parser = add_command(
+        commands,
+        "migrate-types",
+        run_migrate_types,
+        "convert a collection to native decimals and dates",
+        ["migrate-types -d shop orders lines.net=decimal due=date"],
+        "The change is atomic, and writes to the collection wait for it. Running programs must "
+        "then get new handles of the collection. Without paths, only native types are turned on.",
+    )
+    add_database(parser)
+    add_collection(parser)
+    parser.add_argument(
+        "types",
+        nargs="*",
+        default=[],
+        type=_path_and_type,
+        metavar="PATH=TYPE",
+        help="field to convert: to decimal, date, naive_time, time or duration",
+    )
 
     parser = add_command(
         commands,
@@ -68,6 +88,19 @@ def run_collections(options: argparse.Namespace) -> int:
         print_table(["collection", "documents", "consistency", "indexes"], rows)
     else:
         print("no collections")
+    return 0
+
+
+def _path_and_type(text: str) -> tuple[str, str]:
+    path, _, name = text.rpartition("=")
+    if not path:
+        raise argparse.ArgumentTypeError(f"must be like price=decimal, got {text!r}")
+    return path, name
+
+
+def run_migrate_types(options: argparse.Namespace) -> int:
+    with open_for_writing(options) as db:
+        collection_of(db, options.collection).migrate_types(dict(options.types))
     return 0
 
 

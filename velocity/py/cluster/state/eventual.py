@@ -172,6 +172,13 @@ class EventualBackend(EmbeddedBackend):
     def drop_index(self, collection: Collection, name: str) -> None:
         self.shadow(collection.name).drop_index(name)
 
+    def migrate_types(self, collection: Collection, types: Mapping[str, str]) -> None:
+        raise ConsistencyError(
+            f"cannot migrate eventual collection {collection.name!r}, because nodes may hold "
+            "writes that they have not sent yet",
+            remedy="Copy its documents to a new collection with native_types=True",
+        )
+
     def evolve(self, collection: Collection, schema: Schema | None) -> None:
         """Validate this node's documents and fill in defaults, then replicate the schema."""
         reject_unique(collection.name, schema)

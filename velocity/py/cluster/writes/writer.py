@@ -58,6 +58,8 @@ class Writer:
                     "the client and all nodes run VelocityDB 0.3.0 or later. Upgrade them, or use "
                     "scan, find and count outside the transaction"
                 )
+        if method.name == "migrate_types":
+            self.proposer.require_upgrade(3, "migrate a collection to native types")
         if method.name == "load" and collection is not None:
             return self.proposer.propose_records(collection, *args, **kwargs)
         if is_deterministic(method.name, args, kwargs):

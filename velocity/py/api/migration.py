@@ -1,0 +1,26 @@
+"""The part of `migrate_types` that all backends share."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import TYPE_CHECKING
+
+from velocity._core.errors import ConfigError
+from velocity.py.api.outcomes import finishing
+from velocity.py.api.queue.documents import INDEXES
+from velocity.py.schema.type_paths import checked_types
+
+if TYPE_CHECKING:
+    from velocity.py.api.collection import Collection
+
+
+def migrate_types(collection: Collection, types: Mapping[str, str]) -> Collection:
+    types, name, backend = checked_types(types), collection.name, collection._backend
+    if {index.name for index in collection.indexes}.issuperset(INDEXES):
+        raise ConfigError(
+            f"cannot migrate {name!r}, because it is a queue",
+            remedy="Drain it, drop it, and create it again with native_types=True",
+        )
+    backend.migrate_types(collection, types)
+    with finishing("The collection was migrated"):
+        return backend.collection(name)

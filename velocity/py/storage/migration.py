@@ -1,0 +1,74 @@
+"""`migrate_types` on the storage primitives: one commit changes the records and the metadata.
+
+The collection keeps its number. Its metadata counts the migrations, which ends the older handles.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator, Mapping
+from typing import TYPE_CHECKING
+
+from velocity.py.api.attempts import Attempts
+from velocity.py.api.collection import Collection
+from velocity.py.embedded.evolve import stored_schema
+from velocity.py.embedded.metadata import pack_definition
+from velocity.py.embedded.migration import ATTEMPTS_MAX, migrated_metadata
+from velocity.py.schema.migration import TypeMigration
+from velocity.py.storage.loading import check_indexable
+from velocity.py.storage.pending import MIGRATIONS, PENDING, metadata_of
+from velocity.py.storage.primitives import CatalogEntry, Change
+from velocity.py.storage.reads import pages
+
+if TYPE_CHECKING:
+    from velocity.py.storage.backend import StorageBackend
+
+
+def migrate(backend: StorageBackend, collection: Collection, types: Mapping[str, str]) -> None:
+    attempts = Attempts("migrate_types", most=ATTEMPTS_MAX)
+    while attempts.begin() and not _attempt(backend, collection, types):
+        pass
+
+
+def _attempt(backend: StorageBackend, collection: Collection, types: Mapping[str, str]) -> bool:
+    entry = backend.entry_of(collection)
+    before = metadata_of(entry)
+    before.pop(PENDING, None)  # the handles of their owners end
+    migration = TypeMigration(entry.name, types, stored_schema(before))
+    after = migrated_metadata(before, migration)
+    documents = (each[:2] for page in pages(backend, collection) for each in page)
+    if not migration.check(documents) and pack_definition(after) == pack_definition(before):
+        return True
+    metadata = pack_definition(after | {MIGRATIONS: before.get(MIGRATIONS, 0) + 1})
+    last = Change(entry.number, entry.metadata, new_metadata=metadata, name=entry.name)
+    with backend.write_lock():
+        backend._migrating = entry.number
+        try:
+            if not types:
+                return backend.commit([last])
+            last.max_change_count, last.stamp = backend.change_count(collection), time.time_ns()
+            parts = _parts(backend, collection, migration, entry, metadata)
+            return backend.commit_parts(parts, last)
+        finally:
+            backend._migrating = None
+            backend.invalidate_scans()
+
+
+def _parts(
+    backend: StorageBackend,
+    collection: Collection,
+    migration: TypeMigration,
+    entry: CatalogEntry,
+    metadata: bytes,
+) -> Iterator[Change]:
+    """Yield the writes of each page."""
+    for page in pages(backend, collection):
+        part = Change(entry.number, entry.metadata, name=entry.name)
+        for old in page:
+            new = old._replace(fields=dict(old.fields))
+            if migration.convert(new.id, new.fields):
+                part.stamps[old.id] = old.stamp
+                part.replaced.append(old)
+                part.puts.append(new)
+        check_indexable(backend, entry._replace(metadata=metadata), part.puts)
+        yield part
