@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import copy
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, TypeVar, overload
 
@@ -163,6 +163,12 @@ class AsyncTypedTransaction(AsyncTypedDocuments[TypedTransaction[T], T]):
     def _method(self, name: str) -> Callable[..., Any]:
         return partial(getattr(self._transaction, name), self._sync._name)
 
+    @forwarder
+    async def _forward(self, name: str, /, *args: Any, **kwargs: Any) -> Any:
+        result = await super()._forward(name, *args, **kwargs)
+        self._sync._check_not_migrated()
+        return result
+
     async def contains(self, id: Id) -> bool:
         """Return True if the document exists. See `Transaction.contains`."""
         return bool(await self._forward("contains", id))
@@ -227,6 +233,14 @@ class AsyncTypedCollection(
     def _method(self, name: str) -> Callable[..., Any]:
         method: Callable[..., Any] = getattr(self.untyped, name)
         return method
+
+    async def migrate_types(
+        self, types: Mapping[str, str] | None = None
+    ) -> AsyncTypedCollection[T]:
+        """Convert to native types, and return a new handle. See `TypedCollection.migrate_types`."""
+        untyped = await self.untyped.migrate_types(self._sync._new_types(types))
+        typed = await self._runner.wait(TypedCollection, untyped._sync, self._sync._binding)
+        return AsyncTypedCollection(typed, untyped)
 
     @forwarder
     async def _claim(self, name: str, /, *args: Any, **kwargs: Any) -> Any:

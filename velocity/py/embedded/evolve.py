@@ -30,6 +30,9 @@ _TYPES = {
     "time": "date",
     "bytes": "binData",
     "object": "object",
+    "decimal": "decimal",
+    "date": "naive_date",
+    "naive_time": "naive_time",
 }
 
 _schema_lock = native_lock()  # serializes schema installations and changes

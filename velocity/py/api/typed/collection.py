@@ -53,7 +53,9 @@ from velocity.py.language.updates import Change
 from velocity.py.language.upsert import new_document
 from velocity.py.records.results import CASRequest
 from velocity.py.schema.binding import Binding
+from velocity.py.schema.native import native_paths
 from velocity.py.schema.places import Place
+from velocity.py.schema.type_paths import checked_types
 
 if TYPE_CHECKING:
     from velocity.py.api.transaction import Transaction
@@ -180,6 +182,17 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
     def indexes(self) -> list[IndexInfo]:
         """The collection's indexes, in the order in which they were created."""
         return self.untyped.indexes
+
+    def migrate_types(self, types: Mapping[str, str] | None = None) -> TypedCollection[T]:
+        """Convert to native types, and return a new handle. See `Collection.migrate_types`.
+
+        Args:
+            types: Stored paths and their types, in addition to those that the class declares.
+        """
+        return TypedCollection(self.untyped.migrate_types(self._new_types(types)), self._binding)
+
+    def _new_types(self, more: Mapping[str, str] | None) -> dict[str, str]:
+        return native_paths(self._binding.root) | checked_types({} if more is None else more)
 
     def evolve(self, new_schema: Schema | Mapping[str, Any] | None) -> None:
         """Change the collection's schema. See `Collection.evolve`."""

@@ -10,7 +10,12 @@ from uuid import UUID
 
 from velocity._core.document import Document
 from velocity._core.engine import CASResult
-from velocity._core.errors import DuplicateKeyError, NotFoundError, SchemaError
+from velocity._core.errors import (
+    DuplicateKeyError,
+    NotFoundError,
+    SchemaError,
+    collection_dropped_error,
+)
 from velocity._core.foreign import Fields, TimeToLive
 from velocity._core.usage import check_same_id, check_update, forwarder
 from velocity.py.api.attempts import Attempts
@@ -461,6 +466,25 @@ class TypedTransaction(TypedDocuments[T]):
         if (old := self._transaction.get(self._name, request.key)) is not None and swap.holds(old):
             self._validate(old, swap.write(old)[1])
         return self._transaction.compare_and_swap(self._name, request, **options)
+
+    @forwarder
+    def _call(self, name: str, convert: Callable[[Any], R], /, *args: Any, **options: Any) -> R:
+        result = super()._call(name, convert, *args, **options)
+        self._check_not_migrated()
+        return result
+
+    @forwarder
+    def _steps(self, write: Callable[[], R]) -> R:
+        result = write()
+        self._check_not_migrated()
+        return result
+
+    def _check_not_migrated(self) -> None:
+        """A transaction finds a collection by name, so it could store strings after a migration."""
+        found = self._transaction._db._handles.get(self._name)
+        if found is not None and found._native_types != self._collection._native_types:
+            self._transaction.rollback()
+            raise collection_dropped_error(self._name, "migrated")
 
     def contains(self, id: Id) -> bool:
         """Return True if the document exists. See `Transaction.contains`."""
