@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import suppress
 from typing import Any
 
-from velocity.py.api.backend import Op
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
+from velocity.py.api.dry_run import validate_ops
 from velocity.py.formats.errors import InputError
 from velocity.py.records.index_info import IndexInfo
 from velocity.py.transfer.settings import Settings
@@ -21,15 +20,11 @@ BATCH = 1000  # documents per write
 BATCH_BYTES = 2 << 20  # a write also ends at this size, well below the limit of a Raft log entry
 
 
-class _Valid(Exception):
-    """Cancels a write whose operations have all been validated."""
-
-
 class Validation(Store):
     """Collects documents in batches, and passes the valid ones to a spool.
 
     The scratch database has the target's schemas and indexes. Documents are written to it only if
-    an index may reject them, or if their ids matter, as for the counts of a dry run.
+    these may reject them, or if their ids matter, as for the counts of a dry run.
 
     Attributes:
         definitions: The collections to create before the documents are stored.
@@ -132,11 +127,11 @@ class Validation(Store):
         # A compound index rejects a document with two lists.
         indexes = [(name, index) for name, each in handles.items() for index in each.indexes]
         is_kept = any(index.unique or len(index.fields) > 1 for _, index in indexes)
+        is_kept |= any(each.schema is not None for each in handles.values())
         if is_kept or self._settings.dry_run or self._settings.insert_only:
             self._apply_among_rivals(handles, batch, [each for each in indexes if each[1].unique])
         else:
-            with suppress(_Valid):
-                self._db._backend.apply(_cancelled(operations(handles, batch)))
+            validate_ops(self._db._backend, *operations(handles, batch))
         if not self._settings.dry_run:
             self._spool.add(batch)
 
@@ -147,7 +142,8 @@ class Validation(Store):
         unique: list[tuple[str, IndexInfo]],
     ) -> None:
         """Apply a batch while the target's documents that share its unique keys are present."""
-        existing = self._existing(handles, batch)
+        is_counted = self._settings.dry_run or self._settings.insert_only
+        existing = self._existing(handles, batch) if is_counted else {}
         rivals = {}
         for name, index in unique:
             if (original := self._originals[name]) is not None:
@@ -162,11 +158,6 @@ class Validation(Store):
             for (name, id), version in rivals.items():
                 if (kept := handles[name].get(id)) is not None and kept.version == version:
                     handles[name].delete(id)
-
-
-def _cancelled(ops: Iterator[Op]) -> Iterator[Op]:
-    yield from ops
-    raise _Valid
 
 
 def _sharing_keys(index: IndexInfo, documents: list[dict[str, Any]]) -> dict[str, Any]:
