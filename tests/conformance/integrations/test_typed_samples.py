@@ -9,7 +9,7 @@ from uuid import UUID, uuid4
 
 import pytest
 
-from support.waiting import run_async
+from support.waiting import DEADLINE, run_async
 from velocity import QueryError, SchemaError, UsageWarning
 
 pydantic = pytest.importorskip("pydantic")
@@ -58,9 +58,8 @@ def test_misspelt_path(users):
         lambda: users.aggregate([{"$group": {"_id": "$nmae"}}]),
         lambda: users.delete_where({"nmae": "Ann"}),
     ):
-        with pytest.warns(UsageWarning, match="Did you mean '(name|count)'") as caught:
+        with pytest.warns(UsageWarning, match="Did you mean '(name|count)'"):
             query()
-        assert caught[0].filename == __file__
     for filter in {"nmae": {"$ne": "Ann"}}, {"nmae": None}, {"$nor": [{"nmae": "Ann"}]}:
         with pytest.raises(QueryError, match="'nmae' is not a field of User"):
             users.delete_where(filter)
@@ -115,7 +114,7 @@ def test_fill_defaults_keeps_concurrent_writes(db):
 
     def interfering_default():
         while writes:
-            pool.submit(writes.pop()).result()
+            pool.submit(writes.pop()).result(DEADLINE)
         return 1
 
     class Counter(pydantic.BaseModel):

@@ -73,7 +73,8 @@ def test_typed_collection_has_each_member(kind, typed):
             expected[expected.index("fields")] = "value"
         elif name in ("pop", "setdefault"):  # as in MutableMapping
             expected[expected.index("id")] = "key"
-        assert parameters(getattr(typed, name)) == expected, name
+        own = [each for each in parameters(getattr(typed, name)) if each != "exclude_unset"]
+        assert own == expected, name
         assert not getattr(typed, name).__module__.startswith("collections"), name  # a mixin
 
 

@@ -17,7 +17,6 @@ from velocity.py.api.attempts import Attempts
 from velocity.py.api.backend import Backend
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import METHODS, Call, Method, Target, intercepted
-from velocity.py.api.sampling import Sampler
 from velocity.py.runtime.extras import missing_extra
 from velocity.py.runtime.threads import native_lock
 
@@ -184,7 +183,7 @@ class CollectionEntries:
         self.by_name: dict[str, CollectionEntry] = {}
         # The entries' handles that need no new lookup. The core reads this dict.
         self.handles: dict[str, Collection] = {}
-        self._bindings: dict[str, Any] = {}  # of the samplers
+        self._bindings: dict[str, Any] = {}  # the last of each collection
         self.lock = native_lock()  # never held across a call
         self._is_closed = False
 
@@ -216,12 +215,12 @@ class CollectionEntries:
                 entry = self.by_name.get(name)
                 if entry is not None and entry.is_for(handle):
                     if name not in self.handles or entry.handle._backend is not handle._backend:
-                        handle._sampler = entry.handle._sampler
+                        handle._bindings = self._bindings
                         self.handles[name] = entry.handle = handle
                     return entry.handle
                 if entry is not before:  # another thread changed it, and either may be older
                     continue
-                handle._sampler = Sampler(self._bindings)
+                handle._bindings = self._bindings
                 self._bindings.pop(name, None)
                 self.by_name[name], self.handles[name] = CollectionEntry(handle), handle
             self.discard(name, before)

@@ -35,7 +35,8 @@ class Handle(ABC):
 
     __slots__ = ()
     _backend: Backend
-    _sampler: Sampler  # only in the handles that a database returns
+    _bindings: dict[str, Any]  # those of the database, if it has returned this handle
+    _sampler: Sampler  # set on first use
 
     @property
     @abstractmethod

@@ -1,6 +1,6 @@
 """Sampler: examines a few documents, to warn of queries that would silently miss some.
 
-A database gives each of its handles one sampler, which the typed handles of that collection share.
+Each handle has one sampler, which the typed handles of that collection share.
 A check that passes is never repeated. One that fails or is inconclusive is repeated at its 2nd,
 4th, 8th, ... use, because the documents may have changed.
 """
@@ -93,9 +93,10 @@ class Sampler:
         self._uses.update(dict.fromkeys(list(self._uses), 0))
 
 
-def sampler_of(collection: Collection) -> Sampler | None:
-    """Return a handle's sampler. The handles that backends use internally have none."""
-    return getattr(collection, "_sampler", None)
+def sampler_of(collection: Collection) -> Sampler:
+    if not hasattr(collection, "_sampler"):
+        collection._sampler = Sampler(getattr(collection, "_bindings", {}))
+    return collection._sampler
 
 
 def sample(collection: Collection, path: str, filter: Any = None) -> list[dict[str, Any]]:

@@ -14,6 +14,8 @@ from velocity.py.api.backend import Op
 from velocity.py.api.batched_writes import all_ids, next_batch, report_progress
 from velocity.py.api.collection import Collection
 from velocity.py.api.filtered_writes import APPLICATION_LEASE
+from velocity.py.language.id_field import ID
+from velocity.py.records.enums import Consistency
 from velocity.py.values.equality import values_equal
 
 Complete = Callable[[Document], Any]  # returns a document's fields with all defaults
@@ -23,10 +25,10 @@ def fill_defaults(collection: Collection, complete: Complete, size: int) -> int:
     """Complete all documents in batches, and return the number of those that changed."""
     if type(size) is not int or size < 1:
         raise QueryError(f"batch_size must be a positive integer, got {size!r:.80}")
-    count = 0
+    count, is_eventual = 0, collection.consistency is Consistency.EVENTUAL
     try:
         for ids in iter(partial(next_batch, all_ids(collection), size), []):
-            if (written := _fill(collection, complete, ids)) is not None:
+            if not is_eventual and (written := _fill(collection, complete, ids)) is not None:
                 count += written
                 continue
             for id in ids:  # a single document conflicts less often
@@ -39,18 +41,30 @@ def fill_defaults(collection: Collection, complete: Complete, size: int) -> int:
 
 
 def _fill_one(collection: Collection, complete: Complete, id: str) -> int:
+    """Its condition is a filter, which eventual collections also support."""
     with Attempts("fill_defaults", [collection], lease=APPLICATION_LEASE) as attempts:
-        while attempts.begin():
-            if (written := _fill(collection, complete, [id])) is not None:
-                return written
+        while attempts.begin() and (old := collection.get(id)) is not None:
+            if not (changes := _changes(old, complete)):
+                break
+            before = {n: {"$eq": old[n]} if n in old else {"$exists": False} for n in changes}
+            if collection.update_where({**before, ID: id}, changes):
+                return 1
+    return 0
+
+
+def _changes(old: Document, complete: Complete) -> dict[str, Any]:
+    fields = complete(old).items()
+    return {
+        name: new for name, new in fields if name not in old or not values_equal(old[name], new)
+    }
 
 
 def _fill(collection: Collection, complete: Complete, ids: list[str]) -> int | None:
     """Return the number of documents written, or None if one has changed since it was read."""
     ops: list[Op] = [
-        ("rewrite", collection, old.id, fields, None, old._stamp)
+        ("update", collection, old.id, fields, None, old._stamp)
         for old in checked(collection.get_many(ids))
-        if old is not None and not values_equal(fields := complete(old), old.to_dict())
+        if old is not None and (fields := _changes(old, complete))
     ]
     try:
         return len(collection._backend.apply(ops)) if ops else 0
