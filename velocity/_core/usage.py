@@ -87,6 +87,16 @@ def check_same_id(id: Any, own: str | None) -> None:
         )
 
 
+def check_empty_id(value: Any) -> None:
+    """Warn if an instance for `add` has an empty `id` that is not the collection's id field."""
+    own = value.get("id") if isinstance(value, Mapping) else getattr(value, "id", True)
+    if own is None or own == "":
+        warn_application(
+            f"the field 'id' of {type(value).__name__} stays empty, because it is not the id "
+            "field. Pass id_field='id' together with type= to fill it with the document's id"
+        )
+
+
 def warn_outside_transaction(name: str) -> None:
     """Warn about a write to a collection that bypasses the caller's open transaction."""
     _warn(

@@ -17,6 +17,7 @@ from velocity._core.usage import forwarder, warn_of_lost_field
 from velocity.py.schema.models import reader_of
 from velocity.py.schema.native import after_read, before_write
 from velocity.py.schema.places import Place, stored_names
+from velocity.py.schema.serializers import check_read_back, has_custom_serializers
 from velocity.py.schema.stored import Form, codec_of, form_of, is_pydantic
 from velocity.py.values.ids import new_id
 
@@ -76,6 +77,7 @@ class Binding(BindingBase[T]):
         self.root.names |= {name: name for each in self.specials for name in each.aliases}
         ids = Place([model], form_of(form.default, False))  # an id is always text
         self._id_place = ids.at(self.id.stored) if self.id else Place([], form)
+        self.is_serialized = has_custom_serializers(self.root)
         self.has_integer_ids = self._id_place.classes == [int]
         self.has_text_ids = str in self._id_place.classes or not self._id_place.classes
 
@@ -124,6 +126,10 @@ class Binding(BindingBase[T]):
                 instance = self._read_back(id, fields)
                 if (name := self._lost_field(value, fields, instance)) is not None:
                     warn_of_lost_field(type(value), name, self.model)
+            if self.is_serialized:
+                with suppress(*INVALID):  # as with a custom `default`
+                    specials = [each.attribute for each in self.specials]
+                    check_read_back(value, self._read_back(id, fields), specials)
             return fields
         except INVALID as error:
             raise self._invalid(collection, None if new else id, error) from error

@@ -11,7 +11,7 @@ from velocity._core.errors import QueryError, SchemaError
 from velocity.py.schema.places import LISTS, Place
 from velocity.py.schema.stored import is_pydantic
 
-_REJECTED = (TypeError, ValueError, AttributeError, LookupError, ArithmeticError)  # by a validator
+REJECTED = (TypeError, ValueError, AttributeError, LookupError, ArithmeticError)  # by a validator
 
 
 def stored_value(place: Place, value: Any, assigned: bool = False) -> Any:
@@ -44,7 +44,7 @@ def coerced(place: Place, value: Any, assigned: bool = False) -> Any:
     if place.declares(value) and (not assigned or len(set(place.classes)) > 1):
         return value
     for step in (_by_field, _by_type) if assigned else (_by_type, _by_field):
-        with suppress(SchemaError, *_REJECTED):
+        with suppress(SchemaError, *REJECTED):
             return step(place, value)
     return value
 

@@ -144,6 +144,7 @@ def _pydantic(model: Any, is_separable: bool) -> Iterator[tuple[str, FieldRule]]
         decorators.model_validators
         or decorators.root_validators
         or codec.has_dependent_fields
+        or codec.has_typed_extras
         or _has_post_init(model)
         or getattr(model, "__pydantic_custom_init__", False)
     )

@@ -211,10 +211,11 @@ class PydanticCodec:
         self.is_root = issubclass(model, pydantic.RootModel)
         self.may_be_scalar = self.is_root or bool(decorators.model_serializers)
 
-        nodes = list(_nodes(self._adapter.core_schema, set()))
+        nodes = list(schema_nodes(self._adapter.core_schema, set()))
         kinds = {node["type"] for node in nodes}
         # Only then can both modes of validation succeed, with different results.
         self._is_ambiguous = bool(kinds & {"union", "with-info"})
+        self.has_typed_extras = any("extras_schema" in node for node in nodes)
         self.has_dependent_fields = "with-info" in kinds  # a validator may read other fields
         self._round_trip = "json" in kinds or any(map(_rejects_its_computed_fields, nodes))
         configs = [config, *(node["config"] for node in nodes if node.get("config"))]
@@ -371,28 +372,32 @@ def _error_count(error: Exception) -> float:
     return getattr(error, "error_count", lambda: 0)()
 
 
-def _nodes(schema: Any, seen: set[int]) -> Iterator[dict[str, Any]]:
+def schema_nodes(schema: Any, seen: set[int]) -> Iterator[dict[str, Any]]:
     """Yield all nodes of a pydantic core schema."""
     if isinstance(schema, (dict, list, tuple)) and id(schema) not in seen:
         seen.add(id(schema))
         if isinstance(schema, dict) and isinstance(schema.get("type"), str):
             yield schema
         for each in schema.values() if isinstance(schema, dict) else schema:
-            yield from _nodes(each, seen)
+            yield from schema_nodes(each, seen)
+
+
+def field_schemas(part: Any) -> dict[str, Any]:
+    """Return the fields of a model's node by their names."""
+    while "fields" not in part:  # below the model's validators
+        part = part["schema"]
+    fields = part["fields"]
+    return fields if isinstance(fields, dict) else {each["name"]: each for each in fields}
 
 
 def _field_validator(schema: Any, model: Any, name: str) -> Any:
     """Build a validator from a field's part of a core schema. Raises LookupError if it has none."""
     from pydantic_core import SchemaValidator
 
-    own = [node for node in _nodes(schema, set()) if node.get("cls") is model][0]
+    own = [node for node in schema_nodes(schema, set()) if node.get("cls") is model][0]
     part = own["schema"]
     if not own.get("root_model"):
-        while "fields" not in part:  # below the model's validators
-            part = part["schema"]
-        fields = part["fields"]
-        named = fields if isinstance(fields, dict) else {each["name"]: each for each in fields}
-        part = named[name]["schema"]
+        part = field_schemas(part)[name]["schema"]
     whole = {**schema, "schema": part} if schema["type"] == "definitions" else part
     return SchemaValidator(whole, own.get("config"))
 

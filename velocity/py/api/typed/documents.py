@@ -17,12 +17,12 @@ from velocity._core.errors import (
     collection_dropped_error,
 )
 from velocity._core.foreign import Fields, TimeToLive
-from velocity._core.usage import check_same_id, check_update, forwarder
+from velocity._core.usage import check_empty_id, check_same_id, check_update, forwarder
 from velocity.py.api.attempts import Attempts
 from velocity.py.api.collection import Collection, Filter, Level, Objects
 from velocity.py.api.methods import Timeout
 from velocity.py.api.revisions import check_request_alone
-from velocity.py.api.sampling import Check, Sampler, sampler_of
+from velocity.py.api.sampling import Check, sampler_of
 from velocity.py.api.swap import checked_swap
 from velocity.py.api.typed import origins
 from velocity.py.api.typed.patches import warn_of_defaults
@@ -41,6 +41,7 @@ from velocity.py.language.upsert import new_document
 from velocity.py.records.results import CASRequest
 from velocity.py.schema.binding import Binding
 from velocity.py.schema.field_rules import rule_of
+from velocity.py.schema.serializers import check_assignments
 
 if TYPE_CHECKING:
     from velocity.py.api.transaction import Transaction
@@ -69,7 +70,7 @@ class TypedDocuments(Generic[T]):
         self._translations = translations_of(binding)
         self._direct: Collection | None = None  # if set, `get` and `put` may skip `_call`
         self._convert: Callable[[Document], T] = partial(binding.instance, name)
-        self._sampler = sampler_of(collection) or Sampler({})
+        self._sampler = sampler_of(collection)
         self._sampler.bindings[name] = binding
         self._rule = rule_of(binding.model)
         self._checks = checks_of(self._sampler, self._rule)
@@ -128,6 +129,8 @@ class TypedDocuments(Generic[T]):
 
     @forwarder
     def _new_pair(self, value: T) -> tuple[str, Any]:
+        if self._binding.id is None and "id" in self._rule.fields:
+            check_empty_id(value)
         id = self._binding.own_id(value) or self._binding.new_id()
         return id, self._binding.fields(self._name, id, value, self._kept, new=True)
 
@@ -167,6 +170,8 @@ class TypedDocuments(Generic[T]):
             value = given.get("$set", given) if type(given) is dict else given
             if not (exclude_unset and origins.is_shallow(value)):
                 origins.check_overwrite(self._name, self._sampler, binding, key, value)
+        if binding.is_serialized:
+            check_assignments(binding.root, given)
         update = self._translations.update(given, key, exclude_unset)
         if checks := self._checks.of_update(update):
             self._review(checks)
@@ -342,6 +347,8 @@ class TypedDocuments(Generic[T]):
         merges = not (replace or is_insert or value is None)
         fields: Any = value
         if isinstance(value, Mapping) and merges:
+            if binding.is_serialized:
+                check_assignments(binding.root, value)
             fields = stored_fields(self._scope, value, key)
         elif value is not None:
             fields = self._pair(key, fields, overwrites=not is_insert)[1]
@@ -462,7 +469,7 @@ class TypedTransaction(TypedDocuments[T]):
         return self._transaction.update(self._name, key, update, **options)
 
     def _swap_validated(self, request: CASRequest, **options: Any) -> CASResult:
-        swap = checked_swap(self._collection, request)
+        swap = checked_swap(self._transaction._handle(self._name), request)
         if (old := self._transaction.get(self._name, request.key)) is not None and swap.holds(old):
             self._validate(old, swap.write(old)[1])
         return self._transaction.compare_and_swap(self._name, request, **options)
