@@ -110,6 +110,7 @@ if TYPE_CHECKING:
     from velocity.py.copying.copy import copy
     from velocity.py.records.change_event import ChangeEvent
     from velocity.py.records.copying import CopyProgress, CopyReport
+    from velocity.py.records.importing import ImportColumn, ImportOptions, ImportReport
     from velocity.py.records.index_info import IndexInfo
     from velocity.py.records.operation import BatchOperation
     from velocity.py.records.position import Position
@@ -161,6 +162,9 @@ __all__ = [
     "Grant",
     "Health",
     "HistoryLostError",
+    "ImportColumn",
+    "ImportOptions",
+    "ImportReport",
     "IndexInfo",
     "Job",
     "JobInfo",
@@ -231,6 +235,9 @@ _MODULE_OF = {
     "FieldType": "schema.field_type",
     "Grant": "config.access",
     "Health": "records.results",
+    "ImportColumn": "records.importing",
+    "ImportOptions": "records.importing",
+    "ImportReport": "records.importing",
     "IndexInfo": "records.index_info",
     "Job": "api.queue.job",
     "JobInfo": "api.queue.info",

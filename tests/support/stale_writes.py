@@ -120,7 +120,7 @@ BY_NAME = {
 WRITES = BY_HANDLE | BY_NAME
 
 # These take no existing collection, or write only through the methods above.
-_INDIRECT = {"create_collection", "expire", "lock", "memoize", "revalidate"}
+_INDIRECT = {"create_collection", "expire", "import_file", "lock", "memoize", "revalidate"}
 _INDIRECT |= {"migrate_types"}  # it rejects a queue, which the subject is
 _WRITING = {name for name, method in METHODS.items() if method.access is Access.WRITE}
 assert {key.split()[0] for key in WRITES} == _WRITING - _INDIRECT | {"aggregate"}

@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import inspect
+import os
 from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass
 from pathlib import Path
@@ -140,6 +141,7 @@ def _collection_arguments(name: str, value: Any) -> tuple[Any, ...]:
         "drop_index": ("by_n",),
         "search": ("word", ["text"]),
         "evolve": (None,),
+        "import_file": (os.devnull,),
         "migrate_types": ({"n": "decimal"},),
     }
     return next((args for names, args in groups.items() if name in names.split()), ())

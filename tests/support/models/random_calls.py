@@ -42,6 +42,7 @@ NOT_COMPARED = {
     "cluster": "describes the backend",
     "config": "describes the backend",
     "consistency": "describes the backend",
+    "import_file": "reads a file; tests/conformance/integrations/test_import_file.py covers it",
     "level": "describes the backend",
     "memoize": "takes a function, and calls only other methods of the table",
     "metrics": "reports timings and sizes",

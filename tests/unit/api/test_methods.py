@@ -87,7 +87,7 @@ def test_a_row_describes_its_method(name):
     assert name.startswith("__") or inspect.getdoc(getattr(HANDLES[method.target], name))
     assert method.wire is not None or not method.push_down
     # These write through other methods.
-    indirect = "memoize", "__setitem__", "queue", "lock", "run_transaction"
+    indirect = "import_file", "memoize", "__setitem__", "queue", "lock", "run_transaction"
     refused = method.access is Access.WRITE and name not in indirect
     if name == "transaction":  # it calls `_intercept` itself, unless the core begins it
         assert "_intercept" in attribute.__code__.co_names

@@ -221,6 +221,8 @@ class AsyncCollection(AsyncCollectionBase[Collection]):
     """Return documents as a `pyarrow.Table`. See `Collection.to_arrow`."""
     to_pandas = never_inline(Collection.to_pandas)
     """Return documents as a `pandas.DataFrame`. See `Collection.to_pandas`."""
+    import_file = never_inline(Collection.import_file)
+    """Store the documents of a file. See `Collection.import_file`."""
     put_arrow = never_inline(Collection.put_arrow)
     """Store one document for each row of a table. See `Collection.put_arrow`."""
 
@@ -727,6 +729,8 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
     """Return documents as a `pyarrow.Table`. See `Collection.to_arrow`."""
     to_pandas = never_inline(VelocityDB.to_pandas)
     """Return documents as a `pandas.DataFrame`. See `Collection.to_pandas`."""
+    import_file = never_inline(VelocityDB.import_file)
+    """Store the documents of a file. See `Collection.import_file`."""
     put_arrow = never_inline(VelocityDB.put_arrow)
     """Store one document for each row of a table. See `Collection.put_arrow`."""
 

@@ -342,5 +342,7 @@ class AsyncTypedCollection(
     """Return documents as a `pyarrow.Table`. See `TypedCollection.to_arrow`."""
     to_pandas = _forwards(TypedCollection[T].to_pandas)
     """Return documents as a `pandas.DataFrame`. See `TypedCollection.to_pandas`."""
+    import_file = never_inline(TypedCollection[T].import_file)
+    """Store the documents of a file. See `TypedCollection.import_file`."""
     put_arrow = _forwards(TypedCollection[T].put_arrow)
     """Store one document for each row of a table. See `TypedCollection.put_arrow`."""

@@ -39,7 +39,7 @@ from velocity._core.limits import checked
 from velocity._core.suggestions import similar
 from velocity._core.usage import forwarder
 from velocity.py.api import batched_writes, filtered_writes
-from velocity.py.api.backend import Op, OpKind
+from velocity.py.api.backend import Op, OpKind, load
 from velocity.py.api.bulk import (
     apply_to,
     delete_all,
@@ -74,11 +74,14 @@ from velocity.py.runtime.locks import shared_lock
 from velocity.py.values.ids import new_id
 
 if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
     from velocity.py.api import aggregation, distinct
     from velocity.py.api.columns import ColumnSource
     from velocity.py.api.queue.store import JobStore
     from velocity.py.api.watch import Watch
     from velocity.py.records.change_event import ChangeEvent
+    from velocity.py.records.importing import ImportOptions, ImportReport, Paths
     from velocity.py.records.index_info import IndexInfo
     from velocity.py.records.results import CASRequest
     from velocity.py.records.search_hit import SearchHit
@@ -1313,6 +1316,26 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
         from velocity.py.api import columns
 
         return self._put_rows(lambda target: columns.put_arrow(target, data, id_field, timezone))
+
+    def import_file(self, path: Paths, **options: Unpack[ImportOptions]) -> ImportReport:
+        """Store the documents of a CSV, Excel, JSON or other file, as `velocity import` does.
+
+        All input is validated before the first write, and then stored in batches.
+
+        Args:
+            path: A file, a directory of Parquet files, or several of these.
+            **options: See `ImportOptions`. Files of other programs require `id_field` or `auto_id`.
+
+        Returns:
+            The counts, the type of each column, and notes on values that may need an option.
+
+        Raises:
+            SchemaError: An option or the input is invalid or ambiguous.
+            FileNotFoundError: A path does not exist.
+        """
+        run = load("velocity.py.transfer.collection_import:import_file")
+        report: ImportReport = run(self, path, options)
+        return report
 
     def __arrow_c_stream__(self, requested_schema: Any = None) -> Any:
         """Export all documents as an Arrow stream, through the Arrow PyCapsule interface."""

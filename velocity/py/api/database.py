@@ -863,6 +863,8 @@ class VelocityDB:
     """Return documents as a `pyarrow.Table`. See `Collection.to_arrow`."""
     to_pandas = _by_name(Collection.to_pandas)
     """Return documents as a `pandas.DataFrame`. See `Collection.to_pandas`."""
+    import_file = _by_name(Collection.import_file)
+    """Store the documents of a file. See `Collection.import_file`."""
     put_arrow = _by_name(Collection.put_arrow)
     """Store one document for each row of a table. See `Collection.put_arrow`."""
 

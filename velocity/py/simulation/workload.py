@@ -26,6 +26,7 @@ EXEMPT = {
     "revalidate": "a step of a transaction with queries",
     **dict.fromkeys(["queue", "lock"], "queue_workload.py and job_ledger.py draw their calls"),
     **{name: "a step of queue" for name, method in METHODS.items() if method.queue_verb},
+    "import_file": "reads a file, and writes as a transaction does",
     "add_many": "calls insert_many",
     "run_transaction": "repeats a transaction",
     "rename_collection": "the workload finds its collections by name",

@@ -6,8 +6,8 @@ import re
 
 _FLAGS = "auto-id|nest|clean|insert-only|dry-run|no-guess|native-types|schemas"
 _WITH_VALUE = (
-    "id-field|types|rename|null|decimal|dates|date-format|timezone|on-error|skip-footer|skip|format|"
-    "table|member|encoding|separator|quote|escape|header-row|header|range|filter"
+    "id-field|types|rename|null|decimal|dates|date-format|timezone|on-error|skip-footer|skip|"
+    "format|table|member|encoding|separator|quote|escape|header-row|header|range|filter"
 )
 # The words that follow an option in messages without being its value.
 _PROSE = "and|or|to|with|if|for|has|have|must|does|names|cannot|require|requires"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from functools import partial
+from tempfile import NamedTemporaryFile
 
 from support.growth.case import Case, drain
 from support.growth.counts import LINEAR, SCAN, STREAM
@@ -52,6 +53,12 @@ def watch(d: Dataset) -> bool:
 def build_text_index(d: Dataset) -> None:
     d.users.evolve(Schema("users").add_field("name", "string", fulltext=True))
     d.users.search("w0")
+
+
+def import_row(d: Dataset):
+    with NamedTemporaryFile("w", suffix=".csv") as file:
+        print(f"key,n\n{d.new},-1", file=file, flush=True)
+        return d.users.import_file(file.name, id_field="key").documents
 
 
 def one_row(d: Dataset):
@@ -184,6 +191,7 @@ COLUMNS = {
     "to_arrow without fields": Indexed(lambda d: len(d.users.to_arrow(filter=ten(d))) == 10),
     "to_arrow all": Case(lambda d: len(d.users.to_arrow(["m"])), LINEAR),
     "to_pandas": Indexed(lambda d: len(d.users.to_pandas(["m"], ten(d))) == 10),
+    "import_file": Case(import_row),
     "put_arrow": Case(lambda d: d.users.put_arrow(d.prepared, "key"), before=one_row),
 }
 DEFINITION = {

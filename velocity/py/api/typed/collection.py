@@ -24,6 +24,7 @@ from velocity._core.errors import NOTHING_CHANGED, NotFoundError, SchemaError
 from velocity._core.foreign import TimeToLive
 from velocity._core.limits import within
 from velocity._core.usage import check_update, forwarder
+from velocity.py.api.backend import load
 from velocity.py.api.batched_writes import write_all
 from velocity.py.api.collection import (
     REQUIRED,
@@ -58,9 +59,12 @@ from velocity.py.schema.places import Place
 from velocity.py.schema.type_paths import checked_types
 
 if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
     from velocity.py.api.transaction import Transaction
     from velocity.py.records.change_event import ChangeEvent
     from velocity.py.records.enums import Consistency
+    from velocity.py.records.importing import ImportOptions, ImportReport, Paths
     from velocity.py.records.index_info import IndexInfo
     from velocity.py.schema.definition import Schema
 
@@ -704,6 +708,12 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
     ) -> Any:
         """Return stored values as a `pandas.DataFrame`. See `Collection.to_pandas`."""
         return self._call("to_pandas", _same, *self._table(fields, filter), timeout=timeout)
+
+    def import_file(self, path: Paths, **options: Unpack[ImportOptions]) -> ImportReport:
+        """Import a file with the types and checks of the model. See `Collection.import_file`."""
+        run = load("velocity.py.transfer.typed_import:import_file")
+        report: ImportReport = run(self, path, options)
+        return report
 
     @forwarder
     def put_arrow(

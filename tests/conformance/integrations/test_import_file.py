@@ -1,0 +1,201 @@
+"""Collection.import_file."""
+
+import json
+import sqlite3
+import subprocess
+import sys
+from contextlib import closing
+from dataclasses import dataclass
+from datetime import date, datetime
+from decimal import Decimal
+
+import pytest
+
+import velocity
+import velocity.aio
+from support.waiting import run_async
+from velocity import Schema, SchemaError, UsageWarning
+
+
+@pytest.fixture
+def file(tmp_path, monkeypatch):
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
+
+    def file(content, name="a.csv"):
+        (tmp_path / name).write_bytes(content if isinstance(content, bytes) else content.encode())
+        return tmp_path / name
+
+    return file
+
+
+@pytest.mark.needs("native_types")
+def test_options_outrank_the_schema_the_documents_and_the_data(db, file):
+    shops = db.create_collection("shops", Schema().add_field("zip", "string"), native_types=True)
+    shops["x"] = {"zip": "0150", "rent": Decimal(1), "code": "01", "size": "big"}
+    path = file("k,zip,rent,code,size,since\na,10115,$19.90,12,5,2026-03-01\n")
+    planned = shops.import_file(path, id_field="k", types={"size": "int"}, dry_run=True)
+    assert [(each.type, each.origin) for each in planned.columns] == [
+        ("string", "data"), ("string", "schema"), ("decimal", "documents"),
+        ("string", "documents"), ("int", "option"), ("date", "data"),
+    ]  # fmt: skip
+    assert len(shops) == 1 and "types={'code': 'auto'}" in str(planned)
+    assert shops.import_file(path, id_field="k", types={"size": "int"}).columns == planned.columns
+    shops.import_file(file('{"k": "b", "zip": 10115, "rent": 19.90}', "b.json"), id_field="k")
+    for id in "ab":
+        assert repr((shops[id]["zip"], shops[id]["rent"])) == "('10115', Decimal('19.90'))"
+
+
+def test_a_string_field_takes_normalized_dates(db, file):
+    days = db.create_collection("days", Schema().add_field("on", "string"))
+    days.import_file(file("k,on\na,31/03/2026\n"), id_field="k")
+    assert days["a"]["on"] == "2026-03-31"
+
+
+@pytest.mark.parametrize(
+    "last, problem",
+    [("z,many", "as the schema requires"), ("z,", "required"), ("z" * 70_000 + ",1", "id")],
+    ids=range(3),
+)
+def test_an_invalid_row_stores_nothing(last, problem, db, file):
+    stock = db.create_collection("stock", Schema().add_field("n", "int", required=True))
+    path = file("k,n\n" + "".join(f"k{n},{n}\n" for n in range(1100)) + last)
+    with pytest.raises(SchemaError, match=f"line 1102: .*{problem}.*on_error='skip'"):
+        stock.import_file(path, id_field="k")
+    assert len(stock) == 0
+    report = stock.import_file(path, id_field="k", on_error="skip")
+    assert (report.documents, report.invalid, len(report.errors), len(stock)) == (1100, 1, 1, 1100)
+
+
+@pytest.mark.needs("unique_indexes")
+def test_unique_indexes_are_checked_before_the_first_write(db, file):
+    users = db.create_collection("users")
+    users.create_index("mail", unique=True)
+    users["old"] = {"mail": "taken"}
+    for mail in "taken", "free":
+        with pytest.raises(SchemaError, match=r"line 3: .*\(0 documents imported"):
+            users.import_file(file(f"k,mail\na,free\nb,{mail}\n"), id_field="k")
+    assert list(users) == ["old"]
+    for dry_run in True, False:
+        report = users.import_file(
+            file("k,mail\nold,moved\na,taken\n"), id_field="k", dry_run=dry_run
+        )
+        assert (report.documents, report.replaced, report.repeated) == (2, 1, 0)
+
+
+def test_several_files(db, file):
+    shops = db.create_collection("shops")
+    paths = [file("n,zip\n1,0150\n"), file("n,zip\n2,1234\n", "b.csv")]
+    with pytest.raises(SchemaError, match=r"c\.json: line 1"):
+        shops.import_file([*paths, file("{", "c.json")], auto_id=True)
+    assert shops.import_file(iter(paths), auto_id=True).documents == 2
+    assert [each["zip"] for each in shops.scan()] == ["0150", "1234"]
+
+
+def test_repeated_ids_cause_a_warning(db, file):
+    with pytest.warns(UsageWarning, match="same id") as caught:
+        report = db.create_collection("c").import_file(file("k,n\na,1\na,2\n"), id_field="k")
+    assert (report.documents, report.repeated, caught[0].filename) == (1, 1, __file__)
+
+
+def test_invalid_arguments(db, file):
+    collection, path = db.create_collection("c"), file("k,n\na,1\n")
+    with pytest.raises(TypeError, match="Did you mean 'skip_footer'"):
+        collection.import_file(path, skipfooter=1)
+    with pytest.raises(FileNotFoundError):
+        collection.import_file(path.with_name("absent"))
+    with pytest.raises(SchemaError, match="id_field= with one of 'k', 'n', or auto_id=True"):
+        collection.import_file(path)
+    for name in velocity.ImportOptions.__annotations__:
+        with pytest.raises(SchemaError, match=f"^{name}="):
+            collection.import_file(path, **{name: 1.5})
+
+
+def test_the_application_keeps_its_locks_on_an_sqlite_file(tmp_path):
+    path = tmp_path / "app.sqlite"
+    write = "import sqlite3, sys; sqlite3.connect(sys.argv[1], 0).execute('BEGIN IMMEDIATE')"
+    with closing(sqlite3.connect(path)) as connection, velocity.open() as db:
+        connection.executescript("CREATE TABLE t AS SELECT 1 AS n; BEGIN IMMEDIATE")
+        assert db.create_collection("t").import_file(path, auto_id=True).documents == 1
+        other = subprocess.run([sys.executable, "-c", write, path], capture_output=True, timeout=60)
+        assert b"database is locked" in other.stderr
+
+
+@pytest.mark.needs("native_types")
+@pytest.mark.parametrize("native_types", [False, True])
+def test_a_model_plans_and_validates(native_types, db, file):
+    pydantic = pytest.importorskip("pydantic")
+
+    class Sale(pydantic.BaseModel):
+        number: int
+        zip: str
+        net: Decimal
+        at: pydantic.NaiveDatetime
+        due: date
+        state: str = "open"
+
+    sales = db.create_collection("s", type=Sale, id_field="number", native_types=native_types)
+    text = "number,zip,net,at,due,extra\n1,10115,$19.90,2026-03-01 9:30,31.03.2026,x\n"
+    with pytest.raises(SchemaError, match="line 3"):
+        sales.import_file(file(text + "2,1,,2026-03-01 9:30,31.03.2026,x\n"), id_field="number")
+    with pytest.raises(SchemaError, match="cannot hold"):
+        sales.import_file(file(text), auto_id=True)
+    assert len(sales) == 0
+    sales.import_file(file(text), id_field="number")
+    found = sales.find_one({"at": {"$gte": datetime(2026, 3, 1)}, "state": "open"})
+    assert repr(found) == repr(
+        Sale(number=1, zip="10115", net="19.90", at="2026-03-01T09:30", due="2026-03-31")
+    )
+    assert sales.untyped["1"]["extra"] == "x"
+
+
+def test_asyncio(file):
+    @dataclass
+    class Shop:
+        zip: str
+
+    async def main():
+        async with velocity.aio.open() as db:
+            plain, typed = (
+                await db.create_collection("a"),
+                await db.create_collection("b", type=Shop),
+            )
+            for each in plain, typed:
+                await each.import_file(file("k,zip\na,1\n"), id_field="k")
+            assert ((await plain.get("a"))["zip"], await typed.get("a")) == (1, Shop("1"))
+
+    run_async(main())
+
+
+@pytest.mark.needs("unique_indexes")
+def test_a_mongodump_keeps_its_indexes(db, file):
+    bson = pytest.importorskip("bson")
+    one = {"$numberInt": "1"}
+    indexes = [
+        {"name": "_id_", "key": {"_id": one}},
+        {"name": "mail_1", "key": {"mail": one}, "unique": True, "sparse": True},
+        {
+            "name": "part",
+            "key": {"a": 1.0, "b": -1},
+            "partialFilterExpression": {"a": {"$gt": one}},
+        },
+        {"name": "ttl", "key": {"at": one}, "expireAfterSeconds": one},
+        {"name": "geo", "key": {"place": "2dsphere"}},
+    ]
+    file(json.dumps({"indexes": indexes, "options": {"capped": True}}), "u.metadata.json")
+    path = file(b"".join(bson.encode({"_id": id}) for id in "ab"), "u.bson")
+    users = db.create_collection("users")
+    users.import_file(path, id_field="_id", dry_run=True)
+    assert not users.indexes
+    notes = str(users.import_file(path, id_field="_id"))
+    assert {each.name: (each.fields, each.unique, each.where) for each in users.indexes} == {
+        "mail_1": (("mail",), True, {"mail": {"$exists": True}}),
+        "part": (("a", "-b"), False, {"a": {"$gt": 1}}),
+        "ttl": (("at",), False, None),
+    }
+    assert (
+        "'geo' of the dump is not created" in notes and "not expire" in notes and "capped" in notes
+    )
+    assert users.import_file(path, id_field="_id").replaced == 2
+    file("[", "u.metadata.json")
+    with pytest.raises(SchemaError, match="cannot read the indexes"):
+        users.import_file(path, id_field="_id")
