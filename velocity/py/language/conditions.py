@@ -8,14 +8,15 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from datetime import datetime
+from datetime import date
 from typing import Any
 
 from velocity._core.filter import pattern_prefix
 from velocity._core.filter_arguments import DOCUMENT_OPERATORS, operand_of
 from velocity.py.language.arguments import BRANCHES
+from velocity.py.values.native import is_decimal
 
-_SCALARS = (type(None), bool, int, float, str, bytes, datetime)
+_SCALARS = (type(None), bool, int, float, str, bytes, date)
 _LAST_CODE_POINT = 0x10FFFF
 
 Origin = tuple[str | int, ...]  # the keys and indexes that lead to a value in a filter
@@ -219,7 +220,7 @@ def _collect_expression(spec: Any, found: Conditions) -> None:
 
 
 def _add_comparison(path: str, operator: str, value: Any, found: Conditions) -> None:
-    if value is None or value != value or not isinstance(value, _SCALARS):
+    if value is None or value != value or not _is_scalar(value):
         return
     if operator == "$eq":
         found.add(path, Limits(equal=[value], exact=False))
@@ -227,6 +228,10 @@ def _add_comparison(path: str, operator: str, value: Any, found: Conditions) -> 
         bound = Bound(value, operator.endswith("e"))
         low, high = (bound, None) if operator.startswith("$gt") else (None, bound)
         found.add(path, Limits(low=low, high=high, exact=False, all_types=True))
+
+
+def _is_scalar(value: Any) -> bool:
+    return isinstance(value, _SCALARS) or is_decimal(value)
 
 
 def _has_operators(condition: Any) -> bool:
@@ -267,13 +272,13 @@ def _one_of(values: list[Any], origin: Origin) -> Limits:
     """Return the limits for a set of scalars. Other values are left to the filter: lists match
     either as a whole or by element, and objects match regardless of field order.
     """
-    if all(isinstance(value, _SCALARS) for value in values):
+    if all(map(_is_scalar, values)):
         return Limits(equal=values, origin=origin)
     return _UNUSABLE
 
 
 def _range_of(operator: str, argument: Any, origin: Origin) -> Limits:
-    if argument is None or not isinstance(argument, _SCALARS) or argument != argument:
+    if argument is None or not _is_scalar(argument) or argument != argument:
         return _UNUSABLE
     bound = Bound(argument, operator.endswith("e"), origin)
     if operator.startswith("$gt"):

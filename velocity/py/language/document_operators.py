@@ -13,7 +13,8 @@ from velocity._core.errors import QueryError
 from velocity._core.filter_arguments import DOCUMENT_OPERATORS
 from velocity.py.runtime.deferred import Deferred
 from velocity.py.values.clock import random_fraction
-from velocity.py.values.ordering import is_number
+from velocity.py.values.native import has_native
+from velocity.py.values.ordering import is_number, order_key
 
 if TYPE_CHECKING:
     from velocity.py.language import expr_conditions
@@ -24,18 +25,20 @@ else:
 Condition = Callable[[dict[str, Any]], bool]
 
 
-def _expr(spec: Any) -> Condition:
+def _expr(spec: Any, native_types: bool) -> Condition:
     """Compile an expression. A callable has already been compiled by a pipeline."""
-    condition: Condition = spec if callable(spec) else expr_conditions.Condition(spec)
+    condition: Condition = spec if callable(spec) else expr_conditions.Condition(spec, native_types)
     return condition
 
 
 class _Schema:
     """The condition of a $jsonSchema."""
 
-    def __init__(self, spec: Any) -> None:
+    def __init__(self, spec: Any, native_types: bool) -> None:
         from velocity.py.language.json_schema import compile_schema  # deferred: rarely used
 
+        if not native_types and has_native(spec):
+            order_key(spec, False, False)  # raises the SchemaError that names the option
         try:
             self._spec, self._check = spec, compile_schema(spec)
         except RecursionError:
@@ -51,7 +54,7 @@ class _Schema:
         return tests_of(self._spec)
 
 
-def _sample_rate(spec: Any) -> Condition:
+def _sample_rate(spec: Any, _native_types: bool) -> Condition:
     if not is_number(spec) or not 0 <= spec <= 1:
         raise QueryError(f"expected a number from 0 to 1, got {spec!r:.80}")
     return lambda _fields: random_fraction() < spec

@@ -43,9 +43,10 @@ _idle: TemplateCache[_Program] = TemplateCache()
 class Condition:
     """Whether an expression is true for a document. Raises QueryError if it is invalid."""
 
-    __slots__ = ("_expression", "_now", "_shape", "_spec", "_values")
+    __slots__ = ("_expression", "_native_types", "_now", "_shape", "_spec", "_values")
 
-    def __init__(self, spec: Any) -> None:
+    def __init__(self, spec: Any, native_types: bool) -> None:
+        self._native_types = native_types
         self._values: list[Any] = []
         self._shape = shape = pipeline_shape(_as_pipeline(spec), self._values)
         self._spec, self._now = spec if shape is None else unshared(copied, spec), clock.now()
@@ -53,7 +54,7 @@ class Condition:
 
     def _compile(self) -> Expression:
         try:
-            expression = Compiler("", now=self._now).expression(self._spec)
+            expression = Compiler("", (), self._now, self._native_types).expression(self._spec)
         except RecursionError:
             raise QueryError("the expression is nested too deeply") from None
         if self._shape is not None:

@@ -6,15 +6,19 @@ other types.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Mapping, Sized
+from decimal import Decimal
 from functools import partial
 from typing import Any
 
 from velocity._core.errors import QueryError
 from velocity._core.filter_arguments import pattern_finder
+from velocity.py.language.decimal_math import comparable, is_numeric
 from velocity.py.language.expressions.objects import type_of
 from velocity.py.language.expressions.values import kind_of
 from velocity.py.language.unknown_names import unknown_name
+from velocity.py.values.decimals import EXACT, is_storable, to_decimal
 from velocity.py.values.equality import values_equal
 from velocity.py.values.ordering import is_number, order_key
 
@@ -26,12 +30,12 @@ _TYPES = {  # the `bsonType` names for each `type` name
     "string": {"string"},
     "boolean": {"bool"},
     "null": {"null"},
-    "number": {"int", "long", "double"},
+    "number": {"int", "long", "double", "decimal"},
 }
 _BSON_TYPES = {
     "double", "string", "object", "array", "binData", "undefined", "objectId", "bool", "date",
     "null", "regex", "dbPointer", "javascript", "symbol", "javascriptWithScope", "int",
-    "timestamp", "long", "decimal", "minKey", "maxKey", "number",
+    "timestamp", "long", "decimal", "minKey", "maxKey", "number", "naive_date", "naive_time",
 }  # fmt: skip
 _TEXTS = frozenset({"title", "description"})
 
@@ -89,13 +93,13 @@ def _enum(argument: Any, _spec: Any) -> Check:
 
 
 def _number(argument: Any) -> Any:
-    if not is_number(argument):
+    if not is_number(argument) and not (isinstance(argument, Decimal) and is_storable(argument)):
         raise QueryError(f"expected a number, got {kind_of(argument)}")
     return argument
 
 
 def _bound(above: bool, argument: Any, spec: Mapping[str, Any]) -> Check:
-    limit = _number(argument)
+    limit = comparable(_number(argument))
     exclusive = spec.get("exclusiveMinimum" if above else "exclusiveMaximum", False)
     if above:
         is_valid: Check = (
@@ -103,7 +107,7 @@ def _bound(above: bool, argument: Any, spec: Mapping[str, Any]) -> Check:
         )
     else:
         is_valid = (lambda value: value < limit) if exclusive else (lambda value: value <= limit)
-    return lambda value: not is_number(value) or is_valid(value)
+    return lambda value: not is_numeric(value) or is_valid(comparable(value))
 
 
 def _exclusive(keyword: str, argument: Any, spec: Mapping[str, Any]) -> Check:
@@ -119,7 +123,12 @@ def _multiple(argument: Any, _spec: Any) -> Check:
         raise QueryError(f"expected a positive number, got {argument}")
 
     def is_valid(value: Any) -> bool:
-        return not is_number(value) or value % argument == 0
+        if not is_numeric(value):
+            return True
+        if not isinstance(value, Decimal) and not isinstance(argument, Decimal):
+            return bool(value % argument == 0)
+        are_finite = math.isfinite(value) and math.isfinite(argument)
+        return are_finite and not EXACT.remainder(to_decimal(value), to_decimal(argument))
 
     return is_valid
 

@@ -18,6 +18,7 @@ STRING_MAX = 1024  # characters of a name, a pattern or a value
 
 _INT32 = {"$type": "int", "$gte": -(1 << 31), "$lt": 1 << 31}
 _STORED_TYPES = {"long", "double", "string", "object", "array", "binData", "bool", "date", "null"}
+_STORED_TYPES |= {"decimal", "naive_date", "naive_time"}
 _WITHOUT_EFFECT = {"title", "description", "exclusiveMinimum", "exclusiveMaximum"}
 _FIELD_KEYWORDS = {"required", "properties"}
 _BOUNDS = {"minimum": ("$gt", "exclusiveMinimum"), "maximum": ("$lt", "exclusiveMaximum")}

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from datetime import datetime
+from datetime import date, datetime
 from typing import Any, Protocol
 
 from velocity._core.errors import SchemaError
+from velocity.py.values.native import as_datetime, is_decimal
 
 DEPTH_MAX = 200  # above the limit for documents, to allow for wrapping by a pipeline
 
@@ -39,39 +40,44 @@ def copied(value: Any, depth: int = 0) -> Any:
     return value
 
 
-def values_equal(a: Any, b: Any) -> bool:
+def values_equal(a: Any, b: Any, native_types: bool = True) -> bool:
     """Whether two values are equal.
 
-    Numbers compare across int and float, a bool is not a number, NaN equals NaN, a tuple equals a
-    list, and the order of an object's fields is ignored.
+    Numbers compare across their types, a bool is not a number, NaN equals NaN, a date equals its
+    naive midnight, a tuple equals a list, and the order of an object's fields is ignored. Without
+    `native_types`, an int or a float in `a` does not equal a decimal.
     """
     if type(a) is type(b) and type(a) in _PLAINLY_EQUAL:
         return bool(a == b)
     if isinstance(a, bool) or isinstance(b, bool):
         return False
     if isinstance(a, (int, float)):
-        return isinstance(b, (int, float)) and (a == b or (a != a and b != b))
+        if isinstance(b, (int, float)):
+            return a == b or (a != a and b != b)
+        return bool(native_types and is_decimal(b) and b.is_finite() and a == b)
     if isinstance(a, (list, tuple)):
         if not isinstance(b, (list, tuple)) or len(a) != len(b):
             return False
-        return all(values_equal(x, y) for x, y in zip(a, b))
+        return all(values_equal(x, y, native_types) for x, y in zip(a, b))
     if isinstance(a, Mapping):
         if not isinstance(b, Mapping) or len(a) != len(b):
             return False
-        return all(name in b and values_equal(value, b[name]) for name, value in a.items())
-    if isinstance(a, datetime) and isinstance(b, datetime):
-        return _same_instant(a, b)
-    return bool(a == b)
+        return all(
+            name in b and values_equal(value, b[name], native_types) for name, value in a.items()
+        )
+    if isinstance(a, date) and isinstance(b, date):
+        return _same_instant(as_datetime(a), as_datetime(b))
+    return (not is_decimal(b) or b.is_finite()) and bool(a == b)  # a signaling NaN would raise
 
 
 def _same_instant(a: datetime, b: datetime) -> bool:
-    """Whether two datetimes are the same instant.
+    """Whether two datetimes are the same instant, or are both naive and equal.
 
     Python's == is false across time zones if one of them is ambiguous (PEP 495).
     """
     offset, other = a.utcoffset(), b.utcoffset()
     if offset is None or other is None:
-        return False
+        return offset is other and a == b
     return a.replace(tzinfo=None) - b.replace(tzinfo=None) == offset - other
 
 
@@ -80,9 +86,9 @@ def is_object(value: Any) -> bool:
     return type(value) is dict or isinstance(value, Mapping)
 
 
-def fields_match(fields: HasFields, expected: Mapping[str, Any]) -> bool:
+def fields_match(fields: HasFields, expected: Mapping[str, Any], native_types: bool = True) -> bool:
     """Whether every field of `expected` is equal in `fields`; a missing field equals None."""
     for name, value in expected.items():
-        if not values_equal(fields.get(name), value):
+        if not values_equal(fields.get(name), value, native_types):
             return False
     return True

@@ -10,51 +10,56 @@ follow only from identical ones.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from datetime import datetime
+from datetime import date, datetime
 from typing import Any, NamedTuple
 
+from velocity._core.document import order_key
+from velocity._core.engine import AFTER
 from velocity._core.filter_arguments import type_bits
 from velocity.py.embedded.planner.index_bounds import (
     Range,
     range_of,
     range_of_type,
-    ranges_of_values,
 )
 from velocity.py.language.conditions import Bound, Conditions, Origin, Term, conditions_of
+from velocity.py.values.native import is_decimal, is_naive
 
-_TYPE_NAMES: dict[type, str] = {
-    str: "string", int: "int", float: "float", bool: "bool", bytes: "bytes", datetime: "date"
+# The classes of values that can be equal, each under one of its types, with their names in $type.
+_CLASSES: dict[type, list[str]] = {
+    str: ["string"], float: ["number"], bool: ["bool"], bytes: ["bytes"], datetime: ["date"],
+    date: ["naive_date", "naive_time"],
 }  # fmt: skip
-_NUMBERS = (int, float)
 _LOWER, _UPPER = ("$gt", "$gte"), ("$lt", "$lte")
 
 
 class Allowed(NamedTuple):
-    """A set of values: those of these types, within the bounds, and in `among` if that is given."""
+    """A set of values: those of these classes, within the bounds or with a key in `among`."""
 
     types: tuple[type, ...]
     low: Bound | None = None
     high: Bound | None = None
-    among: frozenset[Any] | None = None
+    among: frozenset[bytes] | None = None
 
     def has(self, value: Any) -> bool:
-        if type(value) not in self.types or (self.among is not None and value not in self.among):
+        if _class_of(value) not in self.types:
             return False
-        low, high = self.low, self.high
-        if low is not None and not (value >= low.value if low.included else value > low.value):
-            return False
-        return high is None or bool(value <= high.value if high.included else value < high.value)
+        key = order_key(value)
+        if self.among is not None:
+            return key in self.among
+        if self.low or self.high:
+            return value == value and any(start <= key < end for start, end in self.key_ranges())
+        return True
 
     def key_ranges(self) -> list[Range]:
         """Return the set as sorted, disjoint key ranges. Requires: it is not empty."""
         if self.among is not None:
-            return ranges_of_values(self.among)
+            return [(key, key + AFTER) for key in sorted(self.among)]
         if self.low or self.high:
             return [found] if (found := range_of(self.low, self.high, 1)) else []
         return sorted(set(map(range_of_type, self.types)))
 
 
-NOT_NULL = Allowed(tuple(_TYPE_NAMES))
+NOT_NULL = Allowed(tuple(_CLASSES))
 
 
 class Guard(NamedTuple):
@@ -70,6 +75,7 @@ class _Atom(NamedTuple):
     operator: str
     argument: Any
     nested: bool  # it is not a key of the filter itself, so a guard cannot refer to it
+    native_types: bool = True  # whether the values at the path may have them
 
 
 class Proof(NamedTuple):
@@ -79,11 +85,11 @@ class Proof(NamedTuple):
     general: bool
 
 
-def proof_of(where: Conditions, query: Conditions) -> Proof | None:
+def proof_of(where: Conditions, query: Conditions, native_types: bool = False) -> Proof | None:
     """Return why every match of `query` matches `where`, or None if that is not certain."""
     given = list(_atoms(query.terms))
     given += [_Atom(path, "$eq", value, True) for path, value in query.constants().items()]
-    return _proof(list(_atoms(where.terms)), given)
+    return _proof(list(_atoms(where.terms, native_types)), given)
 
 
 def implied_by(where: Conditions, query: Conditions) -> dict[str, Origin]:
@@ -124,7 +130,7 @@ def _proof_of_atom(wanted: _Atom, given: Sequence[_Atom]) -> Proof | None:
             return _fixed(atom)
     if wanted.path == "$or":
         for branch in wanted.argument:
-            if (proof := _proof(_atoms_of(branch), given)) is not None:
+            if (proof := _proof(_atoms_of(branch, wanted.native_types), given)) is not None:
                 return proof
     for atom in given:
         if atom.path == "$or" and all(
@@ -140,23 +146,23 @@ def _fixed(atom: _Atom) -> Proof:
     return Proof([Guard(atom.path, each, None) for each in operators], not atom.nested)
 
 
-def _atoms_of(filter: Mapping[str, Any]) -> list[_Atom]:
-    return list(_atoms(conditions_of(filter).terms))
+def _atoms_of(filter: Mapping[str, Any], native_types: bool = True) -> list[_Atom]:
+    return list(_atoms(conditions_of(filter).terms, native_types))
 
 
-def _atoms(terms: Sequence[Term]) -> Iterator[_Atom]:
+def _atoms(terms: Sequence[Term], native_types: bool = True) -> Iterator[_Atom]:
     for name, condition, nested in terms:
         if name.startswith("$") or not _has_operators(condition):
-            yield _Atom(name, "$eq", condition, nested)
+            yield _Atom(name, "$eq", condition, nested, native_types)
             continue
         for operator, argument in condition.items():
             if operator == "$regex":
                 pattern = {
                     key: condition[key] for key in (operator, "$options") if key in condition
                 }
-                yield _Atom(name, operator, pattern, nested)
+                yield _Atom(name, operator, pattern, nested, native_types)
             elif operator != "$options":
-                yield _Atom(name, operator, argument, nested)
+                yield _Atom(name, operator, argument, nested, native_types)
 
 
 def _has_operators(condition: Any) -> bool:
@@ -181,13 +187,12 @@ def _arguments(wanted: _Atom, operator: str, types: tuple[type, ...]) -> Allowed
     if wanted.operator == "$exists":
         return NOT_NULL if argument else None
     if wanted.operator == "$type":
-        # An int matches floats too, and a float matches ints.
-        bits = type_bits(argument)
-        names = {kind: [_TYPE_NAMES[each] for each in _group(kind)] for kind in _TYPE_NAMES}
-        return Allowed(tuple(kind for kind in names if not type_bits(names[kind]) & ~bits))
+        bits = _accepted_types(wanted)
+        return Allowed(tuple(kind for kind in _CLASSES if not type_bits(_CLASSES[kind]) & ~bits))
     if wanted.operator in ("$eq", "$in") and is_equality:
         values = argument if wanted.operator == "$in" else [argument]
-        return Allowed(types, among=frozenset(each for each in values if type(each) in types))
+        keys = frozenset(order_key(each) for each in values if _class_of(each) in types)
+        return Allowed(types, among=keys)
     if wanted.operator in _LOWER and (is_equality or operator in _LOWER):
         included = wanted.operator == "$gte" or operator == "$gt"
         return Allowed(_comparable(argument), low=Bound(argument, included))
@@ -197,13 +202,22 @@ def _arguments(wanted: _Atom, operator: str, types: tuple[type, ...]) -> Allowed
     return None
 
 
+def _accepted_types(wanted: _Atom) -> int:
+    """Return the bits of a $type. Without native types, "int" and "float" are all the numbers."""
+    return type_bits(wanted.argument) | (0 if wanted.native_types else type_bits("decimal"))
+
+
 def _comparable(value: Any) -> tuple[type, ...]:
-    """Return the types that a value can equal or be compared with, if it is a scalar."""
-    return _group(type(value)) if type(value) in _TYPE_NAMES else ()
+    """Return the class of a scalar other than NaN, which no range contains."""
+    kind = _class_of(value)
+    return () if kind is None or value != value else (kind,)
 
 
-def _group(kind: type) -> tuple[type, ...]:
-    return _NUMBERS if kind in _NUMBERS else (kind,)
+def _class_of(value: Any) -> type | None:
+    kind = type(value)
+    if kind in _CLASSES:
+        return date if kind is datetime and is_naive(value) else kind
+    return float if kind is int or is_decimal(value) else None
 
 
 def _follows(wanted: _Atom, atom: _Atom) -> bool:
@@ -224,12 +238,12 @@ def _follows(wanted: _Atom, atom: _Atom) -> bool:
         )
     if wanted.operator == "$type" and atom.operator in ("$type", "$regex"):
         bits = type_bits(atom.argument if atom.operator == "$type" else "string")
-        return not bits & ~type_bits(wanted.argument)
+        return not bits & ~_accepted_types(wanted)
     return False
 
 
 def _is_scalar(value: Any) -> bool:
-    return value is None or type(value) in _TYPE_NAMES
+    return value is None or _class_of(value) is not None
 
 
 def _same(a: Any, b: Any) -> bool:

@@ -1,13 +1,14 @@
 """Converts ranges of values to ranges of index keys (value_key.h).
 
 A key is self-delimiting and begins with neither 00 nor FF, so all entries with the prefix k lie in
-[k, k + AFTER). In a descending field the bytes of a key are inverted, which reverses its ranges.
+[k, k + AFTER). A descending field reverses its ranges. The first byte of its keys is inverted, but
+not all others (see the keys of decimals).
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable
-from datetime import datetime, timezone
+from datetime import date, datetime, timezone
 from typing import Any
 
 from velocity._core.document import KEY_CLASSES, order_key
@@ -17,6 +18,7 @@ from velocity.py.language.conditions import Bound
 Range = tuple[bytes, bytes]  # inclusive start, exclusive end
 
 _INVERTED = bytes(range(255, -1, -1))
+_TIMES: dict[type, date] = {datetime: datetime(1970, 1, 1, tzinfo=timezone.utc), date: date.min}
 
 
 def value_key(value: Any, direction: int) -> bytes:
@@ -38,22 +40,14 @@ def range_of(
     if low and high and not all_types and not begin <= last[:1] < end:
         return None  # bounds of different types match nothing
     if direction < 0:
-        first, last, low, high = (
-            last.translate(_INVERTED),
-            first.translate(_INVERTED),
-            high,
-            low,
-        )
+        low, high = high, low
+        first = order_key(low.value, True) if low else b""
+        last = order_key(high.value, True) if high else b""
         if not all_types:
             begin, end = _before(end).translate(_INVERTED), _before(begin).translate(_INVERTED)
     start = first + (b"" if low and low.included else AFTER) if low else begin
     stop = last + (AFTER if high and high.included else b"") if high else end
     return (start, stop) if start < stop else None
-
-
-def ranges_of_values(values: Iterable[Any]) -> list[Range]:
-    """Return the sorted, disjoint ranges that contain the keys of exactly these values."""
-    return [(key, key + AFTER) for key in sorted(set(map(order_key, values)))]
 
 
 def disjoint(ranges: Iterable[Range]) -> list[Range]:
@@ -69,7 +63,7 @@ def disjoint(ranges: Iterable[Range]) -> list[Range]:
 
 def range_of_type(kind: type) -> Range:
     """Return the key range of the values that are comparable with those of a scalar type."""
-    return _class_of(order_key(datetime.now(timezone.utc) if kind is datetime else kind()))
+    return _class_of(order_key(_TIMES.get(kind) or kind()))
 
 
 def _class_of(key: bytes) -> Range:

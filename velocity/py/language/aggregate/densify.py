@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from datetime import datetime, timezone
+from datetime import date, timezone
+from decimal import Decimal
 from typing import Any
 
 from velocity._core.errors import QueryError
 from velocity._core.limits import check, held
 from velocity._core.suggestions import similar
 from velocity.py.language.aggregate.registry import Context, Stage, stage
+from velocity.py.language.decimal_math import calculate, comparable, is_numeric
+from velocity.py.language.expressions.arithmetic import check_same_class
 from velocity.py.language.expressions.date_units import checked_unit, shifted
 from velocity.py.language.expressions.values import (
     MISSING,
@@ -21,7 +24,8 @@ from velocity.py.language.expressions.values import (
     value_key,
     with_value,
 )
-from velocity.py.values.ordering import is_number
+from velocity.py.values.decimals import EXACT
+from velocity.py.values.native import has_native
 
 DOCUMENTS_MAX = 500_000  # generated per stage, as in MongoDB
 
@@ -31,22 +35,31 @@ class _Steps:
 
     def __init__(self, context: Context, step: Any, unit: Any) -> None:
         self._context = context
-        if not is_number(step) or step <= 0 or (unit is not None and step != int(step)):
+        if (
+            not context.compiler.is_number(step)
+            or step <= 0
+            or (unit is not None and step != int(step))
+        ):
             context.fail(
                 f"step must be a positive number (an integer if unit is given), got {step!r:.80}"
             )
         self._step = step
         self._unit = None if unit is None else checked_unit(context.location, unit)
 
-    def check(self, value: Any) -> None:
-        if not (is_number(value) if self._unit is None else isinstance(value, datetime)):
+    def check(self, value: Any, other: Any) -> None:
+        """`other` is a valid value of the same sequence, or the value itself."""
+        if not (is_numeric(value) if self._unit is None else isinstance(value, date)):
             expected = "a number (or a datetime, with unit)" if self._unit is None else "a datetime"
             self._context.fail(f"expected {expected}, got {kind_of(value)}")
+        if self._unit is not None:
+            check_same_class(self._context.location, value, other)
 
     def at(self, start: Any, number: int) -> Any:
+        location = self._context.location
+        if isinstance(start, Decimal) or (self._unit is None and isinstance(self._step, Decimal)):
+            return calculate(location, EXACT.fma, self._step, number, start)
         if self._unit is None:
             return start + self._step * number
-        location = self._context.location
         return shifted(location, start, self._unit, int(self._step) * number, timezone.utc)
 
 
@@ -67,8 +80,10 @@ def _densify(context: Context, spec: Any) -> Stage:
     bounds = expected["bounds"]
     if isinstance(bounds, (list, tuple)) and len(bounds) == 2:
         for bound in bounds:
-            steps.check(bound)
-        if bounds[0] > bounds[1]:
+            steps.check(bound, bounds[0])
+            if has_native(bound):
+                inner.compiler.constant(bound)  # validates it
+        if comparable(bounds[0]) > comparable(bounds[1]):
             inner.fail(f"bounds must be in ascending order, got {bounds!r:.80}")
     elif bounds not in ("full", "partition"):
         problem = f"bounds must be 'full', 'partition' or a list of two values, got {bounds!r:.80}"
@@ -89,12 +104,14 @@ class _Densify:
     def __call__(self, documents: Iterable[Fields]) -> Iterator[Fields]:
         parts: dict[bytes, list[tuple[Any, Fields]]] = {}
         rest: list[Fields] = []
+        first = None if isinstance(self._bounds, str) else self._bounds[0]
         for document in held(documents):
             value = value_at(document, self._path)
             if is_nullish(value):
                 rest.append(document)
                 continue
-            self._steps.check(value)
+            first = value if first is None else first
+            self._steps.check(value, first)
             key = b"".join(value_key(value_at(document, path)) + b"\0" for path in self._by)
             parts.setdefault(key, []).append((value, document))
         yield from rest
@@ -103,7 +120,7 @@ class _Densify:
         values = [value for part in parts.values() for value, _ in part]
         made = 0
         for _, part in sorted(parts.items()):
-            part.sort(key=lambda pair: pair[0])
+            part.sort(key=lambda pair: comparable(pair[0]))
             for document, new in self._fill_gaps(part, values):
                 made += new
                 if made > DOCUMENTS_MAX:
@@ -116,7 +133,10 @@ class _Densify:
         """Yield (document, is generated) for a partition with its gaps filled."""
         known = values if self._bounds == "full" else [value for value, _ in part]
         explicit = not isinstance(self._bounds, str)
-        start, end = self._bounds if explicit else (min(known), max(known))
+        start, end = (
+            self._bounds if explicit else (min(known, key=comparable), max(known, key=comparable))
+        )
+        end, present = comparable(end), [comparable(value) for value, _ in part]
         common: Fields = {}
         for path in self._by:
             value = value_at(part[0][1], path)
@@ -125,14 +145,15 @@ class _Densify:
         number, at = 0, 0
         while True:
             check()
-            expected = self._steps.at(start, number)
-            while at < len(part) and part[at][0] <= expected:
+            value = self._steps.at(start, number)
+            expected = comparable(value)
+            while at < len(part) and present[at] <= expected:
                 yield part[at][1], False
                 at += 1
             if expected > end or (explicit and expected == end):
                 break
-            if not at or part[at - 1][0] != expected:
-                yield with_value(common, self._path, expected), True
+            if not at or present[at - 1] != expected:
+                yield with_value(common, self._path, value), True
             number += 1
         for _, document in part[at:]:
             yield document, False

@@ -11,6 +11,7 @@ from velocity._core.limits import checked, held
 from velocity.py.language.aggregate.registry import Database
 from velocity.py.language.expressions.values import MISSING, Fields, leaves
 from velocity.py.language.operators.paths import list_position
+from velocity.py.values.native import has_native
 from velocity.py.values.ordering import order_key
 
 INDEX_LOOKUP_COST = 20  # one index lookup costs as much as scanning this many documents
@@ -107,10 +108,17 @@ class EqualityJoin:
         )
         if not all(map(self._keys.can_look_up, values)):
             return None
+        if self._database.has_native and not are_operands(self._database, self._name, values):
+            return None
         found = self._database.matching(self._name, {self._keys.path: {"$in": values}})
         documents = sorted(held(found), key=itemgetter("_id"))
         self._budget -= max(INDEX_LOOKUP_COST, len(documents))
         return documents
+
+
+def are_operands(database: Database, name: str, values: list[Any]) -> bool:
+    """Whether a filter of a collection accepts these local values as they are."""
+    return database.native_types(name) or not has_native(values)
 
 
 class _HashTable:

@@ -7,7 +7,8 @@ selection only has to contain every document for which the equalities hold.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from datetime import datetime
+from datetime import date
+from decimal import Decimal
 from typing import Any
 
 from velocity._core.errors import QueryError, SchemaError
@@ -16,7 +17,7 @@ from velocity.py.language.expressions.compiler import Compiler
 from velocity.py.language.expressions.registry import Scope
 from velocity.py.language.expressions.values import MISSING, Fields, value_key
 
-_SCALARS = (type(None), bool, int, float, str, bytes, datetime)
+_SCALARS = (type(None), bool, int, float, str, bytes, date, Decimal)
 # Operators whose result does not depend on their arguments alone.
 _IMPURE = frozenset({"$rand", "$sampleRate", "$getField"})
 

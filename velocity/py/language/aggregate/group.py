@@ -5,12 +5,14 @@ from __future__ import annotations
 import math
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Mapping
+from datetime import date
 from typing import Any, NamedTuple
 
 from velocity._core.limits import Meter, held
 from velocity.py.language.aggregate.registry import Context, Stage, stage
 from velocity.py.language.aggregate.series import check_series, rounded
 from velocity.py.language.aggregate.stages import checked_count
+from velocity.py.language.decimal_math import comparable, is_numeric
 from velocity.py.language.expressions.accumulators import Accumulated, compile_accumulator
 from velocity.py.language.expressions.registry import Scope
 from velocity.py.language.expressions.states import AddToSet, State
@@ -21,7 +23,7 @@ from velocity.py.language.expressions.values import (
     checked_name,
     value_key,
 )
-from velocity.py.values.ordering import is_number
+from velocity.py.values.native import is_naive
 
 # The accumulators whose state grows with their input.
 _COLLECTING = frozenset({"$push", "$addToSet", "$concatArrays", "$median", "$percentile"})
@@ -129,6 +131,10 @@ def _bucket_output(context: Context, spec: Mapping[str, Any]) -> list[Field]:
     return _fields_of(inner, checked_mapping(inner.location, output, "a dict of accumulators"))
 
 
+def _class_of(value: Any) -> type:
+    return float if is_numeric(value) else date if is_naive(value) else type(value)
+
+
 @stage("$bucket", "{groupBy, boundaries, default?, output?}")
 def _bucket(context: Context, spec: Any) -> Stage:
     """Groups by range. `_id` is the inclusive lower boundary. Values out of range go to `default`,
@@ -141,7 +147,7 @@ def _bucket(context: Context, spec: Any) -> Stage:
     keys = [value_key(boundary) for boundary in boundaries]
     if any(low >= high for low, high in zip(keys, keys[1:])):
         context.fail(f"boundaries must be strictly ascending, got {boundaries!r:.80}")
-    if len({type(each) if not is_number(each) else float for each in boundaries}) > 1:
+    if len(set(map(_class_of, boundaries))) > 1:
         context.fail(f"boundaries must all have the same type, got {boundaries!r:.80}")
     default: Any = MISSING
     if "default" in spec:
@@ -186,7 +192,7 @@ def _bucket_auto(context: Context, spec: Any) -> Stage:
 
     def bucket(documents: Iterable[Fields]) -> Iterator[Fields]:
         found = [(_or_null(by(each, context.scope)), each) for each in held(documents)]
-        if series is not None and not all(is_number(value) and value >= 0 for value, _ in found):
+        if series is not None and not all(is_numeric(value) and value >= 0 for value, _ in found):
             inner.fail("all groupBy values must be non-negative numbers")
         found.sort(key=lambda pair: value_key(pair[0]))
         accumulators = GroupAccumulators(fields, context.scope)
@@ -220,7 +226,8 @@ def _split_buckets(
         last = values[end - 1]
         high = last if series is None else rounded(series, last, True)
         while end < len(values) and (
-            value_key(values[end]) == value_key(last) or (series and values[end] < high)
+            value_key(values[end]) == value_key(last)
+            or (series and comparable(values[end]) < comparable(high))
         ):
             end += 1
         if end < len(values) and (series is None or high == 0):

@@ -72,12 +72,12 @@ def _union(context: Context, spec: Any) -> Stage:
     if not isinstance(spec, Mapping):
         spec = {"coll": spec}
     spec = context.compiler.parts(spec, (), ("coll", "pipeline"))
-    inner = context.at("pipeline")._replace(within="$unionWith")
-    stages = compile_stages(inner, spec.get("pipeline", []))
     database, name = context.database, ""
     assert database is not None  # this stage is not allowed in updates
     if "coll" in spec:
         name = other_collection(context, spec["coll"], "coll")
+    inner = context.querying(name).at("pipeline")._replace(within="$unionWith")
+    stages = compile_stages(inner, spec.get("pipeline", []))
 
     def union(documents: Iterable[Fields]) -> Iterator[Fields]:
         yield from documents
@@ -116,8 +116,9 @@ class Lookup:
         self._outer = context.scope
         self._let = self._variables(context, fields.get("let", {}))
         self._scope: dict[str, Any] = {}
-        inner = context.at("pipeline")._replace(
-            compiler=context.at("pipeline").compiler.with_variables(*self._let),
+        inner = context.querying(self._name).at("pipeline")
+        inner = inner._replace(
+            compiler=inner.compiler.with_variables(*self._let),
             scope=self._scope,
             within="$lookup",
         )
@@ -209,15 +210,15 @@ class GraphLookup:
         self._depth = None
         if "depthField" in fields:
             self._depth = checked_path(f"{context.location}: depthField", fields["depthField"])
-        inner = context.at("restrictSearchWithMatch")
-        restriction = checked_mapping(inner.location, fields.get(more[2], {}), "a filter")
-        try:
-            self._matches = Filter(restriction).matches
-        except QueryError as error:
-            inner.fail(error)
         assert context.database is not None  # this stage is not allowed in updates
         self._database = context.database
         self._name = other_collection(context, fields["from"], "from")
+        inner = context.querying(self._name).at("restrictSearchWithMatch")
+        restriction = checked_mapping(inner.location, fields.get(more[2], {}), "a filter")
+        try:
+            self._matches = Filter(restriction, inner.compiler.native_types).matches
+        except QueryError as error:
+            inner.fail(error)
 
     def __call__(self, documents: Iterable[Fields]) -> Iterator[Fields]:
         found: list[Fields] = []

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping
-from datetime import datetime
+from datetime import date
+from decimal import Decimal
 from typing import Any
 
 from velocity._core.document import Document
@@ -37,6 +38,7 @@ from velocity.py.language.expressions.values import (
     value_at,
 )
 from velocity.py.language.unknown_names import unknown_name
+from velocity.py.values.decimals import EXACT
 from velocity.py.values.ids import new_id
 from velocity.py.values.ordering import is_number, order_key
 
@@ -53,7 +55,9 @@ def id_text(value: Any) -> str:
         return value
     if is_number(value):
         return number_text(value)
-    if isinstance(value, datetime):
+    if isinstance(value, Decimal):  # equal numbers must have one id
+        return number_text(EXACT.normalize(value))
+    if isinstance(value, date):
         return time_text(value)
     return json.dumps(value, ensure_ascii=False, separators=(",", ":"), default=id_text)
 
@@ -87,6 +91,7 @@ def _out(context: Context, spec: Any) -> Stage:
                     f"two documents have the id {id!r}. Remove _id with $unset to generate new ids"
                 )
             contents[id] = fields
+        database.check_storable(name, contents.values())
         collection = database.existing(name)
         check()
         if collection is not None:
@@ -207,7 +212,9 @@ class Merge:
         inner = context.at("let").compiler
         let = checked_mapping(inner.location, fields.get("let", {}), "a dict of expressions")
         variables = {inner.variable(name): inner.expression(value) for name, value in let.items()}
-        self._change = _when_matched(context, fields.get("whenMatched", "merge"), variables)
+        self._change = _when_matched(
+            context.querying(), fields.get("whenMatched", "merge"), variables
+        )
         self._when_not_matched = fields.get("whenNotMatched", "insert")
         if self._when_not_matched not in _WHEN_NOT_MATCHED:
             context.fail(
@@ -248,13 +255,16 @@ class Merge:
 
     def _merged(self, collection: Target | None, rows: list[Fields]) -> _Merged:
         merged = _Merged()
-        written, stored = merged.written, merged.stored
+        written, stored, database = merged.written, merged.stored, self._context.database
+        assert database is not None
         ids: dict[bytes | str, str | None] = {}  # the id of the match, by the key of `on`
         for row in checked(rows):
             own_id, new = _split(row)
             is_own = self._is_by_id and "_id" in row
             key, filter = (own_id, {"_id": own_id}) if is_own else self._target_filter(row)
             if key not in ids:
+                if not is_own:
+                    database.check_storable(self._name, [filter])
                 found = None if collection is None else collection.find_one(filter)
                 if found is not None and found.id in written and found.id not in stored:
                     raise document_exists(self._name, found.id)  # an earlier row has inserted it
@@ -270,6 +280,7 @@ class Merge:
                 if own_id in written or own_id in stored:
                     raise document_exists(self._name, own_id)
                 ids[key], written[own_id] = own_id, new
+        database.check_storable(self._name, written.values())
         return merged
 
     def _target_filter(self, document: Fields) -> tuple[bytes, Fields]:

@@ -6,11 +6,16 @@ Each series lists one decade and repeats in the others. R40 omits 335, as in Mon
 from __future__ import annotations
 
 import math
+from decimal import Decimal
 from functools import lru_cache
-from typing import Any
+from typing import Any, TypeVar
 
+from velocity.py.language.decimal_math import calculate
 from velocity.py.language.expressions.values import fail
 from velocity.py.language.unknown_names import unknown_name
+from velocity.py.values.decimals import EXACT
+
+N = TypeVar("N", float, Decimal)
 
 _TABULATED = {
     "1-2-5": "10 20 50",
@@ -44,10 +49,12 @@ def check_series(location: str, name: Any) -> None:
         fail(location, unknown_name("series", name, known))
 
 
-def rounded(name: str, value: float, up: bool) -> float:
+def rounded(name: str, value: Any, up: bool) -> Any:
     """Round strictly up or down to the next value of a series. 0 stays 0."""
     if value == 0:
         return value
+    if isinstance(value, Decimal):
+        return calculate("granularity", lambda number: _rounded_decimal(name, number, up), value)
     if name == _POWERS:
         exponent = math.log2(value)
         return math.ldexp(1, math.floor(exponent) + 1 if up else math.ceil(exponent) - 1)
@@ -58,6 +65,21 @@ def rounded(name: str, value: float, up: bool) -> float:
         for shift in range(decade - 1, decade + 2)
         for number in numbers
     ]
+    return _next(near, value, up)
+
+
+def _rounded_decimal(name: str, value: Decimal, up: bool) -> Decimal:
+    if name == _POWERS:
+        exponent = round(math.log2(value))
+        near = [Decimal.from_float(math.ldexp(1, exponent + step)) for step in (-1, 0, 1)]
+    else:
+        numbers = _numbers(name)
+        decade = value.adjusted() - len(str(numbers[0])) + 1
+        near = [EXACT.scaleb(number, decade + step) for step in (-1, 0, 1) for number in numbers]
+    return _next(near, value, up)
+
+
+def _next(near: list[N], value: N, up: bool) -> N:
     if up:
         return min(number for number in near if number > value)
     return max(number for number in near if number < value)

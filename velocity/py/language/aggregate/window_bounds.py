@@ -8,15 +8,17 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from datetime import datetime, timezone
+from datetime import date, timezone
 from typing import Any
 
 from velocity._core.errors import QueryError
 from velocity._core.suggestions import similar
 from velocity.py.language.aggregate.registry import Context
+from velocity.py.language.decimal_math import comparable, is_numeric, plus
+from velocity.py.language.expressions.arithmetic import check_same_class
 from velocity.py.language.expressions.date_units import checked_unit, shifted
 from velocity.py.language.expressions.values import kind_of
-from velocity.py.values.ordering import as_integer, is_integer, is_number
+from velocity.py.values.ordering import as_integer, is_integer
 
 Bounds = Callable[[Sequence[Any]], Iterator[tuple[int, int]]]  # sort values -> (start, end) each
 
@@ -44,7 +46,7 @@ def read_window(context: Context, spec: Any, sorted_by: int) -> Bounds:
     if list(bounds) != ["unbounded", "unbounded"] and not sorted_by:
         context.fail("a bounded window requires sortBy")
     low, high = (_checked(inner, bound, name == "documents") for bound in bounds)
-    if low is not None and high is not None and low > high:
+    if low is not None and high is not None and comparable(low) > comparable(high):
         inner.fail(f"the lower bound {low} is greater than the upper bound {high}")
     if name == "documents":
         if "unit" in parts:
@@ -61,7 +63,7 @@ def _checked(context: Context, bound: Any, integer: bool) -> Any:
     if bound in _KEYWORDS:
         return None if bound == "unbounded" else 0
     number = as_integer(bound)
-    if not (is_integer(number) if integer else is_number(number)):
+    if not (is_integer(number) if integer else context.compiler.is_number(number)):
         what = "an integer" if integer else "a number"
         problem = f"a bound must be {what}, 'current' or 'unbounded', got {bound!r:.80}"
         context.fail(QueryError(problem, suggestions=similar(bound, _KEYWORDS)))
@@ -79,25 +81,28 @@ def _by_value(
     context: Context, values: Sequence[Any], bounds: Sequence[Any], unit: str | None
 ) -> Iterator[tuple[int, int]]:
     for value in values:
-        if not (isinstance(value, datetime) if unit else is_number(value)):
+        if not (isinstance(value, date) if unit else is_numeric(value)):
             expected = "datetimes if unit is given" if unit else "numbers (or datetimes, with unit)"
             context.fail(f"sortBy values must be {expected}, got {kind_of(value)}")
-    if values and values[0] > values[-1]:
+    if values and unit:  # they are sorted by class
+        check_same_class(context.location, values[0], values[-1])
+    ordered = list(map(comparable, values))
+    if ordered and ordered[0] > ordered[-1]:
         context.fail("sortBy must be ascending")
 
     def moved(value: Any, bound: Any) -> Any:
         if unit is None:
-            return value + bound
-        return shifted(context.location, value, unit, int(bound), timezone.utc)
+            return comparable(plus(context.location, value, bound))
+        return comparable(shifted(context.location, value, unit, int(bound), timezone.utc))
 
     low, high = bounds
     for at, value in enumerate(values):
         start = 0 if low == "unbounded" else at
         end = len(values) if high == "unbounded" else at + 1
         if low not in _KEYWORDS:
-            start = bisect_left(values, moved(value, low))
+            start = bisect_left(ordered, moved(value, low))
         if high not in _KEYWORDS:
-            end = bisect_right(values, moved(value, high))
+            end = bisect_right(ordered, moved(value, high))
         yield start, max(start, end)
 
 

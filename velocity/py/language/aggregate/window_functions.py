@@ -4,15 +4,28 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Callable, Sequence
-from datetime import datetime, timedelta
+from datetime import date, timedelta
+from decimal import Decimal
+from itertools import chain, pairwise
 from typing import Any, NamedTuple
 
 from velocity.py.language.aggregate.registry import Context
-from velocity.py.language.expressions.conversions import EPOCH
+from velocity.py.language.decimal_math import (
+    calculate,
+    inexact,
+    interpolated,
+    is_numeric,
+    minus,
+    over,
+)
+from velocity.py.language.expressions.arithmetic import check_same_class
+from velocity.py.language.expressions.conversions import since_epoch
 from velocity.py.language.expressions.date_units import UNITS
 from velocity.py.language.expressions.totals import Sum
 from velocity.py.language.expressions.values import MISSING, Fields, is_nullish, kind_of
 from velocity.py.language.unknown_names import unknown_name
+from velocity.py.values.decimals import CONTEXT, EXACT
+from velocity.py.values.native import as_datetime, has_native
 from velocity.py.values.ordering import as_integer, is_integer, is_number
 
 
@@ -118,20 +131,25 @@ def _moving_average(context: Context, argument: Any) -> OfPartition:
         count = as_integer(parts["N"])
         if not is_integer(count) or count < 1:
             context.fail(f"N must be a positive integer, got {count!r:.80}")
-        alpha = 2 / (count + 1)
+        alpha, exact_alpha = 2 / (count + 1), CONTEXT.divide(2, count + 1)
     else:
-        alpha = parts["alpha"]
-        if not is_number(alpha) or not 0 < alpha < 1:
+        alpha = exact_alpha = parts["alpha"]
+        if not context.compiler.is_number(alpha) or not 0 < alpha < 1:
             context.fail(f"alpha must be greater than 0 and less than 1, got {alpha!r:.80}")
     source = context.at("input").expression(parts["input"])
+
+    def advanced(mean: Any, value: Any) -> Any:
+        if isinstance(mean, Decimal) or isinstance(value, Decimal) or isinstance(alpha, Decimal):
+            return calculate(context.location, interpolated, mean, value, exact_alpha)
+        return value * alpha + mean * (1 - alpha)
 
     def average(partition: Partition) -> list[Any]:
         mean: Any = None
         means = []
         for document in partition.documents:
             value = source(document, context.scope)
-            if is_number(value):
-                mean = value if mean is None else value * alpha + mean * (1 - alpha)
+            if is_numeric(value):
+                mean = value if mean is None else advanced(mean, value)
             means.append(mean)
         return means
 
@@ -155,9 +173,15 @@ def _last_observed(context: Context, argument: Any) -> OfPartition:
     return fill
 
 
-def _distance(first: Any, second: Any) -> float:
-    difference = second - first
-    return difference / _MILLISECOND if isinstance(difference, timedelta) else difference
+def _distance(context: Context, first: Any, second: Any) -> Any:
+    if isinstance(first, date):
+        return (as_datetime(second) - as_datetime(first)) / _MILLISECOND
+    return minus(context.location, second, first)
+
+
+def _on_line(start: Decimal, end: Decimal, offset: Decimal, width: Decimal) -> Decimal:
+    scaled = EXACT.fma(EXACT.subtract(end, start), offset, EXACT.multiply(start, width))
+    return CONTEXT.divide(scaled, width)
 
 
 _MILLISECOND = timedelta(milliseconds=1)
@@ -168,6 +192,11 @@ def _linear(context: Context, argument: Any) -> OfPartition:
     """Interpolates `None` and missing values."""
     source = context.expression(argument)
 
+    def filled(start: Any, end: Any, offset: Any, width: Any) -> Any:
+        if any(isinstance(each, Decimal) for each in (start, end, offset, width)):
+            return calculate(context.location, _on_line, start, end, offset, width)
+        return start + (end - start) / width * offset
+
     def fill(partition: Partition) -> list[Any]:
         values = [source(each, context.scope) for each in partition.documents]
         sort_values = _sort_values(context, partition)
@@ -176,16 +205,15 @@ def _linear(context: Context, argument: Any) -> OfPartition:
             if is_nullish(value):
                 values[at] = None
                 continue
-            if not is_number(value):
+            if not is_numeric(value):
                 context.fail(f"expected a number, got {kind_of(value)}")
             if before is not None and before < at - 1:
-                width = _distance(sort_values[before], sort_values[at])
+                width = _distance(context, sort_values[before], sort_values[at])
                 if not width:
                     context.fail("cannot interpolate between documents with the same sortBy value")
-                slope = (value - values[before]) / width
                 for gap in range(before + 1, at):
-                    offset = _distance(sort_values[before], sort_values[gap])
-                    values[gap] = values[before] + slope * offset
+                    offset = _distance(context, sort_values[before], sort_values[gap])
+                    values[gap] = filled(values[before], value, offset, width)
             before = at
         return values
 
@@ -196,12 +224,14 @@ def _sort_values(context: Context, partition: Partition) -> Sequence[Any]:
     """Return the sort values, which must be all numbers or all datetimes."""
     if len(partition.values) != len(partition.documents):
         context.fail("sortBy must have exactly one field")
-    kinds = {isinstance(value, datetime) for value in partition.values}
+    kinds = {isinstance(value, date) for value in partition.values}
     for value in partition.values:
-        if not is_number(value) and not isinstance(value, datetime) or len(kinds) > 1:
+        if not is_numeric(value) and not isinstance(value, date) or len(kinds) > 1:
             context.fail(
                 f"sortBy values must be all numbers or all datetimes, got {kind_of(value)}"
             )
+    if True in kinds:  # they are sorted by class
+        check_same_class(context.location, partition.values[0], partition.values[-1])
     return partition.values
 
 
@@ -215,26 +245,30 @@ def _unit_size(context: Context, unit: Any) -> int:
 
 def _curve(
     context: Context, argument: Any
-) -> Callable[[Partition, int, int], list[tuple[float, Any]]]:
+) -> Callable[[Partition, int, int], list[tuple[Any, Any]]]:
     """Compile a function that returns a window's points as (sort offset, input value)."""
     parts = context.compiler.parts(argument, ("input",), ("unit",))
     source = context.at("input").expression(parts["input"])
     size = _unit_size(context, parts["unit"]) if "unit" in parts else None
 
-    def points(partition: Partition, start: int, end: int) -> list[tuple[float, Any]]:
+    def points(partition: Partition, start: int, end: int) -> list[tuple[Any, Any]]:
         sort_values = _sort_values(context, partition)[start:end]
-        if sort_values and isinstance(sort_values[0], datetime) is (size is None):
+        if sort_values and isinstance(sort_values[0], date) is (size is None):
             context.fail(
                 "unit is required if sortBy values are datetimes, and not allowed otherwise"
             )
         found = []
         for sort_value, document in zip(sort_values, partition.documents[start:end]):
             value = source(document, context.scope)
-            if isinstance(value, datetime):
-                value = _distance(EPOCH, value)
-            if is_number(value):
-                found.append((_distance(sort_values[0], sort_value) / (size or 1), value))
-        return found
+            if isinstance(value, date):
+                value = since_epoch(value) / _MILLISECOND
+            if is_numeric(value):
+                found.append((_distance(context, sort_values[0], sort_value), value))
+        if context.compiler.native_input and has_native(found):
+            return [
+                (calculate(context.location, CONTEXT.divide, x, size or 1), y) for x, y in found
+            ]
+        return [(x / (size or 1), y) for x, y in found]
 
     return points
 
@@ -248,9 +282,18 @@ def _derivative(context: Context, argument: Any) -> OfWindow:
         found = points(partition, start, end)
         if len(found) < 2 or found[0][0] == found[-1][0]:
             return None
-        return (found[-1][1] - found[0][1]) / (found[-1][0] - found[0][0])
+        run, rise = (minus(context.location, b, a) for a, b in zip(found[0], found[-1]))
+        return over(context.location, rise, run)
 
     return derivative
+
+
+def _area(*coordinates: Decimal) -> Decimal:
+    """Return the area under points, whose x and y alternate."""
+    doubled = Decimal(0)
+    for a, b in pairwise(zip(coordinates[::2], coordinates[1::2])):
+        doubled = EXACT.fma(EXACT.subtract(b[0], a[0]), EXACT.add(a[1], b[1]), doubled)
+    return CONTEXT.divide(doubled, 2)
 
 
 @_declare("$integral", "{input, unit?}", True)
@@ -262,6 +305,8 @@ def _integral(context: Context, argument: Any) -> OfWindow:
         found = points(partition, start, end)
         if not found:
             return None
+        if isinstance(found[0][0], Decimal):
+            return calculate(context.location, _area, *chain.from_iterable(found))
         return sum((b[0] - a[0]) * (a[1] + b[1]) / 2 for a, b in zip(found, found[1:]))
 
     return integral
@@ -276,6 +321,8 @@ def _covariance(name: str, description: str, correction: int) -> None:
                 (left(each, context.scope), right(each, context.scope))
                 for each in partition.documents[start:end]
             ]
+            if context.compiler.native_input:
+                pairs = [(inexact(a), inexact(b)) for a, b in pairs]
             known = [(a, b) for a, b in pairs if is_number(a) and is_number(b)]
             if len(known) <= correction:
                 return None

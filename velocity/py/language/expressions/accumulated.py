@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
-from velocity.py.language.expressions.accumulators import ACCUMULATORS, percentiles
+from velocity.py.language.expressions.accumulators import ACCUMULATORS, percentiles, state_factory
 from velocity.py.language.expressions.lists import checked_integer, checked_list
 from velocity.py.language.expressions.registry import Expression, Scope, form, operator
 from velocity.py.language.expressions.states import Largest, Smallest, State
@@ -24,9 +24,9 @@ def _accumulate(state: State, values: Any) -> Any:
     return state.result()
 
 
-def _declare(name: str, start: Callable[[], State]) -> None:
+def _declare(name: str, make: Callable[[], State]) -> None:
     def compile(compiler: Compiler, argument: Any) -> Expression:
-        arguments = compiler.arguments(argument)
+        arguments, start = compiler.arguments(argument), state_factory(compiler, make)
 
         def accumulate(document: Fields, scope: Scope) -> Any:
             values = [item(document, scope) for item in arguments]

@@ -8,10 +8,12 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Callable, Mapping
+from functools import partial
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from velocity._core.errors import QueryError
 from velocity._core.suggestions import unknown_name_error
+from velocity.py.language.decimal_math import inexact
 from velocity.py.language.expressions.lists import checked_integer
 from velocity.py.language.expressions.registry import Expression, Scope
 from velocity.py.language.expressions.sort import Sort
@@ -29,7 +31,14 @@ from velocity.py.language.expressions.states import (
     State,
     TopN,
 )
-from velocity.py.language.expressions.totals import Average, Deviation, Percentiles, Sum
+from velocity.py.language.expressions.totals import (
+    Average,
+    DecimalAverage,
+    DecimalSum,
+    Deviation,
+    Percentiles,
+    Sum,
+)
 from velocity.py.language.expressions.values import MISSING, Fields
 from velocity.py.language.unknown_names import unknown_name
 from velocity.py.values.ordering import is_number
@@ -73,6 +82,16 @@ def accumulator(name: str, arguments: str) -> Callable[[Compile], Compile]:
     return declare
 
 
+_WITH_DECIMALS: dict[Any, type[DecimalSum]] = {Sum: DecimalSum, Average: DecimalAverage}
+
+
+def state_factory(compiler: Compiler, make: Callable[[], State]) -> Callable[[], State]:
+    """Return `make`, or its variant for decimals if the input may have any."""
+    if compiler.native_input and make in _WITH_DECIMALS:
+        return partial(_WITH_DECIMALS[make], compiler.location)
+    return make
+
+
 def _of_one(name: str, make: Callable[[], State], description: str) -> None:
     """Register an accumulator whose argument is a single expression."""
 
@@ -81,7 +100,8 @@ def _of_one(name: str, make: Callable[[], State], description: str) -> None:
             if len(argument) != 1:
                 compiler.fail(f"expected one expression, got a list of {len(argument)}")
             [argument] = argument
-        return Accumulated(compiler.expression(argument), lambda _id, _scope: make())
+        start = state_factory(compiler, make)
+        return Accumulated(compiler.expression(argument), lambda _id, _scope: start())
 
     compile.__doc__ = description
     accumulator(name, "value")(compile)
@@ -220,10 +240,11 @@ def percentiles(compiler: Compiler, argument: Any, median: bool) -> Accumulated:
             compiler.fail(
                 f"p must be a non-empty list of numbers from 0 to 1, got {quantiles!r:.80}"
             )
+        quantiles = list(map(inexact, quantiles))
         for quantile in quantiles:
             if not is_number(quantile) or not 0 <= quantile <= 1:
                 compiler.fail(f"each value of p must be a number from 0 to 1, got {quantile!r:.80}")
-        state = Percentiles(quantiles, method == "continuous")
+        state = Percentiles(compiler.location, quantiles, method == "continuous")
         return Only(state) if median else state
 
     if not compiler.variables:

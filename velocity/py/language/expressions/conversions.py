@@ -9,21 +9,26 @@ import math
 import re
 from binascii import unhexlify
 from collections.abc import Callable
-from datetime import datetime, timedelta, timezone
+from datetime import date, datetime, timedelta, timezone
+from decimal import Decimal
 from typing import TYPE_CHECKING, Any
 from uuid import UUID
 
 from velocity._core.errors import QueryError
+from velocity.py.language.decimal_math import calculate, is_numeric
 from velocity.py.language.expressions.date_parse import parse_time
-from velocity.py.language.expressions.registry import Expression, Scope, form, operator
+from velocity.py.language.expressions.registry import Expression, Scope, form, of_one
 from velocity.py.language.expressions.values import Fields, fail, is_nullish, kind_of
 from velocity.py.language.unknown_names import unknown_name
-from velocity.py.values.ordering import INT_MAX, INT_MIN, is_number
+from velocity.py.values.decimals import CONTEXT, to_decimal
+from velocity.py.values.native import as_datetime, is_naive
+from velocity.py.values.ordering import INT_MAX, INT_MIN
 
 if TYPE_CHECKING:
     from velocity.py.language.expressions.compiler import Compiler
 
 EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
+_NAIVE_EPOCH = datetime(1970, 1, 1)
 _INT32 = range(-(1 << 31), 1 << 31)
 _INT64 = range(INT_MIN, INT_MAX + 1)
 _INTEGER = re.compile(r"[+-]?\d+", re.A)
@@ -31,17 +36,23 @@ _REAL = re.compile(r"[+-]?(\d+\.?\d*|\.\d+)([eE][+-]?\d+)?|[+-]?(inf|infinity|na
 _OBJECT_ID = re.compile(r"[0-9a-fA-F]{24}")
 
 
-def number_text(value: float) -> str:
-    """Format a number as MongoDB does: 2.0 becomes "2"."""
+def number_text(value: float | Decimal) -> str:
+    """Format a number as MongoDB does: 2.0 becomes "2". A decimal keeps its scale."""
     if isinstance(value, int):
         return str(value)
+    if isinstance(value, Decimal):
+        return f"{value:f}"
     if not math.isfinite(value):
         return "NaN" if value != value else "Infinity" if value > 0 else "-Infinity"
     short = f"{value:.15g}"
     return short if float(short) == value else repr(value)
 
 
-def time_text(value: datetime) -> str:
+def time_text(value: date) -> str:
+    if not isinstance(value, datetime):
+        return value.isoformat()
+    if is_naive(value):
+        return value.isoformat(timespec="milliseconds")
     moment = value.astimezone(timezone.utc)
     return f"{moment:%Y-%m-%dT%H:%M:%S}.{moment.microsecond // 1000:03}Z".rjust(24, "0")
 
@@ -50,8 +61,12 @@ def _fail_conversion(location: str, value: Any, what: str) -> Any:
     fail(location, f"cannot convert {kind_of(value)} to {what}")
 
 
-def _milliseconds(value: datetime) -> int:
-    return (value - EPOCH) // timedelta(milliseconds=1)
+def since_epoch(value: date) -> timedelta:
+    return as_datetime(value) - (_NAIVE_EPOCH if is_naive(value) else EPOCH)
+
+
+def _milliseconds(value: date) -> int:
+    return since_epoch(value) // timedelta(milliseconds=1)
 
 
 def _to_integer(location: str, value: Any, bounds: range, what: str) -> int:
@@ -63,9 +78,9 @@ def _to_integer(location: str, value: Any, bounds: range, what: str) -> int:
                 "optional sign",
             )
         number = int(value)
-    elif isinstance(value, datetime) and bounds is _INT64:
+    elif isinstance(value, date) and bounds is _INT64:
         number = _milliseconds(value)
-    elif isinstance(value, (bool, int, float)):
+    elif isinstance(value, (int, float, Decimal)):
         if not math.isfinite(value):
             fail(location, f"cannot convert {value} to {what}")
         number = int(value)
@@ -85,11 +100,22 @@ def _to_float(location: str, value: Any) -> float:
         if math.isinf(float(value)) and "inf" not in value.lower():
             fail(location, f"{value!r:.80} is out of range for a float")
         return float(value)
-    if isinstance(value, datetime):
+    if isinstance(value, date):
         return float(_milliseconds(value))
-    if isinstance(value, (bool, int, float)):
+    if isinstance(value, (int, float, Decimal)):
         return float(value)
     return float(_fail_conversion(location, value, "a number"))
+
+
+def _to_decimal(location: str, value: Any) -> Decimal:
+    if isinstance(value, str):
+        if not _REAL.fullmatch(value):
+            fail(location, f"cannot convert {value!r:.80} to a number")
+        return calculate(location, lambda: to_decimal(CONTEXT.create_decimal(value)))
+    number = _milliseconds(value) if isinstance(value, date) else value
+    if not isinstance(number, (int, float, Decimal)):
+        _fail_conversion(location, value, "a number")
+    return calculate(location, Decimal, number)
 
 
 def _to_text(location: str, value: Any) -> str:
@@ -97,9 +123,9 @@ def _to_text(location: str, value: Any) -> str:
         return value
     if isinstance(value, bool):
         return "true" if value else "false"
-    if is_number(value):
+    if is_numeric(value):
         return number_text(value)
-    if isinstance(value, datetime):
+    if isinstance(value, date):
         return time_text(value)
     if isinstance(value, bytes):
         return _FORMATS["base64"][0](value)
@@ -107,15 +133,15 @@ def _to_text(location: str, value: Any) -> str:
 
 
 def _to_bool(_location: str, value: Any) -> bool:
-    return bool(value) if isinstance(value, (bool, int, float)) else True
+    return bool(value) if isinstance(value, (int, float, Decimal)) else True
 
 
-def _to_time(location: str, value: Any) -> datetime:
-    if isinstance(value, datetime):
+def _to_time(location: str, value: Any) -> date:
+    if isinstance(value, date):
         return value
     if isinstance(value, str):
         return parse_time(location, value)
-    if not is_number(value):
+    if not is_numeric(value):
         _fail_conversion(location, value, "a datetime")
     try:
         return EPOCH + timedelta(milliseconds=int(value))
@@ -153,7 +179,7 @@ _TARGETS: dict[Any, Callable[[str, Any], Any]] = {
     "date": _to_time,
     "int": lambda location, value: _to_integer(location, value, _INT32, "an integer"),
     "long": lambda location, value: _to_integer(location, value, _INT64, "an integer"),
-    "decimal": _to_float,
+    "decimal": _to_decimal,
 }
 _TARGETS |= {
     number: _TARGETS[name]
@@ -206,14 +232,15 @@ def _formatted(location: str, change: Callable[[str, Any], Any], value: Any, for
     return change(location, value)
 
 
-def _target(location: str, to: Any) -> Callable[[str, Any], Any]:
+def _target(location: str, to: Any, native_types: bool) -> Callable[[str, Any], Any]:
     name = to.get("type") if isinstance(to, dict) else to
     if name in _NO_TARGETS:
         return lambda location, value: _fail_conversion(location, value, f"type {name!r}")
     if isinstance(name, bool) or not isinstance(name, (str, int, float)) or name not in _TARGETS:
         known = [name for name in _TARGETS if isinstance(name, str)]
         fail(location, unknown_name("target type", name, known))
-    return _TARGETS[name]
+    change = _TARGETS[name]
+    return _to_float if change is _to_decimal and not native_types else change
 
 
 @form("$convert", "{input, to, format?, onError?, onNull?}")
@@ -234,7 +261,7 @@ def convert(compiler: Compiler, argument: Any) -> Expression:
         format = "base64" if is_nullish(format) else format
         if is_nullish(target):
             return None
-        change = _target(location, target)
+        change = _target(location, target, compiler.native_types)
         if not isinstance(format, str) or format not in _FORMATS:
             fail(location, unknown_name("format", format, _FORMATS))
         try:
@@ -248,19 +275,18 @@ def convert(compiler: Compiler, argument: Any) -> Expression:
 
 
 def _declare(name: str, target: str, description: str) -> None:
-    change = _TARGETS[target]
+    def compile(compiler: Compiler, argument: Any) -> Expression:
+        change = _target(compiler.location, target, compiler.native_types)
+        return of_one(change, compiler.location, compiler.arguments(argument, 1, 1)[0], True)
 
-    def call(location: str, value: Any) -> Any:
-        return change(location, value)
-
-    call.__doc__ = description
-    operator(name)(call)
+    compile.__doc__ = description
+    form(name, "value")(compile)
 
 
 _declare("$toBool", "bool", "False for 0 and `False`, otherwise true.")
 _declare("$toDate", "date", "From a string, or milliseconds since 1970.")
-_declare("$toDecimal", "decimal", "To a float. There is no decimal type.")
-_declare("$toDouble", "double", "To a float. There is no decimal type.")
+_declare("$toDecimal", "decimal", "To a decimal, or without native types to a float.")
+_declare("$toDouble", "double", "To a float.")
 _declare("$toInt", "int", "To a 32-bit or 64-bit integer, truncating.")
 _declare("$toLong", "long", "To a 32-bit or 64-bit integer, truncating.")
 _declare("$toObjectId", "objectId", "To a lowercase string of 24 hexadecimal digits.")

@@ -11,7 +11,13 @@ from typing import TYPE_CHECKING, Any
 from velocity.py.language.expressions.date_text import week_of
 from velocity.py.language.expressions.lists import checked_integer
 from velocity.py.language.expressions.registry import Expression, Scope, form, operator
-from velocity.py.language.expressions.time_zones import UTC, instant_of, moment_in, zone_of
+from velocity.py.language.expressions.time_zones import (
+    UTC,
+    instant_of,
+    moment_in,
+    zone_for,
+    zone_of,
+)
 from velocity.py.language.expressions.values import MISSING, Fields, fail, is_nullish
 
 if TYPE_CHECKING:
@@ -40,7 +46,7 @@ def _part(name: str, description: str, of: Callable[[datetime], int]) -> None:
             return (
                 None
                 if is_nullish(where)
-                else of(moment_in(location, value, zone_of(location, where)))
+                else of(moment_in(location, value, zone_for(location, where, value)))
             )
 
         return call
@@ -65,9 +71,9 @@ _part("$millisecond", "Time of day.", lambda moment: moment.microsecond // 1000)
 
 
 @operator("$dateToParts", named=True)
-def date_to_parts(location: str, date: Any, timezone: Any = UTC, iso8601: Any = False) -> Fields:
+def date_to_parts(location: str, date: Any, timezone: Any = ..., iso8601: Any = False) -> Fields:
     """Splits a datetime into a dict of parts. `iso8601` selects the ISO week date."""
-    moment = moment_in(location, date, zone_of(location, timezone))
+    moment = moment_in(location, date, zone_for(location, timezone, date))
     if not isinstance(iso8601, bool):
         fail(location, f"iso8601 must be a boolean, got {iso8601!r:.80}")
     day: Fields = {"year": moment.year, "month": moment.month, "day": moment.day}

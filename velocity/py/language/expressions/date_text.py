@@ -8,8 +8,9 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from velocity.py.language.expressions.registry import operator
-from velocity.py.language.expressions.time_zones import UTC, moment_in, zone_of
+from velocity.py.language.expressions.time_zones import UTC, moment_in, zone_for, zone_of
 from velocity.py.language.expressions.values import fail, is_nullish, kind_of
+from velocity.py.values.native import is_naive
 
 FORMAT = "%Y-%m-%dT%H:%M:%S.%L"  # followed by Z for UTC
 MONTHS = (
@@ -56,7 +57,7 @@ DIRECTIVES: dict[str, Callable[[datetime], str]] = {
 
 @operator("$dateToString", named=True, nulls=False)
 def date_to_string(
-    location: str, date: Any, format: Any = ..., timezone: Any = UTC, onNull: Any = None
+    location: str, date: Any, format: Any = ..., timezone: Any = ..., onNull: Any = None
 ) -> Any:
     """`format` accepts `%Y %m %b %B %d %H %M %S %L %j %w %u %U %G %V %z %Z %%`. The default is ISO
     8601.
@@ -65,8 +66,10 @@ def date_to_string(
         return onNull
     if is_nullish(format) or is_nullish(timezone):
         return None
-    moment = moment_in(location, date, zone_of(location, timezone))
-    if format is ...:
+    moment = moment_in(location, date, zone_for(location, timezone, date))
+    if format is ... and is_naive(date):
+        format = FORMAT if isinstance(date, datetime) else "%Y-%m-%d"
+    elif format is ...:
         format = f"{FORMAT}Z" if moment.tzinfo == zone_of(location, UTC) else FORMAT
     if not isinstance(format, str):
         fail(location, f"format must be a string, got {kind_of(format)}")
@@ -75,6 +78,8 @@ def date_to_string(
         if match[1] not in DIRECTIVES:
             known = " ".join(f"%{letter}" for letter in DIRECTIVES)
             fail(location, f"unknown format directive {match[0]!r}: expected one of {known}")
+        if match[1] in "zZ" and is_naive(date):
+            fail(location, f"{match[0]} cannot be used with a date or a naive datetime")
         return DIRECTIVES[match[1]](moment)
 
     return re.sub(r"%(.?)", directive, format, flags=re.DOTALL)

@@ -8,12 +8,18 @@ from datetime import date as Date
 from datetime import datetime, timedelta, timezone, tzinfo
 from typing import Any
 
+from velocity.py.language.expressions.arithmetic import check_same_class
 from velocity.py.language.expressions.lists import checked_integer
 from velocity.py.language.expressions.registry import operator
-from velocity.py.language.expressions.time_zones import UTC, instant_of, moment_in, zone_of
+from velocity.py.language.expressions.time_zones import (
+    instant_of,
+    moment_in,
+    zone_for,
+)
 from velocity.py.language.expressions.values import fail, is_nullish
 from velocity.py.language.unknown_names import unknown_name
-from velocity.py.values.ordering import as_integer, is_integer
+from velocity.py.values.native import is_naive
+from velocity.py.values.ordering import computed_integer, is_integer
 
 _FIXED_UNITS = {  # fixed-length units
     "hour": timedelta(hours=1),
@@ -74,19 +80,21 @@ def date_trunc(
     date: Any,
     unit: Any,
     binSize: Any = 1,
-    timezone: Any = UTC,
+    timezone: Any = ...,
     startOfWeek: Any = "sunday",
 ) -> Any:
     """Rounds down to `binSize` units, counted from the year 2000."""
     if _gives_null(unit, startOfWeek, date, binSize, timezone):
         return None
     unit, size = checked_unit(location, unit), checked_integer(location, binSize, "binSize", 1)
-    zone = zone_of(location, timezone)
+    zone = zone_for(location, timezone, date)
     clock = moment_in(location, date, zone)
     if unit in _FIXED_UNITS:
         reference = instant_of(location, _REFERENCE, zone)
         try:
-            return _utc(clock) - ((clock - reference) % (_FIXED_UNITS[unit] * size))
+            return _like(
+                date, unit, _utc(clock) - (clock - reference) % (_FIXED_UNITS[unit] * size)
+            )
         except OverflowError:
             fail(location, f"binSize {size} is too large")
     weekday = _weekday(location, startOfWeek) if unit == "week" else 0
@@ -95,7 +103,15 @@ def date_trunc(
         first += timedelta(days=(weekday - first.weekday()) % 7)
     number = _number(clock, unit, weekday)
     number -= (number - _number(first, unit, weekday)) % size
-    return instant_of(location, _start(location, unit, number, weekday), zone)
+    return _like(date, unit, instant_of(location, _start(location, unit, number, weekday), zone))
+
+
+def _like(input: Date, unit: str, result: datetime) -> Date:
+    """Give a result in UTC the type of the input. Units below a day make a date a datetime."""
+    if not is_naive(input):
+        return result
+    has_time = isinstance(input, datetime) or unit in _FIXED_UNITS
+    return result.replace(tzinfo=None) if has_time else result.date()
 
 
 def _utc(moment: datetime) -> datetime:
@@ -123,21 +139,26 @@ def date_diff(
     startDate: Any,
     endDate: Any,
     unit: Any,
-    timezone: Any = UTC,
+    timezone: Any = ...,
     startOfWeek: Any = "sunday",
 ) -> int | None:
     """Number of unit boundaries crossed, negative if `endDate` is earlier."""
     if _gives_null(unit, startOfWeek, startDate, endDate, timezone):
         return None
-    unit, zone = checked_unit(location, unit), zone_of(location, timezone)
+    unit, zone = checked_unit(location, unit), zone_for(location, timezone, startDate)
     weekday = _weekday(location, startOfWeek) if unit == "week" else 0
-    for moment in (startDate, endDate):
-        moment_in(location, moment, zone)
+    moments = moment_in(location, startDate, zone), moment_in(location, endDate, zone)
+    check_same_class(location, startDate, endDate)
+    if is_naive(startDate):
+        startDate, endDate = moments
     return difference(location, startDate, endDate, unit, zone, weekday)
 
 
-def shifted(location: str, moment: datetime, unit: str, amount: int, zone: tzinfo) -> datetime:
+def shifted(location: str, moment: Any, unit: str, amount: int, zone: tzinfo) -> Any:
     """Add `amount` units to a datetime. Days and longer units preserve the wall-clock time."""
+    if is_naive(moment):
+        in_utc = moment_in(location, moment, zone)
+        return _like(moment, unit, shifted(location, in_utc, unit, amount, zone))
     try:
         if unit in _FIXED_UNITS:
             return _utc(moment + _FIXED_UNITS[unit] * amount)
@@ -153,11 +174,11 @@ def shifted(location: str, moment: datetime, unit: str, amount: int, zone: tzinf
         fail(location, "the resulting datetime is outside the years 1 to 9999")
 
 
-def _moved(location: str, date: Any, unit: Any, amount: Any, zone_name: Any, sign: int) -> datetime:
+def _moved(location: str, date: Any, unit: Any, amount: Any, zone_name: Any, sign: int) -> Any:
     unit, zone, amount = (
         checked_unit(location, unit),
-        zone_of(location, zone_name),
-        as_integer(amount),
+        zone_for(location, zone_name, date),
+        computed_integer(amount),
     )
     if not is_integer(amount):
         fail(location, f"amount must be an integer, got {amount!r:.80}")
@@ -166,16 +187,14 @@ def _moved(location: str, date: Any, unit: Any, amount: Any, zone_name: Any, sig
 
 
 @operator("$dateAdd", named=True)
-def date_add(
-    location: str, startDate: Any, unit: Any, amount: Any, timezone: Any = UTC
-) -> datetime:
+def date_add(location: str, startDate: Any, unit: Any, amount: Any, timezone: Any = ...) -> Any:
     """Shifts a datetime. The day is clamped to the end of the month."""
     return _moved(location, startDate, unit, amount, timezone, 1)
 
 
 @operator("$dateSubtract", named=True)
 def date_subtract(
-    location: str, startDate: Any, unit: Any, amount: Any, timezone: Any = UTC
-) -> datetime:
+    location: str, startDate: Any, unit: Any, amount: Any, timezone: Any = ...
+) -> Any:
     """Shifts a datetime. The day is clamped to the end of the month."""
     return _moved(location, startDate, unit, amount, timezone, -1)

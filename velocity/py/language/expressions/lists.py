@@ -16,7 +16,7 @@ from velocity.py.language.expressions.values import (
     kind_of,
     value_key,
 )
-from velocity.py.values.ordering import as_integer, is_integer, order_key
+from velocity.py.values.ordering import as_integer, computed_integer, is_integer, order_key
 
 if TYPE_CHECKING:
     from velocity.py.language.expressions.compiler import Compiler
@@ -32,8 +32,8 @@ def checked_list(location: str, value: Any, what: str = "input") -> list[Any]:
 
 
 def checked_integer(location: str, value: Any, what: str, least: int | None = None) -> int:
-    """Validate and return an integer. A float with an integral value is accepted."""
-    number = as_integer(value)
+    """Validate and return an integer. Any number with an integral value is accepted."""
+    number = computed_integer(value)
     if not is_integer(number) or (least is not None and number < least):
         minimum = "" if least is None else f" of at least {least}"
         fail(location, f"{what} must be an integer{minimum}, got {value!r:.80}")
@@ -66,7 +66,7 @@ def is_in(location: str, value: Any, items: Any) -> bool:
 def element_at(location: str, items: Any, position: Any) -> Any:
     """The element, or missing. Negative positions count from the end."""
     checked_list(location, items)
-    position = as_integer(position)
+    position = computed_integer(position)
     if not is_integer(position):
         fail(location, f"position must be an integer, got {kind_of(position)}")
     return items[position] if -len(items) <= position < len(items) else MISSING

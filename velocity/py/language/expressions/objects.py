@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from datetime import datetime
+from datetime import date, datetime
+from decimal import Decimal
 from typing import TYPE_CHECKING, Any
 
+from velocity.py.language.decimal_math import is_numeric
 from velocity.py.language.expressions.registry import Expression, Scope, form, operator
 from velocity.py.language.expressions.values import MISSING, Fields, fail, is_nullish, kind_of
-from velocity.py.values.ordering import is_number
+from velocity.py.values.native import is_naive
 
 if TYPE_CHECKING:
     from velocity.py.language.expressions.compiler import Compiler
@@ -16,7 +18,7 @@ if TYPE_CHECKING:
 _INT32 = range(-(1 << 31), 1 << 31)
 _TYPES: dict[type, str] = {
     type(None): "null", bool: "bool", float: "double", str: "string", dict: "object",
-    list: "array", bytes: "binData", datetime: "date",
+    list: "array", bytes: "binData", date: "naive_date", Decimal: "decimal",
 }  # fmt: skip
 
 
@@ -26,19 +28,23 @@ def type_of(value: Any) -> str:
         return "missing"
     if type(value) is int:
         return "int" if value in _INT32 else "long"
+    if type(value) is datetime:
+        return "naive_time" if is_naive(value) else "date"
     return _TYPES.get(type(value), "regex")
 
 
 @operator("$type", nulls=False)
 def type_name(_location: str, value: Any) -> str:
-    """One of `double string object array binData bool date null int long regex missing`."""
+    """One of `double string object array binData bool date null int long decimal naive_date
+    naive_time regex missing`.
+    """
     return type_of(value)
 
 
 @operator("$isNumber", nulls=False)
 def is_a_number(_location: str, value: Any) -> bool:
-    """True for integers and floats."""
-    return is_number(value)
+    """True for integers, floats and decimals."""
+    return is_numeric(value)
 
 
 @form("$literal", "value")
@@ -184,7 +190,7 @@ def _bson_size(value: Any) -> int:
         return 5 + sum(2 + len(name.encode()) + _bson_size(item) for name, item in value.items())
     if isinstance(value, list):
         return 5 + sum(2 + len(str(at)) + _bson_size(item) for at, item in enumerate(value))
-    return 8
+    return 16 if isinstance(value, Decimal) else 8
 
 
 @operator("$bsonSize")

@@ -99,7 +99,7 @@ def _in_order(function: Callable[..., Any], least: int, most: int | None, nulls:
         arguments = compiler.arguments(argument, least, most)
         location = compiler.location
         if len(arguments) == 1:
-            return _of_one(function, location, arguments[0], nulls)
+            return of_one(function, location, arguments[0], nulls)
         if len(arguments) == 2:
             return _of_two(function, location, arguments[0], arguments[1], nulls)
 
@@ -116,7 +116,7 @@ def _in_order(function: Callable[..., Any], least: int, most: int | None, nulls:
     return compile
 
 
-def _of_one(
+def of_one(
     function: Callable[..., Any], location: str, only: Expression, nulls: bool
 ) -> Expression:
     if not nulls:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import heapq
 import sys
 from collections.abc import Callable, Iterable
-from itertools import chain, islice
+from itertools import chain, islice, repeat
 from typing import Any, TypeVar
 
 from velocity._core.document import EMPTY_LIST_KEY
@@ -22,7 +22,7 @@ from velocity.py.values.ordering import as_integer, is_integer, order_key
 
 T = TypeVar("T")
 
-_INVERTED = bytes(255 - byte for byte in range(256))
+_EMPTY_LIST_KEYS = EMPTY_LIST_KEY, bytes(255 - byte for byte in EMPTY_LIST_KEY)  # by `descending`
 
 
 Order = tuple[tuple[str, int], ...]
@@ -79,16 +79,17 @@ def sort_key(document: Fields, order: Order) -> bytes:
 
 def _key(document: Fields, parts: list[str], direction: int) -> bytes:
     """Return the sort key of the value at a path. A missing value sorts as None."""
+    descending = direction < 0
     if len(parts) == 1 and type(document) is dict:
         value = document.get(parts[0])
         if not isinstance(value, list) and value is not MISSING:
-            return order_key(value) if direction > 0 else order_key(value).translate(_INVERTED)
+            return order_key(value, descending)
     keys: list[bytes] = []
     for leaf in leaves(document, parts, sorting=True) or [MISSING]:
         if isinstance(leaf, list):
-            keys += map(order_key, leaf) if leaf else [EMPTY_LIST_KEY]
+            keys += (
+                map(order_key, leaf, repeat(descending)) if leaf else [_EMPTY_LIST_KEYS[descending]]
+            )
         else:
-            keys.append(order_key(None if leaf is MISSING else leaf))
-    if direction > 0:
-        return min(keys)
-    return max(keys).translate(_INVERTED)
+            keys.append(order_key(None if leaf is MISSING else leaf, descending))
+    return min(keys)

@@ -5,14 +5,15 @@ bytes.
 from __future__ import annotations
 
 import math
-from datetime import datetime
+from datetime import date
+from decimal import Decimal
 from typing import Any
 
+from velocity.py.language.decimal_math import is_numeric
 from velocity.py.language.expressions.conversions import number_text, time_text
 from velocity.py.language.expressions.lists import checked_integer
 from velocity.py.language.expressions.registry import operator
 from velocity.py.language.expressions.values import MISSING, fail, is_nullish, kind_of
-from velocity.py.values.ordering import is_number
 
 # The characters that $trim removes by default: whitespace and the null character.
 _WHITESPACE = (
@@ -30,9 +31,9 @@ def _as_text(location: str, value: Any) -> str:
     """Coerce to a string. Numbers and datetimes are formatted; null becomes ""."""
     if is_nullish(value):
         return ""
-    if is_number(value):
+    if is_numeric(value):
         return number_text(value)
-    return time_text(value) if isinstance(value, datetime) else checked_text(location, value)
+    return time_text(value) if isinstance(value, date) else checked_text(location, value)
 
 
 @operator("$concat")
@@ -85,6 +86,8 @@ def part(location: str, value: Any, start: Any, count: Any) -> str:
 
 
 def _cut(number: Any) -> Any:
+    if isinstance(number, Decimal):
+        return int(number)
     return math.modf(number)[1] if isinstance(number, float) else number
 
 

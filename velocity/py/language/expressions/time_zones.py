@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import re
-from datetime import datetime, timedelta, timezone, tzinfo
+from datetime import date, datetime, timedelta, timezone, tzinfo
 from functools import lru_cache
 from typing import Any
 from zoneinfo import ZoneInfo
 
 from velocity._core.interrupts import reraise_interrupt
 from velocity.py.language.expressions.values import fail, kind_of
+from velocity.py.values.native import as_datetime, is_naive
 
 UTC = "UTC"
 _OFFSET = re.compile(r"([+-])(\d\d):?(\d\d)?")
@@ -61,10 +62,21 @@ def zone_of(location: str, name: Any) -> tzinfo:
     return found
 
 
+def zone_for(location: str, name: Any, value: Any) -> tzinfo:
+    """Return the time zone in which an operator reads a value. `name` is ... if none is given."""
+    if name is ...:
+        return timezone.utc
+    if is_naive(value):
+        fail(location, "timezone cannot be used with a date or a naive datetime")
+    return zone_of(location, name)
+
+
 def moment_in(location: str, value: Any, zone: tzinfo) -> datetime:
-    """Convert a datetime to a time zone."""
-    if not isinstance(value, datetime):
-        fail(location, f"expected a datetime, got {kind_of(value)}")
+    """Convert a datetime to a time zone. Dates and naive datetimes are computed as if in UTC."""
+    if not isinstance(value, datetime) or (value.tzinfo is not timezone.utc and is_naive(value)):
+        if not isinstance(value, date):
+            fail(location, f"expected a datetime, got {kind_of(value)}")
+        return as_datetime(value).replace(tzinfo=timezone.utc)
     try:
         return value.astimezone(zone)
     except OverflowError:

@@ -7,9 +7,12 @@ that document order does not matter. accumulator.h has the same algorithm and id
 from __future__ import annotations
 
 import math
+from decimal import Decimal
 from typing import Any
 
-from velocity.py.values.ordering import INT_MAX, INT_MIN, is_number
+from velocity.py.language.decimal_math import calculate, interpolated
+from velocity.py.values.decimals import CONTEXT, EXACT, to_decimal
+from velocity.py.values.ordering import INT_MAX, INT_MIN, is_number, order_key
 
 
 class _Total:
@@ -54,6 +57,9 @@ class _Total:
         total._add_finite(float(self.ints - int(ints)))
         return total.high + total.error if math.isfinite(total.high) else total.high
 
+    def mean(self) -> float | None:
+        return self.as_float() / self.count if self.count else None
+
 
 class Sum:
     """The sum: an int if all values are ints and it fits 64 bits, otherwise a float."""
@@ -85,7 +91,49 @@ class Average:
         self._total.add(value)
 
     def result(self) -> Any:
-        return self._total.as_float() / self._total.count if self._total.count else None
+        return self._total.mean()
+
+
+class DecimalSum(Sum):
+    """A sum whose input may have decimals. Then it is exact, and is rounded once.
+
+    Floats count as their repr if a decimal follows. Converting them is too slow for other input.
+    """
+
+    __slots__ = ("_decimals", "_exact", "_location")
+
+    def __init__(self, location: str) -> None:
+        super().__init__()
+        self._location = location
+        self._decimals = 0  # how many were added
+        self._exact = Decimal(0)  # the sum of those and of the finite floats
+
+    def add(self, value: Any) -> None:
+        if isinstance(value, Decimal):
+            self._decimals += 1
+            self._exact = EXACT.add(self._exact, value)
+            return
+        self._total.add(value)
+        if isinstance(value, float) and math.isfinite(value):
+            self._exact = EXACT.add(self._exact, to_decimal(value))
+
+    def _divided(self, count: int) -> Decimal:
+        total = self._total.special or EXACT.add(self._exact, self._total.ints)
+        return calculate(self._location, CONTEXT.divide, total, count)
+
+    def result(self) -> Any:
+        return self._divided(1) if self._decimals else super().result()
+
+
+class DecimalAverage(DecimalSum):
+    """A mean whose input may have decimals."""
+
+    __slots__ = ()
+
+    def result(self) -> Any:
+        if self._decimals:
+            return self._divided(self._decimals + self._total.count)
+        return self._total.mean()
 
 
 class Deviation:
@@ -100,7 +148,9 @@ class Deviation:
 
     def add(self, value: Any) -> None:
         if not is_number(value):
-            return
+            if not isinstance(value, Decimal):
+                return
+            value = float(value)
         self._count += 1
         difference = value - self._mean
         self._mean += difference / self._count
@@ -115,24 +165,33 @@ class Deviation:
 class Percentiles:
     """The percentiles of the numbers; each is null if there were no numbers."""
 
-    __slots__ = ("_interpolated", "_numbers", "_quantiles")
+    __slots__ = ("_has_decimal", "_interpolates", "_location", "_numbers", "_quantiles")
 
-    def __init__(self, quantiles: list[float], interpolated: bool) -> None:
+    def __init__(self, location: str, quantiles: list[float], interpolates: bool) -> None:
+        self._location, self._has_decimal = location, False
         self._quantiles = quantiles
-        self._interpolated = interpolated
-        self._numbers: list[float] = []
+        self._interpolates = interpolates
+        self._numbers: list[Any] = []
 
     def add(self, value: Any) -> None:
         if is_number(value) and value == value:
             self._numbers.append(value)
+        elif isinstance(value, Decimal):
+            self._has_decimal = True
+            self._numbers.append(value)
 
     def result(self) -> list[Any]:
-        numbers = sorted(self._numbers)
+        numbers = sorted(self._numbers, key=order_key if self._has_decimal else None)
         return [self._at(numbers, quantile) if numbers else None for quantile in self._quantiles]
 
-    def _at(self, numbers: list[float], quantile: float) -> float:
-        if not self._interpolated:
-            return float(numbers[max(math.ceil(len(numbers) * quantile) - 1, 0)])
+    def _at(self, numbers: list[Any], quantile: float) -> Any:
+        if not self._interpolates:
+            found = numbers[max(math.ceil(len(numbers) * quantile) - 1, 0)]
+            return calculate(self._location, Decimal, found) if self._has_decimal else float(found)
+        if self._has_decimal:
+            at, share = EXACT.divmod(EXACT.multiply(to_decimal(quantile), len(numbers) - 1), 1)
+            ends = numbers[int(at)], numbers[int(at) + bool(share)]
+            return calculate(self._location, interpolated, *ends, EXACT.normalize(share))
         rank = quantile * (len(numbers) - 1)
         low = numbers[int(rank)]
         return float(low + (numbers[math.ceil(rank)] - low) * (rank - int(rank)))

@@ -22,7 +22,8 @@ def _declare(
     """Register a function on [low, high] that also accepts NaN. `finite` rejects infinities."""
 
     def apply(location: str, value: Any) -> float:
-        check_numbers(location, value)
+        if check_numbers(location, value):
+            value = float(value)
         if finite and math.isinf(value):
             fail(location, f"expected a finite number, got {value}")
         if value < low or value > high:

@@ -57,7 +57,7 @@ def is_true(value: Any) -> bool:
     """Whether a value is truthy. Only false, null, missing and zero are not."""
     if value is None or value is MISSING or value is False:
         return False
-    return value is True or not isinstance(value, (int, float)) or value != 0
+    return value is True or bool(value != 0)
 
 
 def value_key(value: Any) -> bytes:

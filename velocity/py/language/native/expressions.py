@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from datetime import datetime, timezone
+from datetime import date, datetime, timezone
 from functools import reduce
 from typing import Any
 
@@ -17,8 +17,9 @@ from velocity.py.language.native.program import (
     encoded_name,
     encoded_path,
 )
+from velocity.py.values.native import is_decimal
 
-_SCALARS = frozenset({type(None), bool, int, float, bytes})
+_SCALARS = frozenset({type(None), bool, int, float, bytes, date})
 _PLAIN = {
     "$subtract": Op.SUBTRACT,
     "$divide": Op.DIVIDE,
@@ -40,12 +41,12 @@ def _is_constant(spec: Any, literal: bool = False) -> bool:
     if type(spec) is str:
         return literal or not spec.startswith("$")
     if type(spec) is datetime:
-        return type(spec.tzinfo) is timezone
+        return spec.tzinfo is None or type(spec.tzinfo) is timezone
     if isinstance(spec, Mapping):
         return all(_is_constant(each, literal) for pair in spec.items() for each in pair)
     if isinstance(spec, (list, tuple)):
         return all(_is_constant(each, literal) for each in spec)
-    return type(spec) in _SCALARS
+    return type(spec) in _SCALARS or is_decimal(spec)
 
 
 class Expressions:

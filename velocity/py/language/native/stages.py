@@ -146,7 +146,7 @@ def _reshaping_program(stages: Sequence[Stage], now: datetime, joins: int) -> Na
 
 
 def _test(condition: Any) -> Filter:
-    test = Filter({"v": condition})
+    test = Filter({"v": condition}, True)  # its stage has checked the types of the operands
     if not tests_any_value(test):
         raise UnsupportedError
     return test

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from operator import and_, or_, xor
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from velocity._core.errors import QueryError
 from velocity.py.language.operators.paths import (
@@ -20,9 +20,17 @@ from velocity.py.language.operators.paths import (
     store,
 )
 from velocity.py.language.unknown_names import unknown_name
+from velocity.py.runtime.deferred import Deferred
 from velocity.py.values.equality import copied
+from velocity.py.values.native import is_decimal
 from velocity.py.values.ordering import INT_MAX, INT_MIN, is_integer, is_number, order_key
 
+if TYPE_CHECKING:
+    from velocity.py.language import decimal_math
+else:
+    decimal_math = Deferred(globals(), "velocity.py.language.decimal_math")
+
+_BINARY = (int, float)  # the numbers other than decimals
 _BITS: dict[str, Callable[[int, int], int]] = {"and": and_, "or": or_, "xor": xor}
 
 
@@ -44,8 +52,10 @@ def unset(root: Fields, parts: list[str], _value: Any) -> None:
         del container[last]
 
 
-def read_number(argument: Any) -> Any:
-    if not is_number(argument):
+def read_number(argument: Any, native_types: bool) -> Any:
+    if native_types and is_decimal(argument):
+        order_key(argument)  # raises SchemaError if it cannot be stored
+    elif not is_number(argument):
         raise QueryError(f"expected a number, got {kind_of(argument)}")
     return argument
 
@@ -57,7 +67,7 @@ def _calculate(root: Fields, parts: list[str], start: Any, compute: Callable[[An
     if old is ABSENT:
         store(container, parts[-1], start)
         return
-    if not is_number(old):
+    if not is_number(old) and not is_decimal(old):
         raise QueryError(f"the stored value must be a number, got {kind_of(old)}")
     try:
         new = compute(old)
@@ -69,15 +79,24 @@ def _calculate(root: Fields, parts: list[str], start: Any, compute: Callable[[An
 
 
 def increment(root: Fields, parts: list[str], amount: Any) -> None:
-    _calculate(root, parts, amount, lambda old: old + amount)
+    def added(old: Any) -> Any:
+        if isinstance(old, _BINARY) and isinstance(amount, _BINARY):
+            return old + amount
+        return decimal_math.exact_sum(old, amount)
+
+    _calculate(root, parts, amount, added)
 
 
 def multiply(root: Fields, parts: list[str], factor: Any) -> None:
-    zero = 0.0 if isinstance(factor, float) else 0
-    _calculate(root, parts, zero, lambda old: old * factor)
+    def multiplied(old: Any) -> Any:
+        if isinstance(old, _BINARY) and isinstance(factor, _BINARY):
+            return old * factor
+        return decimal_math.times("", old, factor)
+
+    _calculate(root, parts, 0.0 if isinstance(factor, float) else multiplied(0), multiplied)
 
 
-def read_bits(argument: Any) -> list[tuple[Callable[[int, int], int], int]]:
+def read_bits(argument: Any, _native_types: bool) -> list[tuple[Callable[[int, int], int], int]]:
     """Parse {and: int, or: int, xor: int} into (function, operand) steps."""
     if not isinstance(argument, Mapping) or not argument:
         raise QueryError(f"expected a dict with 'and', 'or' or 'xor', got {argument!r:.80}")
@@ -100,22 +119,27 @@ def change_bits(root: Fields, parts: list[str], steps: Any) -> None:
     _calculate(root, parts, changed(0), changed)
 
 
+def read_bound(argument: Any, native_types: bool) -> tuple[Any, bool]:
+    return argument, native_types
+
+
 def _set_if(
-    root: Fields, parts: list[str], value: Any, better: Callable[[bytes, bytes], bool]
+    root: Fields, parts: list[str], bound: Any, better: Callable[[bytes, bytes], bool]
 ) -> None:
     """Set the value if the field is absent, or if better(new, old) holds for their order keys."""
+    value, native_types = bound
     container = make_parent(root, parts)
     old = child(container, parts[-1])
-    if old is ABSENT or better(order_key(value), order_key(old)):
+    if old is ABSENT or better(order_key(value, False, native_types), order_key(old)):
         store(container, parts[-1], copied(value))
 
 
-def set_if_less(root: Fields, parts: list[str], value: Any) -> None:
-    _set_if(root, parts, value, lambda new, old: new < old)
+def set_if_less(root: Fields, parts: list[str], bound: Any) -> None:
+    _set_if(root, parts, bound, lambda new, old: new < old)
 
 
-def set_if_greater(root: Fields, parts: list[str], value: Any) -> None:
-    _set_if(root, parts, value, lambda new, old: new > old)
+def set_if_greater(root: Fields, parts: list[str], bound: Any) -> None:
+    _set_if(root, parts, bound, lambda new, old: new > old)
 
 
 def rename(root: Fields, parts: list[str], target: Any) -> None:
