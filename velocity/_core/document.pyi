@@ -6,11 +6,11 @@ from typing import Any, TypeVar, final
 
 T = TypeVar("T")
 
-def order_key(value: Any, descending: bool = False) -> bytes:
+def order_key(value: Any, descending: bool = False, native_types: bool = True) -> bytes:
     """Return bytes that sort as values do, across types. Equal values have equal keys.
 
-    No key is a prefix of another, so concatenated keys sort by the first value, then the next.
-    Raises SchemaError for a value that documents cannot hold.
+    Concatenated keys sort by the first value, then the next.
+    Raises SchemaError for a value that a collection with or without `native_types` cannot hold.
     """
 
 KEY_CLASSES: tuple[tuple[bytes, bytes], ...]

@@ -1340,7 +1340,10 @@ def tests_any_value(filter: Filter) -> bool:
     """Return whether the evaluator can apply a standalone filter to values of any collection."""
 
 def pipeline_shape(
-    pipeline: Any, values: list[Any], places: list[tuple[Any, Any]] | None = None
+    pipeline: Any,
+    values: list[Any],
+    places: list[tuple[Any, Any]] | None = None,
+    native_types: bool = False,
 ) -> bytes | None:
     """Return the shape of a pipeline. Append its parameters to `values`, and the container and the
     key of each to `places`. Return None if it is large or malformed, or has foreign values.

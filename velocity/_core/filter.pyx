@@ -151,6 +151,7 @@ cdef class Filter:
         if spec is not _UNCOMPILED:
             self._own(native_types)
             self._compile(spec)
+            names_enable_native_types(self._names)  # a join can bring such values to any filter
 
     @staticmethod
     def of_value(condition, bint native_types=False):
@@ -321,7 +322,7 @@ cdef class Filter:
             return 0
         if op not in DOCUMENT_OPERATORS:
             raise unknown_top_level_operator(op)
-        condition = DOCUMENT_OPERATORS[op](argument)
+        condition = DOCUMENT_OPERATORS[op](argument, names_native_types(self._names))
         if op == "$expr" and not callable(argument):
             return self._expression(parent, argument, condition, depth)
         # A partial index rejects every filter that has a predicate, even an unused one.
@@ -345,6 +346,10 @@ cdef class Filter:
     cdef int _test(self, uint32_t parent, object test) except -1:
         """Compile a Test of py/language/schema_tests.py."""
         cdef uint32_t node
+        if type(test) is dict and list(test) == ["$type"]:  # any type is valid in a schema
+            node = self._add(parent, FILTER_TYPE, 0)
+            self.f.nodes[node].types = type_bits(test["$type"])
+            return 0
         if type(test) is dict:
             return self._operators(parent, 0, test, 0)
         kind, parts, name, negated = test
@@ -372,7 +377,7 @@ cdef class Filter:
                 return 0
         node = self._add(parent, FILTER_DOCUMENT, 0)
         if condition is None:
-            condition = DOCUMENT_OPERATORS["$expr"](spec)
+            condition = DOCUMENT_OPERATORS["$expr"](spec, names_native_types(self._names))
         self.f.nodes[node].text = self._add_predicate(condition)
         code = condition.code()
         if code is not None:
@@ -401,7 +406,7 @@ cdef class Filter:
         if "." in left[1] or (other and "." in right[1]):
             self.f.needs_python = True
             self.f.nodes[node].order.text = self._add_predicate(
-                DOCUMENT_OPERATORS["$expr"]({op: sides}))
+                DOCUMENT_OPERATORS["$expr"]({op: sides}, names_native_types(self._names)))
         return True
 
     cdef uint32_t _add_predicate(self, object condition) except? 0:

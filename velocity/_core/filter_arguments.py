@@ -10,6 +10,7 @@ from typing import Any
 
 from velocity._core.errors import QueryError
 from velocity._core.filter_errors import ArgumentError, LocatedError, on_field
+from velocity._core.foreign import is_decimal_or_date
 from velocity._core.interrupts import reraise_interrupt
 from velocity._core.suggestions import similar, unknown_name_error
 
@@ -26,8 +27,9 @@ BITS = {  # name: (any one bit suffices, the bits must be set)
 }
 BIT_MAX = 1 << 20  # limit of bit positions
 
-# Operators on entire documents, registered by the Python layer. Each compiles to a predicate.
-DOCUMENT_OPERATORS: dict[str, Callable[[Any], Callable[[dict[str, Any]], Any]]] = {}
+# Operators on entire documents, registered by the Python layer. Each compiles its argument, with or
+# without native types, to a predicate.
+DOCUMENT_OPERATORS: dict[str, Callable[[Any, bool], Callable[[dict[str, Any]], Any]]] = {}
 
 TEXT_SECONDS_MAX = 1.0  # for one pattern on one string
 TEXT_STEPS_MAX = 100_000  # steps that certainly take much less than that
@@ -162,7 +164,7 @@ def operand_of(side: Any) -> tuple[bool, Any] | None:
     if isinstance(side, Mapping) and list(side) == ["$literal"]:
         return False, side["$literal"]
     plain = side is None or isinstance(side, (bool, int, float, bytes, datetime))
-    return (False, side) if plain else None
+    return (False, side) if plain or is_decimal_or_date(side) else None
 
 
 def truth(argument: Any) -> bool:

@@ -97,7 +97,7 @@ class _Converter:
         fields = fields_of(value)
         if fields is not None:
             return self._object(fields)
-        if self._native_types and _is_decimal_or_date(value):
+        if self._native_types and is_decimal_or_date(value):
             return value
         converted = _scalar(value, self._native_types)
         is_time = isinstance(value, datetime) and value == value  # excludes pandas.NaT
@@ -120,7 +120,7 @@ def _is(a: object, b: object) -> bool:
     return a is b
 
 
-def _is_decimal_or_date(value: Any) -> bool:
+def is_decimal_or_date(value: Any) -> bool:
     if isinstance(value, date):
         return not isinstance(value, datetime)
     return isinstance(value, getattr(sys.modules.get("decimal"), "Decimal", ()))

@@ -5,12 +5,14 @@
 #include "python/pydecimal.h"
 #include "python/pytime.h"
 
-/* The name dictionary for values that append_encoded encodes. Names are never removed. */
-static vel_names *key_names;
+/* The dictionaries of append_encoded, with and without native types. Names are never removed. */
+static vel_names *key_names, *legacy_names;
 static PyObject *field_name;
 
 int pykey_init(void) {
-    if (!key_names && !(key_names = names_new())) {
+    if (!key_names) key_names = names_new();
+    if (!legacy_names) legacy_names = names_new();
+    if (!key_names || !legacy_names) {
         PyErr_NoMemory();
         return -1;
     }
@@ -20,7 +22,7 @@ int pykey_init(void) {
 }
 
 /* General case: encode the value as a document of one field and take that field's key. */
-static vel_status append_encoded(PyObject *value, size_t limit, vel_buffer *out) {
+static vel_status append_encoded(PyObject *value, vel_names *names, size_t limit, vel_buffer *out) {
     uint8_t on_stack[512];
     vel_buffer body;
     vel_fields it;
@@ -29,17 +31,17 @@ static vel_status append_encoded(PyObject *value, size_t limit, vel_buffer *out)
     PyObject *fields = PyDict_New();
     vel_status status = VEL_E_PYTHON;
     if (fields && PyDict_SetItem(fields, field_name, value) == 0 &&
-        body_encode(fields, key_names, &body) == 0) {
+        body_encode(fields, names, &body) == 0) {
         status = fields_begin(&it, body.data, body.size);
         if (!status) status = fields_next(&it, &f);
-        if (!status) status = value_key(f.value, f.next, key_names, limit, out);
+        if (!status) status = value_key(f.value, f.next, names, limit, out);
     }
     Py_XDECREF(fields);
     buffer_free(&body);
     return status;
 }
 
-static vel_status append(PyObject *value, size_t limit, vel_buffer *out) {
+static vel_status append(PyObject *value, vel_names *names, size_t limit, vel_buffer *out) {
     if (PyUnicode_CheckExact(value)) {
         Py_ssize_t size;
         const char *text = PyUnicode_AsUTF8AndSize(value, &size);
@@ -55,12 +57,13 @@ static vel_status append(PyObject *value, size_t limit, vel_buffer *out) {
     } else if (value == Py_None) {
         return value_key(NULL, NULL, NULL, limit, out);
     }
-    return append_encoded(value, limit, out);
+    return append_encoded(value, names, limit, out);
 }
 
-int pykey_append(PyObject *value, bool descending, size_t limit, vel_buffer *out) {
+VEL_INLINE int append_or_raise(PyObject *value, vel_names *names, bool descending, size_t limit,
+                               vel_buffer *out) {
     size_t start = out->size;
-    vel_status status = append(value, limit, out);
+    vel_status status = append(value, names, limit, out);
     if (!status && descending) status = value_keys_descend(out, start, limit);
     if (!status) return 0;
     out->size = start;
@@ -70,12 +73,17 @@ int pykey_append(PyObject *value, bool descending, size_t limit, vel_buffer *out
     return -1;
 }
 
-PyObject *pykey_bytes(PyObject *value, bool descending) {
+int pykey_append(PyObject *value, bool descending, size_t limit, vel_buffer *out) {
+    return append_or_raise(value, key_names, descending, limit, out);
+}
+
+PyObject *pykey_bytes(PyObject *value, bool descending, bool native_types) {
+    vel_names *names = native_types ? key_names : legacy_names;
     uint8_t on_stack[256];
     vel_buffer key;
     PyObject *result = NULL;
     buffer_borrow(&key, on_stack, sizeof on_stack);
-    if (pykey_append(value, descending, SIZE_MAX, &key) == 0)
+    if (append_or_raise(value, names, descending, SIZE_MAX, &key) == 0)
         result = PyBytes_FromStringAndSize((const char *)key.data, (Py_ssize_t)key.size);
     buffer_free(&key);
     return result;

@@ -16,11 +16,12 @@ from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 from weakref import WeakSet
 
+from velocity._core.codec import Codec
 from velocity._core.engine import pipeline_shape, unshared
 from velocity._core.errors import NotFoundError, QueryError, VelocityError
-from velocity._core.foreign import plain
 from velocity._core.limits import held
 from velocity.py.api.dry_run import validate_documents
+from velocity.py.api.pipeline_operands import plain_pipeline
 from velocity.py.language.aggregate.equality_join import INDEX_LOOKUP_COST
 from velocity.py.language.aggregate.group import Group, SortByCount
 from velocity.py.language.aggregate.registry import Context, Stage, compile_stages, run_stages
@@ -32,6 +33,7 @@ from velocity.py.language.id_field import ID
 from velocity.py.language.templates import NOW, TemplateCache, template_of
 from velocity.py.values import clock
 from velocity.py.values.equality import copied
+from velocity.py.values.native import has_native
 
 if TYPE_CHECKING:
     from velocity._core.document import Document
@@ -49,11 +51,17 @@ S = TypeVar("S")
 PushedDown = tuple[Iterable[Fields], list[Stage]]  # the output of some stages, and the other stages
 
 
+class _OtherTypesError(Exception):
+    """A pipeline was compiled for a collection of the same name with other `native_types`."""
+
+
 class _Collections:
     """The view of the database that stages use."""
 
     def __init__(self, source: Collection) -> None:
         self.source, self.now = source, clock.now()  # of the current call
+        self._source_is_native = self.has_native = source._native_types
+        self._native_types: dict[str, bool] = {}  # of the other collections, when it was compiled
         self.programs: Programs = {}
         self.has_output = False  # whether the pipeline ends with $out or $merge
         # The checks of the compiler, which each call repeats.
@@ -64,7 +72,9 @@ class _Collections:
 
     def compile(self, pipeline: Any) -> list[Stage]:
         try:
-            return compile_stages(Context(Compiler("", now=self.now), self), pipeline)
+            return compile_stages(
+                Context(Compiler("", (), self.now, self._source_is_native), self), pipeline
+            )
         except RecursionError:
             raise QueryError("the pipeline is nested too deeply") from None
 
@@ -92,9 +102,25 @@ class _Collections:
     def _check_output(self, name: str) -> None:
         self.source._check_output(name)
 
+    def _check_types(self, name: str) -> None:
+        found = self.existing(name)
+        native_types = self._source_is_native if found is None else found._native_types
+        if self._native_types.setdefault(name, native_types) != native_types:
+            raise _OtherTypesError
+
     def check(self, name: str) -> None:
-        self.existing(name)
-        self.checks.append((_Collections.existing, name))
+        if name not in self._native_types:
+            self._check_types(name)
+        self.has_native |= self._native_types[name]
+        self.checks.append((_Collections._check_types, name))
+
+    def native_types(self, name: str) -> bool:
+        return self._native_types[name]
+
+    def check_storable(self, name: str, documents: Iterable[Fields]) -> None:
+        if self.has_native and not self._native_types[name]:  # `default` must not convert them
+            for fields in filter(has_native, documents):
+                Codec().encode(fields)
 
     def check_output(self, name: str) -> None:
         self._check_output(name)
@@ -140,8 +166,12 @@ class _Collections:
         return as_fields(self.find(name, filter))
 
     def create(self, name: str, documents: Mapping[str, Fields]) -> Collection:
-        validate_documents(name, documents)
-        self.source._backend.create_collection(name, None, self.source.consistency)
+        backend, level = self.source._backend, self.source.consistency
+        validate_documents(name, documents, self._source_is_native)
+        if self._source_is_native:
+            backend.create_native_collection(name, None, level, True)
+        else:
+            backend.create_collection(name, None, level)
         return self.source._sibling(name)
 
 
@@ -158,7 +188,7 @@ class _Pipeline:
         self._matches = [each for each in self.input.stages if isinstance(each, Match)]
 
     def _template(self, spec: Any) -> Any:
-        template, self._parameters = template_of(spec)
+        template, self._parameters = template_of(spec, self._database.source._native_types)
         for parameter in self._parameters:
             if parameter.value == NOW:
                 parameter.value = self._database.now
@@ -206,18 +236,21 @@ _idle: TemplateCache[_Pipeline] = TemplateCache()  # for all collections
 def _acquire(collection: Collection, spec: Any, converted: bool = False) -> _Pipeline:
     """Return a cached or a new pipeline, which the caller must release."""
     values: list[Any] = []
-    shape = pipeline_shape(spec, values)
+    shape = pipeline_shape(spec, values, None, collection._native_types)
     if shape is None:
         if converted:
             return _Pipeline(collection, spec)
-        return _acquire(collection, plain(spec, collection._backend.default), True)
+        return _acquire(collection, plain_pipeline(collection, spec), True)
     try:
         pipeline = _idle[shape].pop()
     except LookupError:
         with suppress(QueryError):
             return _Pipeline(collection, spec, shape)
         return _Pipeline(collection, spec)  # its message has the values instead of parameters
-    pipeline.bind(collection, values)
+    try:
+        pipeline.bind(collection, values)
+    except _OtherTypesError:
+        return _Pipeline(collection, spec)
     return pipeline
 
 
@@ -235,7 +268,7 @@ def aggregate(collection: Collection, pipeline: Any) -> list[Fields]:
 def stream(collection: Collection, pipeline: Any) -> Generator[Fields, None, None]:
     """Run the pipeline of a cursor, and yield its results."""
     if pipeline_shape(pipeline, []) is None:
-        pipeline = plain(pipeline, collection._backend.default)
+        pipeline = plain_pipeline(collection, pipeline)
     pipeline = _unshared(pipeline)  # the caller may modify its own
     for stage in pipeline if isinstance(pipeline, list) else ():
         if isinstance(stage, dict) and ("$out" in stage or "$merge" in stage):
@@ -249,7 +282,7 @@ def stream(collection: Collection, pipeline: Any) -> Generator[Fields, None, Non
 
 def explain(collection: Collection, pipeline: Any) -> dict[str, Any]:
     """Run the stages that are pushed down to the collection, and report their plan."""
-    pipeline = plain(pipeline, collection._backend.default)
+    pipeline = plain_pipeline(collection, pipeline)
     return collection._repeatable(lambda: _report(collection, pipeline))
 
 

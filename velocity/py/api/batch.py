@@ -89,7 +89,7 @@ class BatchTransaction(Transaction):
         found = self._find(name, op.filter, limit=op.limit).documents
         if len({each.id for each in found}) < len(found):  # it has moved within an index
             raise ConflictError(f"a matching document in {name!r} was modified concurrently")
-        change = _change_of(op) if op.kind == "update" else None
+        change = _change_of(self, op) if op.kind == "update" else None
         required = _required(op, found, self._handle(name))
         write = self._deferred_write(op, change) if self._defers and read is not None else None
         for document in interruptible(found):
@@ -119,7 +119,7 @@ class BatchTransaction(Transaction):
     ) -> Callable[[Document, bool], None]:
         """Return a function that buffers the write of a match, without its result."""
         handle, kind = self._handle(op.collection), _OP_KINDS[op.kind]
-        fields = None if kind == "delete" else plain(op.fields)
+        fields = None if kind == "delete" else plain(op.fields, None, handle._native_types)
         if kind == "update" and (isinstance(fields, (list, tuple)) or has_operators(fields)):
             program = handle._edit_program(fields) if op.array_filters is None else None
             kind, fields = "rewrite" if program is None else "edit", program
@@ -162,30 +162,39 @@ def _required(op: BatchOperation, found: list[Document], collection: Collection)
 
 
 def checked(
-    operations: Iterable[BatchOperation], kinds: tuple[str, ...], default: Default | None
+    operations: Iterable[BatchOperation], kinds: tuple[str, ...], db: VelocityDB | None
 ) -> list[BatchOperation]:
     """Validate the operations and return them as a list. Errors give the position, from 0.
 
-    `default` is applied here and not by each attempt, because it may consume an iterator.
+    The `default` of `db` is applied here and not by each attempt: it may consume an iterator.
     """
     if not isinstance(operations, Iterable):
         kind = type(operations).__name__
         raise QueryError(f"operations must be an iterable of BatchOperation, got {kind}")
-    result = list(interruptible(operations))
+    result, default = list(interruptible(operations)), None if db is None else db._opened.default
     for position, operation in enumerate(interruptible(result)):
         try:
             if default is not None and isinstance(operation, BatchOperation):
-                result[position] = operation = _converted(operation, default)
+                native_types = _has_native_types(db, operation.collection)
+                result[position] = operation = _converted(operation, default, native_types)
             _check(operation, kinds)
         except VelocityError as error:
             raise error.amend(position=position) from None
     return result
 
 
-def _converted(op: BatchOperation, default: Default) -> BatchOperation:
+def _has_native_types(db: VelocityDB | None, name: Any) -> bool:
+    """An invalid or unknown name is reported later, by the operation that uses it."""
+    try:
+        return db is not None and isinstance(name, str) and db._handle(name)._native_types
+    except (NotFoundError, SchemaError):
+        return False
+
+
+def _converted(op: BatchOperation, default: Default, native_types: bool) -> BatchOperation:
     fields = op.fields.fields if isinstance(op.fields, Document) else op.fields
     given = fields, op.filter, op.array_filters
-    if (made := plain(given, default)) is given:
+    if (made := plain(given, default, native_types)) is given:
         return op
     return replace(op, fields=made[0], filter=made[1], array_filters=made[2])
 
@@ -231,7 +240,7 @@ def apply_batch(db: VelocityDB, operations: Iterable[BatchOperation]) -> list[in
     """Apply all operations and return the version of each. A delete yields 1 if the document
     existed, else 0; an operation with a filter yields the number of documents.
     """
-    batch = checked(operations, WRITES, db._opened.default)
+    batch = checked(operations, WRITES, db)
     if not any(op.reads for op in batch):
         return apply_plain(db, batch, [])
     with suppress(*EDIT_FAILURES, NotFoundError, DuplicateKeyError):
@@ -333,7 +342,7 @@ def _perform_by_id(transaction: BatchTransaction, op: BatchOperation) -> Any:
     if op.kind == "delete":
         return transaction.delete(op.collection, id)
     if op.kind == "update":
-        return transaction._change(op.collection, id, _change_of(op), op.ttl)
+        return transaction._change(op.collection, id, _change_of(transaction, op), op.ttl)
     write = getattr(transaction, op.kind)
     return write(op.collection, id, op.fields, ttl=op.ttl)
 
@@ -342,14 +351,18 @@ def _lifetime(document: Document) -> float:
     return math.inf if document.expires is None else document.expires.timestamp()
 
 
-def _change_of(op: BatchOperation) -> Change:
-    return read_update(plain(op.fields), plain(op.filter), plain(op.array_filters))
+def _change_of(transaction: BatchTransaction, op: BatchOperation) -> Change:
+    native_types = transaction._handle(op.collection)._native_types
+    update, filter, array_filters = plain(
+        (op.fields, op.filter, op.array_filters), None, native_types
+    )
+    return read_update(update, filter, array_filters, native_types)
 
 
 def _upsert(transaction: BatchTransaction, op: BatchOperation) -> int:
-    filter = plain(op.filter or {})
+    filter = plain(op.filter or {}, None, transaction._handle(op.collection)._native_types)
     if op.kind == "update":
-        new = new_document(filter, _change_of(op))
+        new = new_document(filter, _change_of(transaction, op))
         id, fields = new.id, new.fields
     else:
         id, fields = equalities(filter).get(ID) or new_id(), op.fields
@@ -370,9 +383,8 @@ def transact(
     """Run `then` when every comparison holds, else `otherwise`. Retries after a conflict."""
     if not isinstance(compare, Iterable):
         raise QueryError(f"compare must be an iterable, got {type(compare).__name__}")
-    default = db._opened.default
-    conditions = [checked_condition(item, at, default) for at, item in enumerate(compare)]
-    branches = checked(otherwise, BRANCH_KINDS, default), checked(then, BRANCH_KINDS, default)
+    conditions = [checked_condition(item, at, db) for at, item in enumerate(compare)]
+    branches = checked(otherwise, BRANCH_KINDS, db), checked(then, BRANCH_KINDS, db)
     operations = branches[0] + branches[1]
     items: list[BatchOperation | Compare] = [*conditions, *operations]
     for op in operations:
@@ -387,7 +399,7 @@ def transact(
                 document: Document | None = collection.get(condition.id)
                 stamp = 0 if document is None else document._stamp
                 checks.append(("check", collection, condition.id, None, None, stamp))
-                succeeded = _holds(document, condition) and succeeded
+                succeeded = _holds(collection, document, condition) and succeeded
             branch = branches[succeeded]
             try:
                 versions = apply_plain(db, branch, checks)
@@ -403,13 +415,16 @@ def _transact_in(
     transaction: BatchTransaction,
 ) -> TransactResult:
     """Implement `transact` as a transaction, for branches that read documents."""
-    held = [_holds(transaction.get(c.collection, c.id), c) for c in conditions]
+    held = [
+        _holds(transaction._handle(c.collection), transaction.get(c.collection, c.id), c)
+        for c in conditions
+    ]
     results = perform(transaction, branches[all(held)])
     return TransactResult(all(held), transaction.commit_results(results))
 
 
 def checked_condition(
-    item: Compare | Mapping[str, Any], position: int, default: Default | None
+    item: Compare | Mapping[str, Any], position: int, db: VelocityDB | None
 ) -> Compare:
     where = f"compare {position}"
     if not isinstance(item, Compare) and isinstance(item, Mapping):
@@ -439,7 +454,10 @@ def checked_condition(
         )
     if item.fields is not None and not is_object(item.fields):
         raise QueryError(f"{where}: fields must be a dict, got {type(item.fields).__name__}")
-    item = replace(item, fields=plain(item.fields, default), version=plain(item.version))
+    if (fields := item.fields) is not None:
+        default = None if db is None else db._opened.default
+        fields = plain(fields, default, _has_native_types(db, item.collection))
+    item = replace(item, fields=fields, version=plain(item.version))
     if isinstance(item.version, bool) or not isinstance(item.version, (int, type(None))):
         raise QueryError(f"{where}: version must be an integer, got {item.version!r:.80}")
     if not isinstance(item.exists, (bool, type(None))):
@@ -447,7 +465,7 @@ def checked_condition(
     return item
 
 
-def _holds(document: Document | None, condition: Compare) -> bool:
+def _holds(collection: Collection, document: Document | None, condition: Compare) -> bool:
     if condition.exists is not None and condition.exists != (document is not None):
         return False
     if condition.version is not None:
@@ -458,4 +476,6 @@ def _holds(document: Document | None, condition: Compare) -> bool:
             return False
     if condition.fields is None:
         return True
-    return document is not None and fields_match(document, condition.fields)
+    return document is not None and fields_match(
+        document, condition.fields, collection._native_types
+    )

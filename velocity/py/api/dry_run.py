@@ -7,6 +7,7 @@ from contextlib import closing
 from typing import Any, Protocol
 
 from velocity._core.engine import CollectionBase, Engine
+from velocity.py.api.backend import load
 
 
 class _Abort(Exception):
@@ -35,10 +36,11 @@ def validate_ops(engine: AppliesBatches, *ops: tuple[Any, ...]) -> None:
         pass
 
 
-def validate_documents(name: str, documents: Mapping[str, Any]) -> None:
+def validate_documents(name: str, documents: Mapping[str, Any], native_types: bool) -> None:
     """Like `validate_ops`, for documents by id in a collection that does not exist yet."""
+    metadata = load("velocity.py.embedded.metadata:empty_definition")(native_types)
     with closing(Engine()) as scratch:
-        scratch.create_collection(name, 0)
+        scratch.create_collection(name, 0, metadata)
         collection = CollectionBase(scratch, name)
         puts = (("put", collection, id, fields, None, None) for id, fields in documents.items())
         validate_ops(scratch, *puts)

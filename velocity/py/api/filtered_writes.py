@@ -69,12 +69,16 @@ class CompiledUpdate:
         """Raises QueryError if the update is invalid."""
         if self._change is None:
             update, filter, array_filters = self.given
-            default = self._collection._backend.default
+            default, native_types = (
+                self._collection._backend.default,
+                self._collection._native_types,
+            )
             if isinstance(update, (list, tuple)):
-                self._change = read_update(plain(update, default), filter, array_filters)
+                update = plain(update, default, native_types)
             else:
-                update = checked_update(update, default)
-                self._change = read_update(update, filter, plain(array_filters, default))
+                update = checked_update(update, default, native_types)
+                array_filters = plain(array_filters, default, native_types)
+            self._change = read_update(update, filter, array_filters, native_types)
         return self._change
 
     def validate(self) -> None:

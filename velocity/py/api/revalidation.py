@@ -167,7 +167,7 @@ def _matching(collection: Collection, filter: Mapping[str, Any]) -> Matching:
     if isinstance(collection, QueryBase) and not names_id(filter):
         test, compiled = collection._matches, collection._filter(filter)  # without decoding
     else:
-        test, compiled = matches, Filter(filter)
+        test, compiled = matches, Filter(filter, collection._native_types)
     return lambda changes: [
         each for each in changes.values() if each is not None and test(each, compiled)
     ]

@@ -353,13 +353,16 @@ class Transaction:
             NotFoundError: The document does not exist, and `upsert` is False.
             QueryError: The update is invalid.
         """
+        default, native_types = self._db._backend.default, self._native_types_of(collection)
         if isinstance(fields, (list, tuple)):
-            changes: Any = plain(fields, self._db._backend.default)
+            changes: Any = plain(fields, default, native_types)
         else:
-            changes = self._object("fields", fields)
+            changes = checked_object("fields", fields, default, native_types)
         if isinstance(fields, (list, tuple)) or has_operators(changes):
             before_commit_wait()  # the work has no bound, so velocity.aio repeats it in a thread
-        change = read_update(changes, None, plain(array_filters, self._db._backend.default))
+        change = read_update(
+            changes, None, plain(array_filters, default, native_types), native_types
+        )
         if upsert and self._document(collection, id) is None:
             return self._write("insert", collection, id, new_document({ID: id}, change).fields, ttl)
         return self._change(collection, id, change, ttl)
@@ -416,8 +419,10 @@ class Transaction:
             *request, revision = vars(id).values()
             return self.compare_and_swap(collection, *request, **revision_option(revision))
         document = self._document(collection, id)
-        default = self._db._backend.default
-        swap = Swap(expected, value, expected_version, expected_revision, replace, default)
+        default, native_types = self._db._backend.default, self._native_types_of(collection)
+        swap = Swap(
+            expected, value, expected_version, expected_revision, replace, default, native_types
+        )
         if not swap.holds(document):
             return swap_result(False, document)
         kind, fields = swap.write(document)
@@ -503,8 +508,8 @@ class Transaction:
         filter = unshared(copied, handle._plain_filter(filter))
         own: list[Document] = []
         if written := self._written.get(collection):
-            compiled = Filter(filter)
-            project = projection_of(handle._plain(fields), filter)
+            compiled = Filter(filter, searches.handle._native_types)
+            project = projection_of(handle._plain(fields), filter, searches.handle._native_types)
             page = overlay.Page(sort, limit, offset)
             replaced = sum(self._read.get((collection, id), True) is not None for id in written)
             found = page.stored(partial(handle.find, filter), written, replaced)[0]
@@ -587,7 +592,7 @@ class Transaction:
         count = partial(self._db._traced(searches.handle).count, filter)
         counted = count() if at_once else None
         if written := self._written.get(collection):
-            compiled = Filter(filter)
+            compiled = Filter(filter, searches.handle._native_types)
             for id, document in written.items():
                 before = self._first_read(collection, id)
                 own += overlay.matches(document, compiled) - overlay.matches(before, compiled)
@@ -644,8 +649,12 @@ class Transaction:
         """
         transactional.complete(self, job, result)
 
-    def _object(self, what: str, fields: Any) -> Mapping[str, Any]:
-        return checked_object(what, fields, self._db._backend.default)
+    def _object(self, handle: Collection, fields: Any) -> Mapping[str, Any]:
+        return checked_object("fields", fields, self._db._backend.default, handle._native_types)
+
+    def _native_types_of(self, collection: str) -> bool:
+        self._check_active()
+        return self._db._handle(collection)._native_types
 
     def _check_active(self) -> None:
         if self._ended:
@@ -719,9 +728,7 @@ class Transaction:
         handle = self._handle(collection)
         if isinstance(ttl, timedelta):  # a server's core decodes only numbers
             ttl = ttl.total_seconds()
-        own = handle._backend.validate(
-            (kind, handle, id, self._object("fields", fields), ttl, None)
-        )
+        own = handle._backend.validate((kind, handle, id, self._object(handle, fields), ttl, None))
         self._ops.append((kind, handle, id, own, ttl, None))
         self._written.setdefault(collection, {})[id] = Document(id, own)._as_version(version)
         return version

@@ -34,6 +34,9 @@ MakeEvent = Callable[..., ChangeEvent | None]  # takes an event's fields; None s
 class Watchable(Protocol):
     """A collection of an engine in this process."""
 
+    @property
+    def _native_types(self) -> bool: ...
+
     def _change_reader(
         self, since: int | None, position: int | None, filter: Any, make: MakeEvent
     ) -> Any:
@@ -58,7 +61,7 @@ class Watch(Iterator[ChangeEvent]):
     ) -> None:
         make: MakeEvent = ChangeEvent
         if isinstance(filter, Mapping) and names_id(filter):
-            make, filter = _id_filter(filter), None
+            make, filter = _id_filter(filter, collection._native_types), None
         self._begin(collection._change_reader(*_start_position(since), filter, make))
 
     def _begin(self, reader: Any) -> None:
@@ -150,12 +153,13 @@ class Watch(Iterator[ChangeEvent]):
         self._reader.stop()
 
 
-def _id_filter(filter: Mapping[str, Any]) -> MakeEvent:
+def _id_filter(filter: Mapping[str, Any], native_types: bool) -> MakeEvent:
     """Return an event factory for a filter on "_id", which encoded bodies do not contain.
 
     The factory returns None for a change that does not match. A removal is matched only by its id.
     """
-    for_document, for_removal = Filter(filter), Filter({ID: filter[ID]} if ID in filter else {})
+    for_document = Filter(filter, native_types)
+    for_removal = Filter({ID: filter[ID]} if ID in filter else {}, native_types)
 
     def make(
         kind: ChangeKind, id: str, document: Document | None, *position: int

@@ -16,6 +16,7 @@ from velocity._core.document import Document
 from velocity._core.engine import DeclinedError, Evaluator, take_batch
 from velocity._core.errors import QueryError
 from velocity.py.api.aggregation import PipelineInput, PushedDown, as_fields
+from velocity.py.language.aggregate.equality_join import are_operands
 from velocity.py.language.aggregate.group import Group, SortByCount
 from velocity.py.language.aggregate.registry import Context, Stage, run_stages
 from velocity.py.language.aggregate.stages import Count, Match
@@ -155,6 +156,8 @@ class _Foreign:
         # $in could take an object for operators, and does not see the lists that a path builds.
         has_containers = not _CONTAINERS.isdisjoint(map(type, values))
         if has_containers or self._looked_up * _LOOKUP_COST >= len(other):
+            return _Whole(self._input, name)
+        if database.has_native and not are_operands(database, name, values):
             return _Whole(self._input, name)
         filter = {path: {"$in": values}}
         found = other._find_short(filter, None, 0, None)
@@ -302,7 +305,10 @@ def scan_groups(
     filter or the stages need Python.
     """
     if "$expr" in filter:  # as a stage, it runs in batches and can use cached columns
-        match = Match(Context(Compiler(""), None), {"$expr": filter["$expr"]})
+        match = Match(
+            Context(Compiler("", native_types=collection._native_types), None),
+            {"$expr": filter["$expr"]},
+        )
         extended = compile_group([match, *native.stages], now, {})
         if extended is None:
             return None

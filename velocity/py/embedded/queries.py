@@ -238,7 +238,10 @@ class EmbeddedQueries(QueryBase):
         """Return the plan of a query without running it. A plan without a limit is cached."""
         from velocity.py.language.conditions import conditions_of
 
-        filter, order = checked_filter(filter, self._engine.default), sort_of(sort)
+        filter, order = (
+            checked_filter(filter, self._engine.default, self._native_types),
+            sort_of(sort),
+        )
         self._filter(filter)  # raises QueryError: the planner requires a valid filter
 
         def choose(planner: Planner) -> Plan:
@@ -308,7 +311,7 @@ def _usable_indexes(collection: EmbeddedQueries) -> list[UsableIndex]:
     from velocity.py.language.conditions import conditions_of
 
     return [UsableIndex(IdIndex(collection))] + [
-        UsableIndex(index, conditions_of(where) if where else None)
+        UsableIndex(index, conditions_of(where) if where else None, collection._native_types)
         for index, where in ready_indexes(collection)
     ]
 

@@ -134,7 +134,7 @@ def matching(
 ) -> tuple[Iterable[Record], bool]:
     """Return the live matches, and whether they are in the order of their ids, or its reverse."""
     backend.check_open()
-    matches, number = Filter(filter).matches, collection._number
+    matches, number = Filter(filter, collection._native_types).matches, collection._number
     plan = plan_by_id(filter) if names_id(filter) else None
     records: Iterable[Record] | None
     if plan is not None and plan.ids is not None:

@@ -45,4 +45,6 @@ def computed_integer(value: Any) -> Any:
     """Like `as_integer`, for the result of an expression, which can be a decimal."""
     if type(value) is int:
         return value
-    return int(value) if is_decimal(value) and value == int(value) else as_integer(value)
+    if is_decimal(value) and INT_MIN <= value <= INT_MAX and value == int(value):
+        return int(value)
+    return as_integer(value)

@@ -71,6 +71,7 @@ cdef class _OperatorResolver:
     cdef list changes      # (operator, components, argument, whether it computes a new list)
     cdef dict named        # the array filters: by "$[name]", (name, Filter)
     cdef object filter
+    cdef bint native_types
     cdef dict selectors    # for `$`: by the path of a list, its Filters in order of precedence
 
     cdef int read(self, CollectionBase c, dict update, object filter,
@@ -82,9 +83,10 @@ cdef class _OperatorResolver:
         cdef Py_ssize_t i
         cdef bint computes
         self.changes, self.named, self.filter, self.selectors = [], {}, filter, {}
+        self.native_types = names_native_types(c.c.names)
         for spec in () if array_filters is None else <list?>array_filters:
             name = identifier_of(spec)
-            self.named[f"$[{name}]"] = name, Filter(spec)
+            self.named[f"$[{name}]"] = name, Filter(spec, self.native_types)
         for operator, given in update.items():
             sample[operator] = paths = {}
             for path, argument in (<dict?>given).items():
@@ -96,7 +98,8 @@ cdef class _OperatorResolver:
                         used.add(parts[i])
                 plain_argument, computes = argument, False
                 if operator == "$pull" and type(argument) is dict:
-                    plain_argument, argument, computes = None, removal_test(argument), True
+                    plain_argument, computes = None, True
+                    argument = removal_test(argument, self.native_types)
                 elif operator == "$push" and type(argument) is dict and "$sort" in argument:
                     plain_argument, computes = without_sort(argument), True
                 paths[".".join(concrete)] = plain_argument
@@ -182,7 +185,7 @@ cdef class _OperatorResolver:
             if rest[1:2].isdigit() or (isinstance(condition, Mapping)
                                        and not NOT_SELECTING.isdisjoint(condition)):
                 raise EditDeclinedError
-            found.insert(0, Filter({f"item{rest}": condition}))
+            found.insert(0, Filter({f"item{rest}": condition}, self.native_types))
         self.selectors[path] = found
         return found
 
@@ -194,10 +197,10 @@ cdef int add_once(dict paths, str path, object argument) except -1:
     return 0
 
 
-cdef object removal_test(dict condition):
+cdef object removal_test(dict condition, bint native_types):
     if not dict_has_operators(condition) or not LOGICAL.isdisjoint(condition):
-        return Filter.of_value(condition).matches_value
-    matches = Filter({"element": condition}).matches
+        return Filter.of_value(condition, native_types).matches_value
+    matches = Filter({"element": condition}, native_types).matches
     return lambda element: matches({"element": element})
 
 

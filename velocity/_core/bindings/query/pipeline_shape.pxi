@@ -8,12 +8,15 @@
 #   - in the stages of COMPUTING, a scalar or "$$NOW" that is an operand of an operator of
 #     PARAMETERIZED, or the value of a field of $set.
 
-from datetime import timezone
+from datetime import date, timezone
 from re import Pattern
 
 cdef extern from "Python.h":
     const char *utf8_or_null "PyUnicode_AsUTF8AndSize"(object text, Py_ssize_t *size)
     void clear_error "PyErr_Clear"()
+
+cdef extern from "python/pydecimal.h":
+    bint pydecimal_check_exact(object value)
 
 DEF SHAPE_BYTES_MAX = 8192
 DEF SHAPE_DEPTH_MAX = 64
@@ -39,6 +42,7 @@ cdef class _ShapeReader:
     cdef uint8_t data[SHAPE_BYTES_MAX]
     cdef size_t size, visited
     cdef list values, places
+    cdef bint native_types
 
     cdef bint put(self, char tag, const void *data, size_t size) noexcept:
         cdef uint32_t length = <uint32_t>size
@@ -81,7 +85,8 @@ cdef class _ShapeReader:
         cdef size_t address = <size_t><PyObject *>kind
         if part == PART_TYPES or part == PART_NOTHING:
             if not (kind is str or kind is int or kind is float or kind is bool or value is None
-                    or kind is datetime or kind is bytes or kind is Pattern):
+                    or kind is datetime or kind is bytes or kind is Pattern
+                    or (self.native_types and (kind is date or pydecimal_check_exact(value)))):
                 return False
             return part == PART_NOTHING or self.put(c't', &address, sizeof(address))
         if kind is str:  # the time would be compiled in
@@ -185,13 +190,15 @@ cdef inline bint is_int64(object number) except -1:
     return -INT64_MAX <= number <= INT64_MAX
 
 
-def pipeline_shape(pipeline, list values not None, list places=None):
+def pipeline_shape(pipeline, list values not None, list places=None, bint native_types=False):
     """Return the shape of a pipeline. Append its parameters to `values`, and the container and the
     key of each to `places`. Return None if it is large or malformed, or has foreign values.
     """
     cdef _ShapeReader reader = _ShapeReader.__new__(_ShapeReader)
     cdef bint first = True
-    reader.values, reader.places = values, places
+    reader.values, reader.places, reader.native_types = values, places, native_types
+    if native_types:  # $toDecimal and $sum compile differently
+        reader.mark(c'D')
     if type(pipeline) is not list and type(pipeline) is not tuple:
         return None
     for stage in pipeline:

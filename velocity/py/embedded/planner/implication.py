@@ -85,7 +85,7 @@ class Proof(NamedTuple):
     general: bool
 
 
-def proof_of(where: Conditions, query: Conditions, native_types: bool = False) -> Proof | None:
+def proof_of(where: Conditions, query: Conditions, native_types: bool) -> Proof | None:
     """Return why every match of `query` matches `where`, or None if that is not certain."""
     given = list(_atoms(query.terms))
     given += [_Atom(path, "$eq", value, True) for path, value in query.constants().items()]

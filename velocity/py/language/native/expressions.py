@@ -118,8 +118,8 @@ class Expressions:
         if name in OPERATORS and OPERATORS[name].family in _DATE_FAMILIES:
             from velocity.py.language.native.dates import step_of  # imports the time zones
 
-            op, date, first, second, naive = step_of(name, argument)
-            return add(op, self.compile(date), first=first, second=second, data=naive)
+            op, time, first, second, naive = step_of(name, argument)
+            return add(op, self.compile(time), first=first, second=second, data=naive)
         items = argument if isinstance(argument, (list, tuple)) else [argument]
         return self._positional(name, lambda: [self.compile(item) for item in items])
 

@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from enum import IntEnum
 from struct import Struct, pack
-from typing import Any, NoReturn
+from typing import Any
 
-from velocity._core.codec import message_encode
+from velocity._core.codec import encode_scalar, message_encode
 from velocity._core.errors import SchemaError
 from velocity.py.language.expressions.values import MISSING, Parameter
+from velocity.py.values.native import is_decimal, is_naive
 
 STEPS_MAX = 1024
 SIZE_MAX = 16 << 20  # bytes of code
@@ -40,13 +41,15 @@ SELECT_LEAVES, SELECT_OTHERS, SELECT_LEAVES_OF_OBJECTS = range(3)  # the core's 
 ACCUMULATORS = ("$count", "$sum", "$avg", "$min", "$max", "$first", "$last", "$push", "$addToSet")
 
 
-def _refuse(_value: Any) -> NoReturn:
+def _encode_other(value: Any) -> bytes:
+    if is_decimal(value) or is_naive(value):
+        return encode_scalar(value)
     raise UnsupportedError
 
 
 def _field(name: str, value: Any) -> bytes:
     try:
-        return message_encode({name: value}, _refuse, SIZE_MAX, False)[1:]
+        return message_encode({name: value}, _encode_other, SIZE_MAX, False)[1:]
     except (SchemaError, UnicodeEncodeError):
         raise UnsupportedError from None
 
