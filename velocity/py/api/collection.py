@@ -34,7 +34,7 @@ from velocity._core.errors import (
     SchemaError,
     document_not_found,
 )
-from velocity._core.foreign import Fields, TimeToLive, plain
+from velocity._core.foreign import Fields, TimeToLive
 from velocity._core.limits import checked
 from velocity._core.suggestions import similar
 from velocity._core.usage import forwarder
@@ -688,7 +688,7 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
         if (document := self.get(id)) is not None:
             return document
         if self._backend.default is not None and not isinstance(fields, Document):
-            fields = plain(fields, self._backend.default)  # it may consume an iterator
+            fields = self._converted(fields)  # it may consume an iterator
         with self._attempts("setdefault") as attempts:
             while attempts.begin():
                 try:
@@ -1421,7 +1421,7 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
     _in_batches = batched_writes.write_in_batches
 
     def _returned_part(self, fields: Any) -> Callable[[Document | None], Document | None]:
-        return returned_part(self._plain(fields))
+        return returned_part(self._plain(fields), self._native_types)
 
     # --- hooks for subclasses ---
 

@@ -101,14 +101,18 @@ class Handle(ABC):
 
         return revalidate(ops)
 
+    def _converted(self, value: Any) -> Any:
+        """Convert foreign values to those that this collection holds."""
+        return plain(value, self._backend.default, self._native_types)
+
     def _plain(self, argument: T) -> T:
         """Convert the values in a filter or a projection. Return anything else for validation."""
         if isinstance(argument, Mapping):
-            argument = plain(argument, self._backend.default)
+            argument = self._converted(argument)
         return argument
 
     def _plain_filter(self, filter: Any) -> Mapping[str, Any]:
-        return checked_filter(filter, self._backend.default)
+        return checked_filter(filter, self._backend.default, self._native_types)
 
 
 class QueryExecutor(Handle):
@@ -152,7 +156,7 @@ class QueryExecutor(Handle):
         self, fields: Any, filter: Mapping[str, Any]
     ) -> Callable[[Document], Document] | None:
         """Compile `fields` for this collection's documents, or return None to keep all fields."""
-        project = projection_of(self._plain(fields), filter)
+        project = projection_of(self._plain(fields), filter, self._native_types)
         return None if project is None else lambda document: self._project(document, project)
 
     def _project(self, document: Document, project: Project) -> Document:
