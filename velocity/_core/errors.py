@@ -291,7 +291,11 @@ def collection_not_found(name: object) -> NotFoundError:
 
 
 def collection_dropped_error(name: str, how: str = "dropped or renamed") -> NotFoundError:
-    return NotFoundError(f"collection {name!r} was {how}", code="collection_dropped")
+    return NotFoundError(
+        f"collection {name!r} was {how}",
+        code="collection_dropped",
+        remedy="If migrate_types() has replaced it, get a new handle",
+    )
 
 
 def lease_lost(queue: str, id: str) -> ConflictError:
