@@ -191,3 +191,11 @@ def test_a_cached_pipeline_follows_a_recreated_collection():
             db.create_collection("other", native_types=native_types).put("a", {"v": "0.1"})
             assert source.aggregate([union])[0]["v"] == (D("0.1") if native_types else 0.1)
             db.drop_collection("other")
+
+
+def test_without_native_types_a_decimal_equals_no_number():
+    with velocity.open() as db:
+        db.create_collection("legacy").put("a", {"n": 2})
+        assert not db["legacy"].count({"$jsonSchema": {"properties": {"n": {"enum": [D(2)]}}}})
+        compare = {"collection": "legacy", "id": "a", "fields": {"n": D(2)}}
+        assert not db.transact([compare], []).succeeded

@@ -13,8 +13,7 @@ from velocity._core.errors import QueryError
 from velocity._core.filter_arguments import DOCUMENT_OPERATORS
 from velocity.py.runtime.deferred import Deferred
 from velocity.py.values.clock import random_fraction
-from velocity.py.values.native import has_native
-from velocity.py.values.ordering import is_number, order_key
+from velocity.py.values.ordering import is_number
 
 if TYPE_CHECKING:
     from velocity.py.language import expr_conditions
@@ -35,11 +34,10 @@ class _Schema:
     """The condition of a $jsonSchema."""
 
     def __init__(self, spec: Any, native_types: bool) -> None:
-        from velocity.py.language.json_schema import compile_schema  # deferred: rarely used
+        from velocity.py.language.json_schema import compile_schema, without_native  # rarely used
 
-        if not native_types and has_native(spec):
-            order_key(spec, False, False)  # raises the SchemaError that names the option
         try:
+            spec = spec if native_types else without_native(spec)
             self._spec, self._check = spec, compile_schema(spec)
         except RecursionError:
             raise QueryError("the schema is nested too deeply") from None

@@ -4,10 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from datetime import date, datetime
-from typing import Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 from velocity._core.errors import SchemaError
-from velocity.py.values.native import as_datetime, is_decimal
+from velocity.py.runtime.deferred import Deferred
+
+if TYPE_CHECKING:
+    from velocity.py.values import native
+else:
+    native = Deferred(globals(), "velocity.py.values.native")
 
 DEPTH_MAX = 200  # above the limit for documents, to allow for wrapping by a pipeline
 
@@ -54,7 +59,7 @@ def values_equal(a: Any, b: Any, native_types: bool = True) -> bool:
     if isinstance(a, (int, float)):
         if isinstance(b, (int, float)):
             return a == b or (a != a and b != b)
-        return bool(native_types and is_decimal(b) and b.is_finite() and a == b)
+        return bool(native_types and native.is_decimal(b) and b.is_finite() and a == b)
     if isinstance(a, (list, tuple)):
         if not isinstance(b, (list, tuple)) or len(a) != len(b):
             return False
@@ -66,8 +71,10 @@ def values_equal(a: Any, b: Any, native_types: bool = True) -> bool:
             name in b and values_equal(value, b[name], native_types) for name, value in a.items()
         )
     if isinstance(a, date) and isinstance(b, date):
-        return _same_instant(as_datetime(a), as_datetime(b))
-    return (not is_decimal(b) or b.is_finite()) and bool(a == b)  # a signaling NaN would raise
+        return _same_instant(native.as_datetime(a), native.as_datetime(b))
+    return (not native.is_decimal(b) or b.is_finite()) and bool(
+        a == b
+    )  # a signaling NaN would raise
 
 
 def _same_instant(a: datetime, b: datetime) -> bool:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Mapping
 from datetime import date
 from typing import Any, NamedTuple
@@ -140,6 +139,8 @@ def _bucket(context: Context, spec: Any) -> Stage:
     """Groups by range. `_id` is the inclusive lower boundary. Values out of range go to `default`,
     or raise an error without it.
     """
+    from bisect import bisect_right  # deferred: often unused
+
     spec = context.compiler.parts(spec, ("groupBy", "boundaries"), ("default", "output"))
     boundaries = context.at("boundaries").expression(spec["boundaries"])({}, context.scope)
     if not isinstance(boundaries, list) or len(boundaries) < 2:
