@@ -43,8 +43,16 @@ class Items(Decoder):
 
 @final
 class Fields(Decoder):
-    def __init__(self, decoders: dict[str, _Decode], make: Callable[..., Any] = ...) -> None:
-        """`decoders` is not copied, so that it can be filled later for a recursive class."""
+    def __init__(
+        self,
+        decoders: dict[str, _Decode],
+        make: Callable[..., Any] = ...,
+        by_position: bool = False,
+    ) -> None:
+        """`decoders` is not copied, so that it can be filled later for a recursive class.
+
+        Set `by_position` if the parameters of `make` have the same order, which is faster.
+        """
 
 @final
 class Instances(Decoder):
@@ -74,6 +82,12 @@ class BindingBase(Generic[_T]):
         revision: str | None = None,
     ) -> _T:
         """Return the instance for the parts of a document. Raises SchemaError."""
+    def fields(self, collection: str, id: str, value: Any, kept: Set[str], new: bool) -> Any:
+        """Return the fields to store for an instance, after checking that they can be read back.
+
+        The check is skipped with a custom `default`, whose output only the application may be able
+        to read. The id field and the version field are stored only if `kept` has their names.
+        """
     def _read_back(self, id: str, fields: Any) -> _T:
         """Return the instance for fields that are about to be written. Raises one of INVALID."""
     def _stored(self, id: str, value: Any, kept: Set[str]) -> Any:

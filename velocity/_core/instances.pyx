@@ -45,11 +45,12 @@ cdef class Attributes:
     """The encoder of a class whose fields are attributes."""
 
     cdef tuple fields
-    cdef dict constants
+    cdef dict blank  # has all names, so that a copy need not grow
     cdef object unset
 
     def __init__(self, dict attributes not None, dict constants=None, unset=MISSING):
-        self.fields, self.constants, self.unset = tuple(attributes.items()), constants, unset
+        self.fields, self.unset = tuple(attributes.items()), unset
+        self.blank = (constants or {}) | attributes
 
 
 cdef inline bint is_primitive(value) noexcept:
@@ -116,9 +117,11 @@ cdef class Encoder:
 
     @cython.final
     cdef dict instance(self, Attributes layout, instance, json):
-        cdef dict made = {} if layout.constants is None else layout.constants.copy()
+        cdef dict made = layout.blank.copy()
         for name, attribute in layout.fields:
-            if (item := getattr(instance, attribute)) is not layout.unset:
+            if (item := getattr(instance, attribute)) is layout.unset:
+                del made[name]
+            else:
                 made[name] = self.value(item, json_of_field(json, name))
         return made
 
@@ -177,25 +180,32 @@ cdef class Items(Decoder):
 
 @cython.final
 cdef class Fields(Decoder):
-    """Decodes the declared fields of an object, and passes them to `make` as keywords."""
+    """Decodes the declared fields of an object, and passes them to `make`."""
 
     cdef dict decoders
     cdef object make
+    cdef bint by_position
 
-    def __init__(self, dict decoders not None, make=dict):
-        self.decoders, self.make = decoders, make
+    def __init__(self, dict decoders not None, make=dict, bint by_position=False):
+        self.decoders, self.make, self.by_position = decoders, make, by_position
 
     cdef object decode(self, value):
         cdef dict fields = <dict>value if type(value) is dict else dict(value)
         cdef dict made = {}
+        cdef list leading = []
+        cdef bint by_position = self.by_position
         name = None
         try:
             for name, decoder in self.decoders.items():
-                if (item := fields.get(name, MISSING)) is not MISSING:
+                if (item := fields.get(name, MISSING)) is MISSING:
+                    by_position = False
+                elif by_position:
+                    leading.append(decoded(decoder, item))
+                else:
                     made[name] = decoded(decoder, item)
         except (TypeError, ValueError) as error:
             raise ValueError(f"{name}: {error}") from None
-        return made if self.make is dict else PyObject_Call(self.make, (), made)
+        return made if self.make is dict else PyObject_Call(self.make, tuple(leading), made)
 
 
 @cython.final
@@ -233,9 +243,9 @@ cdef object value_of(special, value):
 cdef class BindingBase:
     """The methods of `Binding` that run for each document. It sets the attributes."""
 
-    cdef public object id, version, revision, specials, root, form
+    cdef public object model, id, version, revision, specials, root, form
     cdef public object _read, _before_write, _id_place
-    cdef public bint has_integer_ids, has_text_ids, _may_be_scalar
+    cdef public bint has_integer_ids, has_text_ids, _may_be_scalar, _may_lose
 
     @classmethod
     def __class_getitem__(cls, model):
@@ -244,7 +254,7 @@ cdef class BindingBase:
     def key(self, id):
         return self.key_of(id)
 
-    def own_id(self, value):
+    cpdef own_id(self, value):
         own = value_of(self.id, value)
         return None if own is None or own == "" else self.key_of(own)
 
@@ -261,13 +271,25 @@ cdef class BindingBase:
     def read(self, collection, id, version, fields, revision=None):
         return self.valid(collection, id, version, fields, revision)
 
-    def _read_back(self, id, fields):
+    def fields(self, collection, id, value, kept, bint new):
+        instance = None
+        try:
+            fields = self._stored(id, value, kept)
+            if self.form.default is None and isinstance(id, str):
+                instance = self._read_back(id, fields)
+            if self._may_lose or type(value) is not self.model:
+                self._warn_of_losses(id, value, fields, instance)
+        except INVALID as error:
+            raise self._invalid(collection, None if new else id, error) from error
+        return fields
+
+    cpdef _read_back(self, id, fields):
         instance = self.build(id, 1, fields, None)
         if self.id is not None and self.id.stored not in fields and self.own_id(instance) != id:
             raise ValueError(f"its id would be read as {self.own_id(instance)!r}")
         return instance
 
-    def _stored(self, id, value, kept):
+    cpdef _stored(self, id, value, kept):
         fields = (<Encoder?>self.form).value(value, foreign)
         if self._before_write is not None:
             fields = self._before_write(fields)

@@ -78,6 +78,7 @@ class Binding(BindingBase[T]):
         ids = Place([model], form_of(form.default, False))  # an id is always text
         self._id_place = ids.at(self.id.stored) if self.id else Place([], form)
         self.is_serialized = has_custom_serializers(self.root)
+        self._may_lose = self.is_serialized or self.root.has_excluded
         self.has_integer_ids = self._id_place.classes == [int]
         self.has_text_ids = str in self._id_place.classes or not self._id_place.classes
 
@@ -114,25 +115,14 @@ class Binding(BindingBase[T]):
         return str(uuid.uuid4()) if self._id_place.classes == [uuid.UUID] else new_id()
 
     @forwarder
-    def fields(self, collection: str, id: str, value: Any, kept: Set[str], new: bool) -> Any:
-        """Return the fields to store for an instance, after checking that they can be read back.
-
-        The check is skipped with a custom `default`, whose output only the application may be able
-        to read. The id field and the version field are stored only if `kept` has their names.
-        """
-        try:
-            fields = self._stored(id, value, kept)
-            if self.form.default is None and isinstance(id, str):
-                instance = self._read_back(id, fields)
-                if (name := self._lost_field(value, fields, instance)) is not None:
-                    warn_of_lost_field(type(value), name, self.model)
-            if self.is_serialized:
-                with suppress(*INVALID):  # as with a custom `default`
-                    specials = [each.attribute for each in self.specials]
-                    check_read_back(value, self._read_back(id, fields), specials)
-            return fields
-        except INVALID as error:
-            raise self._invalid(collection, None if new else id, error) from error
+    def _warn_of_losses(self, id: str, value: Any, fields: Any, instance: T | None) -> None:
+        """Compare a value with the instance that was read back, if there is one."""
+        if instance is not None and (name := self._lost_field(value, fields, instance)) is not None:
+            warn_of_lost_field(type(value), name, self.model)
+        if self.is_serialized:
+            with suppress(*INVALID):  # as with a custom `default`
+                specials = [each.attribute for each in self.specials]
+                check_read_back(value, self._read_back(id, fields), specials)
 
     def completed(self, collection: str, id: str, fields: Any, kept: Set[str]) -> Any:
         """Return the fields for a new document with the model's defaults. Raises SchemaError."""
@@ -145,7 +135,7 @@ class Binding(BindingBase[T]):
 
     def _lost_field(self, value: Any, fields: Any, instance: T) -> str | None:
         """Return a field of a value that the instance which is read back does not have."""
-        if type(value) is self.model or self.is_instance(value):
+        if self.is_instance(value):
             if not self.root.has_excluded:
                 return None
             specials = [each.attribute for each in self.specials]

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from datetime import timedelta
+from decimal import Decimal
 from typing import Any
 
 from velocity._core.errors import QueryError, SchemaError
@@ -41,6 +42,8 @@ def coerced(place: Place, value: Any, assigned: bool = False) -> Any:
         return value
     if place.form.native_types:
         value = place.as_native(value)
+        if type(value) is float and Decimal in place.native and not assigned:
+            return value  # an infinite bound
     if place.declares(value) and (not assigned or len(set(place.classes)) > 1):
         return value
     for step in (_by_field, _by_type) if assigned else (_by_type, _by_field):

@@ -69,6 +69,15 @@ def _is_plain_struct(model: Any) -> bool:
     return bool(model.__struct_encode_fields__ == model.__struct_fields__)
 
 
+def _is_positional(model: Any) -> bool:
+    """Whether the constructor of a dataclass takes exactly its fields, in their order."""
+    code = getattr(model.__init__, "__code__", None)
+    if code is None or type(model) is not type or model.__new__ is not object.__new__:
+        return False
+    names = tuple(each.name for each in dataclasses.fields(model) if each.init)
+    return bool(code.co_varnames[1 : code.co_argcount] == names)
+
+
 class _Readers:
     """Builds functions that convert a stored value to the type of a hint."""
 
@@ -130,7 +139,7 @@ class _Readers:
     def _dataclass(self, model: Any) -> Instances:
         readers: dict[str, Reader] = {}
         assigned: dict[str, Reader] = {}  # the fields with init=False
-        construct, others = Fields(readers, model), Fields(assigned)
+        construct, others = Fields(readers, model, _is_positional(model)), Fields(assigned)
 
         def read(fields: Mapping[str, Any]) -> Any:
             instance = construct(fields)

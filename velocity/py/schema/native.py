@@ -56,7 +56,7 @@ def before_write(root: Place) -> Convert | None:
     """
 
     def convert_at(place: Place) -> Convert | None:
-        return (lambda value: NATIVE.encode(place.as_native(value))) if place.native else None
+        return partial(_declared, place) if place.native else None
 
     return _converter(root, convert_at, [])
 
@@ -68,6 +68,13 @@ def after_read(root: Place) -> Convert | None:
         return partial(_duration, place) if timedelta in place.native else None
 
     return _converter(root, convert_at, [])
+
+
+def _declared(place: Place, value: Any) -> Any:
+    made = place.as_native(value)
+    if type(made) is float and Decimal in place.native and not place.declares(made):
+        raise ValueError(f"a Decimal must be finite, got {made}")
+    return NATIVE.encode(made)
 
 
 def _duration(place: Place, value: Any) -> Any:

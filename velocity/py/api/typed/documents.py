@@ -125,7 +125,7 @@ class TypedDocuments(Generic[T]):
             check_same_id(id, binding.own_id(value))
         if overwrites and (origins.TRACKED or binding.version or binding.revision):
             origins.check_overwrite(self._name, self._sampler, binding, id, value)
-        return id, binding.fields(self._name, id, value, self._kept, new=False)
+        return id, binding.fields(self._name, id, value, self._kept, False)
 
     @forwarder
     def _new_pair(self, value: T) -> tuple[str, Any]:

@@ -75,6 +75,8 @@ class QueryChecks:
         return checks
 
     def of_sort(self, sort: Any) -> list[Check]:
+        if type(sort) is str and ("$sort", sort.removeprefix("-")) in self._settled_uses:
+            return []
         paths = [sort.removeprefix("-")] if type(sort) is str else dict(sort_of(sort))
         return self.of_paths("$sort", paths)
 
