@@ -329,3 +329,34 @@ def test_stats_count_each_call_once(db):
         == (double.cache_info().hits, double.cache_info().misses)
         == (1, 3)
     )
+
+
+@dataclass
+class Price:
+    amount: Decimal
+
+
+@pytest.mark.parametrize("native_types", [False, True])
+def test_typed_results(native_types):
+    with velocity.open(native_types=native_types) as db:
+        db.memoize(collection="c")(lambda count: "of another type")(1)
+
+        @db.memoize(collection="c", type=list[Price] | None)
+        def prices(count):
+            return [Price(Decimal("19.90"))] * count or None
+
+        @db.memoize(type=Price)
+        async def price(amount):
+            return Price(amount)
+
+        assert [prices(n) for n in (1, 0, 1, 0)] == [[Price(Decimal("19.90"))], None] * 2
+        assert prices.cache_info()[:2] == (2, 2)
+        assert run_async(price(2)) == run_async(price(2)) == Price(Decimal(2))
+        with pytest.raises(SchemaError, match="cannot cache the result"):
+            run_async(price("free"))
+
+
+def test_model_that_becomes_a_dict_warns(db):
+    with pytest.warns(velocity.UsageWarning, match="Price .* as a dict") as caught:
+        assert db.memoize(lambda: {"tea": [Price(2)]})() == {"tea": [{"amount": 2}]}
+    assert caught[0].filename == __file__

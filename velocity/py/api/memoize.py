@@ -24,6 +24,7 @@ def memoize(
     ttl: TimeToLive | None = None,
     collection: str | None = None,
     key: Callable[..., Any] | None = None,
+    type: Any = None,
 ) -> Callable[[Callable[P, T]], Memoized[P, T]]: ...
 def memoize(
     self: object,
@@ -33,6 +34,7 @@ def memoize(
     ttl: TimeToLive | None = None,
     collection: str | None = None,
     key: Callable[..., Any] | None = None,
+    type: Any = None,
 ) -> Any:
     """Cache the results of a function or coroutine function in this database.
 
@@ -48,6 +50,8 @@ def memoize(
             results.
         key: A function that builds the cache key from the call's arguments. By default, the key
             consists of all arguments, which must be picklable.
+        type: The function's return type, such as a model, `list[Model]` or `Model | None`. Results
+            are then stored as in a typed collection, and one that is not valid is computed again.
 
     Returns:
         The decorated function, which also has `cache_info` and `cache_clear`.
@@ -68,5 +72,5 @@ def memoize(
 
     db: Any = getattr(self, "_sync", self)  # unwrap a velocity.aio database
     if function is None:
-        return lambda function: memoized(db, function, ttl, collection, key)
-    return memoized(db, function, ttl, collection, key)
+        return lambda function: memoized(db, function, ttl, collection, key, type)
+    return memoized(db, function, ttl, collection, key, type)

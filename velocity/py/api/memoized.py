@@ -34,6 +34,7 @@ from velocity._core.errors import (
 )
 from velocity._core.foreign import TimeToLive, plain
 from velocity.py.api.attempts import ATTEMPTS_MAX
+from velocity.py.api.memoized_types import result_binding, warn_of_models
 from velocity.py.runtime.threads import native_lock
 
 if TYPE_CHECKING:
@@ -98,13 +99,16 @@ class _ResultCache:
         ttl: TimeToLive | None,
         collection: str | None,
         key: Callable[..., Any] | None,
+        hint: Any,
     ) -> None:
         self.name = getattr(function, "__qualname__", type(function).__name__)
         if function.__module__ is not None:
             self.name = f"{function.__module__}.{self.name}"
         self.ttl = ttl
         self.key = key
+        binding = None if hint is None else result_binding(_RESULT, hint, db._backend.default)
         self.results = _collection_for(db, self.name, collection)
+        self.binding = binding and binding.for_collection(self.results)
         self.hits = self.misses = 0
         self.ended = 0  # computations that have ended
         self.lock = native_lock()  # protects `pending` and the counters
@@ -126,10 +130,28 @@ class _ResultCache:
         for id in ids:
             document = self.results.get(id)
             if document is not None:
+                try:
+                    result = self._result(id, document)
+                except SchemaError:  # it was stored for another type
+                    continue
                 with self.lock:
                     self.hits += 1
-                return [document[_RESULT]]
+                return [result]
         return []
+
+    def _result(self, id: str, fields: Any) -> Any:
+        if self.binding is None:
+            return fields[_RESULT]
+        return self.binding.read(self.results.name, id, 1, dict(fields)).result
+
+    def _fields(self, id: str, result: Any) -> Any:
+        if self.binding is not None:
+            value = self.binding.model(result)
+            return self.binding.fields(self.results.name, id, value, frozenset(), new=True)
+        fields = plain({_RESULT: result}, self.results._backend.default, self.results._native_types)
+        if fields[_RESULT] is not result:
+            warn_of_models(self.name, result)
+        return fields
 
     def begin_computation(self, id: str, ended: int, owner: object) -> Future[None] | None:
         """Start computing a result, or return a future to wait for before looking it up again.
@@ -164,15 +186,15 @@ class _ResultCache:
 
     def store(self, id: str, result: Any) -> Any:
         """Store a result. Return it as later calls will see it, without a read in stats()."""
-        fields = plain({_RESULT: result}, self.results._backend.default)
         try:
+            fields = self._fields(id, result)
             self.results.put(id, fields, ttl=self.ttl)
         except MemoryLimitError:
             return result  # too large to cache
         except SchemaError as error:
             raise SchemaError(f"cannot cache the result of {self.name}: {error}") from None
-        codec = Codec()
-        return codec.decode(codec.encode(fields))[_RESULT]
+        codec = Codec(native_types=self.results._native_types)
+        return self._result(id, codec.decode(codec.encode(fields)))
 
     def info(self) -> CacheInfo:
         size = len(self.results)
@@ -266,12 +288,13 @@ def memoized(
     ttl: TimeToLive | None,
     collection: str | None,
     key: Callable[..., Any] | None,
+    hint: Any,
 ) -> Any:
     if not callable(function) or isinstance(function, type):
         raise TypeError(f"memoize requires a function, got {function!r:.80}")
     if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
         raise TypeError(f"cannot memoize the generator {function!r}. Return a list instead")
-    cache = _ResultCache(db, function, ttl, collection, key)
+    cache = _ResultCache(db, function, ttl, collection, key, hint)
     call: Any
     if inspect.iscoroutinefunction(function):
         is_traced = db._tracer is not None  # an attempt that is declined would leave a second span

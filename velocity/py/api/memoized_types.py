@@ -1,0 +1,33 @@
+"""The results of memoized functions that are instances of models."""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Mapping
+from typing import Any
+
+from velocity._core.foreign import CONTAINERS_MAX, Default, fields_of
+from velocity._core.usage import warn_application
+
+
+def result_binding(field: str, hint: Any, default: Default | None) -> Any:
+    """Return a binding for documents whose only field has this type."""
+    from velocity.py.schema.binding import binding_of  # deferred: slow to import
+
+    model = dataclasses.make_dataclass("result", [(field, hint)])
+    return binding_of(model, (None, None, None), default)
+
+
+def warn_of_models(function: str, result: Any) -> None:
+    """Warn if a result has an instance that would be returned as a dict."""
+    values = [result]
+    for value in values:  # grows during the loop
+        if isinstance(value, (Mapping, list, tuple)):
+            if len(values) < CONTAINERS_MAX:
+                values += value.values() if isinstance(value, Mapping) else value
+        elif fields_of(value) is not None:
+            warn_application(
+                f"memoize returns the {type(value).__name__} in the result of {function} as a "
+                "dict. Pass the function's return type as type= to get instances"
+            )
+            return
