@@ -94,6 +94,7 @@ nav:
           - guides/indexes.md
           - guides/schemas.md
           - guides/typed-collections.md
+          - guides/changing-models.md
           - guides/money-and-dates.md
           - guides/full-text-search.md
           - guides/dataframes.md
@@ -145,6 +146,7 @@ nav:
       - reference/configuration.md
       - reference/query-operators.md
       - reference/aggregation-operators.md
+      - reference/typed-collections.md
       - reference/errors.md
       - reference/cli.md
       - reference/web-console.md

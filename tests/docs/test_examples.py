@@ -21,6 +21,7 @@ NEEDED = {
     "docs/guides/dataframes.md": "pandas",
     "docs/guides/full-text-search.md": "tantivy",
     "docs/guides/multiple-processes.md": "flask",
+    "docs/guides/changing-models.md": "pydantic",
     "docs/guides/typed-collections.md": "pydantic",
     "docs/integrations/fastapi.md": "fastapi",
     "docs/integrations/apscheduler.md": "apscheduler",
