@@ -103,6 +103,10 @@ class AsyncTypedDocuments(AsyncWrapper[Sync], Generic[Sync, T]):
     async def _forward(self, name: str, /, *args: Any, **kwargs: Any) -> Any:
         try:
             verb, convert, arguments, options = getattr(self._planner, name)(*args, **kwargs)
+        except WouldBlock:
+            return await self._runner.wait_or_stop(
+                partial(getattr(self._sync, name), *args, **kwargs)
+            )
         finally:
             checks, self._checks[:] = self._checks[:], ()
         if checks:

@@ -19,7 +19,13 @@ from functools import cache, partial
 from typing import TYPE_CHECKING, Any, TypeVar, cast, overload
 
 from velocity._core.document import Document
-from velocity._core.engine import CASResult, CollectionBase, check_write, simple_update_fields
+from velocity._core.engine import (
+    CASResult,
+    CollectionBase,
+    WouldBlock,
+    check_write,
+    simple_update_fields,
+)
 from velocity._core.errors import NOTHING_CHANGED, NotFoundError, SchemaError
 from velocity._core.foreign import TimeToLive
 from velocity._core.limits import within
@@ -57,6 +63,7 @@ from velocity.py.schema.binding import Binding
 from velocity.py.schema.native import native_paths
 from velocity.py.schema.places import Place
 from velocity.py.schema.type_paths import checked_types
+from velocity.py.values.native import has_native
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -495,9 +502,19 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         return self._call("watch", convert, stored_filter(self._scope, filter), start)
 
     def _pipeline(self, pipeline: Any) -> Any:
-        stages = stored_pipeline(self._scope, pipeline)
+        scope = self._scope
+        if has_native(pipeline):  # a joined collection may store these operands in another form
+            scope = dataclasses.replace(scope, is_native=self._is_native)
+        stages = stored_pipeline(scope, pipeline)
         self._review(self._checks.of_pipeline(stages))
         return stages
+
+    def _is_native(self, name: str) -> bool:
+        if self._direct is None:  # on an event loop
+            raise WouldBlock
+        with suppress(NotFoundError):
+            return self._direct._sibling(name)._native_types
+        return self._binding.form.native_types
 
     def _path(self, path: Any) -> Any:
         return self._scope.locate(path)[0] if isinstance(path, str) else path
@@ -523,7 +540,7 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         if fields is None:
             return partial(_validated, self._convert)
         fields, convert = self._projection(fields, removes)
-        part: Any = returned_part(fields)
+        part: Any = returned_part(fields, self._binding.form.native_types)
         return lambda document: _validated(convert, part(document))
 
     def _new_document(self, filter: Filter, _stored: object, change: Change) -> Document:

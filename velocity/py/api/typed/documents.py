@@ -296,7 +296,8 @@ class TypedDocuments(Generic[T]):
             while attempts.begin():  # exactly one of these calls takes effect
                 with suppress(*[NotFoundError] if upsert else []):
                     return write(key, update, **given({"array_filters": filters, **options}))
-                new = self._completed(new_document({ID: key}, read_update(update, None, filters)))
+                change = read_update(update, None, filters, self._binding.form.native_types)
+                new = self._completed(new_document({ID: key}, change))
                 with suppress(DuplicateKeyError):
                     return int(self._method("insert")(key, new, **given(options)))
 

@@ -197,7 +197,7 @@ def _operands(condition: Any) -> Iterator[Any]:
 def _matches_missing(condition: Any) -> bool | None:
     """Return None for an invalid condition."""
     with suppress(ValueError):
-        return Filter({"field": condition}).matches({})
+        return Filter({"field": condition}, native_types=True).matches({})
     return None
 
 

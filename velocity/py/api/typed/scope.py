@@ -50,6 +50,7 @@ class Scope:
         binding: Set if they are documents, which have an id field and a version field.
         variables: The places of the variables of expressions.
         source: The name and the binding of the typed collection.
+        is_native: Tells whether another collection has native types, if that matters.
     """
 
     root: Place
@@ -57,6 +58,7 @@ class Scope:
     binding: Binding[Any] | None = None
     variables: Mapping[str, Place] = field(default_factory=dict)
     source: tuple[str, Binding[Any]] | None = None
+    is_native: Callable[[str], bool] | None = None
     _located: dict[str, tuple[str, Place]] = field(default_factory=dict, init=False, compare=False)
 
     def locate(self, path: str) -> tuple[str, Place]:
@@ -92,8 +94,12 @@ class Scope:
     def of_collection(self, name: Any) -> Scope:
         """Return the scope of a collection's documents. The types of others are not known."""
         if self.source is None or name != self.source[0]:
-            return self.below(self.unknown())
-        return replace(self, root=self.source[1].root, binding=self.source[1])
+            form = self.form
+            if self.is_native and isinstance(name, str):
+                form = form_of(form.default, self.is_native(name))
+            return replace(self, form=form).below(Place([], form))
+        binding = self.source[1]
+        return replace(self, root=binding.root, form=binding.form, binding=binding)
 
     def unknown(self) -> Place:
         """Return a place that the model does not describe."""

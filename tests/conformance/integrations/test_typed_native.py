@@ -1,0 +1,218 @@
+"""Typed collections and schemas with native types."""
+
+import asyncio
+import dataclasses
+from datetime import date, datetime, timedelta, timezone
+from decimal import Decimal, localcontext
+from typing import Annotated
+
+import pytest
+
+import velocity.aio
+from velocity import QueryError, Schema, SchemaError
+
+msgspec = pytest.importorskip("msgspec")
+pydantic = pytest.importorskip("pydantic")
+
+pytestmark = pytest.mark.needs("native_types")
+
+DAY, NOON = date(2026, 3, 1), datetime(2026, 3, 1, 12)
+PRICES = [Decimal("9.10"), Decimal("19.99"), Decimal("100.00")]
+
+
+def pydantic_model(name, fields, **config):
+    return pydantic.create_model(name, __config__=config, **{n: (kind, ...) for n, kind in fields})
+
+
+LIBRARIES = {
+    "dataclass": dataclasses.make_dataclass,
+    "msgspec": msgspec.defstruct,
+    "pydantic": pydantic_model,
+    "strict": lambda name, fields: pydantic_model(name, fields, strict=True),
+}
+
+
+@pytest.fixture(params=LIBRARIES)
+def define(request):
+    return lambda **fields: LIBRARIES[request.param]("Model", list(fields.items()))
+
+
+@pytest.fixture
+def sales(db, define):
+    model = define(price=Decimal, day=date, at=datetime, took=timedelta, rate=float)
+    sales = db.create_collection("sales", type=model, native_types=True)
+    for n, price in enumerate(PRICES):
+        later, took = timedelta(days=n), timedelta(seconds=9.5 + n)
+        sales.put(str(n), model(price=price, day=DAY + later, at=NOON + later, took=took, rate=0.1))
+    return sales
+
+
+def test_stored_form(sales):
+    stored = {"price": PRICES[0], "day": DAY, "at": NOON, "took": Decimal("9.5"), "rate": 0.1}
+    assert repr(sales.untyped["0"].fields) == repr(stored)
+    assert sales["0"] == sales.type(**stored | {"took": timedelta(seconds=9.5)})
+    assert sales.distinct("price") == PRICES
+    assert sales.distinct("took") == [each.took for each in sales.values()]
+
+
+def test_operands_take_the_type_of_the_field(sales):
+    operands = {
+        "price": [Decimal("19.990"), 19.99, "19.99"],
+        "day": [date(2026, 3, 2), "2026-03-02"],
+        "at": [datetime(2026, 3, 2, 12), "2026-03-02T12:00:00"],
+        "took": [timedelta(seconds=10.5), 10.5],
+    }
+    for name, values in operands.items():
+        assert [each.price for each in sales.find(sort=f"-{name}")] == PRICES[::-1]
+        for value in values:
+            for condition in (value, {"$in": [value]}, {"$gte": value, "$lte": value}):
+                assert sales.find({name: condition}).ids == ["1"], (name, condition)
+            assert sales.count({"$expr": {"$eq": [f"${name}", value]}}) == 1
+    assert sales.count({"at": {"$gte": DAY, "$lt": date(2026, 3, 3)}}) == 2
+    assert sales.count({"price": {"$lt": float("inf")}}) == 3
+    assert sales.count({"rate": Decimal("0.1")}) == 3
+
+
+def test_updates_keep_the_type_of_the_field(db, sales):
+    sales.update("0", {"$inc": {"price": 0.1, "took": timedelta(seconds=1), "rate": Decimal(1)}})
+    db.run_transaction(lambda tx: sales.in_transaction(tx).update("0", {"$mul": {"took": 2}}))
+    sale = sales.find_one_and_update({"price": 9.2}, {"$set": {"day": "2027-01-01", "at": DAY}})
+    assert sale == sales["0"] and sale.took == timedelta(seconds=21)
+    stored = [Decimal("9.20"), date(2027, 1, 1), datetime(2026, 3, 1), Decimal("21.0"), 1.1]
+    assert repr(sales.untyped["0"].values()) == repr(stored)
+    sales.update("1", {"price": 5, "took": timedelta(minutes=1)})
+    assert [repr(sales.untyped["1"][n]) for n in ("price", "took")] == [
+        "Decimal('5')",
+        "Decimal('60')",
+    ]
+
+
+def test_upserts_and_lists(db, define):
+    model = define(total=Decimal, fees=list[Decimal])
+    days = db.create_collection("days", type=model, native_types=True)
+    for fee in (0.1, "0.10", Decimal("0.2")):
+        days.update("a", {"$inc": {"total": fee}, "$addToSet": {"fees": fee}}, upsert=True)
+    day = days.find_one_and_update({"fees": [0.1, 0.2]}, {"$pull": {"fees": {"$lte": 0.1}}})
+    assert day == model(total=Decimal("0.4"), fees=[Decimal("0.2")])
+
+
+def test_pipelines_compute_with_money(sales):
+    total = {"$group": {"_id": None, "sum": {"$sum": "$price"}}}
+    assert sales.aggregate([total, {"$match": {"sum": 129.09}}]) == [
+        {"_id": None, "sum": sum(PRICES)}
+    ]
+    buckets = sales.aggregate([{"$bucket": {"groupBy": "$price", "boundaries": [0, 19.99, 200]}}])
+    assert buckets == [{"_id": 0, "count": 1}, {"_id": PRICES[1], "count": 2}]
+
+
+def test_nested_durations_are_exact(db, define):
+    step = define(took=timedelta | None)
+    model = define(steps=list[step], by_name=dict[str, timedelta], pair=tuple[Decimal, timedelta])
+    runs = db.create_collection("runs", type=model, native_types=True)
+    for took in (timedelta.max, timedelta.min, -timedelta.resolution, timedelta(0)):
+        steps = [step(took=took), step(took=None)]
+        run = model(steps=steps, by_name={"a": took}, pair=(PRICES[0], took))
+        with localcontext() as context:
+            context.prec = 2
+            runs.put("a", run)
+            assert runs.find_one({"steps.took": took, "by_name.a": took, "pair.1": took}) == run
+
+
+def test_unvalidated_attributes_are_converted(db):
+    model = dataclasses.make_dataclass("Model", [("prices", list[Decimal]), ("day", date)])
+    sales = db.create_collection("sales", type=model, native_types=True)
+    sales.put("a", model([0, 19.99, "9.10"], "2026-03-01"))
+    assert repr(sales.untyped["a"].values()) == repr([[Decimal(0), PRICES[1], PRICES[0]], DAY])
+    for invalid in ("many", Decimal("NaN"), float("inf"), True):
+        with pytest.raises(SchemaError):
+            sales.put("b", model([invalid], DAY))
+
+
+def test_a_date_can_be_the_id(db, define):
+    model = define(day=date, total=Decimal)
+    schema = Schema.from_model(model, native_types=True)
+    for name, rules in (("free", None), ("checked", schema)):
+        days = db.create_collection(name, rules, type=model, id_field="day", native_types=True)
+        assert days.add(total := model(day=DAY, total=PRICES[0])) == "2026-03-01"
+        assert days[DAY] == days.find_one({"day": {"$gte": DAY}}) == total
+
+
+def test_a_serializer_keeps_its_form(db):
+    model = pydantic_model("Model", [("price", Annotated[Decimal, pydantic.PlainSerializer(str)])])
+    sales = db.create_collection("sales", type=model, native_types=True)
+    sales.put("a", model(price=PRICES[0]))
+    assert sales.untyped["a"]["price"] == "9.10" and sales.count({"price": Decimal("9.1")}) == 1
+    with pytest.raises(QueryError, match="stored as strings. Store a number"):
+        sales.find(sort="price")
+
+
+def test_queue_bodies(db, sales):
+    queue = db.queue("jobs", type=sales.type, native_types=True)
+    id = queue.put(sales["0"])
+    assert queue.jobs[id]["body"] == sales.untyped["0"].fields
+    with queue.claim() as job:
+        assert job.body == sales["0"]
+
+
+def test_one_class_serves_both_kinds_of_collection(db, define):
+    model = define(price=Decimal)
+    native = db.create_collection("native", type=model, native_types=True)
+    legacy = db.create_collection("legacy", type=model)
+    for each, stored in ((native, PRICES[0]), (legacy, "9.10")):
+        each.put("a", model(price=PRICES[0]))
+        assert each.untyped["a"]["price"] == stored and each.count({"price": PRICES[0]}) == 1
+    with pytest.raises(QueryError, match="native_types=True.*migrate_types"):
+        legacy.find(sort="price")
+
+
+def test_a_join_converts_operands_for_the_joined_collection(db, define):
+    model = define(day=date)
+    native = db.create_collection("native", type=model, native_types=True)
+    legacy = db.create_collection("legacy", type=model)
+    native["a"] = legacy["a"] = model(day=DAY)
+    for one, other in ((native, legacy), (legacy, native)):
+        join = {"from": other.name, "pipeline": [{"$match": {"day": DAY}}], "as": "found"}
+        assert len(one.aggregate([{"$lookup": join}])[0]["found"]) == 1
+
+
+def test_schema_types_and_defaults(db):
+    schema = (
+        Schema()
+        .add_field("price", "decimal", default="0.00")
+        .add_field("day", "date", default=DAY)
+        .add_field("at", "naive_time")
+    )
+    sales = db.create_collection("sales", schema, native_types=True)
+    sales.put("a", {"at": "2026-03-01T12:00:00"})
+    sales.evolve(schema.add_field("fees", "array", default=PRICES))
+    assert repr(sales["a"].values()) == repr([NOON, Decimal("0.00"), DAY, PRICES])
+    assert db.create_collection("sales", schema, if_not_exists=True).schema == schema
+    for invalid in ({"price": "many"}, {"day": NOON}, {"at": NOON.replace(tzinfo=timezone.utc)}):
+        with pytest.raises(SchemaError):
+            sales.put("b", invalid)
+
+
+@pytest.mark.parametrize("field", ["decimal", "date", {"type": "array", "default": [DAY]}])
+def test_schema_types_require_the_flag(db, field):
+    schema = {"fields": {"x": field}}
+    with pytest.raises(SchemaError, match="native_types=True"):
+        db.create_collection("sales", schema)
+    with pytest.raises(SchemaError, match="migrate_types"):
+        db.create_collection("sales").evolve(schema)
+
+
+def test_asyncio_with_a_default_function():
+    model = dataclasses.make_dataclass("Model", [("price", Decimal), ("day", date)])
+    union = {"$unionWith": {"coll": "legacy", "pipeline": [{"$match": {"day": DAY}}]}}
+
+    async def main():
+        async with velocity.aio.open(default=str) as db:
+            legacy = await db.create_collection("legacy", type=model)
+            native = await db.create_collection("native", type=model, native_types=True)
+            for each in (legacy, native):
+                await each.put("a", model(PRICES[0], DAY))
+            claimed = await native.find_one_and_update({"day": DAY}, {"$inc": {"price": 10.89}})
+            assert claimed == await native.get("a") == model(PRICES[1], DAY)
+            assert [row["price"] for row in await native.aggregate([union])] == [PRICES[1], "9.10"]
+
+    asyncio.run(main())
