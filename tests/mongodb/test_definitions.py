@@ -239,16 +239,16 @@ def test_the_slower_of_two_creators_fails_and_leaves_nothing(db, other, server):
 def test_a_catalog_entry_of_an_unknown_format_is_rejected_and_kept(db, other, server):
     db.create_collection("c", shard=False)
     db.create_collection("spare", shard=False)
-    server[CATALOG].update_one({"name": "c"}, {"$set": {"format": 2}})
-    server[CATALOG].insert_one({"format": 2, "state": "dropped", "since": 0.0})
-    before = list(server[CATALOG].find({"format": 2}))
+    server[CATALOG].update_one({"name": "c"}, {"$set": {"format": 3}})
+    server[CATALOG].insert_one({"format": 3, "state": "dropped", "since": 0.0})
+    before = list(server[CATALOG].find({"format": 3}))
     for call in (other.collection, other.create_collection, other.drop_collection):
-        with pytest.raises(CorruptionError, match="unknown format version 2"):
+        with pytest.raises(CorruptionError, match="unknown format version 3"):
             call("c")
     with pytest.raises(CorruptionError, match="newer version of VelocityDB"):
         other.list_collections()
     other.drop_collection("spare")
-    assert list(server[CATALOG].find({"format": 2})) == before
+    assert list(server[CATALOG].find({"format": 3})) == before
 
 
 def test_a_drop_removes_old_tombstones_and_unfinished_collections(url, db, server):

@@ -35,7 +35,7 @@ def check_filter(ours, theirs, make, tally) -> None:
     if not isinstance(expected, str):
         assert theirs.count(filter) == len(expected), filter
         tally["filters"] += 1
-        tally["exact"] += translate_filter(filter).exact
+        tally["exact"] += translate_filter(filter, ours.native_types).exact
         tally["selective"] += 0 < len(expected) < len(ours)
 
 
@@ -85,7 +85,7 @@ def offsets(value) -> list:
         return offsets([value[name] for name in sorted(value)])
     if isinstance(value, list):
         return [offset for each in value for offset in offsets(each)]
-    return [value.utcoffset()] if hasattr(value, "utcoffset") else []
+    return [value.utcoffset()] if getattr(value, "tzinfo", None) else []
 
 
 @pytest.fixture
@@ -104,10 +104,14 @@ def tally(monkeypatch):
 
 
 @pytest.mark.parametrize("indexes", [[], INDEXES], ids=["unindexed", "indexed"])
-def test_results_equal_those_of_the_embedded_engine(db, indexes, tally):
-    make = RandomQueries(SEED + len(indexes))
+@pytest.mark.parametrize("native_types", [False, True], ids=["legacy", "native"])
+@pytest.mark.filterwarnings("ignore::velocity.UsageWarning")
+def test_results_equal_those_of_the_embedded_engine(db, indexes, native_types, tally):
+    make = RandomQueries(SEED + len(indexes), native_types)
     with velocity.open() as embedded:
-        ours, theirs = embedded.create_collection("things"), db.create_collection("things")
+        ours, theirs = (
+            each.create_collection("things", native_types=native_types) for each in (embedded, db)
+        )
         for fields in indexes:
             ours.create_index(fields)
         for number in range(120):
@@ -129,4 +133,5 @@ def test_results_equal_those_of_the_embedded_engine(db, indexes, tally):
     assert tally["selective"] > 0.2 * tally["filters"], tally
     assert tally["exact"] > 0.55 * tally["filters"], tally
     # Across seeds, this share has a mean of 0.45 and a standard deviation of 0.05.
-    assert tally["grouped by MongoDB"] > 0.25 * tally["groups"] > 0, tally
+    share = 0.05 if native_types else 0.25  # groups of dates and sums of decimals are local
+    assert tally["grouped by MongoDB"] > share * tally["groups"] > 0, tally

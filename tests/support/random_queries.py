@@ -5,7 +5,8 @@ from __future__ import annotations
 import math
 import random
 import re
-from datetime import datetime, timedelta, timezone
+from datetime import date, datetime, timedelta, timezone
+from decimal import Decimal
 
 _TIME = datetime(2024, 2, 29, 12, 0, 0, 1, timezone.utc)
 NUMBERS = [0, 1, 2, -3, 7, 2**31, 2**53 + 1, 1.0, 2.5, -0.0, 0.1, 0.2, 0.3, -7.75, 2.0**53]
@@ -30,6 +31,9 @@ STRINGS += ["a.b", "a|b", "K", "\u212a", "7"]
 TIMES = [_TIME, _TIME + timedelta(microseconds=1), datetime.min.replace(tzinfo=timezone.utc)]
 TIMES += [(_TIME + timedelta(days=1)).astimezone(timezone(timedelta(hours=2)))]
 SCALARS = [*NUMBERS, *EXTREMES, *STRINGS, *TIMES, None, None, None, True, False, b"", b"b", b"aa"]
+DECIMALS = [*map(Decimal, ["1.00", "2.5", "0.1", "-7.750", "0E-9", "1E+127", "9" * 34])]
+NAIVE_TIMES = [_TIME.replace(tzinfo=None), _TIME.date(), datetime(2024, 2, 29), date.min]
+NAIVE_TIMES += [datetime.max]
 NAMES = ["a", "a", "a", "b", "b", "c", "_v", "_id", "$x", "~", "0", "é\0", "a.b", ""]
 PATHS = ["a", "a", "a", "b", "b", "c", "a.a", "a.b", "b.a", "a.b.a", "a.0", "a.0.b", "0", "_v"]
 PATHS += ["_v.v", "a._id", "a.$x", "~", "é\0", "_id", "number", "text", "time", "tags"]
@@ -56,7 +60,12 @@ PATTERN_PARTS += [r"\w", r"\d", "(a)*", "(?i)", ".{2}", " ", "[^\r]"]
 
 
 class RandomQueries:
-    def __init__(self, seed) -> None:
+    def __init__(self, seed, native_types=False) -> None:
+        self.decimals, self.naive_times = (DECIMALS, NAIVE_TIMES) if native_types else ([], [])
+        self.scalars, self.types = SCALARS, TYPES
+        if native_types:
+            self.scalars = SCALARS + 3 * (DECIMALS + NAIVE_TIMES + TIMES)
+            self.types = [*TYPES, "decimal", "naive_date", "naive_time"]
         self.random = random.Random(seed)
         self.choice = self.random.choice
 
@@ -66,7 +75,7 @@ class RandomQueries:
     def value(self, depth=0):
         kind = self.random.random()
         if depth > 2 or kind < 0.6:
-            return self.choice(SCALARS if kind < 0.4 or depth > 2 else [1, 2, "a", None])
+            return self.choice(self.scalars if kind < 0.4 or depth > 2 else [1, 2, "a", None])
         if kind < 0.8:
             return self.some(lambda: self.value(depth + 1), 0, 3)
         return self.object(depth + 1, 3)
@@ -77,9 +86,9 @@ class RandomQueries:
     def document(self) -> dict:
         """The fields with words for names are regular, so that MongoDB can sort and group them."""
         regular = {
-            "number": self.choice([*NUMBERS[:5], *NUMBERS[7:-1], None, "a"]),
+            "number": self.choice([*NUMBERS[:5], *NUMBERS[7:-1], *self.decimals[:3], None, "a"]),
             "text": self.choice(STRINGS),
-            "time": self.choice(TIMES[:3]),
+            "time": self.choice(TIMES[:3] + self.naive_times),
             "tags": self.some(lambda: self.choice([1, 2, "a", "b", None]), 0, 3),
         }
         present = {name: each for name, each in regular.items() if self.random.random() < 0.9}
@@ -107,7 +116,7 @@ class RandomQueries:
             **dict.fromkeys(["$in", "$nin"], lambda: self.some(self.item, 0, 4)),
             "$all": lambda: self.some(lambda: self.all_item(depth), 0, 2),
             "$exists": lambda: self.choice([True, False, 0, 1.5]),
-            "$type": lambda: self.some(lambda: self.choice(TYPES), 1, 2),
+            "$type": lambda: self.some(lambda: self.choice(self.types), 1, 2),
             "$size": lambda: self.choice([0, 1, 2.0, 2**40]),
             "$mod": lambda: [self.choice([1, 2, -1, -3, 2.5, 2**62]), self.choice([0, 1, -1])],
             "$regex": self.pattern,

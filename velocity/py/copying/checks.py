@@ -129,18 +129,16 @@ def check_definition(target: VelocityDB, name: str, definition: Definition) -> N
 
 
 def check_documents(source: Collection, target: VelocityDB) -> None:
-    """Reject a document that is too large for MongoDB, whose encoding is less compact."""
+    """Reject a document that MongoDB cannot store. Its encoding is less compact than ours."""
     if is_mongodb(target._backend) and not is_mongodb(source._backend):
-        from velocity.py.mongodb.loading import SAFE_SIZE, check_size  # imports pymongo
+        from velocity.py.mongodb.loading import SAFE_SIZE, check_storable  # imports pymongo
 
         for document in source.scan():
-            if sys.getsizeof(document) > SAFE_SIZE:
+            if source.native_types or sys.getsizeof(document) > SAFE_SIZE:
                 try:
-                    check_size(document)
+                    check_storable(document)
                 except SchemaError as error:
-                    raise ConfigError(
-                        f"collection {source.name!r}: {error}. Split the document, {_EXCLUDE}"
-                    ) from None
+                    raise ConfigError(f"collection {source.name!r}: {error}, {_EXCLUDE}") from None
 
 
 def check_vacant(

@@ -7,8 +7,6 @@ from contextlib import AbstractContextManager, nullcontext, suppress
 from functools import partial
 from typing import Any, cast
 
-from pymongo.client_session import ClientSession
-
 from velocity._core.document import Document
 from velocity._core.engine import make_documents
 from velocity._core.errors import NotFoundError, PermissionDeniedError, collection_dropped_error
@@ -19,9 +17,8 @@ from velocity.py.api.registry import ConnectOptions
 from velocity.py.api.watch import Watch
 from velocity.py.embedded.metadata import unpack
 from velocity.py.language.arguments import sort_of
-from velocity.py.mongodb import loading
+from velocity.py.mongodb import loading, migration
 from velocity.py.mongodb.admin import MongoAdmin
-from velocity.py.mongodb.client import transactions
 from velocity.py.mongodb.client.connection import Connection
 from velocity.py.mongodb.definitions import ddl
 from velocity.py.mongodb.definitions.catalog import Catalog
@@ -48,7 +45,9 @@ class MongoBackend(StorageBackend):
     transaction repeats its searches when it commits instead.
     """
 
-    capabilities = Capabilities(change_count=False, long_batches=False, search=False)
+    capabilities = Capabilities(
+        change_count=False, long_batches=False, search=False, native_types=True
+    )
     collection_type = MongoCollection
     admin: MongoAdmin
 
@@ -118,6 +117,18 @@ class MongoBackend(StorageBackend):
     ) -> bool:
         return self.definitions.create(name, *self._new_entry(name, schema, level), sharded=False)
 
+    def create_native_collection(
+        self, name: str, schema: Schema | None, level: Consistency | None, shard: bool
+    ) -> bool:
+        entry = self._new_entry(name, schema, level, native_types=True)
+        return self.definitions.create(name, *entry, sharded=shard)
+
+    def migrate_types(self, collection: Collection, types: Mapping[str, str]) -> None:
+        try:
+            migration.migrate_types(self, collection, types)
+        finally:
+            self.invalidate_scans()
+
     def rename_entry(self, entry: CatalogEntry, name: str) -> bool:
         old = self.definitions.cached(entry.number)
         return old.name == entry.name and self.definitions.rename(old, name)
@@ -131,7 +142,9 @@ class MongoBackend(StorageBackend):
     def _named(self, name: str) -> CatalogEntry:
         entry = super()._named(name)
         with suppress(PermissionDeniedError):  # defaults are filled in only behind the fence
-            self.definitions.settle(self.definitions.cached(entry.number))
+            definition = self.definitions.cached(entry.number)
+            self.definitions.settle(definition)
+            self.definitions.unblock_if_abandoned(definition)
         return entry
 
     def evolve(self, collection: Collection, schema: Schema | None) -> None:
@@ -149,9 +162,7 @@ class MongoBackend(StorageBackend):
         tokens = {each: token for each, token in current.key_tokens.items() if each not in built}
         if by_token := {token: missing[each] for each, token in tokens.items() if each in missing}:
             for page in reads.pages(self, collection):
-                work = partial(_record_keys, source, UniqueKeys(self._stages, by_token), page)
-                limit = transactions.time_limit(self.connection, len(page) * len(by_token))
-                transactions.run(self.connection, work, limit)
+                UniqueKeys(self._stages, current, by_token).record(source, page)
 
     # --- reads ---
 
@@ -244,7 +255,7 @@ class MongoBackend(StorageBackend):
 
     def _commit(self, searches: Mapping[int, Searches], changes: Sequence[Change]) -> bool:
         try:
-            parts = [(self.source(change.number), change) for change in changes]
+            parts = [(self.source(change.number).writable(), change) for change in changes]
         except KeyError:  # a collection does not exist
             return False
         if not all(change._is_for(source.definition.entry) for source, change in parts):
@@ -271,14 +282,3 @@ class MongoBackend(StorageBackend):
 
 def _handle(collection: Collection) -> MongoCollection:
     return cast(MongoCollection, collection)
-
-
-def _record_keys(
-    source: Source, keys: UniqueKeys, page: Sequence[Record], session: ClientSession
-) -> bool:
-    """Record the keys of existing documents for a new unique index."""
-    source = source._replace(session=session)
-    records = reads.live(source.read([record.id for record in page]))
-    if duplicate := keys.acquire(source, keys.of(records), records):
-        duplicate.raise_for_build(source.definition.name)
-    return True

@@ -66,7 +66,7 @@ class MongoCollection(QueryingCollection):
 
     def _either(self, direct: Callable[[SingleWrites], T], general: Callable[[], T]) -> T:
         """Try a direct write. If it declines or fails without effect, take the general path."""
-        source = self._source
+        source = self._source.writable()
         rules = self._backend.rules.get(source.definition)
         try:
             if not rules.is_pending:
@@ -131,7 +131,15 @@ class MongoCollection(QueryingCollection):
             if not isinstance(id, str):
                 raise Unsuitable  # the general path calls this method with a request's arguments
             default = self._backend.default
-            swap = Swap(expected, value, expected_version, expected_revision, replace, default)
+            swap = Swap(
+                expected,
+                value,
+                expected_version,
+                expected_revision,
+                replace,
+                default,
+                self._native_types,
+            )
             return writes.compare_and_swap(id, swap, replace, ttl)
 
         self._check_level(consistency, True)

@@ -8,6 +8,8 @@ The metadata has these fields. Times are in nanoseconds since the Unix epoch.
     e  expiry time      t  a random number by which a conditional update recognises its result
     x  expiry as a date, for the TTL index
 
+In `z`, a date has 1 and a naive datetime 0.
+
 A transaction locks an absent id by inserting and deleting a document that has only `g`.
 """
 
@@ -15,14 +17,16 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Iterator, Mapping
-from datetime import datetime, timedelta, timezone
+from datetime import date, datetime, time, timedelta, timezone
+from decimal import Decimal
 from functools import lru_cache
 from typing import Any
 
-from bson import Int64, Timestamp
+from bson import Decimal128, Int64, Timestamp
 
-from velocity._core.errors import CorruptionError
+from velocity._core.errors import CorruptionError, SchemaError
 from velocity.py.storage.primitives import Record
+from velocity.py.values.decimals import is_storable
 
 Stored = dict[str, Any]
 Zones = dict[str, list[int] | None]
@@ -30,6 +34,9 @@ Zones = dict[str, list[int] | None]
 _MICROSECOND = timedelta(microseconds=1)
 _YEAR_ONE = datetime(1, 1, 1, tzinfo=timezone.utc)
 _BIAS = timedelta(days=2) // _MICROSECOND  # an offset can put an instant before year 1
+_NAIVE = 1 << 62  # added to the timestamps of dates and naive datetimes
+BETWEEN_TIMES = Timestamp(_NAIVE >> 32, 0)  # above all aware datetimes, and below all naive ones
+_MISREAD = 2**53 + 1  # the integer part of the decimals that MongoDB cannot index
 _UNCHANGED = frozenset({str, int, float, bool, bytes, type(None)})
 _CACHED_NAMES_MAX = 64  # of one document
 _CODE_POINTS = range(0x110000)
@@ -63,18 +70,45 @@ def encode_value(value: Any, offsets: list[int] | None = None) -> Any:
 
     A BSON date has only milliseconds. So a time is stored as a BSON timestamp that counts
     microseconds, which also sorts after all other types, as our times do.
+
+    Without `offsets`, the value is an operand. Otherwise SchemaError is raised if it cannot be
+    stored.
     """
     if type(value) in _UNCHANGED:
         return value
-    if isinstance(value, datetime):
+    if isinstance(value, date):
+        count, offset = _time_parts(value)
         if offsets is not None:
-            offsets.append((value.utcoffset() or timedelta()) // _MICROSECOND)
-        return Timestamp(*divmod((value - _YEAR_ONE) // _MICROSECOND + _BIAS, 1 << 32))
+            offsets.append(offset)
+        return Timestamp(*divmod(count + _BIAS, 1 << 32))
+    if isinstance(value, Decimal):
+        if offsets is not None:
+            _check_decimal(value)
+        return Decimal128(value)
     if isinstance(value, Mapping):
         return {encode_name(name): encode_value(each, offsets) for name, each in value.items()}
     if isinstance(value, (list, tuple)):
         return [encode_value(each, offsets) for each in value]
     raise TypeError(f"{type(value).__name__} is not a plain value")
+
+
+def _time_parts(value: date) -> tuple[int, int]:
+    """Return a time's microseconds since year 1, and its item in `z`."""
+    moment = value if isinstance(value, datetime) else datetime.combine(value, time())
+    if (offset := moment.utcoffset()) is not None:
+        return (moment - _YEAR_ONE) // _MICROSECOND, offset // _MICROSECOND
+    return (moment - datetime.min) // _MICROSECOND + _NAIVE, int(moment is not value)
+
+
+def _check_decimal(value: Decimal) -> None:
+    """MongoDB decodes the index key of these decimals as 1 nearer to zero. A scan that meets one
+    aborts the server or never ends. Any field can be indexed later, so none may hold them."""
+    if _MISREAD < value.copy_abs() < _MISREAD + 1:
+        raise SchemaError(
+            f"a decimal on MongoDB must not have a magnitude between {_MISREAD} and "
+            f"{_MISREAD + 1}, which its indexes misread, got {value}",
+            remedy="Round the value to an integer, or store it as a string",
+        )
 
 
 def decode_value(value: Any, offsets: Iterator[int] = iter(())) -> Any:  # noqa: B008
@@ -88,10 +122,15 @@ def decode_value(value: Any, offsets: Iterator[int] = iter(())) -> Any:  # noqa:
         return {decode_name(name): decode_value(each, offsets) for name, each in value.items()}
     if kind is list:
         return [decode_value(each, offsets) for each in value]
+    if kind is Decimal128 and is_storable(number := value.to_decimal()):
+        return number
     if kind is not Timestamp:
         raise TypeError(f"unexpected type {kind.__name__}")
-    offset = next(offsets, 0)
-    local = _YEAR_ONE + ((value.time << 32 | value.inc) - _BIAS + offset) * _MICROSECOND
+    count, offset = (value.time << 32 | value.inc) - _BIAS, next(offsets, 0)
+    if count >= _NAIVE:
+        naive = datetime.min + (count - _NAIVE) * _MICROSECOND
+        return naive.date() if offset else naive
+    local = _YEAR_ONE + (count + offset) * _MICROSECOND
     return local.replace(tzinfo=timezone(offset * _MICROSECOND)) if offset else local
 
 

@@ -35,13 +35,17 @@ def indexes_max(backend: MongoBackend, sharded: bool) -> int:
     return INDEXES_MAX - (3 if sharded and backend.connection.is_sharded else 2)
 
 
-def check_size(document: Document) -> None:
-    """Raise SchemaError if a document is too large for MongoDB."""
+def check_storable(document: Document) -> None:
+    """Raise SchemaError if a document is too large for MongoDB, or has a value that it rejects."""
     [record] = loading.last_records([document])
-    if (size := len(bson.encode(encode_record(record, 1)))) > STORED_MAX:
+    try:
+        size = len(bson.encode(encode_record(record, 1)))
+    except SchemaError as error:
+        raise SchemaError(f"document {document.id!r:.80}: {error}") from None
+    if size > STORED_MAX:
         raise SchemaError(
             f"document {document.id!r:.80} must take at most {STORED_MAX} bytes in MongoDB, "
-            f"got {size}"
+            f"got {size}. Split the document"
         )
 
 
@@ -50,13 +54,13 @@ def load(backend: MongoBackend, collection: Collection, documents: Sequence[Docu
     records, now = loading.last_records(documents), time.time_ns()
     attempts = Attempts("load")
     while attempts.begin():
-        source = backend.source_of(collection)
+        source = backend.source_of(collection).writable()
         definition = source.definition
         if definition.unique_indexes or definition.unpacked.get(PENDING):
             return _commit(backend, collection, records)
         loading.check_indexable(backend, definition.entry, records)
         try:
-            _write(source, [each for each in records if each.is_live(now)])
+            write_records(source, [each for each in records if each.is_live(now)])
             return _commit(backend, collection, [each for each in records if not each.is_live(now)])
         except RejectedError as error:
             newest = backend.source(collection._number).definition
@@ -71,7 +75,7 @@ def _commit(backend: MongoBackend, collection: Collection, records: Sequence[Rec
         loading.load(backend, collection, records[at : at + TRANSACTION_MAX])
 
 
-def _write(source: Source, records: Sequence[Record]) -> None:
+def write_records(source: Source, records: Sequence[Record]) -> None:
     """Try inserts first, which cost the servers much less than upserts."""
     seconds = transactions.time_limit(source.connection, len(records))
     stored = [encode_record(record, source.definition.generation) for record in records]

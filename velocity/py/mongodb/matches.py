@@ -47,7 +47,7 @@ class _LockedWrite:
         backend, call, connection = self._backend, self._call, self._backend.connection
         # A search can be slow, so it runs without locks.
         while found := backend.find(self._collection, call.filter, limit=call.limit):
-            work = partial(self._work, backend.current_source(self._collection), found)
+            work = partial(self._work, backend.current_source(self._collection).writable(), found)
             now = time.monotonic()
             self._deadline = self._deadline or now + connection.timeout
             seconds = max(self._deadline - now, 0) + transactions.time_limit(connection, len(found))
@@ -77,7 +77,8 @@ class _LockedWrite:
         If the limit has excluded other matches, the rest keep their old state, which conflicts.
         """
         filter, documents = self._call.filter, {each.id: each for each in found}
-        matches, with_id = Filter(filter).matches, names_id(filter)
+        matches = Filter(filter, native_types=self._collection._native_types).matches
+        with_id = names_id(filter)
         changed = live(each for each in stored.values() if each.stamp != documents[each.id]._stamp)
         for record, document in zip(changed, make_documents(changed)):
             if matches({**record.fields, ID: record.id} if with_id else record.fields):

@@ -7,24 +7,21 @@ clients can finish the work of one that died.
 
 from __future__ import annotations
 
-import re
-import secrets
 import time
 from contextlib import suppress
 from dataclasses import replace
-from typing import Any
 
 from pymongo.client_session import ClientSession
 
 from velocity._core.errors import (
-    CorruptionError,
     PermissionDeniedError,
     UnavailableError,
     collection_dropped_error,
 )
-from velocity._core.limits import remaining
+from velocity._core.limits import check, remaining
 from velocity.py.api.attempts import Attempts
 from velocity.py.api.outcomes import finishing, preparing
+from velocity.py.mongodb.client import transactions
 from velocity.py.mongodb.client.connection import (
     Connection,
     MongoOperation,
@@ -33,18 +30,25 @@ from velocity.py.mongodb.client.connection import (
 )
 from velocity.py.mongodb.client.errors import DUPLICATE_KEY, RejectedError
 from velocity.py.mongodb.definitions import ddl
-from velocity.py.mongodb.definitions.definition import Definition, identity
+from velocity.py.mongodb.definitions.definition import Definition, first_definition, stored_name_of
+from velocity.py.mongodb.definitions.entries import (
+    FORMAT,
+    FORMATS,
+    definition_in,
+    live_fields,
+    state_fields,
+    unchanged,
+)
 from velocity.py.mongodb.layout import Stored
 
 CATALOG = "velocity.catalog"
-FORMAT = 1
 
 # Times in seconds.
 NAME_LEASE = 0.1  # a name is resolved from the cache for this long, so a drop waits
 CACHE_MAX = 1.0  # a definition of this age is read again, so a rename waits
 ABANDONED = 24 * 3600.0  # `sweep` removes tombstones and unfinished collections of this age
-PATIENCE = 10.0  # after this time, other clients finish a change of a definition
-POLL = 0.02
+PATIENCE = 10.0  # other clients then finish a change of a definition, or end a block of writes
+POLL, BLOCKED_POLL = 0.02, 0.1
 
 
 class Catalog:
@@ -90,6 +94,10 @@ class Catalog:
         is_recent = abs(time.time() - self._read_at[number]) < NAME_LEASE
         return is_recent and self._cache[number].name == name
 
+    def is_live(self, stored_name: str) -> bool:
+        """Whether a MongoDB collection has the documents of one of ours."""
+        return bool(self._read({"stored_name": stored_name, "state": "live"}))
+
     def using(self, definition: Definition, call: MongoOperation | None = None) -> Use:
         """Enclose calls on a collection's documents, which fail if it was dropped."""
         return Use(self, definition.number, call)
@@ -100,7 +108,7 @@ class Catalog:
         with self._connection.call():
             entries = list(self._entries.find(query))
         definitions = []
-        for entry, definition in [(entry, _definition_of(entry)) for entry in entries]:
+        for entry, definition in [(entry, definition_in(entry)) for entry in entries]:
             if entry.get("state") == "dropping":
                 with suppress(PermissionDeniedError), preparing():
                     self._bury(definition.number, definition.stored_name)
@@ -123,16 +131,13 @@ class Catalog:
         """Create a collection. Return False if the name is taken."""
         if self.named(name) is not None:
             return False
-        number = secrets.randbits(62) + 1
-        stored_name = f"velocity.{re.sub('[^A-Za-z0-9_-]', '_', name[:40])}.{number:x}"
         sharded = sharded and self._connection.is_sharded
-        empty = Definition(name, number, stored_name, level, sharded, b"", 0, 0.0, {})
-        definition = _successor(empty, metadata)
+        definition = first_definition(name, level, sharded, metadata)
+        number, stored_name = definition.number, definition.stored_name
         with preparing():
-            self._prepare(definition)
-        fields = {"name": name, "level": level, "sharded": sharded, **_state("live")}
+            self.prepare(definition)
         try:
-            if self._set(number, {"state": "creating"}, fields | _changing(definition)):
+            if self._set(number, {"state": "creating"}, live_fields(definition)):
                 return True
         except RejectedError as error:
             if error.code != DUPLICATE_KEY:
@@ -147,7 +152,7 @@ class Catalog:
         self.sweep()
         with self._connection.call(writes=True):
             live = {"_id": number, "state": "live"} | ({} if name is None else {"name": name})
-            entry = self._entries.find_one_and_update(live, {"$set": _state("dropping")})
+            entry = self._entries.find_one_and_update(live, {"$set": state_fields("dropping")})
         if entry is None:
             return False
         with finishing("The collection will be dropped by the next call that looks it up"):
@@ -160,7 +165,7 @@ class Catalog:
         On return, the server rejects writes under the old name, and no client has it cached.
         """
         try:
-            renamed = self._replace(old, replace(_successor(old, old.metadata), name=name))
+            renamed = self.change(old, replace(old.successor(old.metadata), name=name))
         except RejectedError as error:
             if error.code != DUPLICATE_KEY:
                 raise
@@ -172,7 +177,7 @@ class Catalog:
     def sweep(self) -> None:
         """Remove the tombstones and unfinished collections that no client can refer to."""
         old = {
-            "format": FORMAT,
+            "format": {"$in": FORMATS},
             "state": {"$in": ["creating", "dropped"]},
             "since": {"$lt": time.time() - ABANDONED},
         }
@@ -183,7 +188,7 @@ class Catalog:
                 if self._set(entry["_id"], old, {"state": "dropped"}):
                     self._remove(entry["_id"], entry["stored_name"])
 
-    def _prepare(self, definition: Definition) -> None:
+    def prepare(self, definition: Definition) -> None:
         """Create a collection that has no name yet."""
         connection, stored_name = self._connection, definition.stored_name
         if not self._is_indexed:
@@ -193,7 +198,7 @@ class Catalog:
             self._is_indexed = True
         entry = {"_id": definition.number, "format": FORMAT, "stored_name": stored_name}
         with connection.call(writes=True):
-            self._entries.insert_one(entry | _state("creating"))
+            self._entries.insert_one(entry | state_fields("creating"))
         ddl.create_documents(connection, definition)
         ddl.create_indexes(connection, stored_name, definition.indexes)
         if definition.key_tokens:
@@ -203,7 +208,7 @@ class Catalog:
         ddl.replace_with_tombstone(self._connection, stored_name, CATALOG)
         time.sleep(NAME_LEASE)
         self._read_at[number] = 0.0
-        change = {"$set": _state("dropped"), "$unset": {"name": "", "metadata": ""}}
+        change = {"$set": state_fields("dropped"), "$unset": {"name": "", "metadata": ""}}
         with self._connection.call(writes=True):
             self._entries.update_one({"_id": number, "state": "dropping"}, change)
 
@@ -219,9 +224,13 @@ class Catalog:
 
         On return, no write that ignores the new metadata can commit.
         """
-        return self._replace(old, _successor(old, metadata))
+        return self.change(old, old.successor(metadata))
 
-    def _replace(self, old: Definition, new: Definition) -> bool:
+    def change(self, old: Definition, new: Definition) -> bool:
+        """Store and enforce the successor of a definition. Return False if `old` is outdated."""
+        if old.replacement:
+            self.writable(old)
+            return False
         with preparing(), self.using(old):
             self.settle(old)
             if not self._may_alter:  # find out before the catalog changes
@@ -229,9 +238,9 @@ class Catalog:
                 self._may_alter = True
             if new.key_tokens and not old.key_tokens:
                 ddl.create_keys(self._connection, new)
-        same = {"state": "live", "generation": old.generation, "metadata": old.metadata}
+        same = {**unchanged(old), "metadata": old.metadata}
         new = replace(new, applying=time.time())
-        if not self._set(old.number, same, {"name": new.name, **_changing(new)}):
+        if not self._set(old.number, same, live_fields(new)):
             return False
         with finishing("The name, the schema or the indexes may have changed. Repeat the call"):
             self._apply(new)
@@ -255,9 +264,8 @@ class Catalog:
         while attempts.begin():
             with self.using(definition):
                 ddl.enforce(self._connection, definition)
-            same = {"state": "live", "generation": definition.generation}
             asked = time.time()
-            if self._set(definition.number, same, {"applying": 0.0}):
+            if self._set(definition.number, unchanged(definition), {"applying": 0.0}):
                 self._remember(replace(definition, applying=0.0), asked)
                 return
             definition = self.current(definition.number)
@@ -266,6 +274,80 @@ class Catalog:
         with self._connection.call(writes=True):
             result = self._entries.update_one({"_id": number, **condition}, {"$set": fields})
         return bool(result.matched_count)
+
+    # --- replacing a collection, whose writes are blocked (migration.py) ---
+
+    def writable(self, definition: Definition) -> Definition:
+        """Wait until a collection accepts writes, and return its definition.
+
+        Raises NotFoundError if it was replaced or renamed, or UnavailableError after the timeout.
+        """
+        name, deadline = definition.name, time.monotonic() + self._connection.timeout
+        while definition.replacement:
+            check()
+            if time.monotonic() > deadline:
+                raise UnavailableError(
+                    f"the write timed out: collection {name!r} is being migrated. Retry later",
+                    "not-applied",
+                )
+            time.sleep(BLOCKED_POLL)
+            self.unblock_if_abandoned(definition)
+            definition = self.current(definition.number)
+        if definition.name != name:
+            raise collection_dropped_error(name)
+        return definition
+
+    def renew(self, blocked: Definition) -> None:
+        """Keep other clients from ending a block, and `sweep` from removing the replacement."""
+        self._set(blocked.number, unchanged(blocked), {"since": time.time()})
+        self._set(blocked.replacement, {"state": "creating"}, {"since": time.time()})
+
+    def unblock_if_abandoned(self, definition: Definition) -> None:
+        if definition.replacement:
+            with self._connection.call():
+                entry = self._entries.find_one(unchanged(definition), {"since": 1})
+            if entry is not None and abs(time.time() - entry["since"]) > PATIENCE:
+                with preparing():
+                    self.unblock(definition)
+
+    def unblock(self, blocked: Definition) -> None:
+        """Accept writes again, and remove the replacement. After `swap`, this does nothing."""
+        number, unblocked = blocked.replacement, blocked.successor(blocked.metadata)
+        self._set(blocked.number, {"state": "live", "replacement": number}, live_fields(unblocked))
+        self._read_at[blocked.number] = 0.0
+        # A write, because a read from a former primary could miss the swap.
+        if not self._set(number, {"state": {"$ne": "creating"}}, {"since": time.time()}):
+            self._remove(number, stored_name_of(blocked.name, number))
+
+    def swap(self, old: Definition, new: Definition) -> bool:
+        """Give a blocked collection's name to its replacement. Return False if the block has ended.
+
+        The replacement is a prepared copy, or takes over the stored collection.
+        """
+        is_copy = new.stored_name != old.stored_name
+        # With its number as a name, the entry is found by the reads that finish a drop.
+        dropping = {"$set": {"name": old.number, **state_fields("dropping")}}
+
+        def work(session: ClientSession) -> bool:
+            entries, fields = self._entries, live_fields(new)
+            if is_copy:
+                found = entries.find_one_and_update(unchanged(old), dropping, session=session)
+            else:
+                found = entries.find_one_and_delete(unchanged(old), session=session)
+            if found is None:
+                return False
+            prepared = {"_id": new.number, "state": "creating"}
+            result = entries.replace_one(prepared, fields, upsert=not is_copy, session=session)
+            return bool(result.matched_count) or not is_copy
+
+        if not transactions.run(self._connection, work, self._connection.timeout):
+            return False
+        if is_copy:
+            with finishing("The collection was migrated"):
+                self._bury(old.number, old.stored_name)
+        else:
+            time.sleep(CACHE_MAX)
+        return True
 
     # --- within a MongoDB transaction ---
 
@@ -307,39 +389,6 @@ class Use:
             self._check_exists(error)
 
     def _check_exists(self, error: BaseException) -> None:
-        if isinstance(error, RejectedError) and error.code != DUPLICATE_KEY:
+        is_named = self._number in self._catalog._cache  # unlike an unfinished replacement
+        if is_named and isinstance(error, RejectedError) and error.code != DUPLICATE_KEY:
             self._catalog.current(self._number)
-
-
-def _successor(old: Definition, metadata: bytes) -> Definition:
-    """A new unique index gets a new token, so that the keys of its predecessors are inert."""
-    new = replace(old, metadata=metadata, generation=old.generation + 1)
-    identities = [identity(index) for index in new.indexes if index.unique]
-    tokens = {each: old.key_tokens.get(each) or secrets.randbits(62) + 1 for each in identities}
-    return replace(new, key_tokens=tokens)
-
-
-def _state(state: str) -> Stored:
-    return {"state": state, "since": time.time()}
-
-
-def _changing(definition: Definition) -> Stored:
-    names = "metadata", "generation", "applying", "key_tokens"
-    return {name: getattr(definition, name) for name in names}
-
-
-def _definition_of(entry: dict[str, Any]) -> Definition:
-    if entry.get("format") != FORMAT:
-        raise CorruptionError(
-            f"cannot read collection {entry.get('name')!r:.80}: unknown format version "
-            f"{entry.get('format')!r:.20}, written by a newer version of VelocityDB"
-        )
-    try:
-        names = "stored_name", "level", "sharded", "metadata", "generation", "applying"
-        fields = {name: entry[name] for name in names}
-        tokens = {each: int(token) for each, token in entry["key_tokens"].items()}
-        return Definition(entry["name"], int(entry["_id"]), **fields, key_tokens=tokens)
-    except (AttributeError, KeyError, TypeError, ValueError) as error:
-        raise CorruptionError(
-            f"cannot read the catalog entry of {entry['name']!r:.80}: {error!r:.80}"
-        ) from None

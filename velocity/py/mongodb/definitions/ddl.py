@@ -122,7 +122,8 @@ def replace_with_tombstone(connection: Connection, stored_name: str, catalog: st
 
 
 def _validator(definition: Definition) -> Stored:
-    return {"validator": {"_v.g": {"$gte": definition.generation}}}
+    """While a replacement is built, it requires the next generation, which no client has yet."""
+    return {"validator": {"_v.g": {"$gte": definition.generation + bool(definition.replacement)}}}
 
 
 def _prepare(connection: Connection, name: str, expiry_path: str, sharded: bool) -> None:

@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import hashlib
+import re
+import secrets
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 from itertools import takewhile
 from typing import Any, NamedTuple
 
 from velocity.py.embedded.indexes import definition_of
-from velocity.py.embedded.metadata import Metadata, pack, unpack
+from velocity.py.embedded.metadata import Metadata, has_native_types, pack, pack_definition, unpack
 from velocity.py.mongodb.layout import Stored, encode_path, has_position
 from velocity.py.records.enums import Consistency
 from velocity.py.records.index_info import IndexDefinition
@@ -48,6 +50,8 @@ class Definition:
         applying: The time in seconds at which the definition was changed, or 0 once the server
             enforces it.
         key_tokens: For the `identity` of each unique index, the number that its keys carry.
+        replacement: The number of the collection that a migration is building to replace this one,
+            or 0. Writes are blocked until then.
     """
 
     name: str
@@ -59,6 +63,22 @@ class Definition:
     generation: int
     applying: float
     key_tokens: dict[str, int]
+    replacement: int = 0
+
+    def successor(self, metadata: bytes) -> Definition:
+        """Return the next generation, which accepts writes.
+
+        A new unique index gets a new token, so that the keys of its predecessors are inert.
+        """
+        generation = self.generation + 1
+        new = replace(self, metadata=metadata, generation=generation, applying=0.0, replacement=0)
+        identities = [identity(index) for index in new.indexes if index.unique]
+        tokens = {each: self.key_tokens.get(each) or _random_number() for each in identities}
+        return replace(new, key_tokens=tokens)
+
+    @cached_property
+    def native_types(self) -> bool:
+        return has_native_types(self.metadata)
 
     @property
     def entry(self) -> CatalogEntry:
@@ -96,6 +116,22 @@ class Definition:
         return not _has_unique(self.unpacked, index)
 
 
+def first_definition(name: str, level: int, sharded: bool, metadata: bytes) -> Definition:
+    """Return the definition of a new collection."""
+    number = _random_number()
+    empty = Definition(name, number, stored_name_of(name, number), level, sharded, b"", 0, 0.0, {})
+    return empty.successor(metadata)
+
+
+def stored_name_of(name: str, number: int) -> str:
+    """Return the name of the MongoDB collection for the documents of a new collection."""
+    return f"velocity.{re.sub('[^A-Za-z0-9_-]', '_', name[:40])}.{number:x}"
+
+
+def _random_number() -> int:
+    return secrets.randbits(62) + 1
+
+
 def without_pending(metadata: bytes, index: IndexDefinition) -> bytes:
     """Return metadata without the pending definitions that have this unique index."""
     unpacked = unpack(metadata)
@@ -104,7 +140,7 @@ def without_pending(metadata: bytes, index: IndexDefinition) -> bytes:
         for token, each in unpacked.get(PENDING, {}).items()
         if not _has_unique(unpack(each["definition"]), index)
     }
-    return pack(unpacked)
+    return pack_definition(unpacked)
 
 
 def _has_unique(metadata: Metadata, index: IndexDefinition) -> bool:

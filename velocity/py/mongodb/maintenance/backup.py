@@ -19,7 +19,7 @@ from velocity._core.engine import make_documents
 from velocity._core.errors import BackupError, NotFoundError, UnavailableError
 from velocity.py.backup.create import BackupReport, Progress, Summary, make_backup
 from velocity.py.backup.staging import Staging, staging
-from velocity.py.embedded.metadata import pack, unpack
+from velocity.py.embedded.metadata import pack_definition, unpack
 from velocity.py.mongodb.client.connection import Connection
 from velocity.py.mongodb.client.errors import RejectedError
 from velocity.py.mongodb.definitions.catalog import Catalog
@@ -73,7 +73,9 @@ class _Backup:
         state = start = self._checkpoint()
         self._progress(0)
         for definition in start.definitions.values():
-            self._stage.add(definition.number, definition.name, definition.level)
+            self._stage.add(
+                definition.number, definition.name, definition.level, definition.native_types
+            )
             self._copy(definition, start.time)
         end = self._checkpoint()
         # A collection that is being dropped can appear empty, even in a snapshot.
@@ -146,6 +148,11 @@ class _Backup:
             yield from cursor.batch_size(BATCH)
 
     def _catch_up(self, start: _Checkpoint, end: _Checkpoint) -> None:
+        # The replay would lack the documents of a replacement that were written before the start.
+        copying = {each.replacement for each in start.definitions.values()}
+        for name, new in end.definitions.items():
+            if new.number in copying or start.definitions.get(name, new).number != new.number:
+                raise BackupError(f"collection {new.name!r} was migrated during the backup. Retry")
         for name, definition in start.definitions.items():
             if name not in end.definitions:
                 self._stage.remove(definition.number)
@@ -155,7 +162,9 @@ class _Backup:
                 )
         for name, definition in end.definitions.items():
             if name not in start.definitions:
-                self._stage.add(definition.number, definition.name, definition.level)
+                self._stage.add(
+                    definition.number, definition.name, definition.level, definition.native_types
+                )
         try:
             self._replay(start, end)
         except RejectedError:
@@ -180,4 +189,6 @@ def _metadata(definition: Definition, connection: Connection) -> bytes:
     metadata = unpack(packed_definition(definition.unpacked))
     if connection.is_sharded and not definition.sharded:
         metadata["shard"] = False
-    return pack(metadata | ({"filling": True} if definition.unpacked.get(FILLING) else {}))
+    if definition.unpacked.get(FILLING):
+        metadata["filling"] = True
+    return pack_definition(metadata)

@@ -42,7 +42,7 @@ def explain(query: Query) -> dict[str, Any]:
     scans = [stage for stage in stages if stage.get("indexName") not in (None, *_ID_INDEXES)]
     names = _index_names(query.source.definition)
     plan = _plan(query, kinds, bool(scans))
-    remaining = [name for name, each in query.filter.items() if not _is_exact(name, each)]
+    remaining = [name for name, each in query.filter.items() if not _is_exact(query, {name: each})]
     merged = [len(stage["inputStages"]) for stage in stages if stage["stage"] == "SORT_MERGE"]
     finishes = " and ".join(["filters"] * (not exact) + ["sorts"] * query.sorts)
     return {
@@ -110,8 +110,8 @@ def _index_names(definition: Definition) -> dict[str, str]:
     return {stored.name: name for stored, name in pairs if stored is not None}
 
 
-def _is_exact(name: str, condition: Any) -> bool:
-    return translate_filter({name: condition}).exact
+def _is_exact(query: Query, filter: Stored) -> bool:
+    return translate_filter(filter, query.source.definition.native_types).exact
 
 
 def _checks_only_expiry(stage: Stored) -> bool:

@@ -9,7 +9,8 @@ from __future__ import annotations
 import math
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from datetime import datetime
+from datetime import date, datetime
+from decimal import Decimal
 from itertools import permutations, product
 from typing import Any, NamedTuple
 
@@ -27,20 +28,30 @@ from velocity._core.filter_arguments import (
 )
 from velocity._core.foreign import plain
 from velocity.py.language.arguments import BRANCHES, Sort
-from velocity.py.mongodb.layout import Stored, encode_name, encode_path, encode_value, has_position
+from velocity.py.mongodb.layout import (
+    BETWEEN_TIMES,
+    Stored,
+    encode_name,
+    encode_path,
+    encode_value,
+    has_position,
+)
 from velocity.py.mongodb.reads.patterns import translate_pattern
 
 # Conditions beyond these limits are left to our engine, whose own limits are higher than MongoDB's.
 DEPTH_MAX = 20  # levels of operators, and of lists and objects in a value
 SIZE_MAX = 4 << 20  # bytes of BSON in a query
+CLAMPED_PARTS_MAX = 4  # of the path of a time range, whose query doubles with each
 SPELLINGS_MAX = 24  # orders of the fields in a value
 
-_SCALARS = frozenset({type(None), bool, int, float, str, bytes, datetime})
+_SCALARS = frozenset({type(None), bool, int, float, str, bytes, datetime, date, Decimal})
 _STORED_TYPES = {
     "null": ["null"], "bool": ["bool"], "int": ["int", "long"], "float": ["double"],
     "time": ["timestamp"], "bytes": ["binData"], "string": ["string"], "array": ["array"],
-    "object": ["object"],
+    "object": ["object"], "decimal": ["decimal"], "naive_date": ["timestamp"],
+    "naive_time": ["timestamp"],
 }  # fmt: skip
+_TIME_TYPES = "time", "naive_date", "naive_time"
 
 
 class Translation(NamedTuple):
@@ -50,10 +61,20 @@ class Translation(NamedTuple):
     exact: bool
 
 
-def translate_filter(filter: Mapping[str, Any]) -> Translation:
+class _Scope(NamedTuple):
+    """Whether the collection has native types, and the level of operators around a condition."""
+
+    native_types: bool
+    depth: int = 0
+
+    def inner(self) -> _Scope:
+        return _Scope(self.native_types, self.depth + 1)
+
+
+def translate_filter(filter: Mapping[str, Any], native_types: bool = False) -> Translation:
     """Translate a filter that our engine has accepted."""
     parts, room = [], SIZE_MAX
-    for part in _conditions(plain(filter), 0, False):
+    for part in _conditions(plain(filter, None, native_types), _Scope(native_types), False):
         size = len(bson.encode(part.query))
         if size <= room:
             room -= size
@@ -94,19 +115,19 @@ def _untranslated() -> Translation:
 # --- conditions on documents ---
 
 
-def _conditions(filter: Mapping[str, Any], depth: int, in_element: bool) -> list[Translation]:
+def _conditions(filter: Mapping[str, Any], scope: _Scope, in_element: bool) -> list[Translation]:
     """Translate the conditions on a document, or on an element of a list. All must hold."""
-    if depth > DEPTH_MAX:
+    if scope.depth > DEPTH_MAX:
         return [_untranslated()]
     parts = []
     for name, condition in filter.items():
         if name == "$and":
-            parts += [part for each in condition for part in _conditions(each, depth, in_element)]
+            parts += [part for each in condition for part in _conditions(each, scope, in_element)]
         elif name in BRANCHES:
-            branches = [_all_of(_conditions(each, depth + 1, in_element)) for each in condition]
+            branches = [_all_of(_conditions(each, scope.inner(), in_element)) for each in condition]
             parts.append(_any_of(branches) if name == "$or" else _none_of(branches))
         elif not name.startswith("$"):
-            parts.append(_field(name, condition, depth, in_element))
+            parts += _field(name, condition, scope, in_element)
         elif name != "$comment":
             parts.append(_untranslated())
     return parts
@@ -132,23 +153,59 @@ def _none_of(branches: Sequence[Translation]) -> Translation:
     return Translation({"$nor": queries} if queries else {}, len(queries) == len(branches))
 
 
-def _field(path: str, condition: Any, depth: int, in_element: bool) -> Translation:
+def _field(path: str, condition: Any, scope: _Scope, in_element: bool) -> list[Translation]:
     if has_position(path if in_element else path.partition(".")[2]):
-        return _untranslated()
-    operators, exact = _operators(condition, depth)
+        return [_untranslated()]
     stored = ".".join(map(encode_name, path.split("."))) if in_element else encode_path(path)
-    return Translation({stored: operators} if operators else {}, exact)
+    ranges = {}
+    if isinstance(condition, Mapping) and path.count(".") < CLAMPED_PARTS_MAX:
+        ranges = {op: each for op in condition if (each := _clamped(op, condition[op], scope))}
+    parts = [Translation(each, True) for op in ranges for each in _in_range(stored, ranges[op])]
+    if ranges and not (condition := {op: condition[op] for op in condition if op not in ranges}):
+        return parts
+    operators, exact = _operators(condition, scope)
+    return [Translation({stored: operators} if operators else {}, exact), *parts]
+
+
+# --- ranges of times ---
+
+
+def _clamped(name: str, value: Any, scope: _Scope) -> Stored | None:
+    """Return both bounds of a comparison that would otherwise reach the other class of times."""
+    if not scope.native_types or not isinstance(value, date):
+        return None
+    bound = encode_value(_scalar(value))
+    if name in ("$gt", "$gte") and bound < BETWEEN_TIMES:
+        return {name: bound, "$lt": BETWEEN_TIMES}
+    if name in ("$lt", "$lte") and bound > BETWEEN_TIMES:
+        return {name: bound, "$gt": BETWEEN_TIMES}
+    return None
+
+
+def _in_range(path: str, bounds: Stored) -> tuple[Stored, Stored]:
+    """Return two queries that together match if one value at a stored path is within both bounds.
+
+    The first can use an index. The second excludes lists in which each bound has another match.
+    """
+    names, excluded = path.split("."), []
+    outer: Stored = {}
+    for at in range(1, len(names) + 1):
+        prefix, rest = ".".join(names[:at]), ".".join(names[at:])
+        element = {"$and": list(_in_range(rest, bounds))} if rest else bounds
+        excluded.append({**outer, prefix: {"$type": "array", "$not": {"$elemMatch": element}}})
+        outer[prefix] = {"$not": {"$type": "array"}}
+    return {path: bounds}, {"$nor": excluded}
 
 
 # --- conditions on values ---
 
 
-def _operators(condition: Any, depth: int) -> Translation:
+def _operators(condition: Any, scope: _Scope) -> Translation:
     """Translate a field's condition to a dict of operators, which all must hold."""
     if isinstance(condition, re.Pattern):
         return _regex(condition, None)
     if not isinstance(condition, Mapping) or not operators_in(condition):
-        return _equality("$eq", condition, depth)
+        return _equality("$eq", condition, scope)
     operators: Stored = {}
     exact = True
     for name, argument in condition.items():
@@ -156,8 +213,8 @@ def _operators(condition: Any, depth: int) -> Translation:
             part = _regex(argument, condition.get("$options"))
         elif name == "$options":
             continue
-        elif name in _OPERATORS and depth <= DEPTH_MAX:
-            part = _OPERATORS[name](name, argument, depth)
+        elif name in _OPERATORS and scope.depth <= DEPTH_MAX:
+            part = _OPERATORS[name](name, argument, scope)
         else:
             part = _untranslated()
         exact = exact and part.exact and operators.keys().isdisjoint(part.query)
@@ -165,7 +222,7 @@ def _operators(condition: Any, depth: int) -> Translation:
     return Translation(operators, exact)
 
 
-def _equality(name: str, value: Any, depth: int) -> Translation:
+def _equality(name: str, value: Any, scope: _Scope) -> Translation:
     spellings = _spellings(value)
     if not spellings:
         return _untranslated()
@@ -174,14 +231,16 @@ def _equality(name: str, value: Any, depth: int) -> Translation:
     return Translation({"$in" if name == "$eq" else "$nin": spellings}, True)
 
 
-def _comparison(name: str, value: Any, depth: int) -> Translation:
+def _comparison(name: str, value: Any, scope: _Scope) -> Translation:
     """MongoDB orders bytes by their length first, and objects by the types of their values."""
     if isinstance(value, (Mapping, list, tuple)) or type(value := _scalar(value)) is bytes:
         return _untranslated()
+    if bounds := _clamped(name, value, scope):
+        return Translation(bounds, False)  # in a list, each bound can have another match
     return Translation({name: encode_value(value)}, True)
 
 
-def _membership(name: str, values: Iterable[Any], depth: int) -> Translation:
+def _membership(name: str, values: Iterable[Any], scope: _Scope) -> Translation:
     operands, exact = [], True
     for value in values:
         spellings, alike = _operands(value)
@@ -193,12 +252,12 @@ def _membership(name: str, values: Iterable[Any], depth: int) -> Translation:
     return Translation({name: operands} if operands or exact else {}, exact)
 
 
-def _all(name: str, values: Sequence[Any], depth: int) -> Translation:
+def _all(name: str, values: Sequence[Any], scope: _Scope) -> Translation:
     """MongoDB accepts either values or $elemMatch conditions in the list, but not both."""
     operands, elements, exact = [], [], True
     for value in values:
         if isinstance(value, Mapping) and "$elemMatch" in value:
-            query, alike = _element("$elemMatch", value["$elemMatch"], depth)
+            query, alike = _element("$elemMatch", value["$elemMatch"], scope)
             elements += [query] if query else []
             exact = exact and alike and len(value) == 1
         else:
@@ -210,16 +269,16 @@ def _all(name: str, values: Sequence[Any], depth: int) -> Translation:
     return Translation({name: sent} if sent or exact else {}, exact)
 
 
-def _not(name: str, condition: Any, depth: int) -> Translation:
-    operators, exact = _operators(condition, depth + 1)
+def _not(name: str, condition: Any, scope: _Scope) -> Translation:
+    operators, exact = _operators(condition, scope.inner())
     return Translation({name: operators}, True) if exact else _untranslated()
 
 
-def _element(name: str, condition: Mapping[str, Any], depth: int) -> Translation:
+def _element(name: str, condition: Mapping[str, Any], scope: _Scope) -> Translation:
     if BRANCHES.isdisjoint(condition) and operators_in(condition):
-        query, exact = _operators(condition, depth + 1)
+        query, exact = _operators(condition, scope.inner())
     else:
-        query, exact = _all_of(_conditions(condition, depth + 1, True))
+        query, exact = _all_of(_conditions(condition, scope.inner(), True))
     return Translation({name: query} if query or exact else {}, exact)
 
 
@@ -228,18 +287,28 @@ def _regex(pattern: Any, options: Any) -> Translation:
     return _untranslated() if found is None else Translation({"$regex": found.text}, found.exact)
 
 
-def _type(name: str, argument: Any, depth: int) -> Translation:
+def _type(name: str, argument: Any, scope: _Scope) -> Translation:
     bits = type_bits(argument)
     types = [each for ours, its in _STORED_TYPES.items() if type_bits(ours) & bits for each in its]
-    return Translation({name: types}, True)
+    if scope.native_types:
+        exact = bits & type_bits(_TIME_TYPES) in (0, type_bits(_TIME_TYPES))
+    else:
+        exact = "timestamp" not in types or bool(bits & type_bits("time"))
+    return Translation({name: types}, exact)
 
 
-def _size(name: str, argument: Any, depth: int) -> Translation:
+def _mod(name: str, argument: Any, scope: _Scope) -> Translation:
+    if scope.native_types:  # arithmetic on decimals is left to our engine
+        return _untranslated()
+    return Translation({name: list(mod_argument(argument))}, True)
+
+
+def _size(name: str, argument: Any, scope: _Scope) -> Translation:
     size = min(size_argument(argument), 2**31 - 1)  # MongoDB's limit, which no list reaches
     return Translation({name: size}, True)
 
 
-_OPERATORS: dict[str, Callable[[str, Any, int], Translation]] = {
+_OPERATORS: dict[str, Callable[[str, Any, _Scope], Translation]] = {
     **dict.fromkeys(("$eq", "$ne"), _equality),
     **dict.fromkeys(("$gt", "$gte", "$lt", "$lte"), _comparison),
     **dict.fromkeys(("$in", "$nin"), _membership),
@@ -249,7 +318,7 @@ _OPERATORS: dict[str, Callable[[str, Any, int], Translation]] = {
     "$type": _type,
     "$size": _size,
     "$exists": lambda name, argument, _: Translation({name: bool(argument)}, True),
-    "$mod": lambda name, argument, _: Translation({name: list(mod_argument(argument))}, True),
+    "$mod": _mod,
 }
 
 

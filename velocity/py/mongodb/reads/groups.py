@@ -4,7 +4,8 @@ Whether it is depends on the values, so the pipeline also returns the evidence. 
 streams the documents through our own stage.
 
 MongoDB's sum of floats can differ from ours in the last digit. So each float is split into
-fixed-point limbs, which MongoDB adds as integers, and the exact total is rounded once.
+fixed-point limbs, which MongoDB adds as integers, and the exact total is rounded once. Sums of
+decimals are left to the caller.
 """
 
 from __future__ import annotations
@@ -75,7 +76,7 @@ def _stage(spec: SimpleGroup) -> Stored:
 
 
 def _offsets(path: str) -> Stored:
-    """Return an accumulator that is null if all times in the path's field are in UTC."""
+    """Return an accumulator that is null if the path's field has no dates and no offsets."""
     return {"$max": f"$_v.z.{path.partition('.')[0]}"}
 
 
@@ -92,6 +93,7 @@ def _terms(value: str) -> list[tuple[str, Any]]:
     return [
         ("numbers", {"$cond": [{"$isNumber": value}, 1, 0]}),
         ("floats", {"$cond": [is_float, 1, 0]}),
+        ("decimals", {"$cond": [_has_type(value, "decimal"), 1, 0]}),
         ("fitting", {"$cond": [fits, 1, 0]}),
         ("limb0_", {"$cond": [in_range, {"$toLong": value}, integer]}),
         *(
@@ -140,7 +142,7 @@ def _key(spec: SimpleGroup, row: Stored) -> Any:
 
 
 def _value(stored: Any, offsets: Any) -> Any:
-    """Decode a scalar. Objects compare differently, and a time may have lost its offset."""
+    """Decode a scalar. Objects compare differently, and a time may need its item of `_v.z`."""
     if isinstance(stored, (dict, list)) or (isinstance(stored, Timestamp) and offsets):
         raise _InexactError
     return decode_value(stored)
@@ -150,7 +152,7 @@ def _total(row: Stored, at: int) -> tuple[int | Fraction, int]:
     """Return the exact sum of the numbers at a path, an int if all are, and their count."""
     limbs = [row[f"limb{limb}_{at}"] for limb in range(_LIMBS + 1)]
     overflowed = any(isinstance(limb, float) for limb in limbs)
-    if overflowed or row[f"fitting{at}"] != row[f"floats{at}"]:
+    if overflowed or row[f"decimals{at}"] or row[f"fitting{at}"] != row[f"floats{at}"]:
         raise _InexactError
     total = sum(Fraction(int(limb), int(_LIMB) ** place) for place, limb in enumerate(limbs))
     return total if row[f"floats{at}"] else int(total), int(row[f"numbers{at}"])
@@ -159,6 +161,6 @@ def _total(row: Stored, at: int) -> tuple[int | Fraction, int]:
 def _multiple(constant: float, count: int) -> tuple[int | Fraction, int]:
     if isinstance(constant, int):
         return int(constant) * count, count
-    if not math.isfinite(constant * count):
+    if not isinstance(constant, float) or not math.isfinite(constant * count):
         raise _InexactError
     return Fraction(constant) * count, count

@@ -86,12 +86,13 @@ class Query:
         skip: int = 0,
         limit: int | None = None,
     ) -> None:
-        self._compiled = Filter(filter)
+        native_types = source.definition.native_types
+        self._compiled = Filter(filter, native_types=native_types)
         check_sort(order)
         self.source, self.filter, self.order = source, filter, order
         self.skip = min(skip, _COUNT_MAX)
         self.limit = None if limit is None else min(limit, _COUNT_MAX)
-        self.translation = translate_filter(filter)
+        self.translation = translate_filter(filter, native_types)
         self.request, self.received, self.sorts = Request(), 0, False
 
     @property

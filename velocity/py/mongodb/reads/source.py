@@ -38,6 +38,12 @@ class Source(NamedTuple):
     def keys(self) -> StoredCollection:
         return self.connection.collection(keys_name(self.definition.stored_name))
 
+    def writable(self) -> Source:
+        """Wait while a migration blocks the collection's writes. See `Catalog.writable`."""
+        if not self.definition.replacement:
+            return self
+        return self._replace(definition=self.catalog.writable(self.definition))
+
     def call(self, seconds: float | None = None, *, writes: bool = False) -> Use:
         """Like `Connection.call`. Raises NotFoundError if the collection was dropped."""
         if self.session is not None:

@@ -51,12 +51,12 @@ class Subscription:
             return False
 
     def is_renamed(self) -> bool:
-        """Whether the collection has another name. Unlike a drop, a rename is not in the stream."""
+        """Whether the collection has another name or number. The stream reports only drops."""
         try:
             return not self._is_dropped and self._catalog.cached(self._number).name != self.name
         except NotFoundError:
-            self._is_dropped = True
-            return False
+            self._is_dropped = not self._catalog.is_live(self.stored_name)
+            return not self._is_dropped
 
     def offer(self, change: Change) -> None:
         """Queue a change, unless it was queued before or belongs to another collection."""

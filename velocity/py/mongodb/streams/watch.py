@@ -66,7 +66,8 @@ class _Watched(NamedTuple):
     def _change_reader(
         self, since: int | None, position: int | None, filter: Any, make: MakeEvent
     ) -> MongoReader:
-        source, compiled = self.source, None if filter is None else Filter(filter)
+        source, native_types = self.source, self.source.definition.native_types
+        compiled = None if filter is None else Filter(filter, native_types=native_types)
         now = current_sequence(source.connection)
         source.catalog.current(source.definition.number)  # a later drop is in the stream
         if since is not None and since > now:

@@ -38,11 +38,11 @@ def claim(
     writes: SingleWrites, filter: Mapping[str, Any], order: Sort, update: Any, ttl: Any
 ) -> Document | None:
     """Update the first match and return it, or return None if there is no match."""
-    query, sort = _exact_query(filter, order), translate_sort(order)
+    definition = writes.source.definition
+    query, sort = _exact_query(filter, order, definition.native_types), translate_sort(order)
     edit = edits.operators(writes.rules, "-", update, ttl)
     # MongoDB writes a document that still matches, even if it is no longer the first.
     reorders = any(top_level(path) in edits.operands(update) for path, _ in order)
-    definition = writes.source.definition
     guards = None if definition.sharded else _partial_index_guards(definition, filter)
     if type(filter.get("_id")) is str:
         modified = writes.modify(query, edit, hint=_ID_INDEX)
@@ -69,10 +69,10 @@ def take(writes: SingleWrites, filter: Mapping[str, Any], order: Sort) -> Docume
     return None
 
 
-def _exact_query(filter: Mapping[str, Any], order: Sort) -> Stored:
-    Filter(filter)  # these two raise QueryError
+def _exact_query(filter: Mapping[str, Any], order: Sort, native_types: bool) -> Stored:
+    Filter(filter, native_types=native_types)  # these two raise QueryError
     check_sort(order)
-    query, exact = translate_filter(filter)
+    query, exact = translate_filter(filter, native_types)
     if not exact:
         raise Unsuitable
     return query

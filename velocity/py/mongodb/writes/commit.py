@@ -33,7 +33,7 @@ class _Part:
 
     def __init__(self, stages: StagePool, source: Source, change: Change) -> None:
         self.source, self.change = source, change
-        self.unique = UniqueKeys(stages, source.definition.unique_indexes)
+        self.unique = UniqueKeys(stages, source.definition)
         self.acquired, self.released = self.unique.changed_by(change)
 
     @property
@@ -63,7 +63,7 @@ class _Part:
         keys, metadata = self.acquired, self.change.new_metadata
         while duplicate := self.unique.acquire(source, keys, self.change.puts):
             if not source.definition.is_pending(duplicate.definition):
-                duplicate.raise_for_write(source.definition.name)
+                duplicate.raise_for_write(source.definition)
             metadata = without_pending(metadata or self.change.metadata, duplicate.definition)
             keys = {key for key in keys if key.token != duplicate.token}
         return metadata

@@ -105,12 +105,14 @@ def merge(rules: Rules, id: str, fields: Any, ttl: Any, increments: Sequence[str
     guards = [guard for index in indexes for guard in _indexable(index, stored)]
     for name in increments:
         amount = changes[name]
-        if not 0 < abs(amount) < EXACT_MAX:
+        if type(amount) not in (int, float) or not 0 < abs(amount) < EXACT_MAX:
             raise Unsuitable
         old = field(name)
         values[encode_name(name)] = {"$ifNull": [{"$add": [old, amount]}, amount]}
         is_small = {"$and": [{"$gt": [old, -EXACT_MAX]}, {"$lt": [old, EXACT_MAX]}]}
         guards.append({"$or": [has_type(old, ["missing"]), is_small]})
+        if rules.definition.native_types:  # MongoDB would round a sum of decimals
+            guards.append({"$not": [has_type(old, ["decimal"])]})
     metadata = _next_metadata(rules, now, ttl)
     if zones:
         metadata["z"] = {"$mergeObjects": ["$_v.z", {"$literal": zones}]}

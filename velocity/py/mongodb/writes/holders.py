@@ -30,7 +30,7 @@ def outside(
         return {}
     ops = [op for op in batch if op[1]._number == definition.number]
     states = _states(stages, definition.entry, live(stored.values()), filter(_is_write, ops))
-    keys = UniqueKeys(stages, definition.unique_indexes).of(states)
+    keys = UniqueKeys(stages, definition).of(states)
     ids = set(holder_ids(source, {key.digest for key in keys}).values()) - {op[2] for op in ops}
     return {record.id: record for record in source.read(list(ids))} if ids else {}
 

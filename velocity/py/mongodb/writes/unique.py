@@ -14,10 +14,14 @@ from contextlib import suppress
 from typing import Any, NamedTuple, NoReturn
 
 from pymongo import DeleteOne, ReplaceOne
+from pymongo.client_session import ClientSession
 
-from velocity._core.engine import create_index, find_index
+from velocity._core.engine import CollectionBase, create_index, find_index
 from velocity._core.errors import SchemaError
 from velocity.py.embedded import indexes
+from velocity.py.embedded.metadata import empty_definition
+from velocity.py.mongodb.client import transactions
+from velocity.py.mongodb.definitions.definition import Definition
 from velocity.py.mongodb.layout import encode_expiry
 from velocity.py.mongodb.reads.source import IDS_MAX, Source
 from velocity.py.records.index_info import IndexDefinition
@@ -48,27 +52,32 @@ class Duplicate(NamedTuple):
     holder: Record
     other: Record
 
-    def raise_for_write(self, collection: str) -> NoReturn:
+    def raise_for_write(self, collection: Definition) -> NoReturn:
         """Raise the embedded engine's UniqueError for a write of the second record."""
         with Stage() as stage:
-            staged = stage.collection(collection, b"", [self.holder._replace(expires=0)])
+            staged = _staged(stage, collection, [self.holder])
             indexes.create(staged, self.definition)
             stage.engine.apply([("put", staged, self.other.id, self.other.fields, None, None)])
         raise AssertionError("different keys have the same digest")
 
-    def raise_for_build(self, collection: str) -> NoReturn:
+    def raise_for_build(self, collection: Definition) -> NoReturn:
         """Raise the embedded engine's UniqueError for a new index."""
         with Stage() as stage:
-            records = [each._replace(expires=0) for each in (self.holder, self.other)]
-            indexes.create(stage.collection(collection, b"", records), self.definition)
+            indexes.create(_staged(stage, collection, [self.holder, self.other]), self.definition)
         raise AssertionError("different keys have the same digest")
 
 
 class UniqueKeys:
-    """The keys of some of a collection's unique indexes, which are given by token."""
+    """The keys of a collection's unique indexes, or of those that are given by token."""
 
-    def __init__(self, stages: StagePool, by_token: Mapping[int, IndexDefinition]) -> None:
-        self._stages, self._indexes = stages, by_token
+    def __init__(
+        self,
+        stages: StagePool,
+        collection: Definition,
+        by_token: Mapping[int, IndexDefinition] | None = None,
+    ) -> None:
+        self._stages, self._collection = stages, collection
+        self._indexes = by_token or collection.unique_indexes
 
     def of(self, records: Collection[Record]) -> set[Key]:
         """Return the keys of records, as the embedded engine computes them."""
@@ -81,7 +90,7 @@ class UniqueKeys:
         name, fields, _, where = self._indexes[token]
         expiry, prefix = {each.id: each.expires for each in records}, token.to_bytes(8, "big")
         with self._stages.stage() as stage, fixed_time(time.time_ns()), suppress(SchemaError):
-            staged = stage.collection("keys", b"", (each._replace(expires=0) for each in records))
+            staged = _staged(stage, self._collection, records)
             create_index(staged, name, fields, False, where)
             index = find_index(staged, name)
             assert index is not None
@@ -123,8 +132,27 @@ class UniqueKeys:
         _write(source, [ReplaceOne({"_id": key.digest}, _entry(key), upsert=True) for key in keys])
         return None
 
+    def record(self, source: Source, page: Collection[Record]) -> None:
+        """Record the keys of existing documents for new indexes. Raises UniqueError."""
+
+        def work(session: ClientSession) -> bool:
+            inside = source._replace(session=session)
+            records = live(inside.read([record.id for record in page]))
+            if duplicate := self.acquire(inside, self.of(records), records):
+                duplicate.raise_for_build(source.definition)
+            return True
+
+        limit = transactions.time_limit(source.connection, len(page) * len(self._indexes))
+        transactions.run(source.connection, work, limit)
+
     def _duplicate(self, token: int, holder: Record, other: Record) -> Duplicate:
         return Duplicate(token, self._indexes[token], holder, other)
+
+
+def _staged(stage: Stage, collection: Definition, records: Iterable[Record]) -> CollectionBase:
+    """Stage records without a schema, indexes or expiry."""
+    lasting = (each._replace(expires=0) for each in records)
+    return stage.collection(collection.name, empty_definition(collection.native_types), lasting)
 
 
 def holder_ids(source: Source, digests: Collection[bytes]) -> dict[bytes, str]:

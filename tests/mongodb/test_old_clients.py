@@ -1,0 +1,48 @@
+"""Native types with a real build of release 0.2.0 as a client. `make upgrade` runs it."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pymongo
+import pytest
+
+from support.mongodb import TIMEOUT
+from support.waiting import DEADLINE
+
+OLD = os.environ.get("VELOCITY_0_2_PYTHON")
+pytestmark = pytest.mark.skipif(not OLD, reason="run it with `make upgrade`")
+
+# The old client keeps its handle while a new one migrates the collection.
+PROGRAM = f"""
+import subprocess, sys, velocity
+assert not hasattr(velocity.Collection, "migrate_types")
+sys.path.append({str(Path(pymongo.__file__).parents[1])!r})
+db = velocity.connect(sys.argv[1], timeout={TIMEOUT})
+orders = db.create_collection("orders")
+orders.put("a", dict(net="1.50"))
+subprocess.run(sys.argv[2:], check=True, timeout={DEADLINE})
+for call in (lambda: orders.put("b", dict(net="2")), lambda: db["orders"], db["legacy"].count):
+    try:
+        print(call())
+    except velocity.VelocityError as error:
+        print(type(error).__name__, error)
+"""
+
+
+@pytest.mark.parametrize("types", [{"net": "decimal"}, {}])
+def test_an_old_client_rejects_only_native_collections(db, url, types):
+    db.create_collection("legacy").put("a", {})
+    code = (
+        f"import velocity; db = velocity.connect({url!r}, timeout={TIMEOUT});"
+        f"db['orders'].migrate_types({types})"
+    )
+    command = [OLD, "-I", "-c", PROGRAM, url, sys.executable, "-c", code]
+    output = subprocess.check_output(command, text=True, timeout=DEADLINE)
+    write, lookup, count = output.splitlines()
+    assert write.startswith("NotFoundError") and count == "1"
+    assert "'orders': unknown format version 2, written by a newer version" in lookup
+    assert [str(each["net"]) for each in db["orders"].scan()] == ["1.50"]

@@ -1,0 +1,105 @@
+"""`migrate_types`: blocks a collection's writes, and replaces it with a converted copy.
+
+The block is a lease, so other clients end it if this one dies. That changes the collection's
+generation, on which the replacement is conditional.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager, suppress
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from velocity._core.errors import ConflictError, VelocityError
+from velocity._core.limits import unlimited
+from velocity.py.api.attempts import Attempts
+from velocity.py.api.collection import Collection
+from velocity.py.api.outcomes import preparing
+from velocity.py.embedded.evolve import stored_schema
+from velocity.py.embedded.metadata import pack_definition
+from velocity.py.embedded.migration import migrated_metadata
+from velocity.py.mongodb.definitions.catalog import Catalog
+from velocity.py.mongodb.definitions.definition import Definition, first_definition
+from velocity.py.mongodb.loading import write_records
+from velocity.py.mongodb.reads.source import Source
+from velocity.py.mongodb.writes.unique import UniqueKeys
+from velocity.py.schema.migration import TypeMigration
+from velocity.py.storage.loading import check_indexable
+from velocity.py.storage.pending import PENDING, definition_of
+from velocity.py.storage.reads import pages
+
+if TYPE_CHECKING:
+    from velocity.py.mongodb.backend import MongoBackend
+
+RENEWAL = 1.0  # seconds between renewals of the lease
+
+
+def migrate_types(backend: MongoBackend, collection: Collection, types: Mapping[str, str]) -> None:
+    """Backend.migrate_types. An invalid value is usually found before any write is blocked."""
+    catalog, attempts = backend.definitions, Attempts("migrate_types")
+    while attempts.begin():
+        old = catalog.writable(backend.current_source(collection).definition)
+        if old.native_types and not types:
+            return
+        migration = TypeMigration(old.name, types, stored_schema(old.unpacked))
+        metadata = migrated_metadata(old.unpacked, migration)
+        metadata.pop(PENDING, None)
+        new = first_definition(old.name, old.level, old.sharded, pack_definition(metadata))
+        documents = ((each.id, each.fields) for page in pages(backend, collection) for each in page)
+        if not migration.check(documents) and definition_of(new.entry) == definition_of(old.entry):
+            return
+        blocked = replace(old.successor(old.metadata), replacement=new.number)
+        with _leased(catalog, blocked):
+            with preparing():
+                if not catalog.change(old, blocked):
+                    continue
+                if types:
+                    _copy(backend, collection, new, migration)
+                else:
+                    new = replace(blocked.successor(new.metadata), number=new.number)
+            if catalog.swap(blocked, new):
+                return
+        backend.entry_of(collection)  # raises NotFoundError if it was dropped
+        raise ConflictError(
+            f"the migration of collection {old.name!r} was cancelled by another client, because "
+            "this one was unresponsive or their clocks differ",
+            effect="Nothing was changed",
+            remedy="Retry the call",
+        )
+
+
+@contextmanager
+def _leased(catalog: Catalog, blocked: Definition) -> Iterator[None]:
+    """Renew a block of writes. In the end, undo whatever has not become the new collection."""
+    ended = threading.Event()
+
+    def renew() -> None:
+        while not ended.wait(RENEWAL):
+            with suppress(VelocityError):
+                catalog.renew(blocked)
+
+    thread = threading.Thread(target=renew, name="velocity-migration", daemon=True)
+    thread.start()
+    try:
+        yield
+    finally:
+        ended.set()
+        with suppress(VelocityError), unlimited():  # left to the next writer
+            catalog.unblock(blocked)
+        thread.join(RENEWAL)
+
+
+def _copy(
+    backend: MongoBackend, collection: Collection, new: Definition, migration: TypeMigration
+) -> None:
+    backend.definitions.prepare(new)
+    target = Source(backend.connection, backend.definitions, new)
+    for page in pages(backend, collection):
+        for record in page:
+            migration.convert(record.id, record.fields)
+        check_indexable(backend, new.entry, page)
+        write_records(target, page)
+        if new.unique_indexes:
+            UniqueKeys(backend._stages, new).record(target, page)
