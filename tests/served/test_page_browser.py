@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import json
 import math
-from datetime import datetime, timezone
+from datetime import date, datetime, timezone
+from decimal import Decimal
 from urllib.parse import quote, urlencode
 
 import pytest
@@ -226,6 +227,23 @@ def test_a_filter_may_use_the_notation_of_the_table(browser, url):
     relaxed = r"""a b.c : {$nin: ['"it\'s", {x: 1}', base64:AA==, 2020-01-02T03:04:05Z,]},"""
     browser.open(data(url, "values", filter=f"{{{', '.join(shown)}, {relaxed}}}"))
     browser.until_text("#matches", "1–1 of 1 document")
+
+
+@pytest.mark.slow
+def test_native_values_are_shown_exactly_and_can_be_filtered(browser):
+    digits = "12345678901234567890123456789012.50"
+    fields = {"net": Decimal(digits), "day": date(2026, 3, 1), "at": datetime(2026, 3, 1, 9)}
+    line = f"{{net: Decimal({digits}), day: 2026-03-01, at: 2026-03-01T09:00:00}}"
+    with velocity.open(native_types=True) as db, console(db) as page:
+        db.create_collection("orders").put_many({"a": {**fields, "all": fields}, "b": {}})
+        browser.open(data(page.url, "orders", filter=line))
+        browser.until_text("#matches", "1–1 of 1 document")
+        browser.until_text(".badge", "native types")
+        assert browser.texts(".grid td") == [digits, "2026-03-01", "2026-03-01T09:00:00", line]
+        types = browser.ask("[...document.querySelectorAll('.grid td')].map((td) => td.title)")
+        assert types == ["decimal", "date", "naive datetime", "object"]
+        browser.open(data(page.url, "orders", filter="{net: 19.99}"))
+        browser.until_text("#documents", "holds a decimal, but is compared with a float")
 
 
 @pytest.mark.slow

@@ -8,14 +8,14 @@ from __future__ import annotations
 from typing import Any
 
 from velocity.py.formats.extended_json import extended_wrappers
-from velocity.py.formats.json_text import WRAPPERS, Wrappers, load_fields, load_json
+from velocity.py.formats.json_text import NATIVE_WRAPPERS, Wrappers, load_fields, load_json
 from velocity.py.formats.notes import Notes
 
 _MONGODB = "$date", "$oid", "$uuid", "$binary", "$numberInt", "$numberLong", "$numberDouble"
 
 ARGUMENT_WRAPPERS: Wrappers = {
     **{name: each for name, each in extended_wrappers(Notes([])).items() if name in _MONGODB},
-    **WRAPPERS,
+    **NATIVE_WRAPPERS,
 }
 
 

@@ -14,6 +14,7 @@ from velocity.py.api.database import VelocityDB
 from velocity.py.cli.common.arguments import Parser
 from velocity.py.cli.tools.shell_words import JSON_TOKEN, Word, words_of
 from velocity.py.formats.errors import InputError
+from velocity.py.formats.json_text import NATIVE_WRAPPERS
 from velocity.py.language.aggregate.declared import STAGES
 from velocity.py.language.expressions.accumulators import ACCUMULATORS
 from velocity.py.language.expressions.families import OPERATORS as EXPRESSIONS
@@ -106,7 +107,7 @@ def _next_argument(
 
 def _values(db: VelocityDB, action: argparse.Action, name: str, word: Word) -> Iterable[Choice]:
     if word.is_json:
-        operators = (*_FILTERS, *_OPERATORS.get(action.dest, ()))
+        operators = (*_FILTERS, *NATIVE_WRAPPERS, *_OPERATORS.get(action.dest, ()))
         return _in_json(word.text, _fields(db, name), operators, action.dest == "pipeline")
     if action.dest in ("collection", "collections"):
         return _words(db.list_collections(), word.text)

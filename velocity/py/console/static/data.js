@@ -58,7 +58,8 @@ export class Data {
     update(this.#title,
       heading(label(name),
         shown && badge(counted(shown.documents, "document")),
-        shown && badge(`${shown.consistency} consistency`)),
+        shown && badge(`${shown.consistency} consistency`),
+        shown?.native_types && badge("native types")),
       choices("Collection", Object.entries(TABS).map(([each, text]) =>
         [text, link("data", {...parameters, tab: each !== "documents" && each}), each === tab]),
       "tabs"));
@@ -77,11 +78,12 @@ function summary(collections) {
       "."));
   }
   return card("Collections", table("Collections",
-    ["Name", "#Documents", "Consistency", "Indexes", "Schema"],
+    ["Name", "#Documents", "Consistency", "Indexes", "Schema", "Native types"],
     collections.map((each) => [
       el("a", {href: link("data", {collection: each.name})}, label(each.name)),
       count(each.documents), each.consistency,
-      each.indexes.map((index) => [badge(index.name), " "]), each.schema ? "Yes" : "–"])));
+      each.indexes.map((index) => [badge(index.name), " "]), each.schema ? "Yes" : "–",
+      each.native_types ? "Yes" : "–"])));
 }
 
 function indexes({indexes, json}) {

@@ -1,0 +1,73 @@
+"""Decimals, dates and naive datetimes in the data commands and the shell."""
+
+from __future__ import annotations
+
+import io
+import json
+import sys
+
+import pytest
+
+from velocity.py.cli import main
+from velocity.py.cli.data import queries
+
+ORDER = {
+    "net": {"$numberDecimal": "19.90"},
+    "day": {"$time": "2026-03-01"},
+    "lines": [{"at": {"$time": "2026-03-01T09:30:00"}}],
+}
+
+
+@pytest.fixture
+def run(tmp_path, capsys):
+    def run(command, *arguments, code=0):
+        assert main([command, "-d", str(tmp_path / "data"), *arguments]) == code
+        return capsys.readouterr()
+
+    run("put", "orders", "a", json.dumps(ORDER), "--native-types")
+    return run
+
+
+def test_a_document_is_printed_as_it_was_written(run):
+    fields = {**ORDER, "literal": {"$object": {"$numberDecimal": "x"}}}
+    run("put", "orders", "b", json.dumps(fields))
+    assert json.loads(run("get", "orders", "b").out) == fields
+    assert run("count", "orders", json.dumps(ORDER)) == ("2\n", "")
+
+
+def test_the_shell_computes_exactly(run, monkeypatch):
+    script = """update orders a {$inc: {net: {$numberDecimal: '0.10'}}}
+        aggregate orders [{$group: {_id: '$day', net: {$sum: '$net'}}}]"""
+    monkeypatch.setattr(sys, "stdin", io.StringIO(script))
+    row = json.loads(run("shell").out.splitlines()[-1])
+    assert row == {"_id": ORDER["day"], "net": {"$numberDecimal": "20.00"}}
+
+
+def test_a_table_keeps_the_scale(run, monkeypatch):
+    monkeypatch.setattr(queries, "on_terminal", lambda: True)
+    row = run("find", "orders").out.splitlines()[-1]
+    assert row == 'a    19.90  2026-03-01  [{"at": "2026-03-01 09:30:00"}]'
+
+
+@pytest.mark.parametrize(
+    ("filter", "example"),
+    [
+        ({"net": 19.9}, ORDER["net"]),
+        ({"net": {"$in": ["19.90"]}}, ORDER["net"]),
+        ({"day": {"$gte": "2026-01-01"}}, ORDER["day"]),
+        ({"lines": {"$elemMatch": {"at": {"$gt": {"$date": 0}}}}}, ORDER["lines"][0]["at"]),
+    ],
+)
+def test_an_operand_of_another_type_warns(run, filter, example):
+    out, err = run("count", "orders", json.dumps(filter))
+    assert out == "0\n" and json.dumps(example) in err and err.count("\n") == 1
+
+
+def test_exact_numbers_and_names_of_types_do_not_warn(run):
+    filter = {"net": {"$gt": 0.5, "$lt": 20, "$type": "decimal"}}
+    assert run("count", "orders", json.dumps(filter)) == ("1\n", "")
+
+
+def test_a_new_collection_requires_the_option(run):
+    assert "--native-types" in run("put", "other", "a", json.dumps(ORDER), code=2).err
+    assert run("collections").out == "orders\n"
