@@ -43,6 +43,6 @@ def test_an_old_client_rejects_only_native_collections(db, url, types):
     command = [OLD, "-I", "-c", PROGRAM, url, sys.executable, "-c", code]
     output = subprocess.check_output(command, text=True, timeout=DEADLINE)
     write, lookup, count = output.splitlines()
-    assert write.startswith("NotFoundError") and count == "1"
+    assert write == lookup and count == "1"
     assert "'orders': unknown format version 2, written by a newer version" in lookup
     assert [str(each["net"]) for each in db["orders"].scan()] == ["1.50"]
