@@ -71,3 +71,8 @@ def test_exact_numbers_and_names_of_types_do_not_warn(run):
 def test_a_new_collection_requires_the_option(run):
     assert "--native-types" in run("put", "other", "a", json.dumps(ORDER), code=2).err
     assert run("collections").out == "orders\n"
+    run("put", "legacy", "a", "{}")
+    assert "migrate-types" in run("put", "legacy", "a", json.dumps(ORDER), code=2).err
+    run("update", "other", "a", json.dumps(ORDER), "--upsert", "--native-types")
+    listed = map(json.loads, run("collections", "--json").out.splitlines())
+    assert [each["name"] for each in listed if each["native_types"]] == ["orders", "other"]

@@ -23,12 +23,13 @@ def with_metadata(document: Document) -> dict[str, Any]:
 
 
 def describe_collection(collection: Collection) -> dict[str, Any]:
-    """Return a collection's name, size, consistency level, indexes and schema."""
+    """Return a collection's name, size, consistency level, types, indexes and schema."""
     schema = collection.schema
     return {
         "name": collection.name,
         "documents": len(collection),
         "consistency": collection.consistency.value,
+        "native_types": collection.native_types,
         "indexes": [
             {"name": index.name, "fields": list(index.fields), "unique": index.unique}
             for index in collection.indexes

@@ -168,6 +168,14 @@ def add_unsharded(parser: Parser) -> None:
     )
 
 
+def add_native_types(parser: Parser) -> None:
+    parser.add_argument(
+        "--native-types",
+        action="store_true",
+        help="create the collection with decimals, dates and naive datetimes",
+    )
+
+
 def address_of_server(options: argparse.Namespace) -> str | None:
     """Return the address in --connect, or else in the environment unless -d is given."""
     address: str | None = getattr(options, "connect", None)

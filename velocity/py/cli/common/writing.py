@@ -17,6 +17,7 @@ from velocity.py.cli.common.database import (
 from velocity.py.cli.common.options import data_dir, token_of
 from velocity.py.cluster.offline import offline_admin
 from velocity.py.formats.errors import InputError
+from velocity.py.values.native import has_native
 
 
 def open_for_writing(options: argparse.Namespace, create: bool = False) -> VelocityDB:
@@ -47,13 +48,26 @@ def open_for_writing(options: argparse.Namespace, create: bool = False) -> Veloc
             ) from None
 
 
-def collection_to_write(options: argparse.Namespace, db: VelocityDB, name: str) -> Collection:
-    """Return a collection, and create it if necessary.
+def collection_to_write(
+    options: argparse.Namespace, db: VelocityDB, name: str, values: object
+) -> Collection:
+    """Return the collection for a write of `values`, and create it if necessary.
 
     It is looked up first, because a write to an eventual collection requires no majority of the
     nodes, but a request to create one does.
     """
+    needs_types = options.native_types or has_native(values)
     with suppress(NotFoundError, UnavailableError):  # an unknown name requires a majority
-        return db.collection(name)
+        collection = db.collection(name)
+        if needs_types and not collection.native_types:
+            raise InputError(
+                f"collection {name!r} exists without native types. Convert it with "
+                "velocity migrate-types"
+            )
+        return collection
+    if needs_types and not (options.native_types or db._native_default):
+        raise InputError("decimals, dates and naive datetimes require --native-types")
     with warn_if_unreplicated(options, db, name):
-        return db.create_collection(name, if_not_exists=True, shard=not options.unsharded)
+        return db.create_collection(
+            name, if_not_exists=True, shard=not options.unsharded, native_types=needs_types or None
+        )

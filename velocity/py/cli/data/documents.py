@@ -15,6 +15,7 @@ from velocity.py.cli.common.options import (
     add_command,
     add_database,
     add_json,
+    add_native_types,
     add_unsharded,
 )
 from velocity.py.cli.common.values import print_json, print_result
@@ -62,6 +63,7 @@ def add_commands(commands: Any) -> None:
         help="time until the document expires (never by default)",
     )
     add_unsharded(parser)
+    add_native_types(parser)
     add_json(parser)
 
     parser = add_command(
@@ -126,7 +128,7 @@ def run_put(options: argparse.Namespace) -> int:
         _read_standard_input() if options.fields == "-" else options.fields, "the document"
     )
     with open_for_writing(options, create=True) as db:
-        collection = collection_to_write(options, db, options.collection)
+        collection = collection_to_write(options, db, options.collection, fields)
         version = collection.put(options.id, fields, ttl=options.ttl)
     print_result(options, {"id": options.id, "version": version}, version)
     return 0

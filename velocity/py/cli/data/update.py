@@ -11,6 +11,7 @@ from velocity.py.cli.common.options import (
     add_command,
     add_database,
     add_json,
+    add_native_types,
     add_unsharded,
 )
 from velocity.py.cli.common.values import print_result
@@ -58,6 +59,7 @@ def add_commands(commands: Any) -> None:
         "--array-filters", metavar="JSON", help="array of filters that select elements for $[name]"
     )
     add_unsharded(parser)
+    add_native_types(parser)
     add_json(parser)
 
 
@@ -73,7 +75,9 @@ def run_update(options: argparse.Namespace) -> int:
     with open_for_writing(options, create=options.upsert) as db:
         name = options.collection
         target = (
-            collection_to_write(options, db, name) if options.upsert else collection_of(db, name)
+            collection_to_write(options, db, name, [filter, update])
+            if options.upsert
+            else collection_of(db, name)
         )
         if filter is None:
             version = target.update(options.id, update, ttl=options.ttl, **shared)

@@ -7,7 +7,7 @@ import re
 from typing import Any
 
 from velocity.py.cli.common.arguments import Parser, one_of
-from velocity.py.cli.common.options import add_unsharded, comma_separated
+from velocity.py.cli.common.options import add_native_types, add_unsharded, comma_separated
 from velocity.py.formats.errors import InputError
 from velocity.py.formats.options import ALL_COLUMNS
 from velocity.py.formats.readers import FORMATS
@@ -41,12 +41,8 @@ def add_arguments(parser: Parser) -> None:
     )
     add("--insert-only", action="store_true", help="skip documents whose id already exists")
     add_unsharded(parser)
+    add_native_types(parser)
     add("--dry-run", action="store_true", help="validate, print the plan and store nothing")
-    add(
-        "--native-types",
-        action="store_true",
-        help="create the collection with decimals, dates and naive datetimes",
-    )
     add("--clean", action="store_true", help="trim strings and normalize spaces and accents")
     add(
         "--format",
