@@ -13,8 +13,8 @@ from velocity.py.cli.program import make_parser
 
 # Commands without --json: they have subcommands, no output, a format of their own, or a prompt.
 WITHOUT_JSON = {
-    "cluster", "colonyos", "completion", "delete", "drop", "export", "index", "queue", "rename",
-    "shell", "worker",
+    "cluster", "colonyos", "completion", "drop", "export", "index", "queue", "rename",
+    "migrate-types", "shell", "worker",
 }  # fmt: skip
 
 PRINTING = {
@@ -25,6 +25,7 @@ PRINTING = {
     "get": (["get", "users", "u1"], {"n": 1}),
     "put": (["put", "users", "u1", '{"n": 5}'], {"id": "u1", "version": 2}),
     "update": (["update", "users", "u1", '{"n": 5}'], {"id": "u1", "version": 2}),
+    "delete": (["delete", "users", "u1"], {"deleted": 1}),
     "watch": (["watch", "users", "--since", "0", "--limit", "1"], {"kind": "insert", "id": "u0"}),
     "scan": (["scan", "users", "--limit", "1"], {"id": "u0", "fields": {"n": 0}}),
     "find": (["find", "users", '{"n": 2}'], {"id": "u2", "fields": {"n": 2}}),

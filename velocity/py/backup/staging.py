@@ -12,7 +12,6 @@ from velocity._core.document import Document
 from velocity._core.engine import CollectionBase, Engine, make_directory, write_backup
 from velocity._core.errors import BackupError
 from velocity.py.backup.create import Summary
-from velocity.py.embedded.metadata import empty_definition
 
 CACHE = 16 << 20  # bytes
 # Fields of a backup's header (docs/internals/formats.md).
@@ -26,8 +25,8 @@ class Staging:
         self._engine, self._out, self._database, self._base = engine, out, database, base
         self._collections: dict[int, CollectionBase] = {}
 
-    def add(self, number: int, name: str, level: int, native_types: bool) -> None:
-        self._engine.create_collection(name, level, empty_definition(native_types))
+    def add(self, number: int, name: str, level: int, metadata: bytes) -> None:
+        self._engine.create_collection(name, level, metadata)
         self._collections[number] = CollectionBase(self._engine, name)
 
     def remove(self, number: int) -> None:

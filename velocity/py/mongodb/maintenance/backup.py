@@ -19,7 +19,7 @@ from velocity._core.engine import make_documents
 from velocity._core.errors import BackupError, NotFoundError, UnavailableError
 from velocity.py.backup.create import BackupReport, Progress, Summary, make_backup
 from velocity.py.backup.staging import Staging, staging
-from velocity.py.embedded.metadata import pack_definition, unpack
+from velocity.py.embedded.metadata import empty_definition, pack_definition, unpack
 from velocity.py.mongodb.client.connection import Connection
 from velocity.py.mongodb.client.errors import RejectedError
 from velocity.py.mongodb.definitions.catalog import Catalog
@@ -73,9 +73,7 @@ class _Backup:
         state = start = self._checkpoint()
         self._progress(0)
         for definition in start.definitions.values():
-            self._stage.add(
-                definition.number, definition.name, definition.level, definition.native_types
-            )
+            self._add(definition)
             self._copy(definition, start.time)
         end = self._checkpoint()
         # A collection that is being dropped can appear empty, even in a snapshot.
@@ -85,6 +83,10 @@ class _Backup:
         for definition in state.definitions.values():
             self._stage.define(definition.number, _metadata(definition, self._connection))
         self._progress(self._count)
+
+    def _add(self, definition: Definition) -> None:
+        metadata = empty_definition(definition.native_types)
+        self._stage.add(definition.number, definition.name, definition.level, metadata)
 
     def _checkpoint(self) -> _Checkpoint:
         definitions = self._definitions()
@@ -162,9 +164,7 @@ class _Backup:
                 )
         for name, definition in end.definitions.items():
             if name not in start.definitions:
-                self._stage.add(
-                    definition.number, definition.name, definition.level, definition.native_types
-                )
+                self._add(definition)
         try:
             self._replay(start, end)
         except RejectedError:

@@ -63,11 +63,15 @@ class _Watched(NamedTuple):
     feeds: Feeds
     source: Source
 
+    @property
+    def _native_types(self) -> bool:
+        return self.source.definition.native_types
+
     def _change_reader(
         self, since: int | None, position: int | None, filter: Any, make: MakeEvent
     ) -> MongoReader:
-        source, native_types = self.source, self.source.definition.native_types
-        compiled = None if filter is None else Filter(filter, native_types=native_types)
+        source = self.source
+        compiled = None if filter is None else Filter(filter, native_types=self._native_types)
         now = current_sequence(source.connection)
         source.catalog.current(source.definition.number)  # a later drop is in the stream
         if since is not None and since > now:
