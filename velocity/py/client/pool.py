@@ -36,7 +36,7 @@ from velocity.py.runtime.forks import reset_on_fork
 from velocity.py.runtime.threads import native_lock, released_on_fork
 from velocity.py.wire.addresses import Address
 from velocity.py.wire.errors import error_of
-from velocity.py.wire.features import Features
+from velocity.py.wire.features import TYPES, Features
 from velocity.py.wire.frames import ERROR, HELLO, Message
 from velocity.py.wire.handshake import hello, read_welcome
 from velocity.py.wire.values import decoded
@@ -106,6 +106,7 @@ class Pool:
         self.failover_lock = released_on_fork(threading.Lock())  # held to look for a node
         self.closed = False
         self._has_nodes = False  # whether the servers are the nodes of a cluster
+        self.has_types = True  # whether the server of the latest handshake has native types
         self._name = os.urandom(16)
         self._idle: list[Connection] = []
         self._lock = native_lock()  # held while closing
@@ -324,6 +325,7 @@ class Pool:
             _, kind, payload = connection.receive()
             server_info = server_info_of(read_welcome(kind, payload))
             self._has_nodes = server_info.is_node
+            self.has_types = TYPES in server_info.features
             connection.establish(server_info, silence_for(min(self.timeout, self._patience)))
         except BaseException:
             connection.close()

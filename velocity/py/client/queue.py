@@ -36,7 +36,9 @@ class RemoteJobStore(JobStore):
         super().__init__(jobs)
         self._backend, self._pool = backend, backend.pool
         self._encode = {
-            verb: call_encoder(call_fields(verb, jobs), backend.default, MESSAGE_MAX)
+            verb: call_encoder(
+                call_fields(verb, jobs), backend.default, MESSAGE_MAX, jobs._native_types
+            )
             for verb in VERBS
         }
         # A probe is a handshake, which a server that holds the GIL would fail.

@@ -44,6 +44,7 @@ from velocity.py.records.change_event import ChangeEvent
 from velocity.py.records.enums import Consistency
 from velocity.py.records.results import Health, Stats, known_fields
 from velocity.py.rpc.backend import RpcBackend, RpcCollection, named_ops
+from velocity.py.rpc.mixed_calls import MIXED, converted, is_mixed, needs_conversion
 from velocity.py.rpc.requests import with_lists
 from velocity.py.wire.addresses import Address, address_of
 from velocity.py.wire.arguments import shielded_call
@@ -55,6 +56,7 @@ from velocity.py.wire.features import (
     QUEUE_RULES,
     REVALIDATION,
     REVISIONS,
+    TYPES,
     UNMET,
     Features,
 )
@@ -73,7 +75,7 @@ class RemoteBackend(RpcBackend):
         super().__init__()
         self.pool, self.default = pool, default
         self.multiplexer = Multiplexer(pool)
-        self.capabilities = Capabilities()
+        self.capabilities = Capabilities(native_types=True)
         self.admin = RemoteAdmin(self)
 
     def __str__(self) -> str:
@@ -114,6 +116,8 @@ class RemoteBackend(RpcBackend):
     ) -> Any:
         """`dedicated` holds the connection on which the server keeps a watch, backup or cursor."""
         payload: bytes | Callable[[Features], bytes]
+        if method.name in MIXED and needs_conversion(self, method, args, kwargs):
+            args, kwargs = converted(self, method, collection, args, kwargs)
         has_deadline = method.bounded and remaining() is not None
         if has_deadline or method.name == "transact":  # the arguments are read more than once
             args, kwargs = with_lists(args, kwargs)
@@ -136,6 +140,8 @@ class RemoteBackend(RpcBackend):
             payload = partial(_with_feature, FIRST_MATCH, _NoFirstMatchError, payload)
         elif method.writes_documents and "batch_size" in kwargs:
             payload = partial(_with_feature, BATCHES, _NoBatchesError, payload)
+        elif "native_types" in kwargs or method.name == "migrate_types":
+            payload = partial(_with_feature, TYPES, _no_native_types, payload)
         operation = operation_of(method, args)
         reads = operation.only_reads([*args, *kwargs.values()])
         try:
@@ -177,7 +183,13 @@ class RemoteBackend(RpcBackend):
         if kwargs:
             call["kwargs"] = dict(kwargs)
         call["args"] = list(args)  # last, since a value that is nested too deep ends the message
-        return encoded(call, self.default, limit)
+        if method.name in MIXED and is_mixed(method, kwargs):
+            native_types = self.pool.has_types
+        else:
+            native_types = (
+                "native_types" in kwargs if collection is None else collection._native_types
+            )
+        return encoded(call, self.default, limit, native_types)
 
     def conversation(self) -> RemoteConversation:
         return RemoteConversation(self)
@@ -189,9 +201,14 @@ class RemoteBackend(RpcBackend):
         return handle
 
     def create_collection(
-        self, name: str, schema: Schema | None, level: Consistency | None
+        self,
+        name: str,
+        schema: Schema | None,
+        level: Consistency | None,
+        native_types: bool = False,
     ) -> bool:
-        created, server = super().create_collection(name, schema, level), self.pool._cluster.known
+        created = super().create_collection(name, schema, level, native_types)
+        server = self.pool._cluster.known
         if created and level is None and server is not None and server.is_node:
             with suppress(VelocityError):  # the collection was created nevertheless
                 if self.collection(name).consistency is Consistency.LOCAL:
@@ -238,6 +255,14 @@ def _with_level(
 ) -> bytes:
     """Encode the request for a page. An earlier release reads it at the collection's level."""
     return encode(kwargs if PAGE_LEVELS in features else {})
+
+
+def _no_native_types() -> ConfigError:
+    return ConfigError(
+        "the server does not support native types",
+        code="upgrade_required",
+        remedy="Upgrade the server to VelocityDB 0.3.0 or later",
+    )
 
 
 class _NoRevalidationError(Exception):

@@ -256,26 +256,36 @@ class NodeBackend(EmbeddedBackend):
     def capabilities(self) -> Capabilities:  # type: ignore[override]
         """Those of the default level, which can change while the node runs."""
         atomic = self._default_level() is not Consistency.EVENTUAL
-        return Capabilities(atomic=atomic, unique_indexes=atomic, queries_in_transactions=atomic)
+        return Capabilities(
+            atomic=atomic, unique_indexes=atomic, queries_in_transactions=atomic, native_types=True
+        )
 
     def _default_level(self) -> Consistency:
         own = self._config.default_consistency
         return Consistency(in_effect(self.node.members, "default_consistency", own))
 
     def create_collection(
-        self, name: str, schema: Schema | None, level: Consistency | None
+        self,
+        name: str,
+        schema: Schema | None,
+        level: Consistency | None,
+        native_types: bool = False,
     ) -> bool:
         level = level or self._default_level()
+        if native_types:  # also for a local one: a downgraded node could not open it
+            self.replicated.writer.proposer.require_upgrade(3, "use native types")
         if level is Consistency.LOCAL:
             if self.part_of(name) is not None or self._names.exists(name):
                 return False
             with self._names.changing(new=name):
-                return self.part_of(name) is None and super().create_collection(name, schema, level)
+                return self.part_of(name) is None and super().create_collection(
+                    name, schema, level, native_types
+                )
         if level is Consistency.EVENTUAL:
             reject_unique(name, schema)
             reject_reserved(name)
         return not self._names.exists(name) and self.replicated.create_collection(
-            name, schema, level
+            name, schema, level, native_types
         )
 
     def rename_collection(self, name: str, new_name: str) -> bool:

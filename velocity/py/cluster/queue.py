@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from velocity._core.document import Document
 from velocity._core.engine import JobWaiter, Renewer, check_write, queue_call_jobs
 from velocity._core.errors import MemoryLimitError, NotFoundError, QueryError
-from velocity._core.foreign import plain
 from velocity._core.waiting import steady_clock
 from velocity.py.api.dry_run import validate_ops
 from velocity.py.api.methods import METHODS
@@ -48,7 +47,7 @@ class LegacyJobStore(JobStore):
 
     def _update_first(self, filter: dict[str, Any], update: dict[str, Any]) -> Document | None:
         backend = self.jobs._backend
-        if not backend.writer.claims.accepts(filter, update):
+        if not backend.writer.claims.accepts(self.jobs, filter, update):
             return super()._update_first(filter, update)
         check_write(self.jobs)
         try:
@@ -186,12 +185,13 @@ class ReplicatedJobStore(RuledJobStore):
     # --- proposing ---
 
     def _are_valid(self, jobs: Sequence[Sequence[Any]]) -> bool:
-        return self._proposer.validator.accepts("commit", [_puts(None, jobs)], NO_KEYWORDS)
+        validator = self._proposer.validators[self.jobs._native_types]
+        return validator.accepts("commit", [_puts(None, jobs)], NO_KEYWORDS)
 
     def _storable(self, jobs: Sequence[Sequence[Any]]) -> list[list[Any]]:
         """Return jobs with their fields converted, or raise the error for an invalid one."""
         if not self._are_valid(jobs):
-            jobs = [[*job[:-1], plain(job[-1], self._proposer.config.default)] for job in jobs]
+            jobs = [[*job[:-1], self.jobs._converted(job[-1])] for job in jobs]
             self._read(lambda local: validate_ops(local._engine, *_puts(local, jobs)))
         return list(map(list, jobs))
 

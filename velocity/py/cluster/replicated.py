@@ -31,6 +31,7 @@ from velocity.py.records.change_event import ChangeEvent
 from velocity.py.records.staleness import Stale, stale
 from velocity.py.rpc.backend import RpcBackend, RpcCollection, named_ops
 from velocity.py.rpc.dispatch import WireCall, execute
+from velocity.py.rpc.mixed_calls import MIXED, converted, needs_conversion
 from velocity.py.rpc.requests import WRITES, method_arguments, with_lists
 from velocity.py.rpc.session import Session, handle_of
 
@@ -75,7 +76,9 @@ class LogWrites:
     ) -> Any:
         backend, loop = self._backend, runner.loop()
         message = self._message(method, args, kwargs)
-        is_ready = backend.writer.is_ready(method, *arguments_of(message))
+        is_ready = backend.writer.is_ready(
+            method, *arguments_of(message), self._collection._native_types
+        )
         if not is_ready or self._proposer.needs_extra_acks(self._collection.name):
             return await runner.wait(self._write, method, message)  # those waits take a thread
         if not METHODS[method].removes:
@@ -182,7 +185,7 @@ class NodeConversation:
 class ReplicatedBackend(RpcBackend):
     """The part of NodeBackend for quorum and strong collections."""
 
-    capabilities = Capabilities()
+    capabilities = Capabilities(native_types=True)
     admin = Admin()  # NodeBackend has the one for all parts
 
     def __init__(self, node: Node, config: Config) -> None:
@@ -205,7 +208,7 @@ class ReplicatedBackend(RpcBackend):
 
     def close(self) -> None:
         self._closed = True
-        self.writer.proposer.validator.close()
+        self.writer.proposer.close()
 
     def collection(self, name: str) -> Collection:
         return ReplicatedCollection(
@@ -253,6 +256,8 @@ class ReplicatedBackend(RpcBackend):
             return self._read(method, collection, args, kwargs, session)
         if remaining() is not None:
             args, kwargs = with_lists(args, kwargs)
+        if method.name in MIXED and needs_conversion(self, method, args, kwargs):
+            args, kwargs = converted(self, method, collection, args, kwargs)
         try:
             if method.commits and has_jobs(args[0]):
                 return commit_jobs(self.writer, method, args[0])

@@ -67,7 +67,7 @@ def _has_page(target: Collection, start: bytes, end: bytes, page: Page) -> bool:
 
 
 def _are_equal(one: Page, other: Page) -> bool:
-    encode = Codec().encode
+    encode = Codec(native_types=True).encode
     try:
         return encode({"page": one}) == encode({"page": other})
     except SchemaError:  # a page may exceed the size or the depth of a document

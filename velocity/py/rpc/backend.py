@@ -28,6 +28,7 @@ from velocity.py.records.enums import Consistency
 from velocity.py.records.index_info import IndexDefinition, IndexInfo, signed_fields
 from velocity.py.rpc.requests import UNCHANGED, request_for
 from velocity.py.schema.definition import Schema
+from velocity.py.wire.native_types import is_native_number
 
 
 class WriteCount(threading.local):
@@ -153,13 +154,23 @@ class RpcBackend(Backend):
         return names
 
     def create_collection(
-        self, name: str, schema: Schema | None, level: Consistency | None
+        self,
+        name: str,
+        schema: Schema | None,
+        level: Consistency | None,
+        native_types: bool = False,
     ) -> bool:
+        option = {"native_types": True} if native_types else {}  # earlier releases lack it
         try:
-            self.call("create_collection", None, name, schema, consistency=level)
+            self.call("create_collection", None, name, schema, consistency=level, **option)
         except DuplicateKeyError:
             return False
         return True
+
+    def create_native_collection(
+        self, name: str, schema: Schema | None, level: Consistency | None, shard: bool
+    ) -> bool:
+        return self.create_collection(name, schema, level, native_types=True)
 
     def rename_collection(self, name: str, new_name: str) -> bool:
         try:
@@ -264,6 +275,11 @@ class RpcCollection(CollectionHandle):
     _documents: DocumentCalls
     _level: int | None = None  # constant, and read on first use
     _first_match = first_match
+    _native_types = False
+
+    def __init__(self, backend: RpcBackend, name: str, number: int) -> None:
+        super().__init__(backend, name, number)
+        self._native_types = is_native_number(number)
 
     @property
     def level(self) -> int:

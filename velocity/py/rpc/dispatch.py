@@ -87,7 +87,7 @@ def handle_call(
 def reply_of(result: Any, failed: bool = False) -> tuple[int, bytes]:
     """The kind and the payload of the reply to a CALL. failed: the result is an exception."""
     if failed:
-        return ERROR, encoded(error_data(result))
+        return ERROR, encoded(error_data(result), native_types=False)
     return RESULT, encoded_result(result)
 
 
@@ -96,4 +96,4 @@ def handle_documents(handler: FastPathHandler, kind: int, payload: bytes) -> tup
     try:
         return kind, handler.answer(kind, payload)
     except Exception as error:
-        return ERROR, encoded(error_data(error))
+        return reply_of(error, failed=True)

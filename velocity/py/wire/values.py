@@ -9,13 +9,14 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import suppress
 from dataclasses import fields, is_dataclass
 from datetime import datetime, timedelta
 from enum import Enum
 from functools import partial
 from typing import Any
 
-from velocity._core.codec import CallEncoder, message_decode, message_encode
+from velocity._core.codec import CallEncoder, encode_scalar, message_decode, message_encode
 from velocity._core.document import Document, _copied
 from velocity._core.engine import (
     CASResult,
@@ -45,6 +46,7 @@ from velocity.py.schema.definition import Schema
 from velocity.py.schema.field_type import FieldType
 from velocity.py.values.clock import unused_stamp
 from velocity.py.values.equality import copied
+from velocity.py.values.native import is_decimal, is_naive
 from velocity.py.wire.arguments import Verbatim, shielded_call
 from velocity.py.wire.frames import MESSAGE_MAX
 
@@ -117,19 +119,27 @@ def decoded_result(payload: bytes) -> Any:
 
 
 def encoded(
-    message: dict[str, Any], default: Default | None = None, size_max: int = MESSAGE_MAX
+    message: dict[str, Any],
+    default: Default | None = None,
+    size_max: int = MESSAGE_MAX,
+    native_types: bool = True,
 ) -> bytes:
-    """Encode a message of at most `size_max` bytes. `default` is as in Config."""
-    return message_encode(message, _mark_with(default), size_max)
+    """Encode a message of at most `size_max` bytes. `default` is as in Config.
+
+    Without `native_types`, decimals, dates and naive times are like any other unsupported value.
+    """
+    return message_encode(message, _mark_with(default, native_types), size_max)
 
 
-def call_encoder(fields: dict[str, Any], default: Default | None, size_max: int) -> EncodeCall:
+def call_encoder(
+    fields: dict[str, Any], default: Default | None, size_max: int, native_types: bool = True
+) -> EncodeCall:
     """Return an encoder for calls that have these fields besides their arguments.
 
     A call that could not be decoded raises when it is encoded. The arguments come last, because
     excessive nesting truncates the rest of a message.
     """
-    encode = CallEncoder(fields, _mark_with(default), decoded, size_max).encode
+    encode = CallEncoder(fields, _mark_with(default, native_types), decoded, size_max).encode
     return encode if default is None else lambda args, kwargs: encode(*shielded_call(args, kwargs))
 
 
@@ -148,11 +158,19 @@ def decoded_down_to(depth: int, payload: bytes) -> dict[str, Any]:
     return message_decode(payload, _unmark, depth)
 
 
-def _mark_with(default: Default | None) -> Callable[[Any], Any]:
-    return _mark if default is None else partial(_mark, default=default)
+def _mark_with(default: Default | None, native_types: bool) -> Callable[[Any], Any]:
+    if default is None:
+        return _mark if native_types else _mark_without_types
+    return partial(_mark, default=default, native_types=native_types)
 
 
-def _mark(value: Any, default: Default | None = None) -> list[Any] | bytes:
+def _mark_without_types(value: Any) -> list[Any] | bytes:
+    return _mark(value, None, False)
+
+
+def _mark(
+    value: Any, default: Default | None = None, native_types: bool = True
+) -> list[Any] | bytes:
     kind = type(value)
     if kind is EncodedValue:
         return value  # type: ignore[no-any-return]
@@ -168,7 +186,12 @@ def _mark(value: Any, default: Default | None = None) -> list[Any] | bytes:
         if default is not None:
             _, named = shielded_call((), named)
         return ["record", kind.__name__, named]
-    converted = plain(value, default)
+    if native_types and (is_decimal(value) or is_naive(value)):
+        with suppress(SchemaError):
+            return encode_scalar(value)
+        if is_decimal(value):  # out of range
+            return ["decimal", str(value)]
+    converted = plain(value, default, native_types)
     if converted is not value:
         return ["value", converted]
     # Not sent as its base type, because the core has a specific error for it.
@@ -232,7 +255,6 @@ _MARKS: dict[type, Callable[[Any], list[Any]]] = {
     int: lambda value: ["int", hex(value)],
     str: _mark_text,
     bytes: lambda value: ["bytes", _chunks(value)],
-    datetime: _mark_time,
 }
 
 
@@ -246,7 +268,7 @@ def _unmark(what: Any) -> Any:
     try:
         kind, *rest = what
         return _DECODERS[kind](*rest)
-    except (KeyError, TypeError, re.error, OverflowError) as error:
+    except (KeyError, TypeError, re.error, ArithmeticError) as error:
         raise ValueError(f"malformed message: {error}") from None
 
 
@@ -275,6 +297,12 @@ def _make_object(items: list[Any]) -> dict[Any, Any]:
     return made
 
 
+def _make_decimal(text: str) -> Any:
+    from decimal import Decimal  # slow to import
+
+    return Decimal(text)
+
+
 def _make_foreign(name: str, text: str, items: list[Any] | None) -> Any:
     if items is None:
         return type(str(name), (Foreign,), {})(str(text))
@@ -297,6 +325,7 @@ _DECODERS: dict[str, Callable[..., Any]] = {
     "text": lambda chunks: b"".join(chunks).decode("utf-8", "surrogatepass"),
     "bytes": b"".join,
     "time": datetime.fromisoformat,
+    "decimal": _make_decimal,
     "value": lambda value: value,
     "choice": lambda name, value: _CHOICES[name](value),
     "record": _make_record,

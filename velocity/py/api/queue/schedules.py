@@ -23,7 +23,6 @@ from velocity._core.errors import (
     StorageError,
     UniqueError,
 )
-from velocity._core.foreign import plain
 from velocity.py.api.queue.arguments import EPOCH, SECOND, SECONDS_MIN, checked_topic, duration
 from velocity.py.api.queue.documents import RESERVED, SCHEDULE
 from velocity.py.wire.values import encoded_plain
@@ -118,7 +117,7 @@ def define(store: JobStore, name: str, job: dict[str, Any], timing: dict[str, An
 
     Writes nothing if nothing changes, so that a process can also start on a full database.
     """
-    id, job = SCHEDULE + name, plain(job, store.jobs._backend.default)
+    id, job = SCHEDULE + name, store.jobs._converted(job)
     store.new_job(job, 0, 0, 0)  # rejects a job that could never be enqueued
     with store.jobs._attempts("the change of a schedule") as attempts:
         while attempts.begin():

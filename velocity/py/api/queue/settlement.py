@@ -11,7 +11,6 @@ from typing import Any, NoReturn
 
 from velocity._core.codec import message_decode, message_encode
 from velocity._core.errors import MemoryLimitError, UnavailableError, VelocityError
-from velocity._core.foreign import plain
 from velocity.py.api.queue.arguments import SECOND
 from velocity.py.api.queue.events import DONE, RETURN
 from velocity.py.api.queue.job import Job, complete_all
@@ -95,7 +94,7 @@ def batched_result(job: Job, result: Any) -> Any:
     Raises if the result is large or invalid, or needs `default`, which may consume it.
     """
     if job._state.jobs._backend.default is None:
-        result = plain(result)
+        result = job._state.jobs._converted(result)
     return message_decode(message_encode({"": result}, _reject, BATCHED_SIZE_MAX, False), _reject)[
         ""
     ]

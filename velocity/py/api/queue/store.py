@@ -25,7 +25,6 @@ from velocity._core.errors import (
     SchemaError,
     VelocityError,
 )
-from velocity._core.foreign import plain
 from velocity._core.limits import check, on_cancel
 from velocity.py.api.attempts import ATTEMPTS_MAX, Attempts
 from velocity.py.api.methods import METHODS
@@ -104,7 +103,7 @@ class JobStore:
         self, fields: Mapping[str, Any], now: int, delay: int, at: int, offset: int = 0
     ) -> dict[str, Any]:
         """Return the document of a new job, which is at this offset in its batch."""
-        fields = plain(fields, self.jobs._backend.default)
+        fields = self.jobs._converted(fields)
         if (size := len(encoded(dict(fields)))) > JOB_SIZE_MAX:
             raise SchemaError(
                 f"a job must be at most {JOB_SIZE_MAX:,} bytes, got {size:,}. Store the data "

@@ -23,6 +23,7 @@ from velocity.py.embedded.collection import EmbeddedCollection, direct
 from velocity.py.rpc.deadline import bounded, served
 from velocity.py.rpc.requests import WRITES
 from velocity.py.rpc.session import handle_of
+from velocity.py.wire.native_types import is_native_number
 from velocity.py.wire.values import decoded
 
 _SHAPE = list, list, dict  # of the arguments, the collection and the keyword arguments
@@ -34,7 +35,7 @@ class RequestBatcher:
     Args:
         is_replicated: Whether a collection's writes go through the Raft log.
         needs_extra_acks: Whether they wait for more than a majority, which requires a thread.
-        is_ready: Whether a method with these arguments may be proposed as it is.
+        is_ready: Whether a method with these arguments and `native_types` may be proposed as it is.
         is_ready_for_queue: Likewise, for a decoded call of a queue and its size.
     """
 
@@ -44,7 +45,7 @@ class RequestBatcher:
         timeout: float,
         is_replicated: Callable[[str], bool],
         needs_extra_acks: Callable[[str], bool],
-        is_ready: Callable[[str, list[Any], dict[str, Any]], bool],
+        is_ready: Callable[[str, list[Any], dict[str, Any], bool], bool],
         is_ready_for_queue: Callable[[dict[str, Any], int], bool],
     ) -> None:
         self._is_ready_for_queue = is_ready_for_queue
@@ -83,7 +84,8 @@ class RequestBatcher:
             return self._is_ready_for_queue(call, size)
         if not METHODS[method].removes:
             admit(self._node, size)
-        return self._is_ready(method, call["args"], call.get("kwargs", {}))
+        native_types = is_native_number(call["collection"][1])
+        return self._is_ready(method, call["args"], call.get("kwargs", {}), native_types)
 
     def _deadline(self) -> float:
         return steady_clock() + bounded(self._timeout)

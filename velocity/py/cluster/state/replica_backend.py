@@ -55,11 +55,15 @@ class ReplicaBackend(EmbeddedBackend):
         return super().sibling(name) if elsewhere else found
 
     def create_collection(
-        self, name: str, schema: Schema | None, level: Consistency | None
+        self,
+        name: str,
+        schema: Schema | None,
+        level: Consistency | None,
+        native_types: bool = False,
     ) -> bool:
         if name != REPLICA_META:
             self._check_new_name(name)
-        return super().create_collection(name, schema, level)
+        return super().create_collection(name, schema, level, native_types)
 
     def _check_new_name(self, name: str) -> None:
         try:

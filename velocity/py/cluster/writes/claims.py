@@ -38,14 +38,20 @@ class Claims:
         self._window = WINDOW_MIN
 
     def accepts(
-        self, filter: Any, update: Any = None, array_filters: Any = None, ttl: Any = None
+        self,
+        collection: Collection,
+        filter: Any,
+        update: Any = None,
+        array_filters: Any = None,
+        ttl: Any = None,
     ) -> bool:
         """Whether every node can evaluate a claim with these arguments."""
+        validator = self._proposer.validators[collection._native_types]
         return (
             self._proposer.supports(2)
             and is_deterministic_filter(filter)
             and is_deterministic_update(update, array_filters)
-            and (update is None or self._proposer.validator.accepts_update(update, ttl))
+            and (update is None or validator.accepts_update(update, ttl))
         )
 
     def claim(

@@ -12,7 +12,6 @@ from typing import Any
 
 from velocity._core.document import Document
 from velocity._core.errors import ConflictError, NotFoundError, SchemaError, UnavailableError
-from velocity._core.foreign import plain
 from velocity._core.limits import hold
 from velocity.py.api import filtered_writes
 from velocity.py.api.backend import SEARCH_CONDITIONS, Admin, Capabilities, Op
@@ -40,6 +39,7 @@ from velocity.py.rpc.deadline import extended
 from velocity.py.rpc.dispatch import WireCall, execute
 from velocity.py.rpc.session import Session, handle_of
 from velocity.py.wire.frames import MESSAGE_MAX
+from velocity.py.wire.native_types import is_native_number
 from velocity.py.wire.values import call_encoder, encoded
 
 APPLY_TIME = 50e-6  # seconds beyond `timeout` that a call waits for each document that it writes
@@ -98,7 +98,7 @@ class EffectsBackend(RpcBackend):
         except NotFoundError:
             node.read_barrier(self.proposer.timeout)
             level = node.replica.reading(lambda db: handle_of(db, name, number).level)
-        return EffectsCollection(self, name, number, level)
+        return EffectsCollection(self, name, number, level, is_native_number(number))
 
     def _begin_attempt(self) -> None:
         if self._since is None:
@@ -196,10 +196,10 @@ class EffectsBackend(RpcBackend):
 
     def _storable(self, op: Op) -> Op:
         """Return an operation with its values converted, or raise the error for an invalid one."""
-        if self.proposer.validator.accepts_op(op):
+        if self.proposer.validators[op[1]._native_types].accepts_op(op):
             return op
         kind, collection, id, fields, ttl, expected = op
-        fields = plain(fields.fields if isinstance(fields, Document) else fields, self.default)
+        fields = collection._converted(fields.fields if isinstance(fields, Document) else fields)
         self.proposer.node.replica.reading(
             lambda db: validate_ops(
                 engine_of(db), (kind, handle_of(db, *named(collection)), id, fields, ttl, expected)
@@ -268,8 +268,8 @@ class EffectsCollection(CollectionHandle):
     ) -> Document | None:
         filter, claims = self._plain_filter(filter), self._backend.claims
         if isinstance(changes, dict):
-            changes = plain(changes, self._backend.default)
-        if changes is not None and claims.accepts(filter, changes, array_filters, ttl):
+            changes = self._converted(changes)
+        if changes is not None and claims.accepts(self, filter, changes, array_filters, ttl):
             document = claims.claim(self, filter, sort, changes, return_new, ttl)
             if document is not None:
                 return document
@@ -279,7 +279,7 @@ class EffectsCollection(CollectionHandle):
         return super()._claim(filter, changes, sort, upsert, return_new, ttl, array_filters)
 
     def _take(self, filter: Mapping[str, Any], sort: Any) -> Document | None:
-        if self._backend.claims.accepts(filter):
+        if self._backend.claims.accepts(self, filter):
             return self._backend.claims.claim(self, filter, sort, None)
         return super()._take(filter, sort)
 
@@ -293,7 +293,7 @@ class EffectsCollection(CollectionHandle):
         changes, _, array_filters = update.given
         at_most_one = type(limit) is int and limit == 1
         at_most_one = at_most_one or (limit is None and isinstance(filter.get(ID), str))
-        if at_most_one and self._backend.claims.accepts(filter, changes, array_filters):
+        if at_most_one and self._backend.claims.accepts(self, filter, changes, array_filters):
             return int(self._claim(filter, changes, None, upsert, True) is not None)
         return super()._update_where(filter, update, limit, upsert)
 
@@ -304,7 +304,7 @@ class EffectsCollection(CollectionHandle):
             write.limit is None
             and (write.update is None or type(update) is dict)
             and backend.proposer.supports(3)
-            and backend.claims.accepts(write.filter, update, array_filters)
+            and backend.claims.accepts(self, write.filter, update, array_filters)
             and (count := backend.write_everywhere(self, write.filter, update)) is not None
         ):
             return count

@@ -36,9 +36,9 @@ _ANY = "any"  # a valid name and id
 class Validator:
     """Thread-safe. Each check takes the arguments of its method, and yields writes to encode."""
 
-    def __init__(self) -> None:
+    def __init__(self, native_types: bool) -> None:
         self._backend = EmbeddedBackend(Config())
-        self._backend.create_collection(_ANY, None, None)
+        self._backend.create_collection(_ANY, None, None, native_types)
         self._empty = self._backend.local_collection(_ANY)
         self._checks: dict[str, Callable[..., Iterable[Op]]] = {
             **dict.fromkeys(("put", "insert", "replace"), self._put),
@@ -112,7 +112,7 @@ class Validator:
         program: Any = self._empty._edit_program(fields)
         if program is not None:
             return [("edit", self._empty, id, program, ttl, None)]
-        read_update(fields)
+        read_update(fields, native_types=self._empty._native_types)
         operands = [operand for paths in fields.values() for operand in paths.items()]
         return [("update", self._empty, id, {_ANY: operands}, ttl, None)]
 
@@ -173,14 +173,14 @@ def check_catalog_change(
     """Make the change in an empty database, which raises if an argument is invalid."""
     with closing(EmbeddedBackend(Config())) as backend:
         if collection is not None:
-            backend.create_collection(collection.name, None, None)
+            backend.create_collection(collection.name, None, None, collection._native_types)
             try:
                 method.invoke(backend.collection(collection.name), *args, **kwargs)
             except NotFoundError:  # the replica may have the index that is dropped
                 if not all(isinstance(name, str) for name in (*args, *kwargs.values())):
                     raise
         elif method.name == "create_collection":
-            backend.create_collection(args[0], args[1], None)
+            backend.create_collection(args[0], args[1], None, kwargs.get("native_types", False))
         else:
             for name in args:
                 backend.create_collection(name, None, None)

@@ -31,6 +31,7 @@ from velocity.py.records.results import Compare
 from velocity.py.rpc.dispatch import WireCall, execute
 from velocity.py.rpc.session import Session
 from velocity.py.wire.frames import MESSAGE_MAX
+from velocity.py.wire.native_types import is_native_number
 from velocity.py.wire.values import call_encoder, decoded
 
 
@@ -67,9 +68,8 @@ class Writer:
                 method, collection, self._encode(method, collection, args, kwargs)
             )
         if (default := self.proposer.config.default) is not None:  # once, as a client does
-            args, kwargs = arguments_of(
-                call_encoder({}, default, MESSAGE_MAX)((*args,), {**kwargs})
-            )
+            encode = call_encoder({}, default, MESSAGE_MAX, self.proposer.has_types(collection))
+            args, kwargs = arguments_of(encode((*args,), {**kwargs}))
         try:
             return self._evaluate(method, collection, args, kwargs)
         except NeedsUpgradeError:
@@ -90,16 +90,17 @@ class Writer:
         args, kwargs = arguments_of(message)
         if method.changes_catalog:
             check_catalog_change(method, collection, args, kwargs)
-        elif not self.is_ready(method.name, args, kwargs):
+        elif not self.is_ready(method.name, args, kwargs, _all_native(method, collection, args)):
             with suppress(NeedsUpgradeError):
                 return self._evaluate(method, collection, args, kwargs)
         return self._propose_call(method, collection, args, kwargs, message)
 
-    def is_ready(self, method: str, args: Sequence[Any], kwargs: Mapping[str, Any]) -> bool:
+    def is_ready(
+        self, method: str, args: Sequence[Any], kwargs: Mapping[str, Any], native_types: bool
+    ) -> bool:
         """Whether a write of documents with these decoded arguments may be proposed as it is."""
-        return is_deterministic(method, args, kwargs) and self.proposer.validator.accepts(
-            method, args, kwargs
-        )
+        validator = self.proposer.validators[native_types]
+        return is_deterministic(method, args, kwargs) and validator.accepts(method, args, kwargs)
 
     def _encode(
         self,
@@ -149,6 +150,13 @@ def arguments_of(message: bytes) -> tuple[list[Any], dict[str, Any]]:
     """Return the arguments of an encoded call, as every node will decode them."""
     call = decoded(message)
     return call["args"], call.get("kwargs", {})
+
+
+def _all_native(method: Method, collection: Collection | None, args: Sequence[Any]) -> bool:
+    """Whether a call is known to write only collections with native types."""
+    if collection is not None:
+        return collection._native_types
+    return method.commits and all(is_native_number(op[1][1]) for op in args[0])
 
 
 def _names_in(
