@@ -91,6 +91,7 @@ def test_several_files(db, file):
     assert [each["zip"] for each in shops.scan()] == ["0150", "1234"]
 
 
+@pytest.mark.needs("synchronous_api")
 def test_repeated_ids_cause_a_warning(db, file):
     with pytest.warns(UsageWarning, match="same id") as caught:
         report = db.create_collection("c").import_file(file("k,n\na,1\na,2\n"), id_field="k")

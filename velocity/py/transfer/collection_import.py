@@ -13,6 +13,7 @@ from velocity._core.suggestions import did_you_mean
 from velocity._core.usage import warn_application
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
+from velocity.py.api.handles import ProxyCollection
 from velocity.py.embedded.backend import EmbeddedBackend
 from velocity.py.formats.errors import InputError
 from velocity.py.records.importing import ImportOptions, ImportReport, Paths
@@ -69,8 +70,10 @@ class _Target:
     shard = True
 
     def __init__(self, collection: Collection) -> None:
-        self._collection, self.native_types = collection, collection.native_types
         self._db = VelocityDB(backend=collection._backend)
+        while type(collection) is ProxyCollection:  # which the backend's primitives do not take
+            collection = collection._inner
+        self._collection, self.native_types = collection, collection.native_types
 
     def find(self, name: str) -> Collection:
         return self._collection

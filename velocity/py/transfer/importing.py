@@ -5,10 +5,11 @@ from __future__ import annotations
 import io
 import os
 from collections.abc import Iterator, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from tempfile import TemporaryDirectory, TemporaryFile
 from typing import cast
 
+from velocity._core.errors import PermissionDeniedError
 from velocity.py.api.database import VelocityDB
 from velocity.py.config.settings import Config
 from velocity.py.formats.arrow.parquet_folders import parts_of
@@ -149,5 +150,6 @@ def _store(
         raise
     progress.end(summary.documents)
     if ids:
-        db.flush()
+        with suppress(PermissionDeniedError):  # it requires the admin role
+            db.flush()
         ids.done()

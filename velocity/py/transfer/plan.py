@@ -22,7 +22,8 @@ from velocity.py.records.importing import ImportColumn
 from velocity.py.transfer.settings import Settings
 
 COLUMNS_MAX = 1000  # that are reported
-SAMPLE = 100  # stored documents, and distinct strings of a column
+DOCUMENTS_SAMPLED = 20
+SAMPLE = 100  # distinct strings of a column
 TYPE_NAMES: dict[type, str] = {
     str: "string", int: "int", float: "float", bool: "bool", Decimal: "decimal", date: "date",
     datetime: "datetime", list: "json", dict: "json", bytes: "json",
@@ -240,7 +241,7 @@ class Plan:
 def _types_of(collection: Collection, options: ReadOptions) -> dict[str, TargetType]:
     """Return the types that a schema declares, and those on which some stored documents agree."""
     sample: dict[str, _Values] = {}
-    for document in collection.cursor(limit=SAMPLE, batch_size=10):
+    for document in collection.scan(limit=DOCUMENTS_SAMPLED):
         for name, value in islice(document.fields.items(), COLUMNS_MAX):
             sample.setdefault(name, _Values()).add(value)
     if options.nulls or options.decimal or options.dates or options.timezone:

@@ -239,7 +239,9 @@ class Column:
         """Return whether the type of the stored documents should replace the inferred one."""
         if stored == "decimal":
             return self.kinds() <= NUMBERS
-        return stored == "string" or (stored == "naive_time" and self.kinds() <= DATES)
+        if stored == "string":
+            return TEXT not in self.shapes  # otherwise it is inferred, with the reason
+        return stored == "naive_time" and self.kinds() <= DATES
 
     def _strings(self, reason: str) -> Decision:
         return Decision("string", [f"column {self.name!r} is imported as strings because {reason}"])
