@@ -78,7 +78,8 @@ static void check_node(const nested_node *n, size_t count) {
         count = load_u32(n->values.data + 4 * count);
         CHECK(n->kind == KIND_LIST || count == n->text.size);
     } else if (n->kind != KIND_NULL && n->kind != KIND_OBJECT) {
-        CHECK(n->values.size == (n->kind == KIND_BOOL ? count : 8 * count));
+        size_t width = n->kind == KIND_BOOL ? 1 : n->kind == KIND_DECIMAL ? 16 : 8;
+        CHECK(n->values.size == count * width);
     }
     for (uint32_t i = 0; i < n->child_count; i++) check_node(&n->children[i], count);
 }

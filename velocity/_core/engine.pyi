@@ -384,6 +384,7 @@ class ColumnData:
     @property
     def text(self) -> ColumnBytes: ...
     def objects(self) -> list[Any]: ...
+    def starts_with_naive_time(self) -> bool: ...
     def characters(self, width: int) -> ColumnBytes: ...
 
 class ColumnsBase(CollectionBase):
@@ -440,6 +441,8 @@ class QueryResult:
 
         It is 0.0 unless the read used a weaker consistency level than the collection's.
         """
+    def to_pandas(self) -> Any:
+        """Return the documents as a `pandas.DataFrame`, in order. See `Collection.to_pandas`."""
     def _set_staleness(self, seconds: float) -> None: ...
     def _repr_html_(self) -> str: ...
     def __iter__(self) -> Iterator[Document]: ...
@@ -454,6 +457,7 @@ MERGED_MAX: int  # maximum ranges of an index that are merged
 SOURCES_MAX: int  # maximum indexes of a cached plan
 RANGES_MAX: int  # combinations of the values of several lists
 
+def set_frame_builder(builder: Callable[[list[Document]], Any]) -> None: ...
 def walk_budget(rival: int) -> int: ...
 
 class IndexGone(Exception):
@@ -833,7 +837,12 @@ def nested_column(data: ColumnData) -> tuple[Any, ...] | None:
     """Return the tree of a column of lists or objects, or None if it has none."""
 
 def put_rows(
-    c: CollectionBase, stream: object, id_field: str, keep_id: bool, east_us: int | None
+    c: CollectionBase,
+    stream: object,
+    ids: str | Callable[[], str],
+    keep_id: bool,
+    east_us: int | None,
+    on_repeat: Callable[[str, int, int], None],
 ) -> int: ...
 def set_schema(collection: CollectionBase, schema: _Compiled | None) -> None:
     """Install a schema without validating the existing documents.

@@ -141,6 +141,7 @@ def _collection_arguments(name: str, value: Any) -> tuple[Any, ...]:
         "drop_index": ("by_n",),
         "search": ("word", ["text"]),
         "evolve": (None,),
+        "export_file": ("/dev/null",),
         "import_file": (os.devnull,),
         "migrate_types": ({"n": "decimal"},),
     }

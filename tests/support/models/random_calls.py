@@ -43,6 +43,7 @@ NOT_COMPARED = {
     "config": "describes the backend",
     "consistency": "describes the backend",
     "import_file": "reads a file; tests/conformance/integrations/test_import_file.py covers it",
+    "export_file": "writes a file; test_export_file.py reads it",
     "level": "describes the backend",
     "memoize": "takes a function, and calls only other methods of the table",
     "metrics": "reports timings and sizes",

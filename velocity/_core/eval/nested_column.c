@@ -3,6 +3,8 @@
 
 #define DECLINED VEL_NOT_FOUND
 #define EXACT_INT_MAX ((int64_t)1 << 53)
+#define ARROW_DIGITS 38
+#define ARROW_LIMIT (DECIMAL_LIMIT * 10000)  /* 10^ARROW_DIGITS */
 #define MINUTE_US 60000000
 
 void nested_close(nested_node *n) {
@@ -44,8 +46,8 @@ static vel_status pad(nested_node *n, size_t count) {
     if (n->kind == KIND_NULL) return VEL_OK;
     vel_status status = append_zeros(&n->valid, more);
     if (status || n->kind == KIND_OBJECT) return status;
-    if (!has_offsets(n->kind))
-        return append_zeros(&n->values, n->kind == KIND_BOOL ? more : 8 * more);
+    size_t width = n->kind == KIND_BOOL ? 1 : n->kind == KIND_DECIMAL ? 16 : 8;
+    if (!has_offsets(n->kind)) return append_zeros(&n->values, width * more);
     size_t offset = load_u32(n->values.data + n->values.size - 4);
     while (!status && more--) status = append_offset(n, offset);
     return status;
@@ -56,12 +58,18 @@ static nested_node *add_child(nested_node *n) {
     return memset(&n->children[n->child_count++], 0, sizeof *n);
 }
 
+static bool is_naive(value_kind kind) { return kind == KIND_DATE || kind == KIND_NAIVE_TIME; }
+
 /* Prepare a node for a value of another kind than it has. */
 static vel_status change_kind(nested_node *n, value_kind kind) {
     if (n->kind == KIND_NULL) {
         n->kind = kind;
         if (kind == KIND_LIST && !add_child(n)) return VEL_E_NOMEM;
         return has_offsets(kind) ? append_offset(n, 0) : VEL_OK;
+    }
+    if (is_naive(n->kind) && is_naive(kind)) {
+        n->kind = KIND_NAIVE_TIME;
+        return VEL_OK;
     }
     if (n->kind == KIND_FLOAT && kind == KIND_INT) return VEL_OK;
     if (n->kind != KIND_INT || kind != KIND_FLOAT || n->large_int) return DECLINED;
@@ -85,6 +93,30 @@ static vel_status add_time(nested_node *n, const uint8_t *value, bool is_first) 
     if (east_us % MINUTE_US || !time_valid(load_i64(value + 1), east_us)) return DECLINED;
     if (is_first) n->east_us = east_us;
     return append(&n->values, value + 1, 8);
+}
+
+/* Append zeros to a coefficient. Returns false if it would exceed ARROW_DIGITS. */
+static bool scale_up(__int128 *coefficient, int zeros) {
+    for (; zeros; zeros--) {
+        if (*coefficient <= -ARROW_LIMIT / 10 || *coefficient >= ARROW_LIMIT / 10) return false;
+        *coefficient *= 10;
+    }
+    return true;
+}
+
+static vel_status add_decimal(nested_node *n, vel_decimal d) {
+    if (!decimal_valid(d) || -d.exponent > ARROW_DIGITS) return DECLINED;
+    if (-d.exponent > n->scale) {
+        __int128 earlier;
+        for (size_t at = 0; at < n->values.size; at += sizeof earlier) {
+            memcpy(&earlier, n->values.data + at, sizeof earlier);
+            if (!scale_up(&earlier, -d.exponent - n->scale)) return DECLINED;
+            memcpy(n->values.data + at, &earlier, sizeof earlier);
+        }
+        n->scale = -d.exponent;
+    }
+    if (!scale_up(&d.coefficient, n->scale + d.exponent)) return DECLINED;
+    return append(&n->values, &d.coefficient, sizeof d.coefficient);
 }
 
 static vel_status add_text(nested_node *n, const value_parts *x) {
@@ -154,7 +186,7 @@ static vel_status add_value(nested_node *n, size_t index, const uint8_t *value,
     value_parts x = parts_read(value);
     bool is_first = n->kind == KIND_NULL;
     if (x.kind == KIND_NULL) return VEL_OK;
-    if (index < n->count || depth > VALUE_DEPTH_MAX || tag_is_native(*value)) return DECLINED;
+    if (index < n->count || depth > VALUE_DEPTH_MAX) return DECLINED;
     vel_status status = x.kind == n->kind ? VEL_OK : change_kind(n, x.kind);
     if (!status && n->count < index) status = pad(n, index);
     if (!status) status = append(&n->valid, "\1", 1);
@@ -165,6 +197,9 @@ static vel_status add_value(nested_node *n, size_t index, const uint8_t *value,
     case KIND_INT: return add_int(n, x.number);
     case KIND_FLOAT: return append(&n->values, &x.real, 8);
     case KIND_TIME: return add_time(n, value, is_first);
+    case KIND_DATE: case KIND_NAIVE_TIME:
+        return time_valid(x.number, 0) ? append(&n->values, &x.number, 8) : DECLINED;
+    case KIND_DECIMAL: return add_decimal(n, decimal_read(value));
     case KIND_LIST: return add_items(n, &x, names, depth + 1);
     case KIND_OBJECT: return add_fields(n, index, &x, names, depth + 1);
     default: return add_text(n, &x);

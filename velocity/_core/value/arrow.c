@@ -4,6 +4,7 @@
 #include <time.h>
 
 #include "value/arrow_plan.h"
+#include "value/decimal.h"
 #include "value/record.h"
 #include "value/value_write.h"
 
@@ -34,10 +35,16 @@ static double read_half(uint16_t bits) {
 #define FORMATTED_MAX 40  /* bytes of a date or a UUID as text */
 #define DAY_MS (DAY_US / 1000)
 
+/* Convert a date to days since 1970. Returns false if the year is outside 1..9999. */
+static bool read_days(const column *c, int64_t value, int64_t *days) {
+    *days = c->width == 4 ? value : value / DAY_MS - (value % DAY_MS < 0);
+    return *days >= TIME_MIN_US / DAY_US && *days <= TIME_MAX_US / DAY_US;
+}
+
 /* Format a date as 2024-02-29. Returns the size, or 0 if the year is outside 1..9999. */
 static size_t format_date(const column *c, int64_t value, char *text) {
-    int64_t days = c->width == 4 ? value : value / DAY_MS - (value % DAY_MS < 0);
-    if (days < TIME_MIN_US / DAY_US || days > TIME_MAX_US / DAY_US) return 0;
+    int64_t days;
+    if (!read_days(c, value, &days)) return 0;
     time_t seconds = days * (DAY_MS / 1000);
     struct tm day;
     gmtime_r(&seconds, &day);
@@ -85,8 +92,6 @@ static vel_status write_bytes(const column *c, const struct ArrowArray *a, int64
     size_t size;
     char formatted[FORMATTED_MAX];
     const uint8_t *data = read_bytes(c, a, at, formatted, &size);
-    if (!size && c->kind == COLUMN_DATE)
-        return reject(error, c, "dates must be in the years 1 to 9999");
     if (size > BODY_SIZE_MAX) return reject(error, c, "a document must be at most 16 MiB");
     if (buffer_reserve(out, size + 8)) return VEL_E_NOMEM;
     uint8_t *p = out->data + out->size;
@@ -106,6 +111,17 @@ static vel_status write_bytes(const column *c, const struct ArrowArray *a, int64
     }
     if (size) memcpy(p, data, size);
     out->size = (size_t)(p - out->data) + size;
+    return VEL_OK;
+}
+
+/* Requires: `out` has space for a native date. */
+static vel_status write_date(const column *c, const struct ArrowArray *a, int64_t at,
+                             vel_buffer *out, vel_error *error) {
+    int64_t days;
+    if (!read_days(c, read_int(a->buffers[1], at, c->width, true), &days))
+        return reject(error, c, "dates must be in the years 1 to 9999");
+    if (!c->native) return write_bytes(c, a, at, out, error);
+    out->size = (size_t)(naive_write(out->data + out->size, TAG_DATE, days * DAY_US) - out->data);
     return VEL_OK;
 }
 
@@ -173,16 +189,51 @@ static vel_status write_time(const column *c, int64_t value, uint8_t **p, vel_er
     if (__builtin_mul_overflow(us, c->us_per, &us) ||
         __builtin_sub_overflow(us, c->east_us, &us) || !time_valid(us, 0))
         return reject(error, c, "datetimes must be in the years 1 to 9999");
-    *(*p)++ = TAG_TIME;
+    *(*p)++ = c->zoneless ? TAG_NAIVE_TIME : TAG_TIME;
     store_i64(*p, us);
     *p += 8;
     return VEL_OK;
 }
 
+/* Divide 256 bits by ten, and return the remainder. */
+static unsigned drop_digit(uint64_t words[4]) {
+    unsigned __int128 rest = 0;
+    for (int i = 3; i >= 0; i--) {
+        rest = rest << 64 | words[i];
+        words[i] = (uint64_t)(rest / 10);
+        rest %= 10;
+    }
+    return (unsigned)rest;
+}
+
+/* Write a decimal with the scale of its column, less the trailing zeros that do not fit. */
+static vel_status write_decimal(const column *c, const uint8_t *data, uint8_t **p,
+                                vel_error *error) {
+    bool negative = data[c->width - 1] >> 7, carry = true;
+    uint64_t words[4];
+    memset(words, negative ? 0xFF : 0, sizeof words);
+    memcpy(words, data, c->width);
+    for (int i = 0; negative && i < 4; i++) {
+        words[i] = ~words[i] + carry;
+        carry &= !words[i];
+    }
+    for (int64_t exponent = -c->size; exponent >= INT8_MIN && exponent <= INT8_MAX; exponent++) {
+        unsigned __int128 low = (unsigned __int128)words[1] << 64 | words[0];
+        if (!words[3] && !words[2] && low < (unsigned __int128)DECIMAL_LIMIT) {
+            *p = decimal_write(*p, (vel_decimal){(__int128)(negative ? -low : low), (int)exponent});
+            return VEL_OK;
+        }
+        if (drop_digit(words)) break;
+    }
+    return reject(error, c, "a decimal must have at most 34 digits and an exponent from -128 to "
+                            "127. Round the column first");
+}
+
 #define EXACT_DIGITS 1000000000000000  /* 10^15: below it, a float keeps every digit */
 
 /* Write a decimal as an int if it is integral, otherwise as a float if no digit is lost. */
-static vel_status write_decimal(const column *c, const void *data, uint8_t **p, vel_error *error) {
+static vel_status write_number(const column *c, const uint8_t *data, uint8_t **p,
+                               vel_error *error) {
     __int128 value;
     int64_t scale = c->size;
     memcpy(&value, data, sizeof(value));
@@ -193,7 +244,7 @@ static vel_status write_decimal(const column *c, const void *data, uint8_t **p, 
     }
     if (value <= -EXACT_DIGITS || value >= EXACT_DIGITS || scale > 22)
         return reject(error, c, "a decimal has more digits than an integer or a float can hold. "
-                                "Cast the column first");
+                                "Cast the column first, or use native_types=True");
     double real = (double)(int64_t)value, power = 1;
     while (scale--) power *= 10;  /* exact up to 10^22, so that the quotient is the nearest float */
     real /= power;
@@ -207,7 +258,7 @@ static vel_status write_decimal(const column *c, const void *data, uint8_t **p, 
 static vel_status write_value(const column *c, const struct ArrowArray *a, int64_t index,
                               vel_buffer *out, vel_error *error) {
     int64_t at = index + a->offset;
-    if (buffer_reserve(out, 16)) return VEL_E_NOMEM;
+    if (buffer_reserve(out, DECIMAL_SIZE_MAX)) return VEL_E_NOMEM;
     uint8_t *p = out->data + out->size;
     double real = 0;
     vel_status status = VEL_OK;
@@ -233,14 +284,15 @@ static vel_status write_value(const column *c, const struct ArrowArray *a, int64
         out->size = (size_t)(p - out->data);
         return status;
     case COLUMN_DECIMAL:
-        status = write_decimal(c, (const uint8_t *)a->buffers[1] + at * 16, &p, error);
+        status = (c->native ? write_decimal : write_number)(
+            c, (const uint8_t *)a->buffers[1] + at * c->width, &p, error);
         out->size = (size_t)(p - out->data);
         return status;
     case COLUMN_CODES:
         return write_value(c->inner, a->dictionary,
                            read_int(a->buffers[1], at, c->width, c->is_signed), out, error);
-    case COLUMN_TEXT: case COLUMN_BYTES: case COLUMN_VIEW: case COLUMN_FIXED:
-    case COLUMN_DATE: case COLUMN_UUID:
+    case COLUMN_DATE: return write_date(c, a, at, out, error);
+    case COLUMN_TEXT: case COLUMN_BYTES: case COLUMN_VIEW: case COLUMN_FIXED: case COLUMN_UUID:
         return write_bytes(c, a, at, out, error);
     case COLUMN_LIST: case COLUMN_FIXED_LIST: case COLUMN_OBJECT:
         return write_container(c, a, at, out, error);

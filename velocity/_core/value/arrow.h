@@ -37,20 +37,20 @@ struct ArrowArrayStream {
 /* The mapping from the columns of a table to fields. */
 typedef struct arrow_plan arrow_plan;
 
-/* Create a plan for a table's schema. Column `id_field` supplies the ids; with keep_id it is also
- * stored as a field. east_us is the UTC offset for time columns without a zone; if NULL, such
- * columns are rejected. The caller frees the plan with arrow_plan_free. Returns VEL_OK,
- * VEL_E_NOMEM, or VEL_E_INVALID with the reason in *error. */
+/* Create a plan for a table's schema. Column `id_field`, if not NULL, supplies the ids; with
+ * keep_id it is also stored as a field. east_us is the UTC offset for time columns without a zone;
+ * if NULL, such columns require native types. The caller frees the plan with arrow_plan_free.
+ * Returns VEL_OK, VEL_E_NOMEM, or VEL_E_INVALID with the reason in *error. */
 vel_status arrow_plan_new(const struct ArrowSchema *schema, const char *id_field, bool keep_id,
                           const int64_t *east_us, vel_names *names, arrow_plan **out,
                           vel_error *error);
 void arrow_plan_free(arrow_plan *plan);
 
-/* Append the id of a row to *out, as text. Requires: row < array->length. Returns VEL_OK,
- * VEL_E_NOMEM, or VEL_E_INVALID with the reason in *error. */
+/* Append the id of a row to *out, as text. Requires: row < array->length, and an id_field.
+ * Returns VEL_OK, VEL_E_NOMEM, or VEL_E_INVALID with the reason in *error. */
 vel_status arrow_id(const arrow_plan *plan, const struct ArrowArray *array, int64_t row,
                     vel_buffer *out, vel_error *error);
-/* Append the body of a row to *out. Requirements and results are those of arrow_id. */
+/* Append the body of a row to *out. Requires: row < array->length. Returns as arrow_id does. */
 vel_status arrow_body(const arrow_plan *plan, const struct ArrowArray *array, int64_t row,
                       vel_buffer *out, vel_error *error);
 

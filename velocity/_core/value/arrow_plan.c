@@ -52,10 +52,13 @@ static vel_status plan_time(column *c, const struct ArrowSchema *s, vel_error *e
 /* "d:10,2" has ten digits, two after the point, in 128 bits. A third number is the bit width. */
 static vel_status plan_decimal(column *c, const struct ArrowSchema *s, vel_error *error) {
     int digits, scale, bits = 128;
-    if (sscanf(s->format, "d:%d,%d,%d", &digits, &scale, &bits) < 2 || bits != 128 || scale < 0)
+    bool parsed = sscanf(s->format, "d:%d,%d,%d", &digits, &scale, &bits) >= 2;
+    bool known = bits == 32 || bits == 64 || bits == 128 || bits == 256;
+    if (!parsed || !known || (!c->native && (bits != 128 || scale < 0)))
         return bad_type(error, c->name, s->format, "unsupported type. Cast the column first");
     c->kind = COLUMN_DECIMAL;
     c->size = scale;
+    c->width = (uint8_t)(bits / 8);
     return VEL_OK;
 }
 
@@ -93,6 +96,7 @@ static const uint8_t *extension_of(const struct ArrowSchema *s) {
 static vel_status plan_column(column *c, const struct ArrowSchema *s, vel_names *names, int depth,
                               vel_error *error) {
     c->name = s->name ? s->name : "";
+    c->native = names->native_types;
     size_t size = strlen(c->name);
     if (!utf8_valid((const uint8_t *)c->name, size))
         return bad_type(error, c->name, s->format, "the name is not valid UTF-8");
@@ -142,12 +146,15 @@ static vel_status plan_column(column *c, const struct ArrowSchema *s, vel_names 
     return bad_type(error, c->name, s->format, "unsupported type. Cast the column first");
 }
 
-/* Set the UTC offset of time columns without a zone, whose values are ambiguous otherwise. */
+/* Set the UTC offset of time columns without a zone. Otherwise they remain naive. */
 static vel_status apply_zone(column *c, const int64_t *east_us, vel_error *error) {
-    if (c->zoneless && !east_us)
-        return reject(error, c,
-                      "the timestamps have no time zone. Pass one, such as timezone=\"UTC\"");
-    if (c->zoneless) c->east_us = *east_us;
+    if (c->zoneless && !east_us && !c->native)
+        return reject(error, c, "the timestamps have no time zone. Pass one, such as "
+                                "timezone=\"UTC\", or use a collection with native_types=True");
+    if (c->zoneless && east_us) {
+        c->east_us = *east_us;
+        c->zoneless = false;
+    }
     vel_status status = VEL_OK;
     for (uint32_t i = 0; !status && i < c->count; i++)
         status = apply_zone(&c->inner[i], east_us, error);
@@ -161,15 +168,16 @@ vel_status arrow_plan_new(const struct ArrowSchema *schema, const char *id_field
     if (!plan) return VEL_E_NOMEM;
     plan->row.kind = COLUMN_OBJECT;
     plan->row.name = "";
-    plan->keep_id = keep_id;
+    plan->keep_id = keep_id || !id_field;
     vel_status status = plan_inner(&plan->row, schema, names, 0, error);
     if (!status) status = apply_zone(&plan->row, east_us, error);
-    while (!status && plan->id_column < plan->row.count &&
+    while (!status && id_field && plan->id_column < plan->row.count &&
            strcmp(plan->row.inner[plan->id_column].name, id_field) != 0)
         plan->id_column++;
-    if (!status && plan->id_column == plan->row.count) {
+    if (!status && id_field && plan->id_column == plan->row.count) {
         snprintf(error->what, sizeof(error->what),
-                 "id column '%.100s' does not exist. Pass the column's name as id_field", id_field);
+                 "id column '%.100s' does not exist. Pass the column's name as id_field, or "
+                 "auto_id=True to generate ids", id_field);
         status = error->status = VEL_E_INVALID;
     }
     if (status) arrow_plan_free(plan);

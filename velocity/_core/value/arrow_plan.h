@@ -15,7 +15,7 @@ typedef enum {
 
 typedef struct column {
     column_kind kind;
-    uint8_t width;          /* bytes of an int, a code, a date, or an offset */
+    uint8_t width;          /* bytes of an int, a code, a date, a decimal, or an offset */
     bool text;              /* text, not bytes */
     bool is_signed;         /* of ints and codes */
     uint32_t number;        /* name number; 0: inline */
@@ -24,7 +24,8 @@ typedef struct column {
                              * after the point */
     int64_t per_us, us_per; /* times: units per microsecond, and microseconds per unit */
     int64_t east_us;        /* times without a zone: the UTC offset to assume */
-    bool zoneless;
+    bool zoneless;          /* times that are stored as naive ones */
+    bool native;            /* the collection has native types */
     uint32_t count;         /* of inner columns */
     struct column *inner;   /* an object's fields, a list's items, or a dictionary's values */
 } column;

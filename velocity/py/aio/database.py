@@ -225,6 +225,8 @@ class AsyncCollection(AsyncCollectionBase[Collection]):
     """Store the documents of a file. See `Collection.import_file`."""
     put_arrow = never_inline(Collection.put_arrow)
     """Store one document for each row of a table. See `Collection.put_arrow`."""
+    export_file = never_inline(Collection.export_file)
+    """Write documents to a file. See `Collection.export_file`."""
 
 
 class AsyncReplicatedCollection(AsyncCollection):
@@ -733,6 +735,8 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
     """Store the documents of a file. See `Collection.import_file`."""
     put_arrow = never_inline(VelocityDB.put_arrow)
     """Store one document for each row of a table. See `Collection.put_arrow`."""
+    export_file = never_inline(VelocityDB.export_file)
+    """Write documents to a file. See `Collection.export_file`."""
 
 
 class _Opening:

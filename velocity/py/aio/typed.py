@@ -350,3 +350,5 @@ class AsyncTypedCollection(
     """Store the documents of a file. See `TypedCollection.import_file`."""
     put_arrow = _forwards(TypedCollection[T].put_arrow)
     """Store one document for each row of a table. See `TypedCollection.put_arrow`."""
+    export_file = _forwards(TypedCollection[T].export_file)
+    """Write documents to a file. See `TypedCollection.export_file`."""

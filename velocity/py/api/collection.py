@@ -7,6 +7,7 @@ interface.py.
 
 from __future__ import annotations
 
+import os
 from abc import abstractmethod
 from collections.abc import (
     Callable,
@@ -24,7 +25,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar, overload
 
 from velocity._core.document import Document
-from velocity._core.engine import CASResult, ColumnsBase, QueryResult, Scan
+from velocity._core.engine import CASResult, ColumnsBase, QueryResult, Scan, set_frame_builder
 from velocity._core.errors import (
     ConflictError,
     ConsistencyError,
@@ -97,6 +98,8 @@ Filter = Mapping[str, Any] | None
 Objects = Sequence[Mapping[str, Any]]
 
 REQUIRED: Any = object()  # pop has no default
+
+set_frame_builder(lambda documents: load("velocity.py.api.frames:of_documents")(documents))
 
 
 class Collection(QueryExecutor, MutableMapping[str, Any]):
@@ -1273,25 +1276,27 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
     ) -> Any:
         """Return the matching documents as a `pandas.DataFrame`.
 
-        Requires `pandas` and `pyarrow`.
+        A field with mixed types gives a column of objects. Requires `pandas` and `pyarrow`.
 
         Args:
             fields: The columns, as for `to_arrow`.
             filter: A MongoDB-style filter, such as `{"age": {"$gte": 18}}`. None matches all
                 documents.
             timeout: The time limit of this call, in seconds. None means no limit.
-
-        Raises:
-            QueryError: The values of a column have no common Arrow type.
         """
-        from velocity.py.api import columns
+        from velocity.py.api import frames
 
-        columns.import_extra("pandas", "pandas")
-        return self.to_arrow(fields, filter).to_pandas()
+        return frames.to_pandas(fields, *self._columnar("to_pandas", filter, fields))
 
     @intercepted
     def put_arrow(
-        self, data: Any, id_field: str = ID, *, timezone: str | None = None, timeout: Timeout = None
+        self,
+        data: Any,
+        id_field: str = ID,
+        *,
+        auto_id: bool = False,
+        timezone: str | None = None,
+        timeout: Timeout = None,
     ) -> int:
         """Insert or replace one document for each row of a table.
 
@@ -1302,9 +1307,10 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
             data: Any source of an Arrow stream, such as a PyArrow table, a Polars or pandas
                 DataFrame, or a DuckDB result.
             id_field: The column that holds the ids, as strings or integers. It is also stored as a
-                field, unless it is `_id`.
+                field, unless it is `_id`. If ids repeat, the last row wins, with a `UsageWarning`.
+            auto_id: Generate ids, as `add` does, and store all columns as fields.
             timezone: The time zone for timestamp columns that have none: `"UTC"` or an offset such
-                as `"+02:00"`.
+                as `"+02:00"`. With None they remain naive, which requires native types.
             timeout: The time limit of this call, in seconds. None means no limit.
 
         Returns:
@@ -1315,7 +1321,9 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
         """
         from velocity.py.api import columns
 
-        return self._put_rows(lambda target: columns.put_arrow(target, data, id_field, timezone))
+        return self._put_rows(
+            lambda target: columns.put_arrow(target, data, id_field, auto_id, timezone)
+        )
 
     def import_file(self, path: Paths, **options: Unpack[ImportOptions]) -> ImportReport:
         """Store the documents of a CSV, Excel, JSON or other file, as `velocity import` does.
@@ -1336,6 +1344,40 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
         run = load("velocity.py.transfer.collection_import:import_file")
         report: ImportReport = run(self, path, options)
         return report
+
+    @intercepted
+    def export_file(
+        self,
+        path: str | os.PathLike[str],
+        *,
+        format: str | None = None,
+        filter: Filter = None,
+        id_field: str | None = None,
+        schemas: bool = False,
+    ) -> int:
+        """Write documents to a file on the caller's machine, as `velocity export` does.
+
+        A `UsageWarning` names the fields whose values the format cannot hold.
+
+        Args:
+            path: The file. `.gz`, `.bz2`, `.xz` and `.zst` are compressed. It is replaced only if
+                the export succeeds, and an SQLite database keeps its other tables.
+            format: A format such as `"csv"`, `"xlsx"` or `"parquet"`. None selects it by the
+                extension, or else `"json"`.
+            filter: A MongoDB-style filter. None matches all documents.
+            id_field: Write plain documents with the id in this field. None selects export records
+                for JSON and msgpack, and `_id` otherwise.
+            schemas: Add the schema, consistency level and indexes to export records.
+
+        Returns:
+            The number of documents written.
+
+        Raises:
+            SchemaError: An argument is invalid, the file cannot be created, or the documents
+                exceed a limit of the format.
+        """
+        export = load("velocity.py.transfer.exporting:export_file")
+        return int(export(self, path, format, filter, id_field, schemas))
 
     def __arrow_c_stream__(self, requested_schema: Any = None) -> Any:
         """Export all documents as an Arrow stream, through the Arrow PyCapsule interface."""
@@ -1509,14 +1551,14 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
         """An engine's collection that has the matching documents, and the filter left to apply."""
         from velocity.py.api import columns
 
-        names = columns.names_needed(fields)
+        names, native = columns.names_needed(fields), self._native_types
         if filter is None:
-            return columns.in_memory(self.name, checked(self.scan()), names), None
+            return columns.in_memory(self.name, checked(self.scan()), native, names), None
         query = self._plain_filter(filter)
 
         def matches() -> ColumnsBase:
             with closing(self._stream(call, query, names=names)) as found:
-                return columns.in_memory(self.name, checked(found), names)
+                return columns.in_memory(self.name, checked(found), native, names)
 
         return self._repeatable(matches), None
 
@@ -1524,7 +1566,7 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
         """Store the rows that `load` puts into an engine's collection."""
         from velocity.py.api import columns
 
-        staged = columns.in_memory(self.name, ())
+        staged = columns.in_memory(self.name, (), self._native_types)
         count = load(staged)
         put_in_chunks(self, Scan(staged, b"", None))
         return count

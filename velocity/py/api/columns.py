@@ -1,25 +1,29 @@
-"""Columns of a collection as numpy arrays, Arrow tables and pandas data frames.
+"""Columns of a collection as numpy arrays and Arrow tables.
 
 The core lays out the values (eval/column.h) without a Python object per value, and the arrays are
-views of its memory. Rows are unordered, but columns that are read together are aligned. numpy,
-pyarrow and pandas are imported on first use. All functions are thread-safe.
+views of its memory. Rows are unordered, but columns that are read together are aligned. numpy and
+pyarrow are imported on first use. All functions are thread-safe.
 """
 
 from __future__ import annotations
 
 import importlib
 from collections.abc import Callable, Iterable, Mapping, Set
-from datetime import datetime, timedelta
+from datetime import timedelta
 from itertools import islice
 from typing import Any, Protocol
 
 from velocity._core.document import Document
 from velocity._core.engine import ColumnData, ColumnsBase, Engine, nested_column, put_rows
 from velocity._core.errors import QueryError, SchemaError
-from velocity.py.api.nested_arrays import bitmap, nested_array
+from velocity._core.usage import warn_application
+from velocity.py.api.arrow_types import array_of
+from velocity.py.api.backend import load
+from velocity.py.api.nested_arrays import bitmap, naive_times, nested_array
 from velocity.py.language.expressions.time_zones import UTC, offset_of
 from velocity.py.language.id_field import ID
 from velocity.py.runtime.extras import missing_extra
+from velocity.py.values.ids import new_id
 
 NULL, BOOL, INT, FLOAT, STRING, BYTES, TIME = (1 << bit for bit in range(7))
 WIDTH_MAX = 64  # characters of a fixed-width string, which limits a row to 256 bytes
@@ -34,13 +38,14 @@ class ColumnSource(Protocol):
 
 
 def in_memory(
-    name: str, documents: Iterable[Document], names: Set[str] | None = None
+    name: str, documents: Iterable[Document], native_types: bool, names: Set[str] | None = None
 ) -> ColumnsBase:
     """Copy documents that the core cannot read in place into a temporary engine. With `names`, copy
     only those fields.
     """
     engine = Engine()
-    engine.create_collection(name, 0)
+    definition = load("velocity.py.embedded.metadata:empty_definition")(native_types)
+    engine.create_collection(name, 0, definition)
     copy = ColumnsBase(engine, name)
     rows = (
         (each.id, each.fields if names is None else {n: each[n] for n in names if n in each.fields})
@@ -76,29 +81,48 @@ def to_arrow(
 ) -> Any:
     """Implement Collection.to_arrow."""
     pyarrow, numpy = import_extra("pyarrow", "arrow"), import_extra("numpy", "arrow")
-    paths, excluded = _selected_columns(
-        fields, lambda path: source._columns([path], None)[0].met not in (0, NULL)
-    )
-    ids, *rest = source._columns(paths, filter)
-    columns = [ids, *(data for data in rest if data.name != ID)]
-    columns = [data for data in columns if data.name not in excluded]
+    columns = selected(fields, source, filter)
     return pyarrow.Table.from_arrays(
         [arrow_array(numpy, pyarrow, data) for data in columns],
         names=[data.name for data in columns],
     )
 
 
-def put_arrow(target: ColumnsBase, data: Any, id_field: str, timezone: str | None) -> int:
+def selected(
+    fields: Iterable[str] | None, source: ColumnSource, filter: Mapping[str, Any] | None
+) -> list[ColumnData]:
+    """Read the columns of a table."""
+    paths, excluded = _selected_columns(
+        fields, lambda path: source._columns([path], None)[0].met not in (0, NULL)
+    )
+    ids, *rest = source._columns(paths, filter)
+    columns = [ids, *(data for data in rest if data.name != ID)]
+    return [data for data in columns if data.name not in excluded]
+
+
+def put_arrow(
+    target: ColumnsBase, data: Any, id_field: str, auto_id: bool, timezone: str | None
+) -> int:
     """Implement Collection.put_arrow."""
     if not isinstance(id_field, str):
         raise SchemaError(f"id_field must be a string, got {type(id_field).__name__}")
+    if auto_id and id_field != ID:
+        raise SchemaError("id_field and auto_id cannot be combined. Pass one of them")
     stream = getattr(_with_index(data), "__arrow_c_stream__", None)
     if stream is None:
         raise SchemaError(
             f"data must support the Arrow stream interface, got {type(data).__name__}. Pass a "
             "pyarrow.Table, or a DataFrame of pandas 2.2 or later"
         )
-    return put_rows(target, stream(), id_field, id_field != ID, _east_us(timezone))
+    ids = new_id if auto_id else id_field
+    return put_rows(target, stream(), ids, ids != ID, _east_us(timezone), _warn_of_repeat)
+
+
+def _warn_of_repeat(id: str, first: int, second: int) -> None:
+    warn_application(
+        f"rows {first} and {second} have the same id {id!r:.80}, and only the last row of each id "
+        "is kept. Pass a unique column as id_field, or auto_id=True"
+    )
 
 
 def _selected_columns(
@@ -188,21 +212,23 @@ def _plain_array(numpy: Any, data: ColumnData) -> Any:
     if not kinds & ~(INT | FLOAT):
         return _numbers(numpy, data, kinds)
     if kinds == BOOL:
-        return _values(numpy, data) != 0
+        return raw_values(numpy, data) != 0
     if kinds == TIME:
-        return _values(numpy, data).view("datetime64[us]")
+        return raw_values(numpy, data).view("datetime64[us]")
     if kinds == STRING and data.longest <= WIDTH_MAX:
         width = max(data.longest, 1)
         return numpy.frombuffer(data.characters(width), f"U{width}")
+    if data.starts_with_naive_time() and (tree := nested_column(data)):
+        return naive_times(numpy, tree)
     return numpy.fromiter(data.objects(), object, data.count)
 
 
-def _values(numpy: Any, data: ColumnData) -> Any:
+def raw_values(numpy: Any, data: ColumnData) -> Any:
     return numpy.frombuffer(data.values, numpy.int64, offset=8)
 
 
 def _numbers(numpy: Any, data: ColumnData, kinds: int) -> Any:
-    values = _values(numpy, data)
+    values = raw_values(numpy, data)
     if kinds == INT:
         return values
     floats = values.view(numpy.float64)
@@ -229,41 +255,14 @@ def arrow_array(numpy: Any, pyarrow: Any, data: ColumnData) -> Any:
     return pyarrow.Array.from_buffers(kind, data.count, [valid, *buffers])
 
 
-def array_of(pyarrow: Any, name: str, values: list[Any]) -> Any:
-    """Convert Python objects to an Arrow array. Raises QueryError if they have no common type."""
-    try:
-        made = pyarrow.array(values)
-        if "timestamp" in str(made.type) or "binary" in str(made.type):
-            _check_same_type(values)
-    except (pyarrow.ArrowException, TypeError, ValueError, OverflowError) as error:
-        raise QueryError(
-            f"cannot convert the values of field {name!r} to one Arrow type: {error}"
-        ) from error
-    return made
-
-
-def _check_same_type(values: list[Any]) -> None:
-    """Raise TypeError for datetimes mixed with numbers, or bytes with strings, which pyarrow would
-    coerce.
-    """
-    kinds = {type(value) for value in values if value is not None}
-    if len(kinds) > 1 and kinds & {datetime, bytes}:
-        raise TypeError("it mixes " + " and ".join(sorted(kind.__name__ for kind in kinds)))
-    if kinds == {list}:
-        _check_same_type([item for value in values if value for item in value])
-    if kinds == {dict}:
-        for name in {name for value in values if value for name in value}:
-            _check_same_type([value[name] for value in values if value and name in value])
-
-
 def _arrow_layout(numpy: Any, pyarrow: Any, data: ColumnData, kinds: int) -> list[Any]:
     """Return the Arrow type, followed by the buffers other than the validity bitmap."""
     if kinds in (STRING, BYTES):
         kind = pyarrow.large_string() if kinds == STRING else pyarrow.large_binary()
         return [kind, pyarrow.py_buffer(data.values), pyarrow.py_buffer(data.text)]
     if kinds == BOOL:
-        return [pyarrow.bool_(), bitmap(numpy, pyarrow, _values(numpy, data) != 0)]
+        return [pyarrow.bool_(), bitmap(numpy, pyarrow, raw_values(numpy, data) != 0)]
     if kinds == TIME:
-        return [pyarrow.timestamp("us", "UTC"), pyarrow.py_buffer(_values(numpy, data))]
+        return [pyarrow.timestamp("us", "UTC"), pyarrow.py_buffer(raw_values(numpy, data))]
     kind = pyarrow.int64() if kinds == INT else pyarrow.float64()
     return [kind, pyarrow.py_buffer(_numbers(numpy, data, kinds))]

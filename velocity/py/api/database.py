@@ -867,6 +867,8 @@ class VelocityDB:
     """Store the documents of a file. See `Collection.import_file`."""
     put_arrow = _by_name(Collection.put_arrow)
     """Store one document for each row of a table. See `Collection.put_arrow`."""
+    export_file = _by_name(Collection.export_file)
+    """Write documents to a file. See `Collection.export_file`."""
 
     @forwarder
     def compare_and_swap(

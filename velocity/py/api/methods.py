@@ -221,6 +221,7 @@ _TABLE = (
     _collection("to_arrow", _READ, wire=None, traced=True, bounded=True),
     _collection("to_pandas", _READ, wire=None, traced=True, bounded=True),
     _collection("import_file", _WRITE, wire=None),
+    _collection("export_file", _READ, wire=None, traced=True),
     _collection("put_arrow", _WRITE, traced=True, bounded=True),
     # A collection's definition
     _collection("name", _READ, wire=None, is_property=True),

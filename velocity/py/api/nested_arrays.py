@@ -1,6 +1,6 @@
-"""Arrow arrays of lists and structs, as views of the buffers that the core lays out.
+"""Arrow arrays of lists, structs and native types, as views of the buffers that the core lays out.
 
-The types are those that `pyarrow.array` infers from the same values as Python objects.
+The types are those that `arrow_types.array_of` gives the same values as Python objects.
 """
 
 from __future__ import annotations
@@ -8,19 +8,24 @@ from __future__ import annotations
 from datetime import datetime, timedelta, timezone
 from typing import Any
 
+from velocity.py.api.arrow_types import DIGITS_128
+
 NULL, BOOL, INT, FLOAT, TIME, BYTES, STRING, LIST, OBJECT = range(9)  # value/value_parts.h
+DECIMAL, DATE, NAIVE_TIME = range(9, 12)
 TYPES = {BOOL: "bool_", INT: "int64", FLOAT: "float64", BYTES: "binary", STRING: "string"}
 
 
 def nested_array(numpy: Any, pyarrow: Any, node: tuple[Any, ...]) -> Any:
     """Return the array of a node from `nested_column`."""
-    kind, count, valid, values, text, east_us, fields = node
+    kind, count, valid, values, text, east_us, scale, fields = node
     if kind == NULL:
         return pyarrow.nulls(count)
     flags = numpy.frombuffer(valid, numpy.uint8)
     buffers = [None if flags.all() else bitmap(numpy, pyarrow, flags)]
     if kind == BOOL:
         buffers.append(bitmap(numpy, pyarrow, numpy.frombuffer(values, numpy.uint8)))
+    elif kind == DATE:
+        buffers.append(pyarrow.py_buffer(naive_times(numpy, node).astype(numpy.int32)))
     elif kind != OBJECT:
         buffers.append(pyarrow.py_buffer(values))
     if kind in (BYTES, STRING):
@@ -35,9 +40,20 @@ def nested_array(numpy: Any, pyarrow: Any, node: tuple[Any, ...]) -> Any:
     elif kind == TIME:
         zone = timezone(timedelta(microseconds=east_us))
         made = pyarrow.infer_type([datetime(2000, 1, 1, tzinfo=zone)])
+    elif kind in (DATE, NAIVE_TIME):
+        made = pyarrow.date32() if kind == DATE else pyarrow.timestamp("us")
+    elif kind == DECIMAL:
+        made = pyarrow.decimal128(DIGITS_128, scale)
     else:
         made = getattr(pyarrow, TYPES[kind])()
     return pyarrow.Array.from_buffers(made, count, buffers, children=list(children.values()))
+
+
+def naive_times(numpy: Any, node: tuple[Any, ...]) -> Any:
+    """Return the numpy array of a node of dates or naive datetimes."""
+    kind, _, _, values, *_ = node
+    times = numpy.frombuffer(values, "datetime64[us]")
+    return times.astype("datetime64[D]") if kind == DATE else times
 
 
 def bitmap(numpy: Any, pyarrow: Any, flags: Any) -> Any:

@@ -35,7 +35,8 @@ EXEMPT = {
     "backup": "only reads, and writes a file; snapshots use it",
     "expire": "only the leader proposes it",
     "close": "ends the run; restarts use it",
-    "to_pandas": "converts the result of to_arrow",
+    "to_pandas": "reads the same columns as to_arrow",
+    "export_file": "only reads, and writes a file",
 }
 # The methods that describe or maintain a whole node.
 OF_A_NODE = (

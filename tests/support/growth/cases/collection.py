@@ -192,6 +192,7 @@ COLUMNS = {
     "to_arrow all": Case(lambda d: len(d.users.to_arrow(["m"])), LINEAR),
     "to_pandas": Indexed(lambda d: len(d.users.to_pandas(["m"], ten(d))) == 10),
     "import_file": Case(import_row),
+    "export_file": Indexed(lambda d: d.users.export_file("/dev/null", filter=ten(d)) == 10),
     "put_arrow": Case(lambda d: d.users.put_arrow(d.prepared, "key"), before=one_row),
 }
 DEFINITION = {

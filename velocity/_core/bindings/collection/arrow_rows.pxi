@@ -23,7 +23,15 @@ cdef extern from "value/arrow.h" nogil:
     vel_status arrow_body(const arrow_plan *plan, const ArrowArray *array, int64_t row,
                           vel_buffer *out, vel_error *error)
 
+cdef extern from "eval/key_table.h" nogil:
+    ctypedef struct id_table "key_table":
+        uint32_t count
+    void key_table_free(id_table *t)
+    bint key_table_find(const id_table *t, const uint8_t *key, size_t size, uint32_t *number)
+    vel_status key_table_add(id_table *t, const uint8_t *key, size_t size, uint32_t *number)
+
 cdef enum:
+    IDS_REMEMBERED = 1000000  # limits the memory for finding a repeated id
     ROWS_TOGETHER = 4096  # small enough for other writers to run between batches
 
 
@@ -38,6 +46,9 @@ cdef class _Rows:
     cdef ArrowSchema schema
     cdef ArrowArray array
     cdef arrow_plan *plan
+    cdef object new_id     # None if a column has the ids
+    cdef object on_repeat  # None once it has been called
+    cdef id_table seen     # hashes of ids
 
     cdef int open(self, object capsule) except -1:
         """Take over the stream, which the capsule would release with the GIL held."""
@@ -64,6 +75,19 @@ cdef class _Rows:
             raise_stream(&self.stream)
         return self.array.release != NULL
 
+    cdef int check_repeat(self, const vel_write *w, int64_t row) except -1:
+        cdef uint64_t hash = xxh3_64(w.id, w.id_size, 0)
+        cdef uint32_t count = self.seen.count, number = count
+        if count == IDS_REMEMBERED:
+            if not key_table_find(&self.seen, <const uint8_t *>&hash, sizeof(hash), &number):
+                return 0
+        elif key_table_add(&self.seen, <const uint8_t *>&hash, sizeof(hash), &number):
+            raise MemoryError()
+        if number < count:
+            report, self.on_repeat = self.on_repeat, None
+            report((<const char *>w.id)[:w.id_size].decode(), number + 1, row)
+        return 0
+
     cdef void release_array(self) noexcept nogil:
         if self.array.release != NULL:
             self.array.release(&self.array)
@@ -72,6 +96,7 @@ cdef class _Rows:
     cdef void close(self) noexcept:
         with nogil:
             arrow_plan_free(self.plan)
+            key_table_free(&self.seen)
             self.release_array()
             if self.schema.release != NULL:
                 self.schema.release(&self.schema)
@@ -79,16 +104,23 @@ cdef class _Rows:
                 self.stream.release(&self.stream)
 
 
-def put_rows(CollectionBase c, object stream, str id_field, bint keep_id, east_us):
+def put_rows(CollectionBase c, object stream, ids, bint keep_id, east_us, on_repeat):
     """Store each row of an Arrow stream capsule and return the number of rows.
 
-    For `east_us`, see arrow_plan_new.
+    `ids` is the name of a column, or a function that generates an id. `on_repeat` is called with
+    the first repeated id and its two row numbers, before the second is stored. For `east_us`,
+    see arrow_plan_new.
     """
     cdef _Rows rows = _Rows.__new__(_Rows)
     cdef vel_error error
     cdef vel_status status
-    cdef bytes name = id_field.encode()
+    cdef const char *name = NULL
     cdef int64_t count = 0, at, east = 0 if east_us is None else east_us
+    if callable(ids):
+        rows.new_id = ids
+    else:
+        encoded = ids.encode()
+        name, rows.on_repeat = encoded, on_repeat
     try:
         rows.open(stream)
         error.path[0] = error.what[0] = 0
@@ -111,13 +143,17 @@ cdef int put_slice(CollectionBase c, _Rows rows, int64_t at, int64_t end, int64_
     cdef vel_status status = VEL_OK
     cdef vel_write *w
     cdef size_t id_at, body_at, i
+    cdef int64_t first = before + at + 1
+    cdef Py_ssize_t size
+    cdef bint has_ids = rows.new_id is None
     c._check()
     batch.expect(<size_t>(end - at))
     error.path[0] = error.what[0] = 0
     with nogil:
         while at < end and not status:
             id_at = batch.bodies.size
-            status = arrow_id(rows.plan, &rows.array, at, &batch.bodies, &error)
+            if has_ids:
+                status = arrow_id(rows.plan, &rows.array, at, &batch.bodies, &error)
             body_at = batch.bodies.size
             if not status:
                 status = arrow_body(rows.plan, &rows.array, at, &batch.bodies, &error)
@@ -132,7 +168,15 @@ cdef int put_slice(CollectionBase c, _Rows rows, int64_t at, int64_t end, int64_
         raise_rows(c, status, &error, f"row {before + at}, ")
     w = <vel_write *>batch.writes.data
     for i in range(batch.writes.size // sizeof(vel_write)):
-        w[i].id = batch.bodies.data + <size_t>w[i].id
+        if has_ids:
+            w[i].id = batch.bodies.data + <size_t>w[i].id
+        else:
+            id = rows.new_id()
+            batch.ids.append(id)
+            w[i].id = <const uint8_t *>id_bytes(id, &size)
+            w[i].id_size = <uint32_t>size
+        if rows.on_repeat is not None:
+            rows.check_repeat(&w[i], first + <int64_t>i)
         w[i].hash = engine_hash(c.e, w[i].id, w[i].id_size)
     batch.run()
     return 0
@@ -158,6 +202,7 @@ cdef extern from "eval/nested_column.h" nogil:
         size_t count
         vel_buffer valid, values, text
         int64_t east_us
+        int scale
         const uint8_t *name
         uint32_t name_size
         nested_node *children
@@ -169,7 +214,7 @@ cdef extern from "eval/nested_column.h" nogil:
 def nested_column(ColumnData data not None):
     """Return the tree of a column as described in eval/nested_column.h, or None if it has none.
 
-    A node is (kind, count, valid, values, text, east_us, [(name, child), ...]).
+    A node is (kind, count, valid, values, text, east_us, scale, [(name, child), ...]).
     """
     cdef nested_node root
     cdef vel_column column
@@ -199,4 +244,4 @@ cdef tuple take_node(nested_node *n):
         name = PyUnicode_DecodeUTF8(<const char *>child.name, child.name_size, NULL)
         children.append((name, take_node(child)))
     return (n.kind, n.count, take_buffer(&n.valid), take_buffer(&n.values), take_buffer(&n.text),
-            n.east_us, children)
+            n.east_us, n.scale, children)

@@ -54,6 +54,7 @@ cdef extern from "python/pytime.h":
 cdef extern from "value/value.h" nogil:
     enum:
         TAG_TIME
+    bint tag_is_naive(uint8_t tag)
 
 
 @cython.final
@@ -114,6 +115,10 @@ cdef class ColumnData:
                 value = object_of(type, &values[i + 1])
             found.append(value)
         return found
+
+    def starts_with_naive_time(self):
+        """Whether all values are encoded, and the first is a date or a naive datetime."""
+        return self.met & ~COLUMN_NULL == COLUMN_OTHER and tag_is_naive(self.text.b.data[0])
 
     def characters(self, uint32_t width):
         """Return the strings in the layout of numpy's U arrays."""

@@ -181,6 +181,10 @@ cdef class QueryResult:
         """
         return self._staleness
 
+    def to_pandas(self):
+        """Return the documents as a `pandas.DataFrame`, in order. See `Collection.to_pandas`."""
+        return frame_builder(self.documents)
+
     def _set_staleness(self, double seconds):
         self._staleness = seconds
 
@@ -204,6 +208,15 @@ cdef class QueryResult:
     def _repr_html_(self):
         from velocity._core.html import table  # only notebooks need it
         return table(self.documents, "More documents match." if self.has_more else "")
+
+
+cdef object frame_builder = None
+
+
+def set_frame_builder(builder):
+    """Set the function that converts the documents of a result to a DataFrame."""
+    global frame_builder
+    frame_builder = builder
 
 
 class IndexGone(Exception):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import os
 from collections.abc import (
     Callable,
     ItemsView,
@@ -734,10 +735,31 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
 
     @forwarder
     def put_arrow(
-        self, data: Any, id_field: str = ID, *, timezone: str | None = None, timeout: Timeout = None
+        self,
+        data: Any,
+        id_field: str = ID,
+        *,
+        auto_id: bool = False,
+        timezone: str | None = None,
+        timeout: Timeout = None,
     ) -> int:
         """Store the rows of a table, without validating them. See `Collection.put_arrow`."""
-        return self._call("put_arrow", int, data, id_field, timezone=timezone, timeout=timeout)
+        return self._call(
+            "put_arrow", int, data, id_field, auto_id=auto_id, timezone=timezone, timeout=timeout
+        )
+
+    def export_file(
+        self,
+        path: str | os.PathLike[str],
+        *,
+        format: str | None = None,
+        filter: Filter = None,
+        id_field: str | None = None,
+        schemas: bool = False,
+    ) -> int:
+        """Write stored values to a file. See `Collection.export_file`."""
+        options = {"format": format, "id_field": id_field, "schemas": schemas}
+        return self._call("export_file", int, path, filter=self._filter(filter), **options)
 
     def __arrow_c_stream__(self, requested_schema: Any = None) -> Any:
         return self.untyped.__arrow_c_stream__(requested_schema)

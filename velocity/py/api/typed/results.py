@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
 
 from velocity._core.document import Document
 from velocity._core.engine import CASResult, QueryResult
+from velocity._core.errors import QueryError
 
 if TYPE_CHECKING:
     from velocity.py.api.watch import Watch
@@ -47,6 +48,12 @@ class TypedResult(Generic[T]):
     def staleness(self) -> float:
         """The replication lag of the node that served the read. See `QueryResult.staleness`."""
         return float(self._figure("staleness", 0.0))
+
+    def to_pandas(self) -> Any:
+        """Return the stored values as a `pandas.DataFrame`. See `QueryResult.to_pandas`."""
+        if "_found" not in vars(self):
+            raise QueryError("a copy of a result has no stored values. Convert the original")
+        return vars(self)["_found"].to_pandas()
 
     def _figure(self, name: str, default: Any) -> Any:
         state = vars(self)

@@ -1,0 +1,70 @@
+"""DataFrames hold any documents, and put_arrow loses no row silently."""
+
+from __future__ import annotations
+
+import pickle
+from dataclasses import dataclass
+
+import pytest
+
+import velocity
+
+pa = pytest.importorskip("pyarrow")
+pd = pytest.importorskip("pandas")
+
+
+@dataclass
+class Part:
+    n: int
+
+
+@pytest.mark.parametrize(
+    "values", [[12.5, "", 3, None], [[1], [1, "a"]], [{"a": 1}, b"x"], [2**53 + 1, 0.5]]
+)
+def test_mixed_values_give_a_column_of_objects(db, values):
+    items = db.create_collection("items")
+    items.add_many([{"v": value, "n": n} for n, value in enumerate(values)])
+    frame = items.to_pandas(["v", "n"]).sort_values("n")
+    assert list(frame) == ["_id", "v", "n"] and frame["n"].dtype == "int64"
+    assert repr(frame["v"].tolist()) == repr(values)
+
+
+def test_a_missing_value_does_not_round_long_integers(db):
+    items = db.create_collection("items")
+    items.put_many({"a": {"long": -(2**62) - 1, "short": 1}, "b": {}})
+    frame = items.to_pandas().sort_values("_id")
+    assert frame["long"].tolist() == [-(2**62) - 1, pd.NA] and frame["short"].dtype == "float64"
+
+
+def test_a_result_keeps_its_order_and_projection(db):
+    items = db.create_collection("items")
+    items.put_many({str(n): {"n": n, "other": 0} for n in range(300)})
+    found = items.find({}, sort="-n", limit=250, fields=["n"])
+    expected = [{"_id": str(n), "n": n} for n in range(299, 49, -1)]
+    assert found.to_pandas().to_dict("records") == expected
+    assert pickle.loads(pickle.dumps(found)).to_pandas().equals(found.to_pandas())
+    assert items.find({"n": -1}).to_pandas().shape == (0, 1)
+    typed = db.collection("items", Part).find({}, sort="-n", limit=2)
+    assert typed.to_pandas()["n"].tolist() == [299, 298]
+
+
+def test_generated_ids_follow_the_rows(db):
+    items = db.create_collection("items", type=Part)
+    for _ in range(2):
+        assert items.put_arrow(pd.DataFrame({"n": [3, 1, 1]}), auto_id=True) == 3
+    assert [each.n for each in items.scan()] == [3, 1, 1] * 2
+    with pytest.raises(velocity.SchemaError, match="auto_id=True"):
+        items.put_arrow(pa.table({"n": [1]}))
+    with pytest.raises(velocity.SchemaError, match="cannot be combined"):
+        items.put_arrow(pa.table({"n": [1]}), "n", auto_id=True)
+
+
+def test_a_repeated_id_warns_once_before_it_replaces_a_row(db):
+    items = db.create_collection("items")
+    table = pa.table({"part": ["b", "a", "a", "b"], "n": [1, 2, 3, 4]})
+    with pytest.raises(velocity.UsageWarning):
+        items.put_arrow(table, "part")
+    assert not len(items)
+    with pytest.warns(velocity.UsageWarning, match="rows 2 and 3 have the same id 'a'") as caught:
+        assert items.put_arrow(table.to_reader(max_chunksize=1), "part") == 4
+    assert [each.filename for each in caught] == [__file__] and items["a"]["n"] == 3

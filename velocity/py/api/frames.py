@@ -1,0 +1,66 @@
+"""pandas DataFrames of collections and query results. They hold the values of any column."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any
+
+from velocity._core.document import Document
+from velocity._core.engine import ColumnData
+from velocity._core.errors import QueryError
+from velocity.py.api import columns
+from velocity.py.api.columns import FLOAT, INT, NULL, ColumnSource, import_extra
+from velocity.py.language.id_field import ID
+
+_EXACT_MAX = 1 << 53  # floats represent all integers up to this value
+
+
+def to_pandas(
+    fields: Iterable[str] | None, source: ColumnSource, filter: Mapping[str, Any] | None
+) -> Any:
+    """Implement Collection.to_pandas."""
+    return _frame(columns.selected(fields, source, filter))
+
+
+def of_documents(documents: Sequence[Document]) -> Any:
+    """Implement QueryResult.to_pandas."""
+    copy = columns.in_memory("result", documents, native_types=True)
+    ids, *rest = copy._columns_of(None, [copy[each.id] for each in documents])
+    return _frame([ids, *(data for data in rest if data.name != ID)])
+
+
+def _frame(selected: list[ColumnData]) -> Any:
+    pandas, pyarrow, numpy = (import_extra(n, "pandas") for n in ("pandas", "pyarrow", "numpy"))
+    arrays, exact = {}, {}
+    for data in selected:
+        array = _lossless_array(numpy, pyarrow, data)
+        if array is None:
+            dtype = "Int64" if data.met == INT | NULL else object
+            exact[data.name] = pandas.Series(data.objects(), dtype=dtype)
+        arrays[data.name] = pyarrow.nulls(data.count) if array is None else array
+    frame = pyarrow.table(arrays).to_pandas(date_as_object=False)
+    for name, series in exact.items():
+        frame[name] = series
+    return frame
+
+
+def _lossless_array(numpy: Any, pyarrow: Any, data: ColumnData) -> Any:
+    """Return an Arrow array, or None if there is none, or its conversion would change values."""
+    if data.met & INT and data.met & (NULL | FLOAT):
+        is_int = numpy.frombuffer(data.types, numpy.uint8) == INT
+        ints = columns.raw_values(numpy, data)[is_int]
+        if ints.min() < -_EXACT_MAX or ints.max() > _EXACT_MAX:
+            return None
+    try:
+        array = columns.arrow_array(numpy, pyarrow, data)
+    except QueryError:
+        return None
+    return None if _needs_objects(pyarrow, array.type) else array
+
+
+def _needs_objects(pyarrow: Any, kind: Any) -> bool:
+    """Whether a type has decimals, which would lose their scales, or nested dates."""
+    inner = [kind.field(at).type for at in range(kind.num_fields)]
+    return pyarrow.types.is_decimal(kind) or any(
+        pyarrow.types.is_date(each) or _needs_objects(pyarrow, each) for each in inner
+    )
