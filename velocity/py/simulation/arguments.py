@@ -9,6 +9,8 @@ from __future__ import annotations
 import random
 import re
 from collections.abc import Callable, Iterator, Sequence
+from datetime import date, datetime
+from decimal import Decimal
 from typing import Any
 
 from velocity._core.errors import VelocityError
@@ -22,6 +24,8 @@ IDS = 24
 LARGE = 600_000  # bytes of a document that exceeds the memory limit of the smallest node
 RAND: dict[str, Any] = {"$rand": {}}
 DISTORTED = 0.15  # the share of calls with an extreme or invalid argument
+# Some equal each other, or the numbers of other documents.
+NATIVE = Decimal("1.00"), Decimal("0.1"), Decimal("9" * 34), date(2026, 3, 1), datetime(2026, 3, 1)
 
 
 class DistortedCallError(VelocityError):
@@ -80,7 +84,7 @@ class Arguments:
     def fields(self) -> dict[str, Any]:
         fields = {
             "state": self.state(),
-            "rank": self.one_of(0, 0, 1, 1.0, 2),
+            "rank": self.rarely(self.one_of(*NATIVE), self.one_of(0, 0, 1, 1.0, 2), 0.1),
             "n": self.rarely("text", self.random.randrange(5), 0.02),
             "tags": self.random.sample("abcd", self.random.randrange(4)),
             "serial": self.random.randrange(400),
@@ -102,7 +106,7 @@ class Arguments:
         return self.one_of(None, "rank", "rank", "-rank", ["state", "-rank"], "tags", "missing")
 
     def filter(self) -> Any:
-        state, rank = self.state(), self.random.randrange(3)
+        state, rank = self.state(), self.rarely(self.one_of(*NATIVE), self.random.randrange(3), 0.2)
         closed = self.one_of(
             {},
             {"state": state},
@@ -139,6 +143,7 @@ class Arguments:
             {"$set": {"tags.$[]": tag}},
             {"$mul": {"n": -1}, "$rename": {"luck": "former"}},
             {"$inc": {"state": 1}},
+            {self.one_of("$inc", "$mul", "$max"): {"rank": self.one_of(*NATIVE)}},
             {self.one_of("$set", "$addToSet"): {"other": self.one_of(*UNSUPPORTED)}},
             [{"$set": {"luck": RAND}}],
             [{"$set": {"luck": RAND, "at": "$$NOW"}}],
@@ -199,5 +204,6 @@ class Arguments:
             ("-rank", False, None, "c"),
             ("rank", False, {"state": "new"}, "c"),
             ("tags", False, None, "d"),
+            ("state", False, {"rank": {"$gt": Decimal("0.1")}}, "d"),
             ("serial", True, None, "e"),
         )

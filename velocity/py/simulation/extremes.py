@@ -6,7 +6,8 @@ import dataclasses
 import math
 import random
 import re
-from datetime import datetime, timedelta, timezone
+from datetime import date, datetime, timedelta, timezone
+from decimal import Decimal
 from fractions import Fraction
 from functools import reduce
 from typing import Any
@@ -25,6 +26,7 @@ _EXTREMES: tuple[Any, ...] = (
     "$n", "_velocity/settings", b"x", [], [[]], {}, {1: 2}, {"$each": 5}, _CYCLE,
     reduce(lambda inner, _: [inner], range(97), list[Any]()), timedelta.max, datetime.min,
     datetime.max.replace(tzinfo=timezone(-timedelta(hours=23))), *UNSUPPORTED,
+    date.max, Decimal("NaN"), Decimal("1E+127"), Decimal("1" * 35),
 )  # fmt: skip
 
 

@@ -10,7 +10,7 @@ from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.queue.job import Job
 from velocity.py.api.queue.queue import Queue
-from velocity.py.simulation.arguments import JOBS, Arguments
+from velocity.py.simulation.arguments import JOBS, NATIVE, Arguments
 from velocity.py.simulation.extremes import UNSUPPORTED
 from velocity.py.values.clock import now
 
@@ -20,7 +20,7 @@ HELD_MAX = 8  # older claims are abandoned
 EXEMPT = "listener", "wait", "work"
 
 _VALUES: dict[str, tuple[Any, ...]] = {
-    "body": (None, 1, "text", {"a": [1.5]}, [], bytes(20_000), UNSUPPORTED[0], {"a": {1}}),
+    "body": (None, 1, "text", {"a": [1.5]}, [], bytes(20_000), UNSUPPORTED[0], {"a": {1}}, NATIVE),
     "id": tuple(f"j{n}" for n in range(8)),
     "topic": ("a", "b", "default"),
     "topics": (None, "a", ["b", "default"]),
@@ -78,7 +78,7 @@ class QueueWorkload:
     """Creates the queue. `completed` has the number of calls that have returned, by method."""
 
     def __init__(self, db: VelocityDB, seed: int) -> None:
-        db.queue(TASKS)
+        db.queue(TASKS, native_types=seed % 2 == 0)
         self._arguments = Arguments(seed)
         self._names = self._arguments.shuffled([n for n in CALLS for _ in range(CALLS[n][0])])
         self._held: deque[Job] = deque(maxlen=HELD_MAX)

@@ -85,7 +85,12 @@ def run_collections(options: argparse.Namespace) -> int:
             ]
             for each in descriptions
         ]
-        print_table(["collection", "documents", "consistency", "indexes"], rows)
+        headings = ["collection", "documents", "consistency", "indexes"]
+        if any(each.get("native_types") for each in descriptions):
+            headings.insert(-1, "native types")
+            for row, each in zip(rows, descriptions):
+                row.insert(-1, "yes" if each.get("native_types") else "no")
+        print_table(headings, rows)
     else:
         print("no collections")
     return 0
