@@ -51,6 +51,13 @@ def test_a_restart_of_the_target_server(source, target, tmp_path, caplog, monkey
     assert len(servers) == 2 and contents(target) == contents(source)
 
 
+def test_a_migration_of_the_source_replaces_the_copy(source, target):
+    prices = source.create_collection("prices")
+    prices.put("a", {"net": "19.90"})
+    follow(source, target, lambda: prices.migrate_types({"net": "decimal"}))
+    assert target["prices"].native_types and contents(target) == contents(source)
+
+
 def test_a_stop_before_the_start_still_copies_everything(source, target):
     stop = threading.Event()
     stop.set()

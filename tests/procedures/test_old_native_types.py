@@ -106,7 +106,12 @@ def test_its_clients_use_only_the_other_collections(old, tmp_path, role):
             f"db.backup('{tmp_path}/backup')",
         ):
             assert "Upgrade the client" in old(call), call
-        assert old("len(users), db.config.read_only, db.close()") == "(1, False, None)"
+        assert old("len(users), db.config.read_only") == "(1, False)"
+        if role != "eventual":
+            db["users"].migrate_types({})
+            assert old("users.put('b', {})").startswith("NotFoundError")
+            eventually(lambda: "Upgrade the client" in old("db['users']"))
+        assert old("db.close()") == "None"
         assert_orders(db["orders"])
 
 
@@ -118,7 +123,7 @@ def test_a_client_sends_it_no_native_types(old, tmp_path, role):
         place = old("(server := velocity.serve(db, '127.0.0.1:0')).addresses[0]").strip("'")
     url, put = f"velocity://{place}?timeout={DEADLINE}", BatchOperation("put", "users", "a", ORDER)
     with velocity.from_url(url, native_types=True) as db:
-        for create in db.create_collection, db.queue:
+        for create in db.create_collection, db.queue, lambda _: db["users"].migrate_types({}):
             with pytest.raises(ConfigError, match="Upgrade the server"):
                 create("orders")
         assert not db.create_collection("users", if_not_exists=True).native_types
@@ -148,6 +153,9 @@ def test_a_cluster_has_native_types_only_without_its_nodes(old, tmp_path):
                 with pytest.raises(ConfigError, match="all nodes must run"):
                     create_orders(db, level, consistency=level)
             retried(lambda: db.create_collection("users", consistency="strong"))
+            for collection in db["users"], db.create_collection("own", consistency="local"):
+                with pytest.raises(ConfigError, match="all nodes must run"):
+                    collection.migrate_types({})
             with pytest.raises(SchemaError, match="Decimal"):
                 db.batch([BatchOperation("put", "users", "a", ORDER)])
             nodes.stop("n3")

@@ -43,8 +43,8 @@ def test_invalid_metadata_is_rejected():
     for size in range(1, len(data)):
         with pytest.raises(ValueError):
             unpack(data[:size])
-    with pytest.raises(ValueError, match="unknown format version 3"):
-        unpack(b"\3" + data[1:])
+    with pytest.raises(ValueError, match="unknown format version 4"):
+        unpack(b"\4" + data[1:])
 
 
 def test_metadata_is_created_changed_and_dropped(users, db):

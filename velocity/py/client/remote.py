@@ -75,7 +75,7 @@ class RemoteBackend(RpcBackend):
         super().__init__()
         self.pool, self.default = pool, default
         self.multiplexer = Multiplexer(pool)
-        self.capabilities = Capabilities(native_types=True)
+        self.capabilities = Capabilities(native_types=pool.has_types)
         self.admin = RemoteAdmin(self)
 
     def __str__(self) -> str:

@@ -8,7 +8,7 @@ calls that name collections are routed here.
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import chain
 from operator import itemgetter
 from typing import Any
@@ -287,6 +287,10 @@ class NodeBackend(EmbeddedBackend):
         return not self._names.exists(name) and self.replicated.create_collection(
             name, schema, level, native_types
         )
+
+    def migrate_types(self, collection: Collection, types: Mapping[str, str]) -> None:
+        self.replicated.writer.proposer.require_upgrade(3, "use native types")
+        super().migrate_types(collection, types)
 
     def rename_collection(self, name: str, new_name: str) -> bool:
         if self._current_part_of(name) is None:

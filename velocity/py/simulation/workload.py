@@ -91,7 +91,9 @@ _ARGUMENTS: dict[str, Callable[[Arguments], Given]] = {
     "create_index": lambda a: _given(*a.index()),
     "drop_index": lambda a: _given(a.index()[-1]),
     "collection": lambda a: _given(a.collection()),
-    "create_collection": lambda a: _given(SCRATCH, a.schema(), consistency=LEVELS[SCRATCH]),
+    "create_collection": lambda a: _given(
+        SCRATCH, a.schema(), consistency=LEVELS[SCRATCH], native_types=a.flag()
+    ),
     "drop_collection": lambda a: _given(SCRATCH),
     "batch": lambda a: _given(a.operations()),
     "transact": lambda a: _given([a.comparison()], a.operations(), a.operations()),
@@ -154,7 +156,7 @@ _WEIGHTS = {
 def create_collections(db: VelocityDB) -> None:
     """Create the collections that a Workload uses."""
     for name, level in LEVELS.items():
-        db.create_collection(name, consistency=level)
+        db.create_collection(name, consistency=level, native_types=name == JOBS)
 
 
 class Workload:

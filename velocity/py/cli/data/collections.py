@@ -86,10 +86,10 @@ def run_collections(options: argparse.Namespace) -> int:
             for each in descriptions
         ]
         headings = ["collection", "documents", "consistency", "indexes"]
-        if any(each.get("native_types") for each in descriptions):
+        if any(each["native_types"] for each in descriptions):
             headings.insert(-1, "native types")
             for row, each in zip(rows, descriptions):
-                row.insert(-1, "yes" if each.get("native_types") else "no")
+                row.insert(-1, "yes" if each["native_types"] else "no")
         print_table(headings, rows)
     else:
         print("no collections")
