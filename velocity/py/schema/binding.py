@@ -159,7 +159,7 @@ def binding_of(
     return _binding(kind, model, names, form_of(default, False))
 
 
-def _binding(kind: Any, model: type[T], names: tuple[Any, ...], form: Form) -> Binding[T]:
+def _binding(kind: Any, model: Any, names: tuple[Any, ...], form: Form) -> Binding[Any]:
     """Bindings are cached, because applications may get a handle for each request."""
     is_hashable = isinstance(model, type) and {*map(type, names)} <= {str, type(None)}
     make = _cached if form.default is None and is_hashable else _cached.__wrapped__

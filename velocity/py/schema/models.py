@@ -72,7 +72,7 @@ def _is_plain_struct(model: Any) -> bool:
 def _is_positional(model: Any) -> bool:
     """Whether the constructor of a dataclass takes exactly its fields, in their order."""
     code = getattr(model.__init__, "__code__", None)
-    if code is None or type(model) is not type or model.__new__ is not object.__new__:
+    if code is None or model.__new__ is not object.__new__ or type(model) is not type:
         return False
     names = tuple(each.name for each in dataclasses.fields(model) if each.init)
     return bool(code.co_varnames[1 : code.co_argcount] == names)

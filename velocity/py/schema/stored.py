@@ -198,6 +198,8 @@ class PydanticCodec:
         if not getattr(model, "__pydantic_complete__", True) and hasattr(model, "model_rebuild"):
             model.model_rebuild()
         self._model, self._adapter = model, pydantic.TypeAdapter(model)
+        validator: Any = self._adapter.validator
+        self._validate = validator.validate_python  # which completes a deferred build
         self._is_dataclass = dataclasses.is_dataclass(model)
         self.fields = model.__pydantic_fields__ if self._is_dataclass else model.model_fields
         config = model.__pydantic_config__ if self._is_dataclass else model.model_config
@@ -232,7 +234,6 @@ class PydanticCodec:
             self._validation["by_name"] = True
             if not self._stores_aliases and any(map(_has_alias_of_another_field, nodes)):
                 self._validation["by_alias"] = False
-        self._validate = partial(self._adapter.validator.validate_python, **self._validation)
         self._needs_json = False  # until one of its values does
         self._is_plain = (
             kinds <= _PLAIN_NODES
@@ -269,7 +270,7 @@ class PydanticCodec:
         if self._computed and isinstance(value, dict):  # some models reject them
             given = {name: each for name, each in value.items() if name not in self._computed}
         try:
-            instance = self._validate(given)
+            instance = self._validate(given, **self._validation)
         except (TypeError, ValueError, AttributeError) as error:  # a validator may expect JSON
             try:
                 return self._from_json(given)

@@ -578,11 +578,8 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         changes = self._update(update, None, exclude_unset)
         if type(update) is not dict or "$set" not in update:
             check_update(update)
-        if (
-            return_new
-            and not upsert
-            and fields is ttl is array_filters is consistency is timeout is None
-        ):
+        options = fields, ttl, array_filters, consistency, timeout
+        if return_new and not upsert and options == (None,) * 5:
             if (claimed := self._claim_at_once(matching, changes, order)) is not _DECLINED:
                 return claimed  # type: ignore[no-any-return]
         filters = stored_array_filters(self._scope, update, array_filters)
