@@ -4,6 +4,7 @@ import asyncio
 import os
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
+from datetime import datetime, timezone
 from typing import Annotated
 
 from fastapi import Depends, FastAPI, HTTPException, Path, Query, Request
@@ -13,7 +14,7 @@ import velocity
 from velocity.aio import AsyncTransaction
 
 from .billing import work
-from .models import Invoice, NewOrder, Order
+from .models import Invoice, NewOrder, Order, OrderPatch, Revenue
 from .store import Store, open_store
 
 
@@ -48,7 +49,7 @@ async def unavailable(request: Request, error: velocity.UnavailableError) -> JSO
 @app.post("/orders", status_code=201)
 async def place_order(new: NewOrder, shop: Shop) -> Order:
     """Store an order together with the job that bills it."""
-    order = Order(customer=new.customer, items=new.items)
+    order = Order(customer=new.customer, items=new.items, note=new.note)
 
     async def place(tx: AsyncTransaction) -> str:
         id = await shop.orders.in_transaction(tx).add(order)
@@ -74,6 +75,16 @@ async def get_order(id: OrderId, shop: Shop) -> Order:
     return order
 
 
+@app.patch("/orders/{id}")
+async def change_order(id: OrderId, patch: OrderPatch, shop: Shop) -> Order:
+    """Change only the fields that the request contains."""
+    try:
+        await shop.orders.update(id, patch, exclude_unset=True)
+    except velocity.NotFoundError:
+        raise HTTPException(404, "order not found") from None
+    return await get_order(id, shop)
+
+
 @app.get("/orders/{id}/invoice")
 async def get_invoice(id: OrderId, shop: Shop) -> Invoice:
     if (invoice := await shop.invoices.get(id)) is None:
@@ -90,3 +101,21 @@ async def ship_next_order(shop: Shop) -> Order:
     if order is None:
         raise HTTPException(404, "no order is ready to ship")
     return order
+
+
+@app.get("/revenue/{year}")
+async def monthly_revenue(year: Annotated[int, Path(ge=1, le=9998)], shop: Shop) -> list[Revenue]:
+    """Sum the billed orders by the month, in UTC, in which they were placed."""
+    start, end = (datetime(each, 1, 1, tzinfo=timezone.utc) for each in (year, year + 1))
+    billed = {"state": {"$in": ["invoiced", "shipped"]}, "placed": {"$gte": start, "$lt": end}}
+    month = {"$dateToString": {"date": "$placed", "format": "%Y-%m"}}
+    amount = {"$multiply": ["$items.price", "$items.quantity"]}
+    rows = await shop.orders.aggregate(
+        [
+            {"$match": billed},
+            {"$unwind": "$items"},
+            {"$group": {"_id": month, "total": {"$sum": amount}}},
+            {"$sort": {"_id": 1}},
+        ]
+    )
+    return [Revenue(month=row["_id"], total=row["total"]) for row in rows]

@@ -2,11 +2,13 @@
 
 from datetime import datetime, timezone
 from decimal import Decimal
-from typing import Literal
+from typing import Annotated, Literal
 
-from pydantic import BaseModel, Field, HttpUrl
+from pydantic import BaseModel, ConfigDict, Field, HttpUrl
 
 State = Literal["placed", "invoiced", "shipped"]
+Customer = Annotated[str, Field(min_length=1, max_length=100)]
+Note = Annotated[str, Field(max_length=1000)]
 
 
 class Item(BaseModel):
@@ -18,8 +20,18 @@ class Item(BaseModel):
 class NewOrder(BaseModel):
     """The part of an order that a customer sends."""
 
-    customer: str = Field(min_length=1, max_length=100)
+    customer: Customer
     items: list[Item] = Field(min_length=1, max_length=100)
+    note: Note | None = None
+
+
+class OrderPatch(BaseModel):
+    """The fields that can change. An omitted one stays as it is, and only `note` may be null."""
+
+    model_config = ConfigDict(extra="forbid")
+
+    customer: Customer = ""
+    note: Note | None = None
 
 
 class Order(NewOrder):
@@ -31,4 +43,9 @@ class Order(NewOrder):
 
 class Invoice(BaseModel):
     order_id: str  # also the invoice's id
+    total: Decimal
+
+
+class Revenue(BaseModel):
+    month: str  # such as "2026-03"
     total: Decimal

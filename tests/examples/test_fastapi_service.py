@@ -9,6 +9,8 @@ import socket
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
+from datetime import datetime
+from decimal import Decimal
 from pathlib import Path
 
 import pytest
@@ -92,7 +94,55 @@ def test_each_order_is_billed_and_shipped_once(tmp_path):
 
     with velocity.open(tmp_path / "data", create=False) as db:
         assert [order.version for order in db["orders"].scan()] == [3] * ORDERS
+        assert db["invoices"].distinct("total") == [Decimal("32.30")]
         assert len(db["invoices"]) == ORDERS and not any(db.queue("billing").counts().values())
+
+
+def test_patch_changes_only_the_given_fields(tmp_path):
+    with service(tmp_path) as http:
+        new = {"customer": "ada", "items": ITEMS, "note": "ring twice"}
+        url = f"/orders/{http.post('/orders', json=new).json()['id']}"
+
+        def patched(**fields):
+            order = http.patch(url, json=fields).raise_for_status().json()
+            return order["customer"], order["note"], order["items"]
+
+        for invalid in ({"customer": None}, {"customer": ""}, {"state": "shipped"}):
+            assert http.patch(url, json=invalid).status_code == 422
+        assert patched() == ("ada", "ring twice", ITEMS)
+        assert patched(customer="bob") == ("bob", "ring twice", ITEMS)
+        assert patched(note=None) == ("bob", None, ITEMS)
+        assert len(http.get("/orders", params={"customer": "bob"}).json()) == 1
+        assert http.patch(f"/orders/{'0' * 26}", json={"note": "x"}).status_code == 404
+
+
+def test_revenue_is_exact_and_by_month(tmp_path):
+    items = [item | {"price": Decimal(item["price"])} for item in ITEMS]
+    states = {
+        "2020-01-01T00:00+00:00": "shipped",
+        "2020-03-01T00:00+00:00": "invoiced",
+        "2020-03-02T00:00+00:00": "placed",
+        "2020-03-31T23:59+00:00": "shipped",
+        "2020-04-01T01:00+02:00": "shipped",
+        "2021-01-01T00:00+00:00": "shipped",
+    }
+    with velocity.open(tmp_path / "data", native_types=True) as db:
+        db.create_collection("orders").add_many(
+            {
+                "customer": "ada",
+                "items": items,
+                "state": state,
+                "placed": datetime.fromisoformat(at),
+            }
+            for at, state in states.items()
+        )
+    with service(tmp_path) as http:
+        assert http.get("/revenue/2020").json() == [
+            {"month": "2020-01", "total": "32.30"},
+            {"month": "2020-03", "total": "96.90"},
+        ]
+        assert http.get("/revenue/2019").json() == []
+        assert http.get("/revenue/0").status_code == 422
 
 
 def test_example_passes_mypy_strict():
