@@ -550,6 +550,10 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
         )
         return self._wrapped(made)
 
+    async def migrate_types(self, collection: str, types: Mapping[str, str]) -> AsyncCollection:
+        """Convert to native types, and return a new handle. See `Collection.migrate_types`."""
+        return await (await self.collection(collection)).migrate_types(types)
+
     def _wrapped(self, found: Collection | TypedCollection[Any]) -> Any:
         if isinstance(found, TypedCollection):
             return AsyncTypedCollection(found, self._handle(found.untyped))

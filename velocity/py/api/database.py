@@ -827,6 +827,8 @@ class VelocityDB:
     """Atomically update all matching documents. See `Collection.update_where`."""
     delete_where = _by_name(Collection.delete_where)
     """Atomically delete all matching documents. See `Collection.delete_where`."""
+    migrate_types = _by_name(Collection.migrate_types)
+    """Convert to native types, and return a new handle. See `Collection.migrate_types`."""
     evolve = _by_name(Collection.evolve)
     """Change the collection's schema. See `Collection.evolve`."""
     aggregate = _by_name(Collection.aggregate)

@@ -1,0 +1,86 @@
+"""All replicas reach the same state through a migration, wherever one of them is interrupted."""
+
+from __future__ import annotations
+
+import sys
+from contextlib import closing
+from decimal import Decimal
+
+import pytest
+
+import velocity
+from support.cluster.clusters import Cluster
+from support.cluster.followers import Follower, call, create
+from support.crash.files import image
+from support.migrating import TYPES, is_migrated, legacy_orders
+from support.threads import run_threads
+from support.waiting import DEADLINE
+from velocity.py.cluster.state.replica import Failure
+
+pytestmark = pytest.mark.slow
+
+JOBS = {"on": ("jobs", 2)}
+LOG = [
+    (0, [
+        create("jobs"), create("flag"), call("create_index", "net", True, **JOBS),
+        call("put_many", [(f"a{n}", {"net": f"{n}.0"}) for n in range(40)], ttl=50, **JOBS),
+        call("put", "duplicate", {"net": "1"}, **JOBS),
+    ]),
+    (1, [
+        call("migrate_types", TYPES, **JOBS), call("delete", "duplicate", **JOBS),
+        call("migrate_types", TYPES, **JOBS), call("put", "late", {}, **JOBS),
+        call("migrate_types", {}, on=("flag", 3)), call("put", "late", {}, on=("flag", 3)),
+    ]),
+    (2, [create("next")]),
+]  # fmt: skip
+# A replica is copied whenever one of these functions begins or ends.
+STEPS = {"_slices", "_fill", "_unchanged", "_execute_call", "drop_copies"}
+
+
+def test_a_crash_or_a_snapshot_at_each_step(tmp_path):
+    images = []
+
+    def step(frame, event, _):
+        if event in ("call", "return") and frame.f_code.co_name in STEPS:
+            images.append(image(one.path, tmp_path / f"image{len(images)}"))
+            one.replica.db.backup(images[-1].with_suffix(".backup"))
+
+    def apply(_):
+        sys.setprofile(step)
+        one.apply(LOG[:2], 3)
+
+    with closing(Follower(tmp_path / "one")) as one:
+        one.apply(LOG[:1], 3)
+        run_threads(apply, 1)
+        expected = one.apply(LOG, 3)[4]
+        errors = [type(each.error) for each in one.replies if type(each) is Failure]
+        assert errors == [velocity.UniqueError, velocity.NotFoundError, velocity.NotFoundError]
+    assert len(images) > 20
+    for path in images:
+        with closing(Follower(path)) as other:
+            assert other.apply(LOG, 3)[4] == expected
+            assert not other.replica.engine.list_collections(copies=True)
+            other.replica.install(str(path.with_suffix(".backup")))
+            assert other.apply(LOG, 3)[4] == expected
+
+
+@pytest.mark.parametrize("types", [TYPES, {}], ids=["copy", "flag"])
+def test_every_node_and_client_sees_the_migration(tmp_path, types):
+    with (
+        Cluster(tmp_path, 3, timeout=DEADLINE, default_consistency="strong") as cluster,
+        velocity.connect(cluster.addresses["n2"], timeout=DEADLINE) as client,
+    ):
+        legacy_orders(client)
+        everyone = [client, *cluster.nodes.values()]
+        handles = [db["orders"] for db in everyone]
+        client["orders"].migrate_types(types).update("o00001", {"tax": Decimal("0.19")})
+        for db, old in zip(everyone, handles):
+            with pytest.raises(velocity.NotFoundError):
+                old.put("z", {"net": "1"})
+            assert is_migrated(db, types)
+        with pytest.raises(velocity.ConsistencyError, match="eventual"):
+            client.create_collection("loose", consistency="eventual").migrate_types(types)
+        assert (
+            client.create_collection("own", consistency="local").migrate_types(types).native_types
+        )
+        cluster.agree()
