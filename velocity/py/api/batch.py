@@ -454,8 +454,8 @@ def checked_condition(
         )
     if item.fields is not None and not is_object(item.fields):
         raise QueryError(f"{where}: fields must be a dict, got {type(item.fields).__name__}")
-    if (fields := item.fields) is not None:
-        default = None if db is None else db._opened.default
+    fields, default = item.fields, None if db is None else db._opened.default
+    if default is not None or plain(fields) is not fields:
         fields = plain(fields, default, _has_native_types(db, item.collection))
     item = replace(item, fields=fields, version=plain(item.version))
     if isinstance(item.version, bool) or not isinstance(item.version, (int, type(None))):

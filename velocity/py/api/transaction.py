@@ -654,7 +654,10 @@ class Transaction:
 
     def _native_types_of(self, collection: str) -> bool:
         self._check_active()
-        return self._db._handle(collection)._native_types
+        handle = self._checked  # usually that collection
+        if handle is None or handle.name != collection:
+            handle = self._db._handle(collection)
+        return handle._native_types
 
     def _check_active(self) -> None:
         if self._ended:

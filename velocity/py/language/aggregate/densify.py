@@ -118,24 +118,24 @@ class _Densify:
         if not self._by and not parts and not isinstance(self._bounds, str):
             parts[b""] = []  # explicit bounds are filled even without input
         values = [value for part in parts.values() for value, _ in part]
+        ends = [min(values, key=comparable), max(values, key=comparable)] if values else []
         made = 0
         for _, part in sorted(parts.items()):
             part.sort(key=lambda pair: comparable(pair[0]))
-            for document, new in self._fill_gaps(part, values):
+            for document, new in self._fill_gaps(part, ends):
                 made += new
                 if made > DOCUMENTS_MAX:
                     self._context.fail(f"cannot generate more than {DOCUMENTS_MAX:,} documents")
                 yield document
 
     def _fill_gaps(
-        self, part: list[tuple[Any, Fields]], values: list[Any]
+        self, part: list[tuple[Any, Fields]], ends: list[Any]
     ) -> Iterator[tuple[Fields, bool]]:
         """Yield (document, is generated) for a partition with its gaps filled."""
-        known = values if self._bounds == "full" else [value for value, _ in part]
         explicit = not isinstance(self._bounds, str)
-        start, end = (
-            self._bounds if explicit else (min(known, key=comparable), max(known, key=comparable))
-        )
+        if self._bounds == "partition":
+            ends = [part[0][0], part[-1][0]]
+        start, end = self._bounds if explicit else ends
         end, present = comparable(end), [comparable(value) for value, _ in part]
         common: Fields = {}
         for path in self._by:
