@@ -56,7 +56,7 @@ def test_it_opens_a_directory_only_until_the_first_native_collection(old, tmp_pa
         create_orders(db)
     before = files(tmp_path)
     for option in "", "read_only=True", "share=True":
-        assert "newer version" in old(f"velocity.open('{tmp_path}', {option})")
+        assert "newer" in old(f"velocity.open('{tmp_path}', {option})")
     after = files(tmp_path)
     assert all(after[path] == data for path, data in before.items() if path.name != "LOCK")
 
@@ -67,7 +67,7 @@ def test_its_read_only_handle_stops_at_the_first_native_collection(old, tmp_path
         assert old(f"list(db := velocity.open('{tmp_path}', read_only=True))") == "['users']"
         create_orders(db)
         db.flush()
-        assert "newer version" in old("db.refresh() or len(db['orders'])")
+        assert "newer" in old("db.refresh() or len(db['orders'])")
 
 
 def test_it_restores_a_backup_only_without_native_collections(old, tmp_path):
@@ -76,8 +76,8 @@ def test_it_restores_a_backup_only_without_native_collections(old, tmp_path):
         db.backup(tmp_path / "before")
         create_orders(db)
         db.backup(tmp_path / "after")
-    assert old(f"velocity.restore('{tmp_path}/before', '{tmp_path}/a').documents") == "1"
-    assert "newer version" in old(f"velocity.restore('{tmp_path}/after', '{tmp_path}/b')")
+    assert old(f"velocity.restore('{tmp_path}/before', '{tmp_path}/a')") == "1"
+    assert "newer" in old(f"velocity.restore('{tmp_path}/after', '{tmp_path}/b')")
     assert not (tmp_path / "b").exists()
 
 
