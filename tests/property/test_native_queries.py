@@ -12,7 +12,7 @@ from velocity import QueryError, UniqueError
 
 pytestmark = [
     pytest.mark.needs("native_types"),
-    pytest.mark.parametrize("seed", range(2), indirect=True),
+    pytest.mark.parametrize("seed", [0, pytest.param(1, marks=pytest.mark.slow)], indirect=True),
     pytest.mark.filterwarnings("ignore::velocity.UsageWarning"),
 ]
 
