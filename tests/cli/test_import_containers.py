@@ -162,6 +162,22 @@ def test_an_unreadable_xls_file_is_explained(load):
         assert message in load("a.xls", changed, code=2)[1]
 
 
+def test_a_small_xls_file_cannot_take_unlimited_memory(load):
+    link = struct.pack("<6H", 0x1B8, 8, 0, 0xFFFF, 0, 0xFFFF)
+    assert "with hyperlinks" in load("a.xls", xls(a=CELLS).get_biff_data() + link, code=2)[1]
+
+    def entry(name, kind, child, sector):
+        text = f"{name}\0".encode("utf-16-le")
+        return struct.pack("<64sHBx3i36x2i4x", text, len(text), kind, -1, -1, child, sector, 64)
+
+    header = saved(xls(a=CELLS))[:44] + struct.pack("<9i", 1, 1, 0, 4096, 2, 1, -2, 0, 0)
+    table = struct.pack("<4i", -3, -2, -2, -2)
+    directory = entry("Root Entry", 5, 1, 3) + entry("Workbook", 2, -1, 0) + bytes(256)
+    sectors = header, table, directory, bytes(4), b""  # short sector 0 is its own successor
+    data = b"".join(each.ljust(512, b"\xff") for each in sectors)
+    assert "form a cycle" in load("a.xls", data, code=2)[1]
+
+
 @pytest.mark.parametrize("name", ["a.zip", "a.xls"])
 @pytest.mark.parametrize("rounds", [100, pytest.param(5000, marks=pytest.mark.slow)])
 def test_random_damage_raises_only_input_errors(name, rounds, tmp_path, capsys):

@@ -19,7 +19,15 @@ class Part:
 
 
 @pytest.mark.parametrize(
-    "values", [[12.5, "", 3, None], [[1], [1, "a"]], [{"a": 1}, b"x"], [2**53 + 1, 0.5]]
+    "values",
+    [
+        [12.5, "", 3, None],
+        [[1], [1, "a"]],
+        [{"a": 1}, b"x"],
+        [2**53 + 1, 0.5],
+        [1.5, True],
+        [[{"id": 2**53 + 1}], [{}]],
+    ],
 )
 def test_mixed_values_give_a_column_of_objects(db, values):
     items = db.create_collection("items")

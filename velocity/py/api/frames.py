@@ -9,7 +9,7 @@ from velocity._core.document import Document
 from velocity._core.engine import ColumnData
 from velocity._core.errors import QueryError
 from velocity.py.api import columns
-from velocity.py.api.columns import FLOAT, INT, NULL, ColumnSource, import_extra
+from velocity.py.api.columns import BOOL, FLOAT, INT, NULL, ColumnSource, import_extra
 from velocity.py.language.id_field import ID
 
 _EXACT_MAX = 1 << 53  # floats represent all integers up to this value
@@ -46,21 +46,29 @@ def _frame(selected: list[ColumnData]) -> Any:
 
 def _lossless_array(numpy: Any, pyarrow: Any, data: ColumnData) -> Any:
     """Return an Arrow array, or None if there is none, or its conversion would change values."""
-    if data.met & INT and data.met & (NULL | FLOAT):
+    if data.met & BOOL and data.met & FLOAT:
+        return None
+    if data.met & INT and data.met & FLOAT:
         is_int = numpy.frombuffer(data.types, numpy.uint8) == INT
-        ints = columns.raw_values(numpy, data)[is_int]
-        if ints.min() < -_EXACT_MAX or ints.max() > _EXACT_MAX:
+        if _has_long(columns.raw_values(numpy, data)[is_int]):
             return None
     try:
         array = columns.arrow_array(numpy, pyarrow, data)
     except QueryError:
         return None
-    return None if _needs_objects(pyarrow, array.type) else array
+    return None if _would_change(pyarrow.types, array) else array
 
 
-def _needs_objects(pyarrow: Any, kind: Any) -> bool:
-    """Whether a type has decimals, which would lose their scales, or nested dates."""
-    inner = [kind.field(at).type for at in range(kind.num_fields)]
-    return pyarrow.types.is_decimal(kind) or any(
-        pyarrow.types.is_date(each) or _needs_objects(pyarrow, each) for each in inner
-    )
+def _would_change(types: Any, array: Any, is_nested: bool = False) -> bool:
+    """Whether an array has padded decimals, nested dates, or long integers among nulls."""
+    kind = array.type
+    if kind.num_fields:
+        children = array.flatten() if types.is_struct(kind) else [array.values]
+        return any(_would_change(types, child, True) for child in children)
+    if types.is_integer(kind) and array.null_count:
+        return _has_long(array.drop_null().to_numpy())
+    return bool(types.is_decimal(kind) or (is_nested and types.is_date(kind)))
+
+
+def _has_long(ints: Any) -> bool:
+    return bool(ints.min() < -_EXACT_MAX or ints.max() > _EXACT_MAX)

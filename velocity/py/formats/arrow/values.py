@@ -14,6 +14,7 @@ from velocity.py.formats.errors import InputError
 from velocity.py.formats.limits import DOCUMENT_MAX, YEARS, too_large
 from velocity.py.formats.notes import Notes
 from velocity.py.formats.options import ReadOptions
+from velocity.py.values.decimals import CONTEXT, DIGITS_MAX
 
 Convert = Callable[[Any], list[Any]]  # from an array
 
@@ -80,6 +81,8 @@ class Converters:
             return self._each(path, lambda parts: self._interval(path, *parts))
         if types.is_decimal(kind) and self._type_of(path) == "string":
             return self._each(path, "{:f}".format)
+        if types.is_decimal(kind) and kind.precision > DIGITS_MAX:
+            return self._each(path, _without_padding)
         plain = types.is_integer, types.is_floating, types.is_boolean, types.is_string
         convert = self._each(path, None if any(each(kind) for each in plain) else to_field_value)
         if types.is_time(kind):
@@ -189,6 +192,12 @@ class Converters:
             ("months", path),
         )
         return text
+
+
+def _without_padding(value: Decimal) -> Decimal:
+    """Drop the trailing zeros that a document cannot hold."""
+    rounded = CONTEXT.create_decimal(value)
+    return rounded if rounded == value else value
 
 
 def _parquet_interval(data: bytes) -> tuple[int, int, int]:
