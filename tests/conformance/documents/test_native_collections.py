@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from datetime import date, datetime
 from decimal import Decimal
 from fractions import Fraction
@@ -12,7 +11,7 @@ import pytest
 import velocity
 from support.native_order import DAY, ORDER, PRICE, assert_orders, create_orders, is_order
 from support.queues import HOUR
-from support.waiting import DEADLINE
+from support.waiting import DEADLINE, run_async
 from velocity import BatchOperation, Compare, SchemaError
 
 pytestmark = pytest.mark.needs("native_types")
@@ -188,7 +187,7 @@ def test_asyncio_has_the_option(store):
             assert orders.native_types and is_order(await orders.get("a"))
             assert await orders.count({"price": PRICE}) == 2
 
-    asyncio.run(run())
+    run_async(run())
 
 
 @pytest.mark.needs("backup", "all_permissions")

@@ -73,6 +73,7 @@ def test_operands_take_the_type_of_the_field(sales):
     assert sales.count({"rate": Decimal("0.1")}) == 3
 
 
+@pytest.mark.needs("atomic", "synchronous_api")
 def test_updates_keep_the_type_of_the_field(db, sales):
     sales.update("0", {"$inc": {"price": 0.1, "took": timedelta(seconds=1), "rate": Decimal(1)}})
     db.run_transaction(lambda tx: sales.in_transaction(tx).update("0", {"$mul": {"took": 2}}))
@@ -87,6 +88,7 @@ def test_updates_keep_the_type_of_the_field(db, sales):
     ]
 
 
+@pytest.mark.needs("atomic")
 def test_upserts_and_lists(db, define):
     model = define(total=Decimal, fees=list[Decimal])
     days = db.create_collection("days", type=model, native_types=True)

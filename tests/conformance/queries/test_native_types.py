@@ -5,6 +5,7 @@ from decimal import Decimal as D
 
 import pytest
 
+from support.backends import cases
 from support.waiting import DEADLINE
 from velocity import BatchOperation, QueryError, SchemaError, UniqueError
 
@@ -88,6 +89,7 @@ def test_every_read_takes_native_operands(orders):
         same(orders.find_one({"parts": D("0.2")}, fields=fields)["parts"], [D("0.20")])
 
 
+@pytest.mark.needs("unique_indexes")
 def test_unique_and_partial_indexes(orders):
     orders.create_index("net", unique=True, where={"day": {"$gt": DAY}})
     orders.put("d", {"net": 2, "day": MIDNIGHT})
@@ -131,7 +133,7 @@ WRITERS = {
 }
 
 
-@pytest.mark.parametrize("writer", WRITERS)
+@pytest.mark.parametrize("writer", cases(WRITERS, atomic=["claim", "transaction", "transact"]))
 def test_updates(db, orders, writer):
     for old, update, new in UPDATES:
         orders.put("x", {"v": old, "on": DAY})
@@ -155,6 +157,7 @@ def test_positions_and_upserts(orders):
     same(orders.find_one({"day": NOON}).to_dict(), {"day": NOON, "net": D("0.20")})
 
 
+@pytest.mark.needs("queries_in_transactions")
 def test_a_transaction_finds_its_own_writes(db, orders):
     with db.transaction() as transaction:
         transaction.put("orders", "d", {"net": 19.9})
@@ -216,6 +219,7 @@ def test_operands_follow_the_queried_collection(scratch):
             )
 
 
+@pytest.mark.needs("pipeline_outputs")
 def test_out_inherits_native_types(db, orders):
     for stage in ("$out", "$merge"):
         orders.aggregate([{"$group": {"_id": "$day", "v": {"$sum": "$net"}}}, {stage: stage[1:]}])
@@ -223,6 +227,7 @@ def test_out_inherits_native_types(db, orders):
         same(db[stage[1:]]["2026-03-01"]["v"], D("19.90"))
 
 
+@pytest.mark.needs("pipeline_outputs")
 def test_native_values_cannot_be_written_to_a_legacy_collection(db, orders):
     legacy = db.create_collection("legacy")
     for stage in (

@@ -88,30 +88,6 @@ def open(
         ...     db.create_collection("users").put("ada", {"age": 36})
         1
     """
-    config = Config(
-        data_dir,
-        storage_mode=storage_mode,
-        default_consistency=default_consistency,
-        cache_size=cache_size,
-        max_memory=max_memory,
-        evict=evict,
-        sync_writes=sync_writes,
-        flush_interval=flush_interval,
-        replication_factor=replication_factor,
-        quorum_size=quorum_size,
-        cluster=cluster,
-        create=create,
-        lock_timeout=lock_timeout,
-        read_only=read_only,
-        share=share,
-        timeout=timeout,
-        default=default,
-        tracing=tracing,
-        slow_query=slow_query,
-        access=access,
-        query_timeout=query_timeout,
-        query_memory=query_memory,
-        native_types=native_types,
-        **unknown,
-    )
-    return VelocityDB(config)
+    settings = dict(locals())  # the parameters
+    del settings["unknown"]
+    return VelocityDB(Config(**settings, **unknown))
