@@ -106,6 +106,7 @@ def test_a_partial_index_on_types_omits_no_equal_value(scratch, rng, types):
 
 
 @pytest.mark.parametrize("index", ["v", "-v"])
+@pytest.mark.needs("unique_indexes")
 def test_unique(scratch, rng, index):
     things, seen = scratch.open().create_collection("things", native_types=True), set()
     things.create_index(index, unique=True)
