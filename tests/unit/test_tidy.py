@@ -111,6 +111,7 @@ def test_python_layer_imports_only_allowed_core_modules():
         "filter",
         "filter_arguments",
         "foreign",
+        "instances",
         "interrupts",
         "limits",
         "suggestions",

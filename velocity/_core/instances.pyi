@@ -38,6 +38,10 @@ class Keep(Decoder):
     def __init__(self, kind: type, otherwise: _Decode) -> None: ...
 
 @final
+class WithArgument(Decoder):
+    def __init__(self, function: Callable[[Any, Any], Any], argument: Any) -> None: ...
+
+@final
 class Items(Decoder):
     def __init__(self, item: _Decode, make: _Decode) -> None: ...
 
@@ -62,6 +66,17 @@ class Instances(Decoder):
         self, model: Any, names: frozenset[str], read: _Decode, accepts: Any = ...
     ) -> None: ...
 
+@final
+class Special:
+    attribute: str
+    stored: str  # its name in the stored form of an instance
+    input: str  # the name under which the model's reader finds it
+    aliases: frozenset[str]  # all of its names
+    implicit: bool  # whether it was recognized by its alias
+    def __init__(
+        self, attribute: str, stored: str, input: str, aliases: frozenset[str]
+    ) -> None: ...
+
 class BindingBase(Generic[_T]):
     def key(self, id: Any) -> Any:
         """Return the document id for a value of the id field. The backend rejects other values."""
@@ -73,6 +88,12 @@ class BindingBase(Generic[_T]):
         """Return the value of an instance's revision field, if it is set."""
     def instance(self, collection: str, document: Document) -> _T:
         """Return the instance for a document. Raises SchemaError."""
+    def try_claim(self, collection: Any, filter: Any, update: Any, sort: Any, compile: Any) -> Any:
+        """Make one attempt of `find_one_and_update`. `compile` is the class `CompiledUpdate`.
+
+        Return the new instance, or None if nothing matches. NotImplemented means that nothing was
+        written: the collection is not embedded, or there was a conflict or an invalid document.
+        """
     def read(
         self,
         collection: str,
@@ -97,5 +118,7 @@ class BindingBase(Generic[_T]):
 class ByShape(Generic[_T]):
     def __init__(self, function: Callable[[dict[str, Any]], _T]) -> None: ...
     def __len__(self) -> int: ...
+    def convert(self, otherwise: _Decode, value: Any) -> Any:
+        """Apply the result of `get`, which is a function, or else `otherwise` to the value."""
     def get(self, value: Any) -> _T | None:
         """Return the function's result, or None for anything but a small dict."""

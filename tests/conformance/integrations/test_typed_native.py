@@ -1,14 +1,16 @@
 """Typed collections and schemas with native types."""
 
-import asyncio
 import dataclasses
+from concurrent.futures import ThreadPoolExecutor
 from datetime import date, datetime, timedelta, timezone
 from decimal import Decimal, localcontext
+from functools import partial
 from typing import Annotated
 
 import pytest
 
 import velocity.aio
+from support.waiting import DEADLINE, run_async
 from velocity import QueryError, Schema, SchemaError
 
 msgspec = pytest.importorskip("msgspec")
@@ -156,6 +158,23 @@ def test_queue_bodies(db, sales):
         assert job.body == sales["0"]
 
 
+def test_memoized_results(sales):
+    with velocity.open(native_types=True) as db:
+        cached = db.memoize(collection="results", type=sales.type)(lambda id: sales.pop(id))
+        assert sales["0"] == cached("0") == cached("0")
+        assert "Decimal('9.5')" in repr([each.fields for each in db["results"].scan()])
+
+
+def test_concurrent_claims_lose_no_cent(sales):
+    def add_cents(_):
+        claim = partial(sales.find_one_and_update, {"day": DAY}, {"$inc": {"price": 0.01}})
+        return [claim().price for _ in range(20)]
+
+    with ThreadPoolExecutor(4) as threads:
+        prices = sum(threads.map(add_cents, range(4), timeout=DEADLINE), [])
+    assert sorted(prices) == [PRICES[0] + Decimal(n) / 100 for n in range(1, 81)]
+
+
 def test_one_class_serves_both_kinds_of_collection(db, define):
     model = define(price=Decimal)
     native = db.create_collection("native", type=model, native_types=True)
@@ -217,4 +236,4 @@ def test_asyncio_with_a_default_function():
             assert claimed == await native.get("a") == model(PRICES[1], DAY)
             assert [row["price"] for row in await native.aggregate([union])] == [PRICES[1], "9.10"]
 
-    asyncio.run(main())
+    run_async(main())

@@ -6,12 +6,12 @@ import uuid
 from collections.abc import Callable, Iterator, Mapping, Set
 from contextlib import suppress
 from functools import lru_cache
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, TypeVar
 
 from velocity._core.document import Document
 from velocity._core.errors import SchemaError
 from velocity._core.foreign import fields_of
-from velocity._core.instances import INVALID, BindingBase
+from velocity._core.instances import INVALID, BindingBase, Special
 from velocity._core.suggestions import similar
 from velocity._core.usage import forwarder, warn_of_lost_field
 from velocity.py.schema.models import reader_of
@@ -25,16 +25,6 @@ T = TypeVar("T")
 
 PARTIAL = -1  # the version of an instance that was read with `fields`
 PARTIAL_REVISION = "partial"  # its revision
-
-
-class Special(NamedTuple):
-    """The id field, version field or revision field of a model."""
-
-    attribute: str
-    stored: str  # its name in the stored form of an instance
-    input: str  # the name under which the model's reader finds it
-    aliases: frozenset[str]  # all of its names
-    implicit: bool  # whether it was recognized by its alias
 
 
 class Binding(BindingBase[T]):
@@ -78,6 +68,7 @@ class Binding(BindingBase[T]):
         ids = Place([model], form_of(form.default, False))  # an id is always text
         self._id_place = ids.at(self.id.stored) if self.id else Place([], form)
         self.is_serialized = has_custom_serializers(self.root)
+        self._has_aliases = self.root.has_aliases
         self._may_lose = self.is_serialized or self.root.has_excluded
         self.has_integer_ids = self._id_place.classes == [int]
         self.has_text_ids = str in self._id_place.classes or not self._id_place.classes
@@ -216,8 +207,9 @@ def _special(model: Any, argument: str, name: Any, alias: str | None) -> Special
     """Return the field with this attribute name, or without a name the field with this alias."""
     fields = _fields_of(model)
     if name is None:
-        found = [each for each in fields if alias in each.aliases]
-        return found[0]._replace(implicit=True) if found else None
+        if found := next((each for each in fields if alias in each.aliases), None):
+            found.implicit = True
+        return found
     for each in fields:
         if each.attribute == name:
             return each
@@ -230,9 +222,9 @@ def _special(model: Any, argument: str, name: Any, alias: str | None) -> Special
 def _fields_of(model: Any) -> list[Special]:
     if not is_pydantic(model):
         names = stored_names(model).items()
-        return [Special(own, name, name, frozenset({own, name}), False) for name, own in names]
+        return [Special(own, name, name, frozenset({own, name})) for name, own in names]
     codec, fields = codec_of(model), []
     for name, field in codec.fields.items():
         own, aliases = codec.stored_name(name, field), codec.names_of(name)
-        fields.append(Special(name, own, codec.input_name(name), aliases, False))
+        fields.append(Special(name, own, codec.input_name(name), aliases))
     return fields

@@ -9,11 +9,10 @@ from collections.abc import Callable, Mapping
 from datetime import datetime
 from decimal import Decimal
 from enum import Enum
-from functools import partial
 from typing import Any, Literal, TypeVar, Union, get_args, get_origin
 
 from velocity._core.errors import SchemaError
-from velocity._core.instances import Fields, Instances, Items, Keep, checked
+from velocity._core.instances import Fields, Instances, Items, Keep, WithArgument, checked
 from velocity.py.schema.model_fields import hints_of, is_qualified, is_typed_dict, required_keys
 from velocity.py.schema.stored import codec_of, is_pydantic
 from velocity.py.schema.text_types import TEXT_TYPES, written
@@ -52,7 +51,7 @@ def reader_of(model: type[T]) -> Callable[[Mapping[str, Any]], T]:
     if all(map(_is_plain_struct, readers.known)):
         import msgspec
 
-        return lambda fields: msgspec.convert(fields, model)  # five times as fast
+        return WithArgument(msgspec.convert, model)  # five times as fast
     return reader
 
 
@@ -117,7 +116,7 @@ class _Readers:
             if hint in TEXT_TYPES:
                 return Keep(hint, _text_reader(hint))
             if hint in (str, int, bool, bytes, datetime):
-                return Keep(hint, partial(checked, kind=hint))
+                return Keep(hint, WithArgument(checked, hint))
             if hint is float:
                 return Keep(float, lambda value: float(checked(value, (int, float))))
         return lambda value: value

@@ -26,6 +26,7 @@ class BodyBinding(Binding[Body]):
         super().__init__(*arguments)
         self.id = self.version = None
         self.specials, self.root, self._may_be_scalar = [], Place([self.model], self.form), False
+        self._has_aliases = self.root.has_aliases
 
     def _invalid(self, collection: str, id: str | None, error: Exception) -> SchemaError:
         which = "a new job" if id is None else f"job {id!r}"

@@ -22,10 +22,8 @@ from typing import TYPE_CHECKING, Any, TypeVar, cast, overload
 from velocity._core.document import Document
 from velocity._core.engine import (
     CASResult,
-    CollectionBase,
     WouldBlock,
     check_write,
-    simple_update_fields,
 )
 from velocity._core.errors import NOTHING_CHANGED, NotFoundError, SchemaError
 from velocity._core.foreign import TimeToLive
@@ -81,8 +79,6 @@ R = TypeVar("R")
 T = TypeVar("T")
 
 Pairs = Iterable[tuple[Id, T] | T] | Mapping[Any, T]
-
-_DECLINED = object()
 
 
 class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignore[misc]  # `update`
@@ -578,9 +574,12 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         changes = self._update(update, None, exclude_unset)
         if type(update) is not dict or "$set" not in update:
             check_update(update)
-        options = fields, ttl, array_filters, consistency, timeout
-        if return_new and not upsert and options == (None,) * 5:
-            if (claimed := self._claim_at_once(matching, changes, order)) is not _DECLINED:
+        is_simple = return_new and not upsert and fields is None and array_filters is None
+        if is_simple and ttl is None and consistency is None and timeout is None:
+            claimed = self._binding.try_claim(
+                self.untyped, matching, changes, order, CompiledUpdate
+            )
+            if claimed is not NotImplemented:
                 return claimed  # type: ignore[no-any-return]
         filters = stored_array_filters(self._scope, update, array_filters)
         arguments = matching, changes, order, upsert, return_new, ttl, filters
@@ -590,35 +589,11 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         again = bool(return_new and self._binding.revision)
         is_checked = (return_new and fields is None) or is_harmless(self._rule, changes)
         compile = CompiledUpdate if is_checked else partial(ValidatedUpdate, self._validate)
-
-        def run(of: Collection) -> T | None:
-            found = claim(of, *arguments, convert, create, again, compile)
-            return convert(found) if again and found is not None else cast("T | None", found)
-
-        return self._atomic("find_one_and_update", run, consistency, timeout)
-
-    @forwarder
-    def _claim_at_once(self, filter: Any, update: Any, sort: Any) -> Any:
-        """Make the first attempt of `claim` for an embedded collection, without its setup."""
-        of, binding = self.untyped, self._binding
-        if not isinstance(of, CollectionBase) or of._intercepts or binding.revision:
-            return _DECLINED
-        if (old := of.find_one(filter, sort=sort)) is None:
-            CompiledUpdate(of, update, filter, None).validate()
-            check_write(of)
-            return None
-        changed = simple_update_fields(old, update) or simple_update_fields(old, {"$set": update})
-        if changed is None:
-            _, fields = CompiledUpdate(of, update, filter, None).write_of(old)
-        else:
-            fields = old.to_dict() | changed
-        try:
-            instance = binding.read(self._name, old.id, old.version + 1, fields)
-            check_write(of)
-            written = of._rewrite(old, changed or fields, None, changed is not None)
-        except SchemaError:  # `claim` reports it
-            return _DECLINED
-        return _DECLINED if written is None else instance
+        steps = *arguments, convert, create, again, compile
+        found = self._atomic(
+            "find_one_and_update", lambda of: claim(of, *steps), consistency, timeout
+        )
+        return convert(found) if again and found is not None else cast("T | None", found)
 
     @forwarder
     def find_one_and_delete(

@@ -68,6 +68,7 @@ class TypedDocuments(Generic[T]):
         self._kept = kept  # the id field and version field, if they are also stored
         self._scope = Scope(binding.root, binding.form, binding, source=(name, binding))
         self._translations = translations_of(binding)
+        self._plain_sort: SortOrder = None  # the last that needed no translation and no check
         self._direct: Collection | None = None  # if set, `get` and `put` may skip `_call`
         self._convert: Callable[[Document], T] = partial(binding.instance, name)
         self._sampler = sampler_of(collection)
@@ -159,9 +160,13 @@ class TypedDocuments(Generic[T]):
         return stored
 
     def _query(self, filter: Filter, sort: SortOrder, writes: bool = False) -> tuple[Any, Any]:
-        order = None if sort is None else self._translations.sort(sort)
-        if order and (checks := self._checks.of_sort(order)):
-            self._review(checks)
+        order = sort
+        if sort is not None and sort is not self._plain_sort:
+            order = self._translations.sort(sort)
+            if order and (checks := self._checks.of_sort(order)):
+                self._review(checks)
+            elif type(order) is str:
+                self._plain_sort = sort
         return self._filter(filter, writes), order
 
     def _update(self, given: Any, key: str | None, exclude_unset: bool | None) -> Any:
@@ -173,7 +178,8 @@ class TypedDocuments(Generic[T]):
         if binding.is_serialized:
             check_assignments(binding.root, given)
         update = self._translations.update(given, key, exclude_unset)
-        if checks := self._checks.of_update(update):
+        only_sets = type(update) is dict and len(update) == 1 and "$set" in update
+        if not only_sets and (checks := self._checks.of_update(update)):
             self._review(checks)
         return update
 

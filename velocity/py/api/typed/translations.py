@@ -35,10 +35,7 @@ class Translations:
         self._copy: Plan = binding.form.encode  # the plan for a value that is in its stored form
         self._filters, self._updates = ByShape(self._filter_plan), ByShape(self._update_plan)
         self._sort = lru_cache(PATHS_MAX)(partial(stored_sort, self._scope))
-
-    def filter(self, filter: Any) -> Any:
-        plan = self._filters.get(filter)
-        return plan(filter) if plan else stored_filter(self._scope, filter)
+        self.filter = partial(self._filters.convert, partial(stored_filter, self._scope))
 
     def sort(self, sort: Any) -> Any:
         if type(sort) is str:
@@ -48,7 +45,8 @@ class Translations:
         return stored_sort(self._scope, sort)
 
     def update(self, update: Any, id: str | None, exclude_unset: bool | None) -> Any:
-        plan = self._updates.get(update)
+        if (plan := self._updates.get(update)) is self._copy:
+            return update  # unlike a filter, it is not used after the call
         return plan(update) if plan else stored_update(self._scope, update, id, exclude_unset)
 
     def _filter_plan(self, filter: dict[str, Any]) -> Plan | None:
