@@ -47,7 +47,7 @@ static void make_key(item *x, const vel_names *names) {
     CHECK(again.size == x->key.size);
     buffer_free(&again);
     CHECK(!buffer_append(&x->descending, x->key.data, x->key.size));
-    CHECK(value_keys_descend(&x->descending, 0, SIZE_MAX) == VEL_OK);
+    CHECK(value_key_descend(&x->descending, 0, SIZE_MAX) == VEL_OK);
     if (!x->valid) return;
     append_hash(&x->key);
     append_hash(&x->descending);

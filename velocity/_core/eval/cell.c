@@ -30,25 +30,28 @@ vel_status cell_append(vel_cell c, vel_buffer *out) {
     return VEL_OK;
 }
 
-/* The int or float that equals a decimal, or else the decimal. */
-static __attribute__((noinline)) vel_cell simplest_equal(vel_cell c) {
-    key_anchor a = decimal_key_anchor(decimal_read(c.as.encoded), false);
-    return !a.exact ? c : a.is_int ? cell_make(CELL_INT, a.integer) : cell_float(a.real);
+/* The key of a missing value, a container or a native type. */
+static __attribute__((noinline)) vel_status append_other_key(const vel_names *names, vel_cell c,
+                                                             vel_buffer *out) {
+    uint8_t unused[CELL_BYTES];
+    size_t size;
+    if (cell_is_decimal(c)) {
+        key_anchor a = decimal_key_anchor(decimal_read(c.as.encoded), false);
+        vel_cell equal = a.is_int ? cell_make(CELL_INT, a.integer) : cell_float(a.real);
+        if (a.exact) return cell_append_key(names, equal, out);
+    }
+    if (buffer_reserve(out, 1)) return VEL_E_NOMEM;
+    out->data[out->size++] = c.type == CELL_MISSING ? KEY_OF_MISSING : KEY_OF_OTHER;
+    if (c.type == CELL_MISSING) return VEL_OK;
+    const uint8_t *p = cell_encode(c, unused, &size);
+    return value_key(p, p + size, names, SIZE_MAX, out);
 }
 
 vel_status cell_append_key(const vel_names *names, vel_cell c, vel_buffer *out) {
     int64_t number;
-    if (vel_unlikely(cell_is_decimal(c))) c = simplest_equal(c);
-    if (c.type == CELL_MISSING || cell_is_list(c) || cell_is_object(c) || cell_is_decimal(c) ||
-        cell_is_naive(c)) {
-        uint8_t unused[CELL_BYTES];
-        size_t size;
-        if (buffer_reserve(out, 1)) return VEL_E_NOMEM;
-        out->data[out->size++] = c.type == CELL_MISSING ? KEY_OF_MISSING : KEY_OF_OTHER;
-        if (c.type == CELL_MISSING) return VEL_OK;
-        const uint8_t *p = cell_encode(c, unused, &size);
-        return value_key(p, p + size, names, SIZE_MAX, out);
-    }
+    if (c.type == CELL_MISSING ||
+        (c.type == CELL_ENCODED && *c.as.encoded >= TAG_LIST8 && *c.as.encoded < TAG_SHORT))
+        return append_other_key(names, c, out);
     if (cell_integer(c, &number)) c = cell_make(CELL_INT, number);
     else if (cell_instant(c, &number)) c = cell_make(CELL_TIME, number);
     else if (c.type == CELL_FLOAT && isnan(c.as.real)) c = cell_float((double)NAN);

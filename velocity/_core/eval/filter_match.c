@@ -54,6 +54,9 @@ static bool in_range(const vel_filter *f, const filter_node *n, const uint8_t *v
         order = (x.number > n->parts.number) - (x.number < n->parts.number);
     } else if (x.kind == KIND_STRING && n->parts.kind == KIND_STRING) {
         order = bytes_order(x.data, x.size, n->parts.data, n->parts.size);
+    } else if (x.kind == KIND_FLOAT && n->parts.kind == KIND_FLOAT &&
+               !__builtin_isunordered(x.real, n->parts.real)) {
+        order = (x.real > n->parts.real) - (x.real < n->parts.real);
     } else {
         if (value_class_of(x.kind) != value_class_of(n->parts.kind)) return false;
         bool x_nan = x.kind == KIND_FLOAT && x.real != x.real;

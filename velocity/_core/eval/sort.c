@@ -109,7 +109,7 @@ static vel_status add_key(vel_sort *s, const vel_record *r) {
             path_visit(&field->path, r->body, r->body_size, visit, &c);
             if (!c.status && !c.any) choose(&c, NULL, NULL, false);
         }
-        if (!c.status && field->descending) c.status = value_keys_descend(&s->keys, at, SIZE_MAX);
+        if (!c.status && field->descending) c.status = value_key_descend(&s->keys, at, SIZE_MAX);
         if (c.status) return c.status;
     }
     return VEL_OK;

@@ -55,7 +55,7 @@ static void add_value(field_reader *r, const uint8_t *value, const uint8_t *end)
     size_t start = bytes->size;
     r->status = value_key(value, end, r->names, start + INDEX_KEY_MAX, bytes);
     if (!r->status && r->descending)
-        r->status = value_keys_descend(bytes, start, start + INDEX_KEY_MAX);
+        r->status = value_key_descend(bytes, start, start + INDEX_KEY_MAX);
     if (!r->status) r->status = add_span(r->keys, start);
 }
 
@@ -223,7 +223,7 @@ vel_status index_keys_found(vel_index *ix, index_body b, const index_value *valu
         vel_status status = value_key(v.at, v.end, ix->collection->names, INDEX_KEY_MAX,
                                       &k->bytes);
         if (!status && ix->descending[i])
-            status = value_keys_descend(&k->bytes, start, INDEX_KEY_MAX);
+            status = value_key_descend(&k->bytes, start, INDEX_KEY_MAX);
         if (vel_unlikely(status)) return key_error(ix, status, &ix->paths[i], TOO_LONG, error);
     }
     return add_span(k, 0);

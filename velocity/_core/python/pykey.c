@@ -64,7 +64,7 @@ VEL_INLINE int append_or_raise(PyObject *value, vel_names *names, bool descendin
                                vel_buffer *out) {
     size_t start = out->size;
     vel_status status = append(value, names, limit, out);
-    if (!status && descending) status = value_keys_descend(out, start, limit);
+    if (!status && descending) status = value_key_descend(out, start, limit);
     if (!status) return 0;
     out->size = start;
     if (status == VEL_E_NOMEM) PyErr_NoMemory();

@@ -392,7 +392,8 @@ static vel_status put_descending(writer *w, uint8_t *key, size_t size) {
     return status ? status : buffer_append(w->out, key, size);
 }
 
-vel_status value_keys_descend_each(vel_buffer *keys, size_t start, size_t limit) {
+static __attribute__((noinline)) vel_status descend_each(vel_buffer *keys, size_t start,
+                                                         size_t limit) {
     uint8_t on_stack[64];
     vel_buffer old;
     writer w = {NULL, limit, keys};
@@ -405,4 +406,12 @@ vel_status value_keys_descend_each(vel_buffer *keys, size_t start, size_t limit)
     }
     buffer_free(&old);
     return status;
+}
+
+vel_status value_keys_descend(vel_buffer *keys, size_t start, size_t limit) {
+    size_t size = keys->size - start;
+    if (size > KEY_EXTENSION_MIN && memchr(keys->data + start, 0xFF, size - KEY_MARKER_SIZE))
+        return descend_each(keys, start, limit);
+    key_bytes_invert(keys->data + start, size);
+    return VEL_OK;
 }

@@ -64,14 +64,14 @@ size_t value_key_size(const uint8_t *key, size_t size);
 VEL_INLINE void key_bytes_invert(uint8_t *key, size_t size) {
     for (size_t i = 0; i < size; i++) key[i] = (uint8_t)~key[i];
 }
-/* The slow path of value_keys_descend, for keys that may be those of decimals. */
-vel_status value_keys_descend_each(vel_buffer *keys, size_t start, size_t limit);
 /* Replace the ascending keys from offset `start` on with descending ones, whose size may differ.
  * Returns as value_key does. After a failure those keys are invalid. */
-VEL_INLINE vel_status value_keys_descend(vel_buffer *keys, size_t start, size_t limit) {
+vel_status value_keys_descend(vel_buffer *keys, size_t start, size_t limit);
+/* value_keys_descend for a single key. Only that of a decimal is more than inverted. */
+VEL_INLINE vel_status value_key_descend(vel_buffer *keys, size_t start, size_t limit) {
     size_t size = keys->size - start;
-    if (size > KEY_EXTENSION_MIN && memchr(keys->data + start, 0xFF, size - KEY_MARKER_SIZE))
-        return value_keys_descend_each(keys, start, limit);
+    if (vel_unlikely(size > KEY_EXTENSION_MIN && keys->data[start] <= KEY_NUMBER_ABOVE))
+        return value_keys_descend(keys, start, limit);
     key_bytes_invert(keys->data + start, size);
     return VEL_OK;
 }
