@@ -19,22 +19,31 @@ from velocity.py.cluster.state.replica import Failure
 
 pytestmark = pytest.mark.slow
 
+
+def migration(stages, token, types=TYPES, on=("jobs", 2)):
+    return [call("_migrate", each, token, list(on), types, on=None) for each in stages.split()]
+
+
 JOBS = {"on": ("jobs", 2)}
 LOG = [
     (0, [
         create("jobs"), create("flag"), call("create_index", "net", True, **JOBS),
-        call("put_many", [(f"a{n}", {"net": f"{n}.0"}) for n in range(40)], ttl=50, **JOBS),
+        call("put_many", [(f"a{n}", {"net": f"{n}.0"}) for n in range(40)], **JOBS),
+        call("put", "brief", {"net": "-1"}, ttl=50, **JOBS),
         call("put", "duplicate", {"net": "1"}, **JOBS),
     ]),
-    (1, [
-        call("migrate_types", TYPES, **JOBS), call("delete", "duplicate", **JOBS),
-        call("migrate_types", TYPES, **JOBS), call("put", "late", {}, **JOBS),
-        call("migrate_types", {}, on=("flag", 3)), call("put", "late", {}, on=("flag", 3)),
+    (1, [*migration("begin step end", "fails"), call("delete", "duplicate", **JOBS)]),
+    (2, [*migration("begin", "abandoned"), *migration("begin step", "ok"), create("between")]),
+    (3, [call("delete", "a1", **JOBS), call("put", "b", {"net": "1"}, **JOBS)]),
+    (4, migration("step", "ok")),
+    (55, [
+        *migration("swap end", "ok"), call("put", "late", {}, **JOBS),
+        *migration("swap", "flag", {}, ("flag", 3)), call("put", "late", {}, on=("flag", 3)),
     ]),
-    (2, [create("next")]),
+    (70, [create("next")]),
 ]  # fmt: skip
 # A replica is copied whenever one of these functions begins or ends.
-STEPS = {"_slices", "_fill", "_unchanged", "_execute_call", "drop_copies"}
+STEPS = {"_slices", "create_copy", "swap", "_execute_call", "drop_abandoned"}
 
 
 def test_a_crash_or_a_snapshot_at_each_step(tmp_path):
@@ -47,21 +56,23 @@ def test_a_crash_or_a_snapshot_at_each_step(tmp_path):
 
     def apply(_):
         sys.setprofile(step)
-        one.apply(LOG[:2], 3)
+        one.apply(LOG[:-1], 3)
 
     with closing(Follower(tmp_path / "one")) as one:
         one.apply(LOG[:1], 3)
         run_threads(apply, 1)
-        expected = one.apply(LOG, 3)[4]
+        expected = one.apply(LOG, 3)[len(LOG) + 1]
+        jobs = one.replica.db["jobs"]
+        assert len(jobs) == 40 and [each.id for each in jobs.find({"net": 1})] == ["b"]
         errors = [type(each.error) for each in one.replies if type(each) is Failure]
         assert errors == [velocity.UniqueError, velocity.NotFoundError, velocity.NotFoundError]
     assert len(images) > 20
     for path in images:
         with closing(Follower(path)) as other:
-            assert other.apply(LOG, 3)[4] == expected
+            assert other.apply(LOG, 3)[len(LOG) + 1] == expected
             assert not other.replica.engine.list_collections(copies=True)
             other.replica.install(str(path.with_suffix(".backup")))
-            assert other.apply(LOG, 3)[4] == expected
+            assert other.apply(LOG, 3)[len(LOG) + 1] == expected
 
 
 @pytest.mark.parametrize("types", [TYPES, {}], ids=["copy", "flag"])
@@ -83,4 +94,26 @@ def test_every_node_and_client_sees_the_migration(tmp_path, types):
         assert (
             client.create_collection("own", consistency="local").migrate_types(types).native_types
         )
+        cluster.agree()
+
+
+def test_reads_and_other_collections_go_on_between_the_steps(tmp_path):
+    with Cluster(tmp_path, 2, timeout=DEADLINE, default_consistency="strong") as cluster:
+        one, other = cluster.nodes.values()
+        orders, steps = legacy_orders(one, 3000), []
+        one.create_collection("other")
+
+        def after_step(frame, event, _):
+            if event == "return" and frame.f_locals.get("stage") == "step":
+                steps.append(other["other"].add({}))
+                assert not is_migrated(other, count=3000)
+                other.backup(tmp_path / "backup")
+
+        def migrate(_):
+            sys.setprofile(after_step)
+            orders.migrate_types(TYPES)
+
+        run_threads(migrate, 1)
+        assert len(steps) > 2 and is_migrated(other, count=3000)
+        assert velocity.restore(tmp_path / "backup", tmp_path / "restored") == 3000 + len(steps)
         cluster.agree()

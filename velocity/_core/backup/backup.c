@@ -172,7 +172,8 @@ static vel_status copy_catalog(vel_backup *b, vel_buffer *out) {
     if (!e->options.read_only) b->out.end.address = log_end_address(&e->log);
     for (uint32_t i = 0; i < e->alive_count && !status; i++) {
         const vel_collection *c = e->alive[i];
-        if (collection_dropped(c) || collection_is_copy(c)) continue;
+        bool is_copy = collection_is_copy(c);  /* a replica's snapshot must keep its id */
+        if (collection_dropped(c) || (is_copy && !e->options.replica)) continue;
         backup_collection x = {(const uint8_t *)c->name, c->metadata, c->name_size,
                                c->metadata_size, collection_count(c), c->level};
         size_t at = out->size;
@@ -181,7 +182,7 @@ static vel_status copy_catalog(vel_backup *b, vel_buffer *out) {
         status = backup_collection_write(&x, out);
         store_u32(out->data + at, (uint32_t)(out->size - at - 8));
         store_u32(out->data + at + 4, c->id);
-        b->out.end.documents += x.documents;
+        if (!is_copy) b->out.end.documents += x.documents;
     }
     return status;
 }

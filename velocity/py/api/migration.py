@@ -15,12 +15,16 @@ if TYPE_CHECKING:
 
 
 def migrate_types(collection: Collection, types: Mapping[str, str]) -> Collection:
-    types, name, backend = checked_types(types), collection.name, collection._backend
+    types = checked_types(types)
+    reject_queue(collection)
+    collection._backend.migrate_types(collection, types)
+    with finishing("The collection was migrated"):
+        return collection._backend.collection(collection.name)
+
+
+def reject_queue(collection: Collection) -> None:
     if {index.name for index in collection.indexes}.issuperset(INDEXES):
         raise ConfigError(
-            f"cannot migrate {name!r}, because it is a queue",
+            f"cannot migrate {collection.name!r}, because it is a queue",
             remedy="Drain it, drop it, and create it again with native_types=True",
         )
-    backend.migrate_types(collection, types)
-    with finishing("The collection was migrated"):
-        return backend.collection(name)

@@ -26,6 +26,7 @@ from velocity.py.cluster.state.reservations import displaced
 from velocity.py.config.settings import Config
 from velocity.py.config.values import path_setting
 from velocity.py.embedded.backend import engine_of
+from velocity.py.embedded.copies import COPY_PREFIX
 from velocity.py.embedded.follower import refresh
 from velocity.py.records.enums import StorageMode
 from velocity.py.runtime.files import retry_interrupted
@@ -113,7 +114,11 @@ def backup_node(
 def _add(db: VelocityDB, engine: Engine, part: str, is_local: bool) -> None:
     backup(engine, part)
     with open_backup(part) as reader:
-        public = [each for each in reader.collections() if not is_internal(each[1])]
+        public = [
+            each
+            for each in reader.collections()
+            if not is_internal(each[1]) and not each[1].startswith(COPY_PREFIX)
+        ]
         renamed = displaced([each[1] for each in public], db.list_collections()) if is_local else {}
         for names in renamed.items():
             logger.warning(

@@ -223,3 +223,5 @@ def build_all(engine: Engine) -> None:
     for name in engine.list_collections():
         collection = CollectionBase(engine, name)
         create_indexes(collection, list(map(_as_tuple, _definitions(read_metadata(collection)))))
+    for name in engine.list_collections(copies=True):  # recovery ends with the last collection
+        create_indexes(CollectionBase(engine, name), [])

@@ -7,15 +7,13 @@ read-only followers need no special case. One change of the manifest swaps it in
 from __future__ import annotations
 
 import secrets
-from collections.abc import Callable, Iterator, Mapping
-from contextlib import AbstractContextManager, contextmanager, suppress
-from functools import partial
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from itertools import islice
 from typing import Any
 
 from velocity._core.engine import (
     CollectionBase,
-    Engine,
     Scan,
     WriteLock,
     make_documents,
@@ -27,15 +25,12 @@ from velocity._core.limits import check, checked, unlimited
 from velocity.py.api.attempts import Attempts
 from velocity.py.embedded import evolve, indexes
 from velocity.py.embedded.copies import COPY_PREFIX
-from velocity.py.embedded.metadata import Metadata, pack_definition, read_metadata
+from velocity.py.embedded.metadata import Metadata, pack_definition, unpack_stored
 from velocity.py.embedded.search.index import drop_index as drop_search_index
 from velocity.py.runtime.uninterrupted import stoppable
 from velocity.py.schema.migration import TypeMigration
 
 ATTEMPTS_MAX = 5
-
-# Provides the name for a copy, and disposes of that copy after a failure.
-CopyName = Callable[[Engine], AbstractContextManager[str]]
 
 
 def migrated_metadata(metadata: Metadata, migration: TypeMigration) -> Metadata:
@@ -51,88 +46,102 @@ def migrated_metadata(metadata: Metadata, migration: TypeMigration) -> Metadata:
     return metadata | new
 
 
-@contextmanager
-def temporary_name(engine: Engine) -> Iterator[str]:
-    name = COPY_PREFIX + secrets.token_hex(8)
-    try:
-        yield name
-    except BaseException:
-        with unlimited(), suppress(VelocityError):  # else the next open drops it
-            engine.drop_collection(name)
-        raise
+class Migration:
+    """The steps of a migration, from the definition that the collection has now.
+
+    Attributes:
+        before: The collection's metadata.
+        after: Its metadata after the migration.
+    """
+
+    def __init__(self, collection: CollectionBase, types: Mapping[str, str]) -> None:
+        self._collection, self._engine = collection, collection._engine
+        self.before = self._engine.metadata(collection)
+        metadata = unpack_stored(collection.name, self.before)
+        self._types = TypeMigration(collection.name, types, evolve.stored_schema(metadata))
+        self.after = pack_definition(migrated_metadata(metadata, self._types))
+
+    def is_needed(self) -> bool:
+        """Also raises for invalid values, before writes wait and the directory's format changes."""
+        documents = checked(Scan(self._collection, b"", None))
+        changes = self._types.check((each.id, each.to_dict()) for each in documents)
+        return changes or self.after != self.before
+
+    def is_written_since(self, change_count: int) -> bool:
+        try:
+            self._engine.apply([("unwritten", self._collection, None, None, None, change_count)])
+        except ConflictError:
+            return True
+        return False
+
+    def create_copy(self, name: str) -> CollectionBase:
+        self._engine.create_collection(name, self._collection.level, self.after)
+        return CollectionBase(self._engine, name)
+
+    def fill(self, copy: CollectionBase) -> Iterator[None]:
+        """Give an empty copy its documents and its indexes. Yield after each slice."""
+        try:
+            for records in _slices(self._collection):
+                for id, fields, *_ in records:
+                    self._types.convert(id, fields)
+                self._engine.load(copy, make_documents(records))
+                yield
+            indexes.build(copy)
+        except (SchemaError, UniqueError) as error:
+            name = self._collection.name
+            problem = error.problem.replace(repr(copy.name), repr(name)).replace(copy.name, name)
+            raise error.amend(problem=problem, effect="Nothing was changed") from None
+
+    def swap(self, copy: CollectionBase | None) -> None:
+        """Replace the collection with a complete copy. Without one, only set the flag."""
+        if copy is None:
+            self._engine.set_metadata(self._collection, self.after)
+        else:
+            if self._types.schema is not None:
+                set_schema(copy, self._types.schema._compiled())
+            copy._set_ready()
+            self._engine.replace_collection(self._collection, copy)
+        drop_search_index(self._engine, self._collection._number)  # the next search builds one
+
+
+def migration_attempts() -> Attempts:
+    return Attempts("migrate_types", most=ATTEMPTS_MAX, cause="changes of the definition")
 
 
 @stoppable
-def migrate(
-    collection: CollectionBase, types: Mapping[str, str], copy_name: CopyName = temporary_name
-) -> None:
+def migrate(collection: CollectionBase, types: Mapping[str, str]) -> None:
     """Migrate a collection. A concurrent change of its definition makes it start again."""
     collection._engine.check_changeable()
-    attempts = Attempts("migrate_types", most=ATTEMPTS_MAX, cause="changes of the definition")
-    while attempts.begin():
-        with suppress(ConflictError):
-            return _attempt(collection, types, copy_name)
+    attempts = migration_attempts()
+    while attempts.begin() and not _attempt(collection, types):
+        pass
 
 
-def _attempt(collection: CollectionBase, types: Mapping[str, str], copy_name: CopyName) -> None:
-    engine = collection._engine
-    with evolve.unchanging(collection):
-        before, metadata = engine.metadata(collection), read_metadata(collection)
-    migration = TypeMigration(collection.name, types, evolve.stored_schema(metadata))
-    after = pack_definition(migrated_metadata(metadata, migration))
-    # Invalid values are found before any write waits, and before the directory changes its format.
-    documents = ((each.id, each.to_dict()) for each in checked(Scan(collection, b"", None)))
-    if not migration.check(documents) and after == before:
-        return
-    lock = WriteLock(engine, [collection])
-    with lock:
-        lock.make_strict()
-        unchanged = partial(_unchanged, collection, before, collection.change_count)
-        if types:
-            with copy_name(engine) as name:
-                engine.create_collection(name, collection.level, after)
-                copy = CollectionBase(engine, name)
-                _fill(copy, collection, migration)
-                with unchanged():
-                    engine.replace_collection(collection, copy)
-        else:
-            with unchanged():
-                engine.set_metadata(collection, after)
-    drop_search_index(engine, collection._number)  # the next search builds one for the new number
-
-
-@contextmanager
-def _unchanged(collection: CollectionBase, metadata: bytes, change_count: int) -> Iterator[None]:
-    """Enclose the swap. Raises ConflictError after a change that the write lock has let pass."""
-    engine = collection._engine
-    with evolve.unchanging(collection):
-        engine.apply([("unwritten", collection, None, None, None, change_count)])
-        if engine.metadata(collection) != metadata:
-            raise ConflictError("the definition has changed")
-        with unlimited():
-            yield
-
-
-def _fill(copy: CollectionBase, source: CollectionBase, migration: TypeMigration) -> None:
-    """Give the copy its documents, its indexes and its schema."""
+def _attempt(collection: CollectionBase, types: Mapping[str, str]) -> bool:
+    engine, migration = collection._engine, Migration(collection, types)
+    if not migration.is_needed():
+        return True
+    lock, name = WriteLock(engine, [collection]), COPY_PREFIX + secrets.token_hex(8)
     try:
-        for records in _slices(source):
-            for id, fields, *_ in records:
-                migration.convert(id, fields)
-            copy._engine.load(copy, make_documents(records))
-        indexes.build(copy)
-    except (SchemaError, UniqueError) as error:
-        problem = error.problem.replace(repr(copy.name), repr(source.name))
-        problem = problem.replace(copy.name, source.name)
-        raise error.amend(problem=problem, effect="Nothing was changed") from None
-    if migration.schema is not None:
-        set_schema(copy, migration.schema._compiled())
-    copy._set_ready()
+        with lock:
+            lock.make_strict()
+            change_count, copy = collection.change_count, None
+            if types:
+                for _ in migration.fill(copy := migration.create_copy(name)):
+                    check()
+            with evolve.unchanging(collection), unlimited():  # the lock lets schema changes pass
+                is_written = migration.is_written_since(change_count)
+                if is_written or engine.metadata(collection) != migration.before:
+                    return False
+                migration.swap(copy)
+                return True
+    finally:
+        with unlimited(), suppress(VelocityError):  # else the next open drops it
+            engine.drop_collection(name)
 
 
 def _slices(collection: CollectionBase) -> Iterator[list[Any]]:
     """Yield the records in the slices of a scan, whose size in bytes is limited."""
     scan = Scan(collection, b"", None)
     for first in scan:
-        check()
         yield records_of([first, *islice(scan, scan.buffered_count)])

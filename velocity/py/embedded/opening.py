@@ -298,9 +298,9 @@ def _open_engine(config: Config, entry: _Directory) -> OpenEngine:
     engine.searches, engine.searches_lock = {}, native_lock()
     engine.slow, engine.changes_indexed = deque(maxlen=SLOW_KEPT), 0
     try:
-        with suppress(ReadOnlyError, StorageError):  # a replica resumes its migration instead
-            drop_copies(engine)
         build_all(engine)
+        with suppress(ReadOnlyError, StorageError):  # those of a replica follow its log
+            drop_copies(engine)
         for name in engine.list_collections():  # complete work that a crash interrupted
             make_ready(CollectionBase(engine, name))
         refresh(engine)  # the owner may have changed the catalog during a read-only open

@@ -20,7 +20,7 @@ DETERMINISTIC_CALLS = frozenset({
     "put", "put_many", "insert", "insert_many", "replace", "setdefault", "compare_and_swap",
     "delete", "delete_many", "pop", "popitem", "clear", "expire", "commit",
     "create_collection", "drop_collection", "create_index", "drop_index", "evolve",
-    "rename_collection", "migrate_types",
+    "rename_collection",
 })  # fmt: skip
 UPDATE_OPERATORS = frozenset({
     "$set", "$setOnInsert", "$unset", "$inc", "$min", "$max", "$push", "$addToSet", "$currentDate",

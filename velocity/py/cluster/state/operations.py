@@ -31,6 +31,7 @@ from velocity.py.cluster.state.collections import ReplicaCollection
 from velocity.py.cluster.state.effects import decode_ops
 from velocity.py.cluster.state.fences import FENCE, add_fence
 from velocity.py.cluster.state.filtered_writes import write_matches
+from velocity.py.cluster.state.migrations import MIGRATE, Migrations
 from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.language.arguments import Sort
 from velocity.py.rpc.dispatch import execute, parse
@@ -83,10 +84,12 @@ class Operations:
 
     def __init__(self, db: VelocityDB, meta: EmbeddedCollection) -> None:
         self._db, self._meta = db, meta
+        self.migrations = Migrations(meta, self._collection)
         self._log_only: dict[str, Callable[..., Any]] = {
             CLAIM: self._claim,
             EFFECTS: self._effects,
             FENCE: partial(add_fence, meta),
+            MIGRATE: self.migrations.run,
             PART: self._part,
             PAUSE: Pause,
             RECORDS: self._records,

@@ -13,7 +13,6 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Iterable, Sequence
-from contextlib import suppress
 from functools import partial
 from typing import Any, NamedTuple, TypeVar
 
@@ -31,7 +30,6 @@ from velocity._core.engine import (
 from velocity._core.errors import (
     DatabaseClosedError,
     NotFoundError,
-    StorageError,
     UnavailableError,
 )
 from velocity._core.foreign import Default, plain
@@ -47,6 +45,7 @@ from velocity.py.cluster.state.checksum import Checksum
 from velocity.py.cluster.state.collections import ReplicaCollection
 from velocity.py.cluster.state.fences import count_fences, fenced_connections
 from velocity.py.cluster.state.history import History, Tip
+from velocity.py.cluster.state.migrations import MIGRATE
 from velocity.py.cluster.state.operations import RECORDS, Operations, is_local
 from velocity.py.cluster.state.queues import (
     QUEUE_CALLS,
@@ -72,7 +71,6 @@ from velocity.py.cluster.state.sequences import (
 )
 from velocity.py.embedded.backend import embedded_backend, engine_of
 from velocity.py.embedded.collection import direct
-from velocity.py.embedded.copies import drop_copies
 from velocity.py.records.enums import Consistency
 from velocity.py.rpc.deadline import bounded
 from velocity.py.runtime.uninterrupted import uninterrupted
@@ -82,9 +80,8 @@ from velocity.py.wire.values import decoded
 T = TypeVar("T")
 
 BY_ID = method_names(fast_path=True, by_id="one", access=Access.WRITE)
-CATALOG_CHANGES = {method.wire for method in METHODS.values() if method.changes_catalog}
+CATALOG_CHANGES = {method.wire for method in METHODS.values() if method.changes_catalog} | {MIGRATE}
 REPEATED = {*CATALOG_CHANGES, METHODS["clear"].wire, METHODS["expire"].wire}  # after a crash
-MIGRATE = METHODS["migrate_types"].wire
 STEP_BACK = 5_000_000_000  # ns; the clock follows an entry whose time is further behind it
 SESSIONS_MAX = 1000  # the number of most recent sessions that are remembered
 
@@ -202,7 +199,6 @@ class Replica:
                 at.update(next=next_collection_number(engine), first=engine.stats()["sequence"] + 1)
                 meta.put(APPLIED, at)
         self._checksum = Checksum(engine)
-        self._may_have_copies = True  # of migrations; the next entry may resume one
         self._clock: int = at["clock"]  # the time of the last call
         self._calls_done: int = at["calls"]  # calls of the next entry that are already applied
         self._sessions = {
@@ -283,10 +279,9 @@ class Replica:
         if batch is not None:
             self._on_applied(batch, replies)
         self._sessions = sessions  # last: a proposer fails the calls of a batch that is a duplicate
-        if self._may_have_copies:
-            with self._applying, suppress(StorageError):  # the next entry tries again
-                drop_copies(self.engine)
-                self._may_have_copies = False
+        if self._operations.migrations.has_copies:
+            with self._applying:
+                self._operations.migrations.drop_abandoned()
 
     def _enter_span(self, cluster: int, term: int, time: int) -> None:
         """Begin a span of sequence numbers, if the next batch is the first of its term."""
@@ -389,7 +384,6 @@ class Replica:
             return self._execute_queue_call(call, done)
         self._clock += (sequences := sequences_of(call, batch.calls[done], batch.version))
         self._set_marker(call, done, sequences > 0 or call["method"] in (RECORDS, MIGRATE))
-        self._may_have_copies |= call["method"] == MIGRATE
         try:
             return self._operations.run(call, batch.version)
         except Exception as error:
@@ -418,8 +412,6 @@ class Replica:
 
     def _metadata(self, call: dict[str, Any]) -> list[Any] | None:
         """Return the name and the metadata of a call's collection, for `_revert_metadata`."""
-        if call["method"] == MIGRATE:  # it changes the catalog in one step
-            return None
         try:
             collection = direct(self.db.collection(call["collection"][0]))
         except (ValueError, TypeError, LookupError):  # the call has none, or will fail

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import os
 import shutil
-from collections.abc import Mapping
-from contextlib import nullcontext
 from typing import Any
 
 from velocity._core.engine import CollectionBase
@@ -21,13 +19,10 @@ from velocity.py.cluster.state.history import History, ReplicaReader
 from velocity.py.cluster.state.reservations import reject_if_reserved
 from velocity.py.config.settings import Config
 from velocity.py.embedded.backend import EmbeddedBackend
-from velocity.py.embedded.collection import EmbeddedCollection, direct
-from velocity.py.embedded.copies import COPY_PREFIX
-from velocity.py.embedded.migration import migrate
+from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.records.enums import Consistency
 from velocity.py.runtime.files import retry_interrupted, sync_directory
 from velocity.py.schema.definition import Schema
-from velocity.py.values.clock import applied_time
 
 
 class ReplicaConfig(Config):
@@ -79,11 +74,6 @@ class ReplicaBackend(EmbeddedBackend):
             )
         self._check_new_name(new_name)
         return super().rename_collection(name, new_name)
-
-    def migrate_types(self, collection: Collection, types: Mapping[str, str]) -> None:
-        """A call that is repeated after a crash reuses its copy, so that all nodes assign the same
-        collection numbers. Replica drops an unused copy once the entry is applied."""
-        migrate(direct(collection), types, lambda _: nullcontext(f"{COPY_PREFIX}{applied_time()}"))
 
     def change_reader(
         self,

@@ -21,6 +21,7 @@ from velocity.py.cluster.writes.evaluation import (
     EffectsBackend,
     NeedsUpgradeError,
 )
+from velocity.py.cluster.writes.migration import migrate
 from velocity.py.cluster.writes.proposer import Proposer
 from velocity.py.cluster.writes.transactions import CommitBackend
 from velocity.py.cluster.writes.validation import check_catalog_change
@@ -59,8 +60,8 @@ class Writer:
                     "the client and all nodes run VelocityDB 0.3.0 or later. Upgrade them, or use "
                     "scan, find and count outside the transaction"
                 )
-        if method.name == "migrate_types":
-            self.proposer.require_upgrade(3, "migrate a collection to native types")
+        if method.name == "migrate_types" and collection is not None:
+            return migrate(self.proposer, collection, *args, **kwargs)
         if method.name == "load" and collection is not None:
             return self.proposer.propose_records(collection, *args, **kwargs)
         if is_deterministic(method.name, args, kwargs):
