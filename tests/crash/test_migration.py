@@ -19,6 +19,7 @@ from support.faults import fault
 from support.migrating import TYPES, is_migrated, legacy_orders
 from support.processes.programs import Program
 from support.store import Store
+from support.waiting import DEADLINE
 from velocity import StorageError
 from velocity.py.embedded.backend import engine_of
 
@@ -65,7 +66,7 @@ def test_a_kill_before_and_after_each_file_operation(fresh, types):
     for step in count():
         store = fresh()
         arguments = json.dumps([store.settings(), types, step])
-        status = Program([sys.executable, "-c", KILLED, arguments]).wait()
+        status = Program([sys.executable, "-c", KILLED, arguments]).wait(DEADLINE)
         if status != -signal.SIGKILL:
             break
         outcomes.add(recovered(store, types))

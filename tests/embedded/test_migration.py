@@ -53,7 +53,7 @@ def halfway(db):
 def migrate_elsewhere(path, types):
     pairs = [f"{field}={name}" for field, name in types.items()]
     command = [sys.executable, "-m", "velocity", "migrate-types", "-d", path, "orders", *pairs]
-    assert Program(command).wait() == 0
+    assert Program(command).wait(DEADLINE) == 0
 
 
 def test_only_writes_to_the_collection_wait(db):
