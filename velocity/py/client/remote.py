@@ -116,8 +116,9 @@ class RemoteBackend(RpcBackend):
     ) -> Any:
         """`dedicated` holds the connection on which the server keeps a watch, backup or cursor."""
         payload: bytes | Callable[[Features], bytes]
-        if method.name in MIXED and needs_conversion(self, method, args, kwargs):
-            args, kwargs = converted(self, method, collection, args, kwargs)
+        if method.name in MIXED and is_mixed(method, args, kwargs):
+            if needs_conversion(self, method, args, kwargs):
+                args, kwargs = converted(self, method, collection, args, kwargs)
         has_deadline = method.bounded and remaining() is not None
         if has_deadline or method.name == "transact":  # the arguments are read more than once
             args, kwargs = with_lists(args, kwargs)
@@ -183,7 +184,7 @@ class RemoteBackend(RpcBackend):
         if kwargs:
             call["kwargs"] = dict(kwargs)
         call["args"] = list(args)  # last, since a value that is nested too deep ends the message
-        if method.name in MIXED and is_mixed(method, kwargs):
+        if method.name in MIXED and is_mixed(method, args, kwargs):
             native_types = self.pool.has_types
         else:
             native_types = (

@@ -7,11 +7,12 @@ depends on the collection, so those values are converted first.
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import cache, partial
 from typing import Any
 
+from velocity._core.codec import message_encode
 from velocity._core.document import Document
 from velocity._core.errors import NotFoundError, SchemaError
 from velocity._core.foreign import Default, plain
@@ -23,7 +24,8 @@ from velocity.py.records.operation import BatchOperation
 from velocity.py.records.results import Compare
 from velocity.py.rpc.requests import Arguments
 from velocity.py.values.native import has_native, is_decimal, is_naive
-from velocity.py.wire.native_types import is_native_number
+from velocity.py.wire.frames import MESSAGE_MAX
+from velocity.py.wire.native_types import NATIVE_BIT, is_native_number
 
 MIXED = method_names(commits=True).union(
     method_names(takes_operations=True), ["aggregate", "open_cursor"]
@@ -31,8 +33,13 @@ MIXED = method_names(commits=True).union(
 _VALUES = "fields", "filter", "array_filters"  # of an operation or a condition
 
 
-def is_mixed(method: Method, kwargs: Mapping[str, Any]) -> bool:
-    """Requires: the method is in MIXED. A cursor is opened for either a filter or a pipeline."""
+def is_mixed(method: Method, args: Sequence[Any], kwargs: Mapping[str, Any]) -> bool:
+    """Whether this call of a method in MIXED may name collections of both kinds."""
+    if method.commits:
+        for op in args[0]:  # faster than any()
+            if op[1][1] & NATIVE_BIT:
+                return True
+        return False
     return method.name != "open_cursor" or "pipeline" in kwargs
 
 
@@ -41,18 +48,21 @@ def needs_conversion(
 ) -> bool:
     """Whether `converted` could change a call of a method in MIXED. This never waits."""
     if backend.default is not None:
-        return is_mixed(method, kwargs)
-    if "numpy" not in sys.modules or not is_mixed(method, kwargs):
+        return True
+    if "numpy" not in sys.modules:
         return False
-    values = [*args, *kwargs.values()]
-    if method.commits:
-        values = [op[3] for op in args[0]]
-    elif method.takes_operations:
-        if any(isinstance(each, Iterator) for each in values):
+    values = args if method.commits else [*args, *kwargs.values()]
+    if method.takes_operations:
+        if not {list, tuple}.issuperset(map(type, values)):  # an iterator must not be consumed
             return True
-        items = (_attributes(item) for each in values if _has_items(each) for item in each)
-        values = [item.get(name) for item in items for name in _VALUES]
-    return any(_may_have_numpy_times(each) for each in values if each is not None)
+        values = [
+            [item.fields, item.filter, item.array_filters] if type(item) is BatchOperation else item
+            for items in values
+            for item in items
+        ]
+    foreign: list[Any] = []
+    message_encode({"": values}, foreign.append, MESSAGE_MAX, False)  # the fastest way to find them
+    return any(map(_may_have_numpy_times, foreign))
 
 
 def converted(

@@ -10,7 +10,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
-from dataclasses import fields, is_dataclass
+from dataclasses import fields
 from datetime import datetime, timedelta
 from enum import Enum
 from functools import partial
@@ -61,6 +61,7 @@ EncodeCall = Callable[[tuple[Any, ...], dict[str, Any]], bytes]
 _ARGUMENTS = BatchOperation, CASRequest, Compare, Query
 _RESULTS = ChangeEvent, Health, IndexInfo, SearchHit, Stats, TransactResult
 _RECORDS: dict[str, Any] = {kind.__name__: kind for kind in (*_ARGUMENTS, *_RESULTS)}
+_FIELDS = {kind: [each.name for each in fields(kind)] for kind in _RECORDS.values()}
 _CHOICES = {kind.__name__: kind for kind in (Consistency, FieldType, StorageMode)}
 
 
@@ -179,8 +180,8 @@ def _mark(
         return known(value)
     if isinstance(value, Enum) and kind.__name__ in _CHOICES:
         return ["choice", kind.__name__, value.value]
-    if is_dataclass(value) and _RECORDS.get(kind.__name__) is kind:
-        named = {field.name: getattr(value, field.name) for field in fields(value)}
+    if kind in _FIELDS:
+        named = {name: getattr(value, name) for name in _FIELDS[kind]}
         if named.get("expected_revision", ...) is None:  # earlier releases reject the field
             del named["expected_revision"]
         if default is not None:
