@@ -76,7 +76,10 @@ def revision_parts(revision):
 cdef const char *id_bytes_checked(object id, Py_ssize_t *size) except NULL:
     cdef const char *bytes
     if not isinstance(id, str):
-        raise SchemaError(f"id must be a string, got {id!r:.80} ({type(id).__name__})")
+        remedy = ("Use add(fields) to generate an id, or find_one, update_where or delete_where "
+                  "to select by filter")
+        raise SchemaError(f"id must be a string, got {id!r:.80} ({type(id).__name__})",
+                          remedy=remedy if isinstance(id, dict) else None)
     try:
         bytes = PyUnicode_AsUTF8AndSize(id, size)
     except UnicodeEncodeError:

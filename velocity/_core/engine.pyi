@@ -400,11 +400,11 @@ class ColumnsBase(CollectionBase):
     def _clear_column_cache(self) -> None: ...
 
 @final
-class QueryResult:
+class QueryResult(list[Document]):
     """The documents that a query found, in order.
 
-    A result supports iteration, `len()`, indexing and slicing. Queries such as `find` return it;
-    applications do not need to construct one.
+    A result is a read-only list, so serializers such as FastAPI's accept it. Queries such as `find`
+    return it; applications do not need to construct one.
 
     Args:
         documents: The documents found.
@@ -443,14 +443,24 @@ class QueryResult:
         """
     def to_pandas(self) -> Any:
         """Return the documents as a `pandas.DataFrame`, in order. See `Collection.to_pandas`."""
+    # These raise, so type checkers must reject their calls.
+    append: None  # type: ignore[assignment]
+    clear: None  # type: ignore[assignment]
+    extend: None  # type: ignore[assignment]
+    insert: None  # type: ignore[assignment]
+    pop: None  # type: ignore[assignment]
+    remove: None  # type: ignore[assignment]
+    reverse: None  # type: ignore[assignment]
+    sort: None  # type: ignore[assignment]
+    limit: None
+    skip: None
+    def _documents_changed(self) -> None: ...
     def _set_staleness(self, seconds: float) -> None: ...
     def _repr_html_(self) -> str: ...
-    def __iter__(self) -> Iterator[Document]: ...
-    def __len__(self) -> int: ...
-    @overload
-    def __getitem__(self, place: int) -> Document: ...
-    @overload
-    def __getitem__(self, place: slice) -> list[Document]: ...
+
+def doubtful_operands(filter: Any) -> set[tuple[str, str]] | None:
+    """Return the paths that a filter compares with times or inexact floats, each with the kind of
+    its operand: "aware", "naive" or "inexact"."""
 
 COUNTING: str  # replaces the sort in the shape of a count
 MERGED_MAX: int  # maximum ranges of an index that are merged
@@ -1558,5 +1568,11 @@ class QueueBase:
         replace: bool = False,
     ) -> Any: ...
     def claim(
-        self, topics: Any = None, *, wait: Any = 0, lease: Any = None, renew: bool = True
+        self,
+        topics: Any = None,
+        *,
+        wait: Any = 0,
+        lease: Any = None,
+        renew: bool = True,
+        **unknown: Any,
     ) -> Any: ...

@@ -10,7 +10,7 @@ from __future__ import annotations
 import dataclasses
 import re
 import sys
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Set
 from datetime import date, datetime, timedelta, timezone
 from enum import Enum
 from typing import Any, ClassVar, Protocol
@@ -37,6 +37,7 @@ TimeToLive = float | timedelta  # a number is in seconds
 CONTAINERS_MAX = 1_000  # bounds the fast check, which does not detect cycles
 DEPTH_MAX = 200  # above a document's limit; deeper values are not converted
 
+LIST_OPERATORS = frozenset({"$in", "$nin", "$all"})
 _NATIVE = frozenset({str, int, float, bool, type(None), bytes, datetime, re.Pattern})
 
 
@@ -111,9 +112,17 @@ class _Converter:
 
     def _object(self, value: Mapping[Any, Any]) -> Mapping[Any, Any]:
         items = dict(value)
-        changed = {name: self.convert(item) for name, item in items.items()}
+        changed = {
+            name: self.convert(as_list(item) if name in LIST_OPERATORS else item)
+            for name, item in items.items()
+        }
         same = type(value) is dict and all(map(_is, changed.values(), items.values()))
         return value if same else changed
+
+
+def as_list(values: Any) -> Any:
+    """Convert a set, or an array such as NumPy's, for one of LIST_OPERATORS."""
+    return list(values) if isinstance(values, Set) or getattr(values, "ndim", 0) == 1 else values
 
 
 def _is(a: object, b: object) -> bool:

@@ -11,7 +11,7 @@ import sys
 import warnings
 from collections.abc import Callable, Mapping
 from types import CodeType, FrameType
-from typing import Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from velocity._core.errors import UsageWarning
 
@@ -26,16 +26,21 @@ def forwarder(function: F) -> F:
     return function
 
 
-def _warn(message: str) -> None:
+def caller_level() -> int:
+    """Return the stack level of the application's call, or 0 if the library has made the call."""
     frame: FrameType | None = sys._getframe()
-    level = 1
+    level = 0
     while frame is not None and (frame.f_globals is globals() or frame.f_code in _FORWARDERS):
         frame, level = frame.f_back, level + 1
     if frame is None:
-        return
+        return 0
     # A thread pool that runs a method for velocity.aio is not the application.
     package = str(frame.f_globals.get("__name__")).partition(".")[0]
-    if package not in ("velocity", "concurrent"):
+    return 0 if package in ("velocity", "concurrent") else level
+
+
+def _warn(message: str) -> None:
+    if level := caller_level():
         warnings.warn(message, UsageWarning, stacklevel=level)
 
 
@@ -127,3 +132,47 @@ def warn_of_lost_field(given: type, name: str, model: type) -> None:
             f"a {given.__name__} is written to a collection of {model.__name__}, whose reads "
             f"ignore its field {name!r:.80}. Pass a {model.__name__}"
         )
+
+
+class Absent:
+    """An attribute that users of other libraries expect. Its AttributeError has a remedy.
+
+    A `__getattr__` would slow down the lookup of all other attributes.
+    """
+
+    def __init__(self, name: str, remedy: str) -> None:
+        self._name, self._remedy = name, remedy
+
+    def __get__(self, instance: object, owner: type) -> Any:
+        if instance is None:  # so that the class can be inspected
+            return self
+        raise AttributeError(
+            f"{owner.__name__!r} object has no attribute {self._name!r}. Use {self._remedy}"
+        )
+
+
+def present_names(instance: object) -> list[str]:
+    """The `__dir__` of a class with absent attributes, so that completion omits them."""
+    members = (each for kind in type(instance).__mro__ for each in vars(kind).items())
+    absent = {name for name, member in members if type(member) is Absent}
+    return [name for name in object.__dir__(instance) if name not in absent]
+
+
+class PymongoRemedies:
+    """Gives a collection remedies for pymongo's methods."""
+
+    __slots__ = ()
+    __dir__ = present_names
+
+    if not TYPE_CHECKING:
+        insert_one = Absent("insert_one", "add(fields) or insert(id, fields)")
+        update_one = Absent("update_one", "update(id, fields) or update_where(..., limit=1)")
+        update_many = Absent("update_many", "update_where(filter, fields)")
+        replace_one = Absent("replace_one", "replace(id, fields)")
+        delete_one = Absent("delete_one", "delete(id) or delete_where(filter, limit=1)")
+        count_documents = Absent("count_documents", "count(filter)")
+
+
+SORT = Absent("sort", "find(filter, sort=...)")
+LIMIT = Absent("limit", "find(filter, limit=...)")
+SKIP = Absent("skip", "find(filter, offset=...)")

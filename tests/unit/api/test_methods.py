@@ -12,6 +12,7 @@ import pytest
 import velocity
 from support.waiting import DEADLINE
 from velocity import BatchOperation, Collection, QueryError, VelocityDB
+from velocity._core.usage import PymongoRemedies
 from velocity.py.api.methods import METHODS, WIRE_METHODS, Access, Target
 from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.rpc.dispatch import parse
@@ -62,7 +63,7 @@ RELEASED_SETTINGS = """
 
 
 def public(kind):
-    return {name for name in dir(kind) if not name.startswith("_")}
+    return {name for name in dir(kind) if not name.startswith("_")} - vars(PymongoRemedies).keys()
 
 
 def listed(target):

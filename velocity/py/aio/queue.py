@@ -15,7 +15,17 @@ from asyncio import Event, sleep
 from collections.abc import Awaitable, Callable, Iterable
 from functools import partial
 from operator import attrgetter
-from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, TypeVar, cast, overload
+from typing import (
+    TYPE_CHECKING,
+    Any,
+    Concatenate,
+    Generic,
+    NoReturn,
+    ParamSpec,
+    TypeVar,
+    cast,
+    overload,
+)
 
 from velocity._core.engine import WouldBlock, without_commit_wait
 from velocity._core.usage import forwarder
@@ -38,6 +48,7 @@ from velocity.py.api.queue.arguments import (
     deadline,
     integer,
     listed,
+    unknown_claim_argument,
 )
 from velocity.py.api.queue.defaults import Body
 from velocity.py.api.queue.info import JobInfo
@@ -214,8 +225,11 @@ class AsyncQueue(AsyncWrapper[Queue], Generic[Body]):
         wait: Seconds | None = 0,
         lease: Seconds | None = None,
         renew: bool = True,
+        **unknown: NoReturn,
     ) -> AsyncJob[Body] | None:
         """Claim the next ready job. See `Queue.claim`."""
+        if unknown:
+            raise unknown_claim_argument(min(unknown))
         runner = self._runner
         if (
             (topics is None or type(topics) is str)

@@ -19,10 +19,11 @@ from typing import Any, Concatenate, Generic, ParamSpec, TypeVar
 
 from velocity._core.engine import WouldBlock, check_write, without_commit_wait
 from velocity._core.limits import Limits
-from velocity._core.usage import forwarder
+from velocity._core.usage import PymongoRemedies, forwarder
 from velocity.py.aio.arguments import are_small
 from velocity.py.aio.claims import uninterrupted_claim
 from velocity.py.aio.cursor import AsyncCursor
+from velocity.py.aio.sampling import pending_review
 from velocity.py.aio.watch import AsyncWatch, WatchOpening
 from velocity.py.api.call_forms import is_plain
 from velocity.py.api.collection import Collection
@@ -30,7 +31,7 @@ from velocity.py.api.cursor import Cursor
 from velocity.py.api.methods import METHODS, method_names
 from velocity.py.api.signatures import ByName, method_signature
 from velocity.py.api.typed.collection import TypedCollection
-from velocity.py.api.usage import CHECKS, check_arguments
+from velocity.py.api.usage import CHECKS, QUERIES, check_arguments, check_query, query_of
 from velocity.py.api.watch import Watch
 from velocity.py.embedded.backend import EmbeddedBackend
 from velocity.py.records.enums import Consistency
@@ -63,7 +64,7 @@ class AsyncWrapper(Generic[S]):
         self._runner = runner
 
 
-class AsyncCollectionBase(AsyncWrapper[C]):
+class AsyncCollectionBase(AsyncWrapper[C], PymongoRemedies):
     """The members that typed and untyped collections have in common."""
 
     __slots__ = ()
@@ -172,10 +173,12 @@ def _run_claim(
 def _inline_first(method: Callable[Concatenate[S, P], T], may_wait: str | None) -> Async[S, P, T]:
     """`may_wait` names the runner's flag for a call by id, whose positional arguments are small."""
     name = method.__name__
-    run = _run_claim if name in CLAIMS else _run
+    run, is_query = _run_claim if name in CLAIMS else _run, name in QUERIES
 
     @forwarder
     async def call(self: AsyncWrapper[Any], /, *args: Any, **kwargs: Any) -> Any:
+        if is_query and (review := pending_review(self, name, args, kwargs)):
+            await review
         runner = self._runner
         handle = runner.inline
         if handle is None and may_wait and not getattr(runner, may_wait):
@@ -233,6 +236,8 @@ def never_inline(method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
     async def call(self: AsyncWrapper[S], /, *args: P.args, **kwargs: P.kwargs) -> T:
         if name in _CHECKED:
             _check_usage(self._sync, name, args, kwargs)
+        if name in QUERIES and (review := pending_review(self, name, args, kwargs)):
+            await review
         result: T = await run(self, name, args, kwargs)
         return result
 
@@ -300,7 +305,12 @@ def cursors(
     """Wrap a cursor as an asynchronous iterator."""
 
     def call(self: AsyncWrapper[S], /, *args: P.args, **kwargs: P.kwargs) -> AsyncCursor[T]:
-        return AsyncCursor(lambda: _bound_method(self, method)(*args, **kwargs), self._runner)
+        def open() -> Cursor[T]:
+            if isinstance(self._sync, Collection):
+                check_query(self._sync, query_of(method.__name__, args, kwargs), lambda: True)
+            return _bound_method(self, method)(*args, **kwargs)
+
+        return AsyncCursor(open, self._runner)
 
     return copy_metadata(call, method)
 

@@ -16,7 +16,7 @@ from velocity._core.limits import within
 from velocity._core.usage import forwarder
 from velocity.py.api.filtered_writes import CompiledUpdate
 from velocity.py.api.methods import Access, method_names
-from velocity.py.api.usage import check_arguments
+from velocity.py.api.usage import check_arguments, check_query, query_of
 from velocity.py.language.id_field import ID
 from velocity.py.language.upsert import new_document
 
@@ -66,6 +66,7 @@ def accepts_batch_size(method: Callable[P, int]) -> Callable[P, int]:
             return run(collection, *args, **kwargs)
         check_write(collection)
         check_arguments(name, args, kwargs)
+        check_query(collection, query_of(name, args, kwargs))
         return within(kwargs.pop("timeout", None), collection._in_batches, name, args, kwargs)
 
     wrapper: Callable[..., int] = call

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from velocity._core.document import Document
 from velocity._core.foreign import plain
+from velocity._core.usage import PymongoRemedies
 from velocity.py.api.attempts import Attempts
 from velocity.py.api.backend import Backend, Op, unsupported
 from velocity.py.api.methods import Call, Method
@@ -30,7 +31,7 @@ T = TypeVar("T")
 SearchFields = str | Iterable[str] | Mapping[str, float] | None
 
 
-class Handle(ABC):
+class Handle(PymongoRemedies, ABC):
     """The identity of a collection, the route of its calls, and the conversion of arguments."""
 
     __slots__ = ()

@@ -17,7 +17,7 @@ from typing import Any, Literal, NamedTuple, ParamSpec, TypeVar
 from velocity._core.engine import check_write
 from velocity._core.limits import Limits
 from velocity._core.usage import forwarder
-from velocity.py.api.usage import checks_arguments
+from velocity.py.api.usage import check_query, checks_arguments, query_of, register_query
 from velocity.py.records.by_fields import ByFields
 
 P = ParamSpec("P")
@@ -367,12 +367,16 @@ def intercepted(function: Callable[P, T]) -> Callable[P, T]:
     method = METHODS[function.__name__]
     run: Callable[..., T] = function
     writes = method.writes_documents
+    queries = method.target is Target.COLLECTION and register_query(function)
+    joins = queries == "pipeline"
 
     @wraps(function)
     @forwarder
     def call(handle: Any, /, *args: Any, **kwargs: Any) -> T:
         if writes:
             check_write(handle)
+        if queries and (handle._native_types or (joins and getattr(handle, "_bindings", None))):
+            check_query(handle, query_of(method.name, args, kwargs))
         if handle._intercepts:
             result: T = handle._intercept(method, function, args, kwargs)
             return result
@@ -385,6 +389,8 @@ def intercepted(function: Callable[P, T]) -> Callable[P, T]:
             return Limits(timeout).run(call, handle, *args, **kwargs)
         if writes:
             check_write(handle)
+        if queries and (handle._native_types or (joins and getattr(handle, "_bindings", None))):
+            check_query(handle, query_of(method.name, args, kwargs))
         if handle._intercepts:  # as in `call`, to save its frame
             result: T = handle._intercept(method, function, args, kwargs)
             return result

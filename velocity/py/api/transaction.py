@@ -565,6 +565,7 @@ class Transaction:
         """
         return next(iter(within(timeout, self._find, collection, filter, sort, 1, 0, fields)), None)
 
+    @checks_arguments
     def count(
         self, collection: str, filter: Mapping[str, Any] | None = None, *, timeout: Timeout = None
     ) -> int:

@@ -4,9 +4,25 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial, wraps
-from typing import Any, ParamSpec, TypeVar
+from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
 
-from velocity._core.usage import check_added, check_positional_sort, check_update, forwarder
+from velocity._core.engine import doubtful_operands
+from velocity._core.usage import (
+    caller_level,
+    check_added,
+    check_positional_sort,
+    check_update,
+    forwarder,
+)
+from velocity.py.runtime.deferred import Deferred
+
+if TYPE_CHECKING:
+    from velocity.py.api import operand_checks, sampling
+    from velocity.py.api.typed import joins
+else:
+    joins = Deferred(globals(), "velocity.py.api.typed.joins")
+    operand_checks = Deferred(globals(), "velocity.py.api.operand_checks")
+    sampling = Deferred(globals(), "velocity.py.api.sampling")
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -31,6 +47,61 @@ CHECKS: dict[str, tuple[int, str | None, Callable[[Any], None]]] = {
 }
 
 
+# By method: the position and keyword of its filter or pipeline.
+QUERIES: dict[str, tuple[int, str]] = {}
+_JOINING = frozenset({"$lookup", "$unionWith", "$facet"})
+
+
+def register_query(method: Callable[..., Any]) -> str | None:
+    """Add a method of Collection to QUERIES if it has such a parameter, and return its name."""
+    code = method.__code__
+    for position, name in enumerate(code.co_varnames[1 : code.co_argcount]):
+        if name in ("filter", "pipeline"):
+            QUERIES[method.__name__] = position, name
+            return name
+    return None
+
+
+@forwarder
+def argument_checks(
+    handle: Any, query: Any, is_application: Callable[[], object] = lambda: True
+) -> list[sampling.Check]:
+    """Warn about the joins of a pipeline. Return the open checks of its operands, or a filter's."""
+    if isinstance(query, (list, tuple)) and query and isinstance(query[0], dict):
+        if bindings := getattr(handle, "_bindings", None):
+            stages = (each for each in query if isinstance(each, dict))
+            if not all(map(_JOINING.isdisjoint, stages)) and is_application():
+                joins.check_joins(bindings, query, handle._native_types)
+        query = query[0].get("$match")
+    if handle._native_types and (operands := doubtful_operands(query)) and is_application():
+        return operand_checks.open_checks(sampling.sampler_of(handle), operands)
+    return []
+
+
+def query_of(name: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
+    """Return the filter or the pipeline of a call of one of QUERIES."""
+    position, keyword = QUERIES[name]
+    return args[position] if position < len(args) else kwargs.get(keyword)
+
+
+@forwarder
+def check_query(
+    handle: Any, query: Any, is_application: Callable[[], object] = caller_level
+) -> None:
+    """Warn about a filter or a pipeline. This may read documents."""
+    if checks := argument_checks(handle, query, is_application):
+        handle._sampler.review(handle, checks)
+
+
+@forwarder
+def check_operands(handle: Any, operands: set[tuple[str, str]]) -> bool:
+    """Like `check_query`, for the core's methods. Return True if these need no more checks."""
+    checks = operand_checks.open_checks(sampling.sampler_of(handle), operands)
+    if checks and caller_level():
+        handle._sampler.review(handle, checks)
+    return not checks
+
+
 @forwarder
 def check_arguments(name: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
     """Warn about the arguments of a call of this method of Collection."""
@@ -39,17 +110,26 @@ def check_arguments(name: str, args: tuple[Any, ...], kwargs: dict[str, Any]) ->
         check(args[position] if position < len(args) else keyword and kwargs.get(keyword))
 
 
+def named_handle(owner: Any, args: tuple[Any, ...]) -> Any:
+    """Return the cached handle, if any, that a call of a database or a transaction names."""
+    handles = getattr(owner, "_db", owner)._handles
+    return handles.get(args[0]) if args and isinstance(args[0], str) else None
+
+
 def checks_arguments(function: Callable[P, T]) -> Callable[P, T]:
     """Make a method warn like that of Collection. It may take a collection's name first."""
     name = function.__name__
-    if name not in CHECKS:
-        return function
     skipped = 2 if function.__code__.co_varnames[1] == "collection" else 1
+    queries_by_name = skipped == 2 and name in QUERIES  # of a transaction
+    if name not in CHECKS and not queries_by_name:
+        return function
 
     @wraps(function)
     @forwarder
     def call(*args: P.args, **kwargs: P.kwargs) -> T:
         check_arguments(name, args[skipped:], kwargs)
+        if queries_by_name and (handle := named_handle(args[0], args[1:])) is not None:
+            check_query(handle, query_of(name, args[2:], kwargs))
         return function(*args, **kwargs)
 
     return call

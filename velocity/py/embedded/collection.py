@@ -17,6 +17,7 @@ from velocity._core.limits import checked, remaining, unlimited
 from velocity._core.usage import check_added, forwarder
 from velocity.py.api.collection import Collection, Filter, Level
 from velocity.py.api.interface import SearchFields
+from velocity.py.api.usage import check_operands
 from velocity.py.embedded import filtered_writes
 from velocity.py.embedded.metadata import read_metadata
 from velocity.py.embedded.queries import EmbeddedQueries
@@ -55,6 +56,7 @@ class EmbeddedCollection(MatchWriter, EmbeddedQueries, Collection):  # type: ign
     _general_upsert = Collection._upsert
     _general_claim = Collection._claim
     _general_apply_operators = Collection._apply_operators
+    _check_operands = check_operands
     _new_id = staticmethod(new_id)
 
     _deletes_in_core = True  # else the backend adds to a batch of deletes

@@ -26,5 +26,6 @@ def stale(seconds: float, found: Any) -> Any:
         return [stale(seconds, each) if type(each) is Document else each for each in found]
     if type(found) is QueryResult:
         found.documents[:] = stale(seconds, found.documents)
+        found._documents_changed()
         found._set_staleness(seconds)
     return found

@@ -221,8 +221,8 @@ class Schema(SchemaAliases):
         """
         if isinstance(d, type):
             raise SchemaError(
-                f"schema must be a Schema or a dict, got the class {d.__name__}. Use "
-                f"Schema.from_model({d.__name__})"
+                f"schema must be a Schema or a dict, got the class {d.__name__}. Pass "
+                f"type={d.__name__} to read and write instances, or Schema.from_model({d.__name__})"
             )
         if not isinstance(d, Mapping):
             raise SchemaError(f"schema must be a Schema or a dict, got {type(d).__name__}")

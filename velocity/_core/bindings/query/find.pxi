@@ -19,10 +19,12 @@ cdef class QueryBase(QueryExecutor):
     cdef dict _selections      # selection_key -> _Selection
     # One entry, under the key None: (index version, the indexes that plans may use).
     cdef readonly dict _usable
+    cdef set _passed_operands  # see operands.pxi
 
     def __cinit__(self, engine, name):
         # Never reassigned: on free-threaded builds, other threads may be reading them.
         self._shapes, self._selections, self._usable = {}, {}, {}
+        self._passed_operands = set()
 
     def _inline_handle(self, kind, default):
         """Return an inline handle of class `kind`, which converts foreign values with `default`."""
@@ -279,6 +281,7 @@ cdef class QueryBase(QueryExecutor):
             return self._moved.count(filter, consistency=consistency)
         if filter is not None and type(filter) is not dict:
             filter = self._plain_filter(filter)
+        check_operands(self, filter)
         if consistency is not None:
             self._check_level(consistency, False)
         if not filter:
@@ -343,6 +346,7 @@ cdef class QueryBase(QueryExecutor):
                           consistency=consistency)
         if has_moved(self):
             return self._moved.find_one(filter, sort=sort, fields=fields, consistency=consistency)
+        check_operands(self, filter)
         if consistency is not None:
             self._check_level(consistency, False)
         if self.e.calls != NULL:
@@ -397,6 +401,7 @@ cdef class QueryBase(QueryExecutor):
         if has_moved(self):
             return self._moved.find(filter, sort=sort, limit=limit, offset=offset, fields=fields,
                                     consistency=consistency)
+        check_operands(self, filter)
         if consistency is not None:
             self._check_level(consistency, False)
         if self.e.calls != NULL:
@@ -419,6 +424,7 @@ cdef class QueryBase(QueryExecutor):
             result = self._find(filter, sort, limit, offset, fields if selection is None else None)
             if selection is not None:
                 selection.apply(self, result.documents)
+                result._documents_changed()
             return result
         if sort is None and not offset and (id := only_id(filter)) is not None:
             document = self._read(id, None)
@@ -461,6 +467,7 @@ cdef class QueryBase(QueryExecutor):
                                                    consistency=consistency)
         check_write(self)
         check_update_usage(update)
+        check_operands(self, filter)
         if consistency is not None:
             self._check_level(consistency, True)
         if self.e.calls != NULL:

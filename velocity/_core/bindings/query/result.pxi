@@ -1,5 +1,9 @@
 # Declarations, results and index ranges that the query bindings share. Included by engine.pyx.
 
+from cpython.list cimport PyList_SetSlice
+
+from velocity._core import usage
+
 DEF COUNT_MAX = 1 << 31    # queries with a larger offset or limit are planned every time
 DEF ATTACHED_STEPS = 4     # slices read before the GIL is released
 DEF INLINE_ENTRIES = 512   # index entries that a query of an inline handle may examine
@@ -125,12 +129,16 @@ cdef object copy_filter(object value):
     return value
 
 
+cdef reject_change():
+    raise TypeError("a QueryResult is read-only. Use list(result)")
+
+
 @cython.final
-cdef class QueryResult:
+cdef class QueryResult(list):
     """The documents that a query found, in order.
 
-    A result supports iteration, `len()`, indexing and slicing. Queries such as `find` return it;
-    applications do not need to construct one.
+    A result is a read-only list, so serializers such as FastAPI's accept it. Queries such as `find`
+    return it; applications do not need to construct one.
 
     Args:
         documents: The documents found.
@@ -149,6 +157,7 @@ cdef class QueryResult:
 
     def __init__(self, list documents, bint has_more, total=None, collection=None, filter=None):
         self.documents = documents
+        self._documents_changed()
         self.has_more = has_more
         self._total = total
         if (isinstance(collection, CollectionBase)
@@ -156,6 +165,64 @@ cdef class QueryResult:
             collection = (<CollectionBase>collection)._waiting
         self._collection = collection
         self._filter = copy_filter(filter) if total is None else None
+
+    cpdef _documents_changed(self):
+        """Update the list's own items, which C code reads. Applications may modify `documents`."""
+        PyList_SetSlice(self, 0, INT64_MAX, self.documents)
+
+    @property
+    def sort(self):
+        return usage.SORT.__get__(self, QueryResult)
+
+    @property
+    def limit(self):
+        return usage.LIMIT.__get__(self, QueryResult)
+
+    @property
+    def skip(self):
+        return usage.SKIP.__get__(self, QueryResult)
+
+    def clear(self):
+        reject_change()
+
+    def pop(self, place=-1):
+        reject_change()
+
+    def remove(self, document):
+        reject_change()
+
+    def append(self, document):
+        reject_change()
+
+    def extend(self, documents):
+        reject_change()
+
+    def insert(self, place, document):
+        reject_change()
+
+    def reverse(self):
+        reject_change()
+
+    def __dir__(self):
+        return [name for name in dir(QueryResult) if name not in ("sort", "limit", "skip")]
+
+    def __setitem__(self, place, value):
+        reject_change()
+
+    def __delitem__(self, place):
+        reject_change()
+
+    def __iadd__(self, other):
+        return [*self, *other]
+
+    def __imul__(self, count):
+        return self.documents * count
+
+    def __reversed__(self):
+        return reversed(self.documents)
+
+    def __contains__(self, document):
+        return document in self.documents
 
     @property
     def total(self):

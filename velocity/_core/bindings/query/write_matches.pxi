@@ -414,6 +414,7 @@ cdef class MatchWriter(QueryBase):
         cdef Py_ssize_t count
         if (timeout is None and batch_size is None and is_ordinary_call(self, consistency)
                 and not has_moved(self) and is_ordinary_update(fields)):
+            check_operands(self, filter)
             count = write_few(self, filter, fields, array_filters, limit, upsert)
             if count >= 0:
                 return count
@@ -425,6 +426,7 @@ cdef class MatchWriter(QueryBase):
         cdef Py_ssize_t count
         if (timeout is None and batch_size is None and is_ordinary_call(self, consistency)
                 and not has_moved(self)):
+            check_operands(self, filter)
             count = write_few(self, filter, None, None, limit)
             if count >= 0:
                 return count
@@ -436,6 +438,7 @@ cdef class MatchWriter(QueryBase):
                             timeout=None):
         if (timeout is None and fields is None and is_ordinary_call(self, consistency)
                 and not has_moved(self)):
+            check_operands(self, filter)
             if (document := take_cached(self, filter, sort)) is not None:
                 return document
         return self._general_find_one_and_delete(filter, sort, fields=fields,

@@ -73,7 +73,7 @@ cdef class QueueBase:
         fields = {"topic": topic, "priority": priority, "attempts": 0, "body": body}
         return id if calls.apply_event(job_event(EVENT_PUT, 0, 0, 0, 0), ((id, fields),)) else None
 
-    def claim(self, topics=None, *, wait=0, lease=None, renew=True):
+    def claim(self, topics=None, *, wait=0, lease=None, renew=True, **unknown):
         cdef double granted
         cdef int64_t token
         cdef QueueStateBase state = self._state
@@ -82,7 +82,8 @@ cdef class QueueBase:
             renewer = state._renewer
         if (calls is not None and lease is None and (topics is None or is_plain_topic(topics))
                 and (wait is None or (type(wait) is int or type(wait) is float) and wait >= 0)
-                and renew is True and renewer is not None and not state.listeners):
+                and renew is True and renewer is not None and not state.listeners
+                and not unknown):
             granted, token = clock_steady_ns() / 1e9, new_token()
             taken = calls.take_new(() if topics is None else (topics,), 1, self._lease,
                                    self._max_attempts, token, state._worker, True)
@@ -91,4 +92,4 @@ cdef class QueueBase:
                                 renewer)[0]
             if taken is not None and wait == 0:
                 return None
-        return super(QueueBase, self).claim(topics, wait=wait, lease=lease, renew=renew)
+        return super(QueueBase, self).claim(topics, wait=wait, lease=lease, renew=renew, **unknown)

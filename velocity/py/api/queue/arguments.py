@@ -143,3 +143,9 @@ def _instant(at: Any) -> int:
     raise QueryError(
         f"at must be a datetime or seconds since 1970, before the year 2200, got {at!r:.80}"
     )
+
+
+def unknown_claim_argument(name: str) -> TypeError:
+    """Return the usual error, with a remedy for the arguments of `queue.Queue.get`."""
+    remedy = ". Use wait=seconds, or wait=None for no limit" if name in ("timeout", "block") else ""
+    return TypeError(f"claim() got an unexpected keyword argument {name!r}{remedy}")

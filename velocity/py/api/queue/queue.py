@@ -29,6 +29,7 @@ from velocity.py.api.queue.arguments import (
     listed,
     own_id,
     timing,
+    unknown_claim_argument,
 )
 from velocity.py.api.queue.defaults import UNCHANGED, Body
 from velocity.py.api.queue.info import JobInfo
@@ -269,6 +270,7 @@ class Queue(Generic[Body]):
         wait: Seconds | None = 0,
         lease: Seconds | None = None,
         renew: bool = True,
+        **unknown: NoReturn,
     ) -> Job[Body] | None:
         """Claim the next ready job. No other worker gets it while its lease lasts.
 
@@ -277,10 +279,13 @@ class Queue(Generic[Body]):
             wait: Seconds to wait for a job. None waits indefinitely.
             lease: The length of the lease in seconds. None selects the queue's.
             renew: Renew the lease in the background until the job is settled.
+            **unknown: Rejected with a `TypeError`.
 
         Returns:
             The job, or None if none became ready in time.
         """
+        if unknown:
+            raise unknown_claim_argument(min(unknown))
         jobs = self._claim(1, topics, wait, lease, renew)
         return jobs[0] if jobs else None
 

@@ -52,6 +52,7 @@ from velocity.py.api.typed.pipelines import stored_pipeline, stored_projection
 from velocity.py.api.typed.results import TypedChangeEvent, TypedSearchHit, TypedWatch
 from velocity.py.api.typed.updates import stored_array_filters
 from velocity.py.api.typed.validation import ValidatedUpdate, is_harmless
+from velocity.py.api.usage import argument_checks
 from velocity.py.language.arguments import SortOrder
 from velocity.py.language.id_field import ID
 from velocity.py.language.projections import returned_part
@@ -503,7 +504,7 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         if has_native(pipeline):  # a joined collection may store these operands in another form
             scope = dataclasses.replace(scope, is_native=self._is_native)
         stages = stored_pipeline(scope, pipeline)
-        self._review(self._checks.of_pipeline(stages))
+        self._review(self._checks.of_pipeline(stages) + argument_checks(self._collection, stages))
         return stages
 
     def _is_native(self, name: str) -> bool:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
 from uuid import UUID
 
 from velocity._core.document import Document
-from velocity._core.engine import CASResult
+from velocity._core.engine import CASResult, doubtful_operands
 from velocity._core.errors import (
     DuplicateKeyError,
     NotFoundError,
@@ -17,10 +17,17 @@ from velocity._core.errors import (
     collection_dropped_error,
 )
 from velocity._core.foreign import Fields, TimeToLive
-from velocity._core.usage import check_empty_id, check_same_id, check_update, forwarder
+from velocity._core.usage import (
+    PymongoRemedies,
+    check_empty_id,
+    check_same_id,
+    check_update,
+    forwarder,
+)
 from velocity.py.api.attempts import Attempts
 from velocity.py.api.collection import Collection, Filter, Level, Objects
 from velocity.py.api.methods import Timeout
+from velocity.py.api.operand_checks import open_checks
 from velocity.py.api.revisions import check_request_alone
 from velocity.py.api.sampling import Check, sampler_of
 from velocity.py.api.swap import checked_swap
@@ -54,7 +61,7 @@ Id = str | int | UUID  # other types than str require an id field
 Update = Fields | Sequence[Mapping[str, Any]]  # fields, operators or a pipeline
 
 
-class TypedDocuments(Generic[T]):
+class TypedDocuments(PymongoRemedies, Generic[T]):
     """Each method converts its arguments, makes one untyped call, and converts its result.
 
     Attributes:
@@ -71,6 +78,7 @@ class TypedDocuments(Generic[T]):
         self._plain_sort: SortOrder = None  # the last that needed no translation and no check
         self._direct: Collection | None = None  # if set, `get` and `put` may skip `_call`
         self._convert: Callable[[Document], T] = partial(binding.instance, name)
+        self._native_types = binding.form.native_types
         self._sampler = sampler_of(collection)
         self._sampler.bindings[name] = binding
         self._rule = rule_of(binding.model)
@@ -156,6 +164,9 @@ class TypedDocuments(Generic[T]):
         stored = self._translations.filter(filter)
         if type(stored) is dict and not self._checks.settled.issuperset(stored):
             if checks := self._checks.of_filter(stored, writes):
+                self._review(checks)
+        if self._native_types and (operands := doubtful_operands(stored)):
+            if checks := open_checks(self._sampler, operands):
                 self._review(checks)
         return stored
 

@@ -8,6 +8,7 @@ from decimal import Decimal
 from typing import Any
 
 from velocity._core.errors import QueryError
+from velocity._core.foreign import LIST_OPERATORS, as_list
 from velocity.py.api.typed import legacy
 from velocity.py.api.typed.expressions import ordinary
 from velocity.py.api.typed.scope import Scope, limits_depth, range_bound, require_order
@@ -71,7 +72,7 @@ def stored_condition(scope: Scope, path: str, place: Place, given: Any, literal:
                 made[operator] = _operand(place, value)
             else:
                 _add_list(made, path, "$in" if operator == "$eq" else "$nin", spellings)
-        elif operator in ("$in", "$nin", "$all") and isinstance(value, LISTS):
+        elif operator in LIST_OPERATORS and isinstance(value := as_list(value), LISTS):
             _add_list(made, path, operator, _listed(scope, path, place, operator, value, literal))
         else:
             if operator not in _ON_STORED_FORM:

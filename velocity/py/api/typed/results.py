@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
 from velocity._core.document import Document
 from velocity._core.engine import CASResult, QueryResult
 from velocity._core.errors import QueryError
+from velocity._core.usage import LIMIT, SKIP, SORT, present_names
 
 if TYPE_CHECKING:
     from velocity.py.api.watch import Watch
@@ -31,6 +32,10 @@ class TypedResult(Generic[T]):
     documents: list[T]
     ids: list[str]
     has_more: bool
+
+    __dir__ = present_names
+    if not TYPE_CHECKING:
+        sort, limit, skip = SORT, LIMIT, SKIP
 
     @classmethod
     def _of(cls, found: QueryResult, convert: Callable[[Document], T]) -> TypedResult[T]:

@@ -50,6 +50,7 @@ class Scope:
         binding: Set if they are documents, which have an id field and a version field.
         variables: The places of the variables of expressions.
         source: The name and the binding of the typed collection.
+        joined: The places of the documents of other collections, by name.
         is_native: Tells whether another collection has native types, if that matters.
     """
 
@@ -59,6 +60,7 @@ class Scope:
     variables: Mapping[str, Place] = field(default_factory=dict)
     source: tuple[str, Binding[Any]] | None = None
     is_native: Callable[[str], bool] | None = None
+    joined: Mapping[str, Place] = field(default_factory=dict)
     _located: dict[str, tuple[str, Place]] = field(default_factory=dict, init=False, compare=False)
 
     def locate(self, path: str) -> tuple[str, Place]:
@@ -92,7 +94,9 @@ class Scope:
         return replace(self, root=place, binding=None)
 
     def of_collection(self, name: Any) -> Scope:
-        """Return the scope of a collection's documents. The types of others are not known."""
+        """Return the scope of a collection's documents."""
+        if isinstance(name, str) and name in self.joined:
+            return self.below(self.joined[name])
         if self.source is None or name != self.source[0]:
             form = self.form
             if self.is_native and isinstance(name, str):
@@ -129,6 +133,12 @@ def require_order(operation: str, subject: Any, place: Place, operand: Any = Non
     if not kinds and operand is not None and type(operand) not in PRIMITIVES:
         given = {type(operand), *place_of(operand, place.form).as_text}
         kinds = frozenset(filter(place.misorders, given))
+    if kinds and isinstance(place, _IdPlace):
+        raise QueryError(
+            f"{operation} is not supported on {subject!r:.80}, because ids are stored as strings, "
+            "in which '10' precedes '9'. Copy the id to another field and use that, or use '_id' "
+            "for the order of the strings"
+        )
     if kinds:
         raise QueryError(
             f"{operation} is not supported on {subject!r:.80}, because its "

@@ -1,0 +1,42 @@
+"""Warns of pipelines that compare or add the strings which a joined model stores for its values."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from velocity._core.errors import QueryError
+from velocity._core.usage import warn_application
+from velocity.py.api.typed.pipelines import stored_pipeline
+from velocity.py.api.typed.scope import Scope, limits_depth
+from velocity.py.schema.binding import Binding
+from velocity.py.schema.places import Place
+from velocity.py.schema.stored import form_of
+
+
+@limits_depth
+def check_joins(bindings: Mapping[str, Binding[Any]], pipeline: Any, native_types: bool) -> None:
+    """Check a pipeline on stored values. `bindings` has the last one of each collection, which may
+    not be the one that wrote its documents. The result is therefore only a warning."""
+    known = ((name, bindings.get(name)) for name in _joined(pipeline) if isinstance(name, str))
+    joined = {name: each.root for name, each in known if each and each.root.as_text}
+    if not joined:
+        return
+    form = form_of(None, native_types)
+    try:
+        stored_pipeline(Scope(Place([], form), form, joined=joined), pipeline)
+    except QueryError as error:
+        warn_application(f"the join with {', '.join(map(repr, joined))} may be wrong: {error}")
+
+
+def _joined(pipeline: Any) -> Iterator[Any]:
+    """Yield the names of the collections that a pipeline reads in addition to its input."""
+    for stage in pipeline if isinstance(pipeline, (list, tuple)) else ():
+        for name, argument in stage.items() if isinstance(stage, dict) else ():
+            if name == "$facet" and isinstance(argument, dict):
+                for each in argument.values():
+                    yield from _joined(each)
+            elif name in ("$lookup", "$unionWith"):
+                options = argument if isinstance(argument, dict) else {"coll": argument}
+                yield options.get("from", options.get("coll"))
+                yield from _joined(options.get("pipeline"))
