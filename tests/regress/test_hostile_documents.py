@@ -91,6 +91,8 @@ SEARCHERS = READERS | {
     "column": lambda data: data.column("n1"),
     "sum": lambda data: data.aggregate([TOTAL]),
     "sum by id": lambda data: data.aggregate([{"$match": {"_id": "d0"}}, TOTAL]),
+    "swap": lambda data: data.compare_and_swap("d0", {"n1": 1}, {}),
+    "swap if missing": lambda data: data.compare_and_swap("d0", {"n1": None}, {}, replace=True),
     "delete": lambda data: data.delete_where({"n1": {"$exists": False}}),
 }
 

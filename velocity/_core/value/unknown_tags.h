@@ -17,6 +17,10 @@ extern __thread uint64_t unknown_tags_met;
 /* Fill *error. Returns VEL_E_CORRUPT. */
 vel_status unknown_tag_error(vel_error *error);
 
+/* Whether a body that this thread has just read has an unknown tag. It costs almost nothing unless
+ * the thread has ever met one. */
+bool unknown_tag_was_in(const uint8_t *body, size_t size);
+
 /* The status of `step`, or VEL_E_CORRUPT if it succeeded but met an unknown tag. */
 #define REJECT_UNKNOWN_TAGS(step, error)                                                           \
     ({                                                                                             \

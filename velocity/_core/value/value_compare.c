@@ -1,4 +1,5 @@
 /* value_compare.c: equality of values without decoding them. See value.h. */
+#include "value/unknown_tags.h"
 #include "value/value_lookup.h"
 #include "value/value_order.h"
 
@@ -86,7 +87,8 @@ bool body_matches(const uint8_t *body, size_t size, const uint8_t *expected,
         vel_status status = fields_next(&it, &sought);
         if (status == VEL_END) break;
         if (status != VEL_OK) matches = false;
-        else if (lookup_find(&fields, &sought, &actual) < 0) matches = *sought.value == TAG_NULL;
+        else if (lookup_find(&fields, &sought, &actual) < 0)
+            matches = *sought.value == TAG_NULL && !unknown_tag_was_in(body, size);
         else matches = value_equal(sought.value, sought.next, actual.value, actual.next);
     }
     lookup_close(&fields);

@@ -9,6 +9,7 @@
 #include "keydir/read.h"
 #include "value/checksum.h"
 #include "value/edit.h"
+#include "value/unknown_tags.h"
 #include "write/ids.h"
 
 #define PREFETCH_GROUP 4u  /* operations whose slots, then records, are prefetched together */
@@ -469,6 +470,9 @@ VEL_INLINE vel_status plan_one(planner *b, size_t i, int flags) {
         unmet = unmet_condition(b, w, p);
     }
     if (unmet) {
+        if (unmet == UNMET_SAME && (w->flags & WRITE_IF_MATCHES) && p->present &&
+            unknown_tag_was_in(plan_body(b->e, p), p->record.body_size))
+            return unknown_tag_error(b->error);
         bool optional = w->require == REQUIRE_PRESENT_OR_SKIP || w->require == REQUIRE_KNOWN;
         bool skip = optional && unmet == UNMET_SAME && !p->present;
         if (skip || (w->flags & WRITE_AUTOMATIC)) return VEL_OK;
