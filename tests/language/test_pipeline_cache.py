@@ -1,7 +1,6 @@
 """A cached pipeline gives the results and errors of a new one, and is not compiled again."""
 
 import gc
-import sys
 import weakref
 from datetime import datetime, timedelta, timezone
 from decimal import Decimal
@@ -9,6 +8,7 @@ from decimal import Decimal
 import pytest
 
 import velocity
+from support.python_calls import python_calls
 from support.random_pipelines import STRINGS, RandomPipelines
 from support.threads import run_threads
 from velocity import QueryError, VelocityError
@@ -60,16 +60,6 @@ def outcome(collection, pipeline):
 def uncached(collection, pipeline):
     """A subclass of list has no shape."""
     return outcome(collection, type("Stages", (list,), {})(pipeline))
-
-
-def python_calls(call):
-    calls = []
-    sys.setprofile(lambda frame, event, _: event == "call" and calls.append(frame.f_code.co_name))
-    try:
-        call()
-    finally:
-        sys.setprofile(None)
-    return calls
 
 
 def varied(spec, make):

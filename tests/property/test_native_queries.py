@@ -213,6 +213,7 @@ def test_the_core_evaluates_as_python_does(scratch, rng):
                         "binSize": rng.choice([1, 5, 24]),
                     }
                 },
+                {rng.choice(["$add", "$multiply"]): ["$a", other, rng.choice(pool)]},
                 {"$in": ["$a", [other, 2]]},
                 {"$arrayElemAt": [[1, 2, 3], "$a"]},
             ]

@@ -147,6 +147,15 @@ def test_increment_is_exact_or_declined(rng):
             assert repr(CODEC.decode(body)["v"]) == repr(exact)
 
 
+def test_multiplication_of_a_field_rounds_half_to_even(rng):
+    for _ in range(1000):
+        fields = rng.choice([{}, {"v": Decimal(f"{rng.randrange(10**34)}E-9")}, {"v": 3}])
+        factor = Decimal(rng.choice(["1.25", "0.5", "1.0375"]))
+        body = CODEC.edit(CODEC.encode(fields), CODEC.encode_edits({"$mul": {"v": factor}}))
+        expected = Context(34).multiply(fields.get("v", 0), factor)
+        assert repr(CODEC.decode(body)["v"]) == repr(expected)
+
+
 def test_schema_converts_floats_through_repr(rng):
     floats = [0.0, 100.0, 1e15, 1e16, 1e-5, *(2.0**power for power in range(-300, 400))]
     floats += [round(rng.uniform(-1e4, 1e4), rng.randrange(16)) for _ in range(1000)]

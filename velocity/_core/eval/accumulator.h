@@ -1,8 +1,8 @@
 /* accumulator.h: the accumulators of $group, and the sums behind $sum and $avg.
  *
- * Ints and decimals are added exactly, in 128 bits. Floats are added in two doubles (Knuth's
- * TwoSum), so that the order of the values has almost no effect. totals.py has the same algorithm.
- * A sum of decimals is declined if it includes a float or must be rounded.
+ * Ints and decimals are added exactly. Floats are added in two doubles (Knuth's TwoSum), so that
+ * the order of the values has almost no effect. totals.py has the same algorithm.
+ * A sum of decimals is declined if it includes a float or overflows.
  *
  * Thread-safe: no state.
  */
@@ -22,13 +22,14 @@ typedef enum {
 typedef struct {
     __int128 ints;          /* sum of the ints */
     union {
-        struct { double high, error; };  /* sum of the finite floats */
-        __int128 coefficient;            /* of the sum of the decimals */
+        struct {
+            double high, error;  /* sum of the finite floats */
+            double special;      /* sum of the infinities and NaNs */
+        };
+        long_decimal decimals;   /* their sum, unless there are floats */
     };
-    double special;         /* sum of the infinities and NaNs */
-    uint64_t count, floats; /* how many numbers, and how many of them are floats */
-    int exponent;           /* of the sum of the decimals */
-    bool has_decimals, overflowed;
+    uint64_t count;         /* of all numbers */
+    bool has_floats, has_decimals;
 } vel_total;
 
 VEL_INLINE void total_add_finite(vel_total *t, double v) {
@@ -38,10 +39,7 @@ VEL_INLINE void total_add_finite(vel_total *t, double v) {
 }
 
 static __attribute__((noinline, unused)) void total_add_decimal(vel_total *t, const uint8_t *p) {
-    vel_decimal sum = {t->coefficient, t->exponent};
-    t->overflowed |= !decimal_add(sum, decimal_read(p), &sum);
-    t->coefficient = sum.coefficient;
-    t->exponent = sum.exponent;
+    if (!t->has_floats) long_decimal_add(&t->decimals, decimal_read(p));
     t->has_decimals = true;
     t->count++;
 }
@@ -53,7 +51,7 @@ VEL_INLINE void total_add(vel_total *t, vel_cell c) {
         t->count++;
     } else if (c.type == CELL_FLOAT) {
         t->count++;
-        t->floats++;
+        t->has_floats = true;
         if (vel_likely(isfinite(c.as.real))) total_add_finite(t, c.as.real);
         else t->special += c.as.real;
     } else if (vel_unlikely(cell_is_decimal(c))) {
@@ -72,14 +70,15 @@ static inline double total_as_float(vel_total t) {
 /* The result of GROUP_SUM or GROUP_AVERAGE. `buffer` is for cell_decimal, if t->has_decimals. */
 static inline vel_cell total_result(const vel_total *t, group_op op, uint8_t *buffer) {
     if (vel_unlikely(t->has_decimals)) {
-        vel_decimal sum = {t->coefficient, t->exponent};
-        if (t->floats || t->overflowed || !decimal_add(sum, (vel_decimal){t->ints, 0}, &sum))
-            return cell_declined();
-        return cell_decimal(op == GROUP_AVERAGE ? decimal_mean(sum, t->count) : sum, buffer);
+        long_decimal sum = t->decimals;
+        vel_decimal divisor = {op == GROUP_AVERAGE ? t->count : 1, 0}, d;
+        if (t->has_floats) return cell_declined();
+        long_decimal_add(&sum, (vel_decimal){t->ints, 0});
+        return long_decimal_divide(sum, divisor, &d) ? cell_decimal(d, buffer) : cell_declined();
     }
     if (op == GROUP_AVERAGE)
         return t->count ? cell_float(total_as_float(*t) / (double)t->count) : cell_null();
-    bool is_int = !t->floats && (int64_t)t->ints == t->ints;
+    bool is_int = !t->has_floats && (int64_t)t->ints == t->ints;
     return is_int ? cell_make(CELL_INT, (int64_t)t->ints) : cell_float(total_as_float(*t));
 }
 

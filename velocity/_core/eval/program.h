@@ -31,7 +31,9 @@ typedef enum {
     STEP_DECLINE,
     STEP_FIELD,        /* the value of a at the path in `data`. At a list on the way it maps over
                         * the objects, or declines if n0 is set */
-    STEP_ADD, STEP_SUBTRACT, STEP_MULTIPLY, STEP_DIVIDE, STEP_FLOOR, STEP_CEIL,
+    /* n0 is set if the operator that such a step belongs to does not have exactly two operands */
+    STEP_ADD, STEP_SUBTRACT, STEP_MULTIPLY, STEP_DIVIDE,
+    STEP_FLOOR, STEP_CEIL,
     STEP_COMPARE,      /* n0 has a bit for each accepted order of a and b: less, equal, greater */
     STEP_CHOOSE,       /* b if a is true, else c */
     STEP_IF_NULL,

@@ -15,6 +15,7 @@ typedef struct {
     top_row *rows;             /* [2 * wanted + COLUMN_BLOCK] */
     size_t count, wanted;
     uint8_t types;             /* bitwise OR of the column's types */
+    bool naive;                /* its encoded values must be dates or naive times, not decimals */
     int64_t flip;              /* -1: descending. ~x reverses the order and never overflows */
     top_row cutoff;            /* the last of the top `wanted` rows, if has_cutoff */
     bool has_cutoff;
@@ -25,6 +26,7 @@ typedef struct {
 #define KEY_MISSING INT64_MIN       /* null and missing come first, then NaN */
 #define KEY_NAN (INT64_MIN + 1)
 #define FLOAT_EXACT ((int64_t)1 << 53)
+#define DECIMAL_PLACES 6            /* the key of a decimal counts millionths */
 
 /* Map a float to an int, preserving order. */
 static int64_t float_key(double value) {
@@ -53,14 +55,37 @@ static bool cell_key(uint8_t types, uint8_t type, int64_t value, int64_t *key) {
     return (type == COLUMN_INT || type == COLUMN_TIME) && value > KEY_NAN;
 }
 
+/* Like cell_key, for COLUMN_OTHER. */
+static bool encoded_key(const top_rows *t, const uint8_t *value, int64_t *key) {
+    if (t->naive) return tag_is_naive(*value) && (*key = naive_read(value)) > KEY_NAN;
+    if (!tag_is_decimal(*value)) return false;
+    vel_decimal d = decimal_read(value);
+    d.exponent += DECIMAL_PLACES;
+    return d.exponent >= 0 && decimal_truncate(d, key) && *key > KEY_NAN;
+}
+
+static bool encoded_keys(const top_rows *t, const cached_column *by, size_t at, size_t count,
+                         int64_t *keys) {
+    const uint8_t *end;
+    for (size_t i = 0; i < count; i++, at++) {
+        keys[i] = KEY_MISSING;
+        if (by->types[at] == COLUMN_OTHER &&
+            !encoded_key(t, codes_value(&by->codes, (uint32_t)by->values[at], &end), &keys[i]))
+            return false;
+    }
+    return true;
+}
+
 static bool comparable(uint8_t types) {
     types &= (uint8_t)~COLUMN_NULL;
-    return !(types & (uint8_t)~(COLUMN_INT | COLUMN_FLOAT)) || types == COLUMN_TIME;
+    return !(types & (uint8_t)~(COLUMN_INT | COLUMN_FLOAT)) || types == COLUMN_TIME ||
+           types == COLUMN_OTHER;
 }
 
 /* The keys of a block for an ascending sort, possibly in `buffer`. NULL if a cell has no key. */
 static const int64_t *block_keys(const top_rows *t, const cached_column *by, size_t at,
                                  size_t count, int64_t *buffer) {
+    if (t->types & COLUMN_OTHER) return encoded_keys(t, by, at, count, buffer) ? buffer : NULL;
     uint8_t one = column_one_type(by->types + at, count);
     if (one == COLUMN_TIME || (one == COLUMN_INT && !(t->types & COLUMN_FLOAT)))
         return by->values + at;
@@ -97,6 +122,7 @@ static vel_status find(top_rows *t, const column_filter *filter, const column_re
     int64_t buffer[COLUMN_BLOCK];
     for (size_t at = 0; at < r->rows; at++) t->types |= by->types[at];
     if (!comparable(t->types)) return VEL_NOT_FOUND;
+    t->naive = t->types & COLUMN_OTHER && tag_is_naive(*by->codes.bytes.data);
     for (size_t at = 0, count; (count = column_filter_next(filter, r, at, matches)); at += count) {
         const int64_t *keys = block_keys(t, by, at, count, buffer);
         if (!keys) return VEL_NOT_FOUND;
@@ -135,7 +161,9 @@ static bool still_in_top(const top_rows *t, const sort_field *field, const vel_r
         type = *value == TAG_TIME_TZ ? COLUMN_OTHER : column_type(&parts, &bits);
     }
     top_row row = {0, tag};
-    if (type & ~(t->types | COLUMN_NULL) || !cell_key(t->types, type, bits, &row.key)) return false;
+    bool has_key = type == COLUMN_OTHER ? encoded_key(t, value, &row.key)
+                                        : cell_key(t->types, type, bits, &row.key);
+    if (!has_key || type & ~(t->types | COLUMN_NULL)) return false;
     row.key ^= t->flip;
     return !t->has_cutoff || compare_rows(&row, &t->cutoff) <= 0;
 }

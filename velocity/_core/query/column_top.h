@@ -1,6 +1,7 @@
 /* column_top.h: top-k selection on cached columns. Only the selected documents are read.
  *
- * The sort key is one top-level field whose values are numbers, times or missing.
+ * The sort key is one top-level field whose values are missing or of one group: ints and floats,
+ * times, decimals, or dates and naive times.
  *
  * Threads: see column_cache.h.
  */

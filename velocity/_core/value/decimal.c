@@ -121,18 +121,106 @@ bool decimal_add(vel_decimal a, vel_decimal b, vel_decimal *out) {
     return !__builtin_add_overflow(a.coefficient, b.coefficient, &out->coefficient);
 }
 
-bool decimal_multiply(vel_decimal a, vel_decimal b, vel_decimal *out) {
-    out->exponent = a.exponent + b.exponent;
-    return !__builtin_mul_overflow(a.coefficient, b.coefficient, &out->coefficient);
+#define LOW_LIMIT (powers[POWER_MAX])
+
+long_decimal long_decimal_of(vel_decimal d) {
+    bool is_short = d.coefficient > -LOW_LIMIT && d.coefficient < LOW_LIMIT;
+    __int128 high = is_short ? 0 : d.coefficient / LOW_LIMIT;
+    return (long_decimal){high, (int64_t)(d.coefficient - high * LOW_LIMIT), d.exponent, false};
 }
 
-vel_decimal decimal_mean(vel_decimal sum, uint64_t count) {
-    if (!decimal_valid(sum)) return sum;
-    __int128 rest = (__int128)decimal_magnitude(sum), digits = rest / count;
-    for (rest %= count; rest && digits < DECIMAL_LIMIT / 10; sum.exponent--) {
-        digits = digits * 10 + rest * 10 / count;
-        rest = rest * 10 % count;
+/* Set the low part, and carry its excess. */
+VEL_INLINE void set_low(long_decimal *a, __int128 low) {
+    long_decimal parts = long_decimal_of((vel_decimal){low, 0});
+    a->overflowed |= __builtin_add_overflow(a->high, parts.high, &a->high);
+    a->low = parts.low;
+}
+
+static void multiply_coefficient(long_decimal *a, int64_t factor) {
+    a->overflowed |= __builtin_mul_overflow(a->high, (__int128)factor, &a->high);
+    set_low(a, (__int128)a->low * factor);
+}
+
+/* Returns the remainder. Requires: no part is negative. */
+static uint64_t divide_coefficient(long_decimal *a, uint64_t divisor) {
+    __int128 rest = a->high % divisor * LOW_LIMIT + a->low;
+    a->high /= divisor;
+    a->low = (int64_t)(rest / divisor);
+    return (uint64_t)(rest % divisor);
+}
+
+/* Make both parts non-negative. Returns the previous sign. */
+static int remove_sign(long_decimal *a) {
+    int sign = (a->high ? a->high : a->low) < 0 ? -1 : 1;
+    multiply_coefficient(a, sign);
+    if (a->low < 0 && !a->overflowed) {
+        a->high--;
+        a->low += LOW_LIMIT;
     }
-    digits += 2 * rest + (digits & 1) > count;
-    return (vel_decimal){sign_of(sum) * digits, sum.exponent};
+    return sign;
+}
+
+/* The digits that the coefficient has beyond DECIMAL_DIGITS_MAX, or minus those that it lacks: at
+ * most POWER_MAX either way. Requires: no part is negative. */
+static int excess_digits(const long_decimal *a) {
+    int excess = -POWER_MAX;
+    int64_t low_limit = powers[DECIMAL_DIGITS_MAX - POWER_MAX];
+    for (; low_limit < LOW_LIMIT && (a->high || a->low >= low_limit); low_limit *= 10) excess++;
+    for (__int128 limit = 1; a->high >= limit && excess < POWER_MAX; limit *= 10) excess++;
+    return excess;
+}
+
+void long_decimal_add(long_decimal *sum, vel_decimal d) {
+    long_decimal term = long_decimal_of(d);
+    if (sum->exponent != d.exponent) {
+        long_decimal *coarser = sum->exponent > d.exponent ? sum : &term;
+        int left = abs(sum->exponent - d.exponent);
+        for (coarser->exponent -= left; left;) multiply_coefficient(coarser, next_power(&left));
+    }
+    sum->overflowed |= term.overflowed || __builtin_add_overflow(sum->high, term.high, &sum->high);
+    set_low(sum, sum->low + term.low);
+}
+
+/* Append up to `count` digits of rest / divisor. Returns the next remainder. Requires: rest > 0. */
+static uint64_t append_digits(long_decimal *a, int count, uint64_t rest, uint64_t divisor) {
+    __int128 scaled = (__int128)rest * powers[count];
+    int64_t digits = (int64_t)(scaled / divisor);
+    for (rest = (uint64_t)(scaled % divisor); !rest && digits % 10 == 0; count--) digits /= 10;
+    multiply_coefficient(a, powers[count]);
+    a->low += digits;
+    a->exponent -= count;
+    return rest;
+}
+
+bool long_decimal_divide(long_decimal a, vel_decimal b, vel_decimal *out) {
+    int sign = remove_sign(&a) * sign_of(b);
+    if (a.overflowed || !sign || decimal_is_wide(b)) return false;
+    uint64_t divisor = (uint64_t)decimal_magnitude(b), rest = divide_coefficient(&a, divisor);
+    bool sticky = false;  /* digits other than zero follow `rest` */
+    int excess;
+    while ((excess = excess_digits(&a)) < 0 && rest)
+        rest = append_digits(&a, -excess, rest, divisor);
+    for (; excess > 0; excess = excess_digits(&a)) {
+        sticky |= rest != 0;
+        divisor = (uint64_t)powers[excess];
+        rest = divide_coefficient(&a, divisor);
+        a.exponent += excess;
+    }
+    bool rounds_up = 2 * rest + (sticky || a.low & 1) > divisor;
+    __int128 digits = a.high * LOW_LIMIT + a.low + rounds_up;
+    bool carries = digits == DECIMAL_LIMIT;
+    *out = (vel_decimal){sign * (carries ? digits / 10 : digits),
+                         a.exponent - b.exponent + carries};
+    return true;
+}
+
+bool decimal_multiply(vel_decimal a, vel_decimal b, vel_decimal *out) {
+    if (decimal_is_wide(b)) return !decimal_is_wide(a) && decimal_multiply(b, a, out);
+    out->exponent = a.exponent += b.exponent;
+    if (!__builtin_mul_overflow(a.coefficient, b.coefficient, &out->coefficient) &&
+        decimal_valid(*out))
+        return true;
+    long_decimal product = long_decimal_of(a);
+    multiply_coefficient(&product, (int64_t)b.coefficient);
+    return long_decimal_round(product, out);
 }

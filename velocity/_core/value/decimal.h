@@ -1,4 +1,4 @@
-/* decimal.h: decimal numbers: their encoding, exact comparison and exact arithmetic.
+/* decimal.h: decimal numbers: their encoding, exact comparison and arithmetic.
  *
  * A decimal is coefficient * 10^exponent. It keeps its scale, so 1.0 and 1.00 are equal but have
  * different encodings. Arithmetic gives the digits and the scale that Python's decimal gives, or
@@ -50,11 +50,26 @@ bool decimal_to_int(vel_decimal d, int64_t *out);
 /* Whether the decimal equals a double. *out gets the greatest double that is not above it. */
 bool decimal_to_float(vel_decimal d, double *out);
 
-/* These return false if the exact result does not fit in 128 bits. It need not be valid. */
+/* Add exactly. Returns false if the result does not fit in 128 bits. It need not be valid. */
 bool decimal_add(vel_decimal a, vel_decimal b, vel_decimal *out);
+
+/* An exact intermediate result of up to 56 digits. Its coefficient is high * 10^18 + low. */
+typedef struct {
+    __int128 high;
+    int64_t low;  /* of at most 18 digits, with either sign */
+    int exponent;
+    bool overflowed;
+} long_decimal;
+
+long_decimal long_decimal_of(vel_decimal d);
+void long_decimal_add(long_decimal *sum, vel_decimal d);
+
+/* These round half to even at DECIMAL_DIGITS_MAX digits. The exponent of the result may be out of
+ * range. They return false for an overflow, a zero or wide divisor, or two wide factors. */
+bool long_decimal_divide(long_decimal a, vel_decimal b, vel_decimal *out);
 bool decimal_multiply(vel_decimal a, vel_decimal b, vel_decimal *out);
-/* Divide, rounding half to even at DECIMAL_DIGITS_MAX digits. The result is not valid if `sum` is
- * not. Requires: count > 0. */
-vel_decimal decimal_mean(vel_decimal sum, uint64_t count);
+VEL_INLINE bool long_decimal_round(long_decimal a, vel_decimal *out) {
+    return long_decimal_divide(a, (vel_decimal){1, 0}, out);
+}
 
 #endif

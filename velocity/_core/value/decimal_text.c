@@ -76,8 +76,13 @@ static bool reads_as(vel_decimal d, double real) {
     return strtod(text, NULL) == real;
 }
 
-/* The fewest digits that read as the float, padded with zeros to at least 15. */
+/* The fewest digits that read as the float, possibly followed by zeros. */
 static vel_decimal shortest(double real) {
+    /* No two numbers of at most 15 digits read as the same float. */
+    for (int places = 0, scale = 1; places < 9 && real * scale < 1e15; places++, scale *= 10) {
+        int64_t coefficient = (int64_t)(real * scale + 0.5);
+        if ((double)coefficient / scale == real) return (vel_decimal){coefficient, -places};
+    }
     for (int digits = 15; digits < 17; digits++) {
         vel_decimal d = rounded(real, digits);
         if (reads_as(d, real)) return d;
@@ -89,7 +94,7 @@ static vel_decimal shortest(double real) {
 
 bool decimal_from_float(double real, vel_decimal *out) {
     if (!isfinite(real)) return false;
-    vel_decimal d = real ? shortest(fabs(real)) : (vel_decimal){0, 0};
+    vel_decimal d = shortest(fabs(real));
     for (; d.coefficient && d.coefficient % 10 == 0; d.exponent++) d.coefficient /= 10;
     /* Below 1e16, repr shows at least one decimal place. */
     for (; fabs(real) < 1e16 && d.exponent >= 0; d.exponent--) d.coefficient *= 10;

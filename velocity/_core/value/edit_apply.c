@@ -190,10 +190,10 @@ static uint8_t *calculate(const editor *x, const uint8_t *stored, uint8_t *to) {
     bool adds = x->op == EDIT_INC;
     int64_t result;
     if (vel_unlikely(a.kind == KIND_DECIMAL || b.kind == KIND_DECIMAL)) {
-        vel_decimal sum, more;
-        bool exact = adds && parts_decimal(&a, &sum) && parts_decimal(&b, &more) &&
-                     decimal_add(sum, more, &sum);
-        return exact ? decimal_write(to, sum) : NULL;
+        vel_decimal d, operand;
+        bool computed = parts_decimal(&a, &d) && parts_decimal(&b, &operand) &&
+                        (adds ? decimal_add : decimal_multiply)(d, operand, &d);
+        return computed ? decimal_write(to, d) : NULL;
     }
     if (a.kind != KIND_INT && a.kind != KIND_FLOAT) return NULL;
     if (a.kind == KIND_FLOAT || b.kind == KIND_FLOAT)
@@ -225,6 +225,8 @@ static vel_status assign(editor *x, const slot *s, bool created) {
         end = int_write(end, change_bits(x, created ? 0 : old.number));
     } else if (x->op == EDIT_MUL && created) {
         end = *x->argument == TAG_F64 ? float_write(end, 0) : int_write(end, 0);
+        if (tag_is_decimal(*x->argument))
+            end = decimal_write(result, (vel_decimal){0, decimal_read(x->argument).exponent});
     } else if ((x->op == EDIT_INC || x->op == EDIT_MUL) && !created) {
         if (!(end = calculate(x, data + s->value, end))) return DECLINED;
     } else if ((x->op == EDIT_MIN || x->op == EDIT_MAX) && !created) {

@@ -76,8 +76,7 @@ static bool argument_covered(edit_operator op, const vel_field *edit) {
     case EDIT_SET: case EDIT_UNSET: case EDIT_MIN: case EDIT_MAX: case EDIT_SET_ON_INSERT:
         return true;
     case EDIT_INC: case EDIT_MUL:
-        return given.kind == KIND_INT || given.kind == KIND_FLOAT ||
-               (given.kind == KIND_DECIMAL && op == EDIT_INC);
+        return given.kind == KIND_INT || given.kind == KIND_FLOAT || given.kind == KIND_DECIMAL;
     case EDIT_CURRENT_DATE:
         return *edit->value == TAG_TRUE;
     case EDIT_POP:

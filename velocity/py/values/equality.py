@@ -72,9 +72,9 @@ def values_equal(a: Any, b: Any, native_types: bool = True) -> bool:
         )
     if isinstance(a, date) and isinstance(b, date):
         return _same_instant(native.as_datetime(a), native.as_datetime(b))
-    return (not native.is_decimal(b) or b.is_finite()) and bool(
-        a == b
-    )  # a signaling NaN would raise
+    if native.is_decimal(b) and not b.is_finite():
+        return False  # comparing a signaling NaN would raise
+    return bool(a == b)
 
 
 def _same_instant(a: datetime, b: datetime) -> bool:

@@ -16,7 +16,10 @@ cdef extern from "Python.h":
     void clear_error "PyErr_Clear"()
 
 cdef extern from "python/pydecimal.h":
+    ctypedef struct vel_decimal:
+        pass
     bint pydecimal_check_exact(object value)
+    int pydecimal_read(object value, vel_decimal *out) except -1
 
 DEF SHAPE_BYTES_MAX = 8192
 DEF SHAPE_DEPTH_MAX = 64
@@ -117,7 +120,8 @@ cdef class _ShapeReader:
                 clear_error()
                 return False
         elif not (kind is float or (kind is int and is_int64(value))
-                  or (kind is datetime and value.tzinfo is UTC)):
+                  or (kind is datetime and value.tzinfo is UTC)
+                  or (self.native_types and is_valid_native(value))):
             return self.value(value, PART_EXPRESSION, depth)
         return self.parameter(container, key, value)
 
@@ -188,6 +192,13 @@ cdef class _ShapeReader:
 
 cdef inline bint is_int64(object number) except -1:
     return -INT64_MAX <= number <= INT64_MAX
+
+
+cdef bint is_valid_native(object value) except -1:
+    cdef vel_decimal unused
+    if type(value) is datetime:
+        return value.tzinfo is None
+    return type(value) is date or (pydecimal_check_exact(value) and pydecimal_read(value, &unused))
 
 
 def pipeline_shape(pipeline, list values not None, list places=None, bint native_types=False):

@@ -132,8 +132,9 @@ class Expressions:
             return add(Op.COMPARE, *arguments(), first=_ORDERS[name])
         if name in _FOLDED:
             (op, neutral), values = _FOLDED[name], arguments()
+            chained = len(values) != 2
             values = values if len(values) > 1 else [constant(neutral), *values]
-            return reduce(lambda left, right: add(op, left, right), values)
+            return reduce(lambda left, right: add(op, left, right, first=chained), values)
         if name in _REDUCING:
             values = arguments()
             items = values[0] if len(values) == 1 else add(Op.LIST, *values)
