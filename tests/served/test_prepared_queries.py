@@ -10,6 +10,7 @@ import pytest
 
 import velocity
 from support.access import GRANTS, ROLES
+from support.native_order import DAY, PRICE, create_orders
 from support.prepared_queries import QUEUE, fill_queue, serving
 from support.waiting import DEADLINE, eventually, run_async
 from velocity import (
@@ -54,6 +55,16 @@ def test_the_second_call_of_a_shape_runs_in_the_core(served, address):
     [connection] = served.client._backend.pool._idle
     if address.startswith("unix:") and sys.platform == "linux":
         assert connection.mailbox.count >= 3
+
+
+def test_native_operands_run_in_the_core(served):
+    orders = create_orders(served.client)
+    orders.create_index("day")
+    filter, update = {"day": {"$in": [DAY]}, "at": {"$gt": DAY}}, {"$inc": {"price": PRICE}}
+    served.in_python(orders.find_one_and_update, filter, update)
+    assert str(served.in_core(orders.find_one_and_update, filter, update)["price"]) == "59.70"
+    later = {**filter, "at": {"$gt": DAY.replace(day=2)}}
+    assert served.in_core(orders.find_one_and_update, later, update) is None
 
 
 def test_claims_return_the_new_the_old_or_no_document(served):

@@ -158,6 +158,7 @@ def test_queue_bodies(db, sales):
         assert job.body == sales["0"]
 
 
+@pytest.mark.needs("atomic")
 def test_memoized_results(sales):
     with velocity.open(native_types=True) as db:
         cached = db.memoize(collection="results", type=sales.type)(lambda id: sales.pop(id))
@@ -165,6 +166,7 @@ def test_memoized_results(sales):
         assert "Decimal('9.5')" in repr([each.fields for each in db["results"].scan()])
 
 
+@pytest.mark.needs("atomic")
 def test_concurrent_claims_lose_no_cent(sales):
     def add_cents(_):
         claim = partial(sales.find_one_and_update, {"day": DAY}, {"$inc": {"price": 0.01}})
