@@ -179,11 +179,13 @@ procedures: build $(VENV)/.test
 # history.
 COMMIT_0.1.0 := da95c57
 COMMIT_0.2.0 := e8932e9
-upgrade: build $(VENV)/.test build/release-0.1.0/.built build/release-0.2.0/.built
+upgrade: build $(VENV)/.test $(VENV)/.mongodb build/release-0.1.0/.built build/release-0.2.0/.built
 	VELOCITY_OLD_PYTHON=$(CURDIR)/build/release-0.1.0/.venv/bin/python \
 	VELOCITY_0_2_PYTHON=$(CURDIR)/build/release-0.2.0/.venv/bin/python \
 		$(PYTEST) tests/procedures/test_rolling_upgrade.py tests/procedures/test_old_queue_clients.py \
 		tests/procedures/test_old_native_types.py $(ARGS)
+	VELOCITY_0_2_PYTHON=$(CURDIR)/build/release-0.2.0/.venv/bin/python \
+		$(SHARDED) tests/mongodb/test_old_clients.py $(ARGS)
 
 # A debug build, because it compiles faster.
 build/release-%/.built:
