@@ -9,7 +9,7 @@ from decimal import Decimal
 import pytest
 
 from support.waiting import run_async
-from velocity import UsageWarning
+from velocity import QueryError, UsageWarning
 
 NAIVE, AWARE = datetime(2026, 3, 1), datetime(2026, 3, 1, tzinfo=timezone.utc)
 SALE = {"local": NAIVE, "at": AWARE, "lines": [{"net": Decimal("19.99")}], "weight": 0.1}
@@ -55,6 +55,26 @@ def test_operands_of_another_kind(scratch):
     with pytest.raises(UsageWarning), db.transaction() as tx:
         tx.count("c", WRONG[0])
     assert len(sales) == 1
+
+
+@pytest.mark.needs("native_types", "atomic")
+def test_operands_in_expressions(scratch):
+    """Every aware datetime is less than every date, so such a filter matches all or nothing."""
+    sales = scratch.open().create_collection("c", native_types=True)
+    sales.put("a", SALE)
+    last_week = {"$dateSubtract": {"startDate": "$$NOW", "unit": "week", "amount": 1}}
+    for expression in [
+        {"$lt": ["$at", date(2000, 1, 1)]},
+        {"$lt": ["$local", "$$NOW"]},
+        {"$and": [{"$not": {"$gt": [last_week, "$local"]}}]},
+        {"$in": [19.99, "$lines.net"]},
+    ]:
+        for query in sales.count, sales.delete_where:
+            with pytest.raises(UsageWarning, match="time zone|Decimal operand"):
+                query({"$expr": expression})
+    assert sales.count({"$expr": {"$and": [{"$ne": ["$at", "$$NOW"]}, {"$eq": ["$local", NAIVE]}]}})
+    with pytest.raises(QueryError, match=r"pass date\.today\(\)"):
+        sales.aggregate([{"$set": {"age": {"$subtract": ["$$NOW", "$local"]}}}])
 
 
 @pytest.mark.needs("native_types", "atomic")

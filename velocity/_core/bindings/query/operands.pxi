@@ -9,6 +9,9 @@ DEF EXACT_SCALE = 65536.0  # a float counts as exact if this multiple is an inte
 
 cdef frozenset COMPARING = frozenset(
     "$and $or $nor $eq $ne $gt $gte $lt $lte $in $nin $all $not $elemMatch".split())
+# Date operators whose result is aware only if this argument is.
+cdef dict DATE_ARGUMENTS = {"$dateAdd": "startDate", "$dateSubtract": "startDate",
+                            "$dateTrunc": "date"}
 
 
 cpdef set doubtful_operands(object filter):
@@ -31,6 +34,8 @@ cdef set add_operands(set found, object path, object value, int depth, int *left
             elif not (<str>name).startswith("$"):
                 found = add_operands(found, name if path is None else f"{path}.{name}", item,
                                      depth + 1, left)
+            elif name == "$expr":
+                found = add_compared(found, item, depth + 1, left)
     elif isinstance(value, (list, tuple, set, frozenset)):
         for item in value:
             if isinstance(item, str) or left[0] < 0:
@@ -46,6 +51,42 @@ cdef set add_operands(set found, object path, object value, int depth, int *left
         found = set() if found is None else found
         found.add((path, kind))
     return found
+
+
+cdef set add_compared(set found, object expression, int depth, int *left):
+    """Add the constants that an expression compares with fields."""
+    left[0] -= 1
+    if depth > OPERAND_DEPTH_MAX or left[0] < 0 or type(expression) is not dict:
+        return found
+    for name, arguments in (<dict>expression).items():
+        if name == "$and" or name == "$or" or name == "$not":
+            for each in arguments if type(arguments) is list else [arguments]:
+                found = add_compared(found, each, depth + 1, left)
+        elif name in COMPARING and type(arguments) is list and len(<list>arguments) == 2:
+            field, value = innermost_date(arguments[0]), innermost_date(arguments[1])
+            if is_field_path(value):
+                field, value = value, field
+            if type(value) is str and value == "$$NOW":
+                value = datetime.now(UTC)
+            if is_field_path(field) and not isinstance(value, (dict, str, int)):
+                found = add_operands(found, (<str>field)[1:], value, depth + 1, left)
+    return found
+
+
+cdef inline bint is_field_path(object value) except -1:
+    return type(value) is str and (<str>value).startswith("$") and not (<str>value).startswith("$$")
+
+
+cdef object innermost_date(object expression):
+    """Remove the operators of DATE_ARGUMENTS from around an expression."""
+    for _ in range(OPERAND_DEPTH_MAX):
+        if type(expression) is not dict or len(<dict>expression) != 1:
+            break
+        for name, arguments in (<dict>expression).items():
+            if type(arguments) is not dict or name not in DATE_ARGUMENTS:
+                return expression
+            expression = (<dict>arguments).get(DATE_ARGUMENTS[name])
+    return expression
 
 
 cdef inline int check_operands(QueryBase c, object filter) except -1:

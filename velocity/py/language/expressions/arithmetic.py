@@ -41,7 +41,11 @@ def check_numbers(location: str, *values: Any) -> bool:
 
 def check_same_class(location: str, left: date, right: date) -> None:
     if is_naive(left) is not is_naive(right):
-        fail(location, "cannot combine a timezone-aware datetime with a date or a naive datetime")
+        fail(
+            location,
+            "cannot combine a timezone-aware datetime with a date or a naive datetime. In place of "
+            "$$NOW, pass date.today() or datetime.now()",
+        )
 
 
 def widen_on_overflow(result: Any) -> Any:
