@@ -64,7 +64,7 @@ static vel_cell shifted(vel_evaluator *x, vel_cell time, vel_cell amount, int64_
     return cell_read(p);
 }
 
-static bool read_decimal(vel_cell c, vel_decimal *out) {
+VEL_INLINE bool read_decimal(vel_cell c, vel_decimal *out) {
     if (c.type == CELL_FLOAT) return decimal_from_float(c.as.real, out);
     *out = cell_is_decimal(c) ? decimal_read(c.as.encoded) : (vel_decimal){c.as.integer, 0};
     return (c.type == CELL_INT || cell_is_decimal(c)) && decimal_valid(*out);

@@ -170,7 +170,7 @@ static int excess_digits(const long_decimal *a) {
     return excess;
 }
 
-void long_decimal_add(long_decimal *sum, vel_decimal d) {
+static __attribute__((noinline)) void add_with_carry(long_decimal *sum, vel_decimal d) {
     long_decimal term = long_decimal_of(d);
     if (sum->exponent != d.exponent) {
         long_decimal *coarser = sum->exponent > d.exponent ? sum : &term;
@@ -179,6 +179,15 @@ void long_decimal_add(long_decimal *sum, vel_decimal d) {
     }
     sum->overflowed |= term.overflowed || __builtin_add_overflow(sum->high, term.high, &sum->high);
     set_low(sum, sum->low + term.low);
+}
+
+void long_decimal_add(long_decimal *sum, vel_decimal d) {
+    int64_t low;
+    if (sum->exponent == d.exponent && !__builtin_add_overflow(d.coefficient, sum->low, &low) &&
+        low > -LOW_LIMIT && low < LOW_LIMIT)
+        sum->low = low;
+    else
+        add_with_carry(sum, d);
 }
 
 /* Append up to `count` digits of rest / divisor. Returns the next remainder. Requires: rest > 0. */
