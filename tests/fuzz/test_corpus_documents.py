@@ -150,6 +150,7 @@ def log(tmp_path_factory):
 
 
 @pytest.mark.slow
+@pytest.mark.filterwarnings("ignore::velocity.UsageWarning")
 @pytest.mark.parametrize("target", TARGETS, ids=lambda target: target.__name__)
 def test_corpus_has_valid_and_malformed_documents(target, log):
     """The corpus must have inputs whose two documents both decode, and inputs where one
