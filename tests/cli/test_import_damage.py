@@ -98,15 +98,10 @@ def test_documents_before_the_corruption_are_stored(format, tmp_path, monkeypatc
         pipe.write(stream + stream[:-6])
     with open(reader) as stdin:
         monkeypatch.setattr(sys, "stdin", stdin)
-        assert (
-            main(
-                ["import", "-d", str(tmp_path), "-c", "c", "--id-field", "id", "--on-error", "skip"]
-            )
-            == 1
-        )
-    out, error = capsys.readouterr()
+        assert main(["import", "-d", str(tmp_path), "-c", "c", "--id-field", "id"]) == 2
+    error = capsys.readouterr().err
     assert (
-        "the compressed file is truncated or corrupt" in error and out == "6 documents imported\n"
+        "the compressed file is truncated or corrupt" in error and "(6 documents imported)" in error
     )
 
 

@@ -4,6 +4,7 @@ import io
 import json
 import random
 import re
+import zipfile
 from datetime import date, datetime, timezone
 from decimal import Decimal
 from functools import partial
@@ -34,6 +35,10 @@ def column(request, load):
     return column
 
 
+def interrupt(*_):
+    raise KeyboardInterrupt
+
+
 def workbook(**sheets):
     book = pytest.importorskip("openpyxl").Workbook()
     for title, rows in sheets.items():
@@ -52,6 +57,9 @@ def workbook(**sheets):
         (["(12.50)", "+7", "1.250"], "-12.50 7 1.250"),
         (["CHF 11'373.94", "5 CHF"], "11373.94 5"),
         (["1 800,50 kr", "\u22122,00 kr"], "1800.50 -2.00"),
+        (["1.800,-", "12,-- €", "-5,–", "3,50-"], "1800 12 -5 -3.50"),
+        (["CHF 1'800.-", "(5.-)"], "1800 -5"),
+        (["- 12,50", "–1\u2009800,00", "\u200e-5,00", "( 1,5 )"], "-12.50 -1800.00 -5.00 -1.5"),
         (["₹1,80,000.00"], "180000.00"),
         (["0.1234567890123456789012345678901234"], "0.1234567890123456789012345678901234"),
     ],
@@ -109,6 +117,7 @@ def test_an_amount_with_a_currency_is_never_misread(column):
         (["NA", "-", "NA", "7"], "", 7),
         (["2/8/15", "2/24/15"], NATIVE, date(2015, 2, 24)),
         (["2019.04.17."], NATIVE, date(2019, 4, 17)),
+        (["2026年3月4日"], NATIVE, date(2026, 3, 4)),
         (["23-Jan-15"], "", "2015-01-23"),
         (["13.02.26 1:05 PM"], NATIVE, datetime(2026, 2, 13, 13, 5)),
         (["2026-02-25 12:34:56 +0100"], "", datetime(2026, 2, 25, 11, 34, 56, tzinfo=UTC)),
@@ -266,9 +275,6 @@ def test_the_seed_of_one_sheet_is_not_used_for_another(tmp_path, monkeypatch):
         "--table",
     )
 
-    def interrupt(*_):
-        raise KeyboardInterrupt
-
     with monkeypatch.context() as patched:
         patched.setattr("tqdm.tqdm.update", interrupt)
         assert run(*command, "Jan")[0] == 130
@@ -276,3 +282,121 @@ def test_the_seed_of_one_sheet_is_not_used_for_another(tmp_path, monkeypatch):
     with velocity.open(tmp_path / "db") as db:
         assert sorted(each["n"] for each in db["c"].scan()) == [1, 2]
     assert "migrate_types" in run(*command, "Jan", NATIVE)[1]
+
+
+@pytest.fixture
+def load_all(tmp_path):
+    """Import several files, always into the same collection."""
+
+    def load_all(texts, options):
+        paths = [tmp_path / f"file{n}" for n in range(len(texts))]
+        for path, text in zip(paths, texts):
+            path.write_text(text)
+        code, messages = run("import", *paths, "-d", tmp_path / "db", "-c", "c", *options.split())
+        with velocity.open(tmp_path / "db") as db:
+            return code, messages, [each.fields for each in db["c"].scan()] if "c" in db else []
+
+    return load_all
+
+
+@pytest.mark.parametrize("name", ["file.csv", "file.xlsx"])
+@pytest.mark.parametrize(
+    "cells", [("$1,800.00", "$2.50", "$1,802.50"), ("1.800,00 €", "2,50 €", "1.802,50 €")]
+)
+def test_a_total_with_a_currency_is_skipped(name, cells, load):
+    rows = [("k", "n", "v"), *zip(("a", "b", "Total"), ("1", "2", ""), cells)]
+    content = "\n".join(map(";".join, rows)) if name == "file.csv" else workbook(a=rows)
+    outcome = load(content, f"{NATIVE} --types v=decimal", name)
+    assert sum(outcome.column("v")) == Decimal("1802.50") and "row of totals" in outcome.messages
+
+
+def test_three_decimals_are_not_assumed_silently(load):
+    options = f"{NATIVE} --types v=decimal"
+    for content, name in [
+        ("k,v\na,1.800\nb,25\n", "file.csv"),
+        ('k,v\n"12,50 €",1.800\n', "file.csv"),
+        (workbook(a=[["k", "v"], ["a", "1.800"]]), "file.xlsx"),
+    ]:
+        assert "is ambiguous" in load(content, options, name).messages
+        assert load(content, f"{options} --decimal ,", name).column("v")[0] == 1800
+    assert "read with the decimal mark '.'" in load("k,v\na,1.085\n", options).messages
+    assert load("_id,v\na,1.800\nb,25\n", options).column("v") == [Decimal("1.8"), 25]
+
+
+@pytest.mark.parametrize(
+    "cells, options, problem",
+    [
+        (["1.800,50", "2.500"], "--types v=decimal", "with --decimal"),
+        (["2.500", "1.800,50"], "--types v=decimal", "with --decimal"),
+        (["$5.00", "€5.00"], "--types v=decimal", "currency"),
+        (["03.25.2026", "04.05.2026"], "", "with --dates"),
+        (["03/04/2026", "04/25/2026"], "--date-format %d/%m/%Y", "Its format is"),
+    ],
+)
+def test_files_that_contradict_each_other(cells, options, problem, load_all):
+    texts = [f'n,v\n1,"{cell}"\n' for cell in cells]
+    code, messages, rows = load_all(texts, f"{NATIVE} --auto-id {options}")
+    assert (code, rows) == (2, []) and problem in messages
+
+
+def test_stray_text_of_an_earlier_import_does_not_spread(load_all):
+    load_all(["k,n,ok\na,n/a,maybe\n"], "--id-field k")
+    assert load_all(["k,n,ok\nb,5,true\n"], "--id-field k")[2][1] == {"k": "b", "n": 5, "ok": True}
+
+
+def test_a_native_export_is_not_skipped_into_a_legacy_collection(load_all):
+    load_all(['{"id": "a", "fields": {}}'], "")
+    text = (
+        '{"collection": "c", "native_types": true}\n'
+        '{"id": "a", "fields": {"v": {"$numberDecimal": "1.50"}}}'
+    )
+    code, messages, rows = load_all([text], "--on-error skip")
+    assert (code, rows) == (2, [{}]) and "migrate_types" in messages
+
+
+def test_a_sheet_with_rounding_errors_and_dates_as_text(load):
+    book = workbook(a=[["v", "on"], [4.35 * 100, date(2026, 1, 3)], [0.1, "13/2/2026"]])
+    options = f"{NATIVE} --types v=decimal --date-format %-d/%-m/%Y"
+    assert load(book, options, "file.xlsx").rows == [
+        {"v": 435, "on": date(2026, 1, 3)},
+        {"v": Decimal("0.1"), "on": date(2026, 2, 13)},
+    ]
+
+
+@pytest.mark.parametrize("cell, value", [("1,50", 1.5), ("13.02.2026", "2026-02-13")])
+def test_the_reported_options_convert_the_text_of_a_sheet(cell, value, load):
+    book = workbook(a=[["n", "v"], [1, cell]])
+    advice = re.search("To convert them, use (.*)", load(book, "", "file.xlsx").messages)[1]
+    assert load(book, advice.replace(" and ", " "), "file.xlsx").column("v") == [value]
+
+
+def test_credits_and_debits_are_reported(column):
+    assert "looks like amounts" in column(["12.50 CR", "1,300.00 DR"]).messages
+
+
+def test_a_time_zone_completes_a_mixed_column_and_spares_ids(column):
+    cells, options = ["2026-01-01 13:00", "2026-01-01T12:00Z"], "--timezone Europe/Oslo"
+    assert column(cells, options).column("v") == [datetime(2026, 1, 1, 12, tzinfo=UTC)] * 2
+    assert list(column(cells, f"{options} --id-field v").documents) == cells
+
+
+def test_a_zipped_dump_keeps_its_indexes(load):
+    encode, file = pytest.importorskip("bson").encode, io.BytesIO()
+    with zipfile.ZipFile(file, "w") as archive:
+        archive.writestr("shop/c.bson", encode({"v": 1}) * 2)
+        index = {"key": {"v": 1}, "name": "v_1", "unique": True}
+        archive.writestr("shop/c.metadata.json", json.dumps({"indexes": [index]}))
+    outcome = load(file.getvalue(), "--member shop/c.bson --on-error skip", "dump.zip")
+    assert outcome.rows == [{"v": 1}] and "'v_1' of the dump is created" in outcome.messages
+
+
+def test_an_interrupted_import_is_repeated_despite_a_unique_index(tmp_path, monkeypatch):
+    (tmp_path / "a.csv").write_text("n\n" + "\n".join(map(str, range(1100))))
+    command = "import", tmp_path / "a.csv", "-d", tmp_path / "db", "-c", "c", "--auto-id"
+    with velocity.open(tmp_path / "db") as db:
+        db.create_collection("c").create_index("n", unique=True)
+    with monkeypatch.context() as patched:
+        patched.setattr("tqdm.tqdm.update", interrupt)
+        assert run(*command)[0] == 130
+    assert run(*command) == (0, "velocity import: existing documents replaced: 1000\n")
+    assert "duplicate value" in run(*command)[1]

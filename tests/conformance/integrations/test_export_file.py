@@ -88,3 +88,9 @@ def test_an_open_sqlite_database_keeps_its_tables_and_its_lock(tmp_path):
         command = [sys.executable, "-c", probe, path]
         locking = subprocess.run(command, capture_output=True, timeout=DEADLINE)
         assert b"BlockingIOError" in locking.stderr
+
+
+def test_a_path_in_the_home_directory(db, tmp_path, monkeypatch):
+    monkeypatch.setenv("HOME", str(tmp_path))
+    db.create_collection("c").export_file("~/c.jsonl")
+    assert (tmp_path / "c.jsonl").exists()

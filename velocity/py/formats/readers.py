@@ -73,6 +73,7 @@ class Source(NamedTuple):
     unit: str = "line"
     wrappers: Wrappers = {}  # the notation for types that the format lacks
     notes: list[str] = []
+    format: str = ""
 
 
 def read(file: io.BufferedReader, path: str, options: ReadOptions, opened: ExitStack) -> Source:
@@ -92,7 +93,9 @@ def read(file: io.BufferedReader, path: str, options: ReadOptions, opened: ExitS
             content = buffered(bounded_lines(chunks_of(content)))
         separator = options.separator or ("\t" if options.format == "tsv" else None)
         options = options._replace(format=format, separator=separator)
-        return Source(Delimited(seekable(content, opened), start, options, lines), notes=lines)
+        return Source(
+            Delimited(seekable(content, opened), start, options, lines), notes=lines, format=format
+        )
     notes = Notes(lines)
     if format in ("json", "msgpack"):
         if format == "json":
@@ -104,7 +107,7 @@ def read(file: io.BufferedReader, path: str, options: ReadOptions, opened: ExitS
         else:
             values = msgpack_values.values(content, options.table, notes)
         wrappers = extended_wrappers(notes, options.native_types)
-        return Source(_until_damage(values), "line", wrappers, lines)
+        return Source(_until_damage(values), "line", wrappers, lines, format)
     if format == "yaml":
         values = yaml_files.documents(
             Text(content, start, options.encoding), options.table, notes, options.needs_text
@@ -121,7 +124,8 @@ def read(file: io.BufferedReader, path: str, options: ReadOptions, opened: ExitS
         if path != "-":
             parquet_folders.note_partition(path, notes)
         values = columnar.rows(seekable(content, opened), format, options, notes)
-    return Source(_until_damage(values), "row" if format in _CONTAINERS else "document", {}, lines)
+    unit = "row" if format in _CONTAINERS else "document"
+    return Source(_until_damage(values), unit, {}, lines, format)
 
 
 def _unpacked(
@@ -141,14 +145,14 @@ def _unpacked(
 def read_database(path: str, options: ReadOptions) -> Source:
     """Read an SQLite database that the application may have open."""
     values = sqlite.rows(path, options.table)
-    return Source(_until_damage(values), "row", {}, unused_options("sqlite", options))
+    return Source(_until_damage(values), "row", {}, unused_options("sqlite", options), "sqlite")
 
 
 def read_folder(parts: list[parquet_folders.Part], options: ReadOptions) -> Source:
     """Read the Parquet files of a directory."""
     lines = unused_options("parquet", options)
     values = parquet_folders.rows(parts, options, Notes(lines))
-    return Source(_until_damage(values), "row", {}, lines)
+    return Source(_until_damage(values), "row", {}, lines, "parquet")
 
 
 def _until_damage(values: Iterator[tuple[int, Any]]) -> Iterator[tuple[int, Any]]:

@@ -99,6 +99,9 @@ class _Target:
     def progress(self, label: str, total: int | None) -> NoProgress:
         return NoProgress(label)
 
+    def skipped(self, error: str) -> None:
+        """The report lists it."""
+
     def stopped(self, error: BaseException, hint: str) -> None:
         if isinstance(error, VelocityError):
             error.amend(effect=f"The import stopped {as_keywords(hint)}")

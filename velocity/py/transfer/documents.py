@@ -13,6 +13,7 @@ from velocity.py.formats.json_text import Wrappers, from_plain, parse_time, wrap
 from velocity.py.formats.options import ReadOptions
 from velocity.py.formats.readers import Source
 from velocity.py.language.id_field import ID
+from velocity.py.transfer.destination import Destination
 from velocity.py.transfer.ids import IdFields, field_list
 from velocity.py.transfer.lookalikes import Normalizer, has_lookalikes
 from velocity.py.transfer.names import Nesting, renamed
@@ -23,12 +24,11 @@ from velocity.py.transfer.settings import Settings
 from velocity.py.transfer.storing import EPOCH, FATAL
 from velocity.py.transfer.summary import InputDocument, Position
 from velocity.py.transfer.target import Target
-from velocity.py.transfer.validation import Validation
 from velocity.py.wire.values import encoded
 
 RECORD_KEYS = {"collection", "id", "fields", "expires", "version", "created", "modified"}
 
-_placeholder = "(generated id {})".format  # until the document is stored
+_placeholder = "(generated id {})".format  # until its batch is complete
 
 
 class Model(Protocol):
@@ -45,18 +45,18 @@ class Model(Protocol):
 
 
 class Documents:
-    """Passes the documents of files to their validation."""
+    """Passes the documents of files to their destination."""
 
     def __init__(
         self,
         settings: Settings,
         target: Target,
         plan: Plan,
-        validation: Validation,
+        destination: Destination,
         model: Model | None,
     ) -> None:
         self._settings, self._target, self._plan = settings, target, plan
-        self._validation, self._model = validation, model
+        self._destination, self._model = destination, model
         self._is_plain, self._name = settings.is_plain, settings.collection or ""
         self._collection: str | None = None  # the first collection that a record names
         self._position = Position(0, "", 0, 0)  # of the last value
@@ -67,16 +67,20 @@ class Documents:
         """Add the values of a file. Its positions are shown with `prefix`."""
         values = source.values
         self._position = Position(self._position.number, prefix + source.unit, 0, 0)
-        self._wrappers, self._validation.summary.unit = source.wrappers, source.unit
+        self._wrappers, self._destination.summary.unit = source.wrappers, source.unit
         self._ids = IdFields(self._settings.id_fields)
         # Delimited text is converted while it is read.
-        self._retyping = Retyping(ReadOptions() if isinstance(values, Delimited) else options)
+        self._retyping = Retyping(
+            ReadOptions() if isinstance(values, Delimited) else options, source.format == "xlsx"
+        )
         for each in values.runs() if isinstance(values, Delimited) else values:
             if isinstance(each, Run):
                 self._add_run(each)
             else:
                 self._add(*each)
         self._plan.dated |= (values if isinstance(values, Delimited) else self._retyping).dated
+        if isinstance(values, Delimited):
+            self._plan.check_notations(values.notations(), prefix)
 
     def notes(self) -> list[str]:
         settings, reading = self._settings, self._settings.reading
@@ -105,16 +109,19 @@ class Documents:
         except FATAL:
             raise
         except (InputError, VelocityError, RecursionError) as error:
+            if not self._is_plain and is_schema_line(value) and value.get("native_types"):
+                # Without this line, the decimals of the records would be stored as objects.
+                raise InputError(f"{position}: {error}") from None
             deep = isinstance(error, RecursionError)
-            self._validation.reject(position, InputError("nested too deeply") if deep else error)
+            self._destination.reject(position, InputError("nested too deeply") if deep else error)
         else:
-            self._validation.add([document], size)
+            self._destination.add([document], size)
 
     def _define(self, line: dict[str, Any]) -> None:
         name, shard = self._collection_for(line["collection"]), self._target.shard
         if self._target.native_types:
             line["native_types"] = True
-        self._validation.define(name, lambda db: create_collection(db, name, line, shard))
+        self._destination.define(name, lambda db: create_collection(db, name, line, shard))
 
     def _add_run(self, run: Run) -> None:
         """Add the rows of a table at once, unless one may require more than storing it."""
@@ -135,13 +142,13 @@ class Documents:
             return
         positions = Position.of_rows(numbers, self._position.unit, run.lines)
         self._position = positions[-1]
-        self._validation.summary.hidden_ids |= settings.auto_id and ID in run.columns
+        self._destination.summary.hidden_ids |= settings.auto_id and ID in run.columns
         self._nesting.applied(run.columns)  # only records the dotted names
         if any(map(has_lookalikes, run.columns.values())):
             for position, document in zip(positions, run.documents):
                 self._normalizer.checked(position, document)
         documents = InputDocument.of_rows(positions, self._name, ids, run.documents)
-        self._validation.add(documents, run.size // len(documents) + 1)
+        self._destination.add(documents, run.size // len(documents) + 1)
 
     def _document(self, position: Position, value: Any) -> InputDocument:
         if isinstance(value, InputError):
@@ -155,7 +162,7 @@ class Documents:
         auto_id = self._settings.auto_id
         id = _placeholder(position.number) if auto_id else self._ids.of_document(value, fields)
         fields = self._nesting.applied(renamed(fields, self._settings.rename))
-        self._validation.summary.hidden_ids |= auto_id and ID in fields
+        self._destination.summary.hidden_ids |= auto_id and ID in fields
         return InputDocument(position, self._name, id, fields, 0)
 
     def _record(self, position: Position, value: dict[str, Any]) -> InputDocument:
@@ -171,7 +178,7 @@ class Documents:
             )
         collection = self._collection_for(value.get("collection"))
         expiry = _expiry(value.get("expires"))
-        wrappers = wrappers_of(self._validation.has_native_types(collection))
+        wrappers = wrappers_of(self._destination.has_native_types(collection))
         return InputDocument(position, collection, id, _fields(plain, wrappers), expiry)
 
     def _collection_for(self, named: Any) -> str:

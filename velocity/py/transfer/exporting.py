@@ -49,7 +49,8 @@ def export_file(
         raise SchemaError(f"format must be one of {', '.join(FORMATS)}, got {format!r:.80}")
     if not isinstance(id_field, str | None):
         raise SchemaError(f"id_field must be a string, got {type(id_field).__name__}")
-    path, filter = os.path.abspath(path), collection._plain_filter(filter) or {}
+    path = os.path.abspath(os.path.expanduser(path))
+    filter = collection._plain_filter(filter) or {}
     try:
         done = export(
             [collection], path, format=format, filter=filter, id_field=id_field, schemas=schemas

@@ -11,10 +11,12 @@ import os
 import re
 import secrets
 import stat
+import sys
 import time
 from contextlib import suppress
 from hashlib import blake2b
 
+from velocity.py.formats.arrow.parquet_folders import parts_of
 from velocity.py.formats.options import ReadOptions
 from velocity.py.runtime.files import (
     inherit_permissions,
@@ -39,8 +41,14 @@ def state_directory() -> str:
     return directory
 
 
-def identity_of(status: os.stat_result, options: ReadOptions) -> object:
-    """Return a value that identifies the rows of a file, or None for a pipe."""
+def identity_of(path: str, options: ReadOptions) -> object:
+    """Return a value that identifies the rows at a path, or None for a pipe or a missing file."""
+    if path != "-" and os.path.isdir(path):
+        return [identity_of(each.path, options) for each in parts_of(path)]
+    try:
+        status = os.stat(sys.stdin.fileno() if path == "-" and sys.stdin else path)
+    except OSError:
+        return None
     if not stat.S_ISREG(status.st_mode):
         return None
     layout = [getattr(options, name) for name in _LAYOUT.split()]
@@ -52,11 +60,11 @@ class IdGenerator:
 
     def __init__(self, directory: str | None, identity: object) -> None:
         self._seed = time.time_ns() // 1_000_000 << _RANDOM_BITS | secrets.randbits(_RANDOM_BITS)
-        self._seed_path = ""
+        self._seed_path, self._is_saved = "", False
         if directory:
             name = blake2b(repr(identity).encode(), digest_size=8).hexdigest()
             self._seed_path = os.path.join(directory, f"import-{name}")
-            self._load_or_save_seed(directory)
+            self._load_seed()
         self._keyed = blake2b(digest_size=_STEP_BITS // 8, key=self._seed.to_bytes(16, "big"))
 
     def assigned(self, batch: list[InputDocument]) -> list[InputDocument]:
@@ -77,13 +85,20 @@ class IdGenerator:
             with suppress(FileNotFoundError):
                 retry_interrupted(os.unlink, self._seed_path)
 
-    def _load_or_save_seed(self, directory: str) -> None:
-        """Load the stored seed, or else store ours durably before the first document is written."""
-        with suppress(FileNotFoundError), open(self._seed_path, encoding="ascii") as file:
+    def _load_seed(self) -> None:
+        with (
+            suppress(FileNotFoundError, NotADirectoryError),
+            open(self._seed_path, encoding="ascii") as file,
+        ):
             text = file.read()
             if re.fullmatch("[0-9a-f]{32}\n", text):  # else the power failed before the first write
-                self._seed = int(text, 16)
-                return
+                self._seed, self._is_saved = int(text, 16), True
+
+    def save_seed(self) -> None:
+        """Make the seed durable before the first document is written."""
+        if self._is_saved or not self._seed_path:
+            return
+        directory = os.path.dirname(self._seed_path)
         with open(self._seed_path, "w", encoding="ascii") as file:
             # Another user may repeat the import.
             inherit_permissions(file.fileno(), retry_interrupted(os.stat, directory))

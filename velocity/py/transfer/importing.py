@@ -1,15 +1,19 @@
-"""Imports files: reads and validates all documents, and only then stores them."""
+"""Imports files: reads and validates all documents, and only then stores them.
+
+A pipe of documents may never end, so it is stored as it arrives.
+"""
 
 from __future__ import annotations
 
 import io
 import os
-from collections.abc import Iterator, Sequence
-from contextlib import ExitStack, contextmanager, suppress
+from collections.abc import Generator, Iterable, Iterator, Sequence
+from contextlib import ExitStack, closing, contextmanager
+from itertools import chain
 from tempfile import TemporaryDirectory, TemporaryFile
-from typing import cast
+from typing import NamedTuple, cast
 
-from velocity._core.errors import PermissionDeniedError
+from velocity._core.errors import StorageError
 from velocity.py.api.database import VelocityDB
 from velocity.py.config.settings import Config
 from velocity.py.formats.arrow.parquet_folders import parts_of
@@ -19,17 +23,29 @@ from velocity.py.formats.readers import Source, read, read_database, read_folder
 from velocity.py.formats.sqlite import is_database
 from velocity.py.formats.streams import open_stream
 from velocity.py.records.importing import ImportReport
+from velocity.py.transfer.destination import OUT_OF_MEMORY, writing
 from velocity.py.transfer.documents import Documents, Model
 from velocity.py.transfer.generated_ids import IdGenerator, identity_of
 from velocity.py.transfer.mongodump import define_indexes
 from velocity.py.transfer.plan import Plan
 from velocity.py.transfer.settings import Settings
-from velocity.py.transfer.spool import Spool
-from velocity.py.transfer.storing import Store
+from velocity.py.transfer.spool import NO_SPACE, Spool
+from velocity.py.transfer.summary import Summary
 from velocity.py.transfer.target import Target
 from velocity.py.transfer.validation import Validation
 
-OUT_OF_MEMORY = "out of memory: a document is too large for the memory that is available"
+_SEQUENTIAL = ("json", "msgpack", "bson")  # the other formats are read to their end anyway
+
+
+class _Input(NamedTuple):
+    path: str
+    source: Source
+    options: ReadOptions
+    prefix: str  # of its messages
+
+    @property
+    def is_stream(self) -> bool:
+        return self.source.format in _SEQUENTIAL and identity_of(self.path, self.options) is None
 
 
 def import_files(
@@ -41,21 +57,22 @@ def import_files(
     )
     native_types = target.native_types if existing is None else existing.native_types
     plan = Plan(settings, existing, native_types, None if model is None else model.types)
-    with TemporaryFile(buffering=0) as file:
-        spool = Spool(file)
-        with _scratch_database() as scratch:
-            validation = Validation(settings, target, scratch, spool)
-            documents = Documents(settings, target, plan, validation, model)
-            try:
-                notes, identities = _read(paths, settings, plan, documents, validation)
-                validation.finish()
-            except MemoryError:
-                raise InputError(f"{OUT_OF_MEMORY} (0 documents imported)") from None
-        plan.check()
-        summary = validation.summary
-        if not settings.dry_run:
-            summary.forget_writes()
-            _store(spool, settings, target, validation, identities)
+    summary = Summary()
+    try:
+        with closing(_inputs(paths, plan)) as inputs:
+            first = next(inputs)
+            ids = _id_generator(paths, settings, target) if settings.auto_id else None
+            if first.is_stream and len(paths) == 1 and not settings.dry_run:
+                with writing(settings, target, summary, ids, None) as writer:
+                    documents = Documents(settings, target, plan, writer, model)
+                    documents.add_all(first.source, first.options, first.prefix)
+                notes = [*first.source.notes, *plan.unmatched_options(), *documents.notes()]
+            else:
+                notes = _validate_and_store(
+                    chain([first], inputs), settings, target, plan, model, summary, ids
+                )
+    except MemoryError:
+        raise InputError(f"{OUT_OF_MEMORY} (0 documents imported)") from None
     if settings.is_plain:
         notes += plan.notes(notes, len(paths) > 1)
     return ImportReport(
@@ -66,90 +83,82 @@ def import_files(
         invalid=summary.invalid,
         errors=summary.errors,
         columns=plan.columns(),
-        notes=[*notes, *documents.notes(), *summary.notes(settings.insert_only)],
+        notes=[*notes, *summary.notes(settings.insert_only)],
         dry_run=settings.dry_run,
     )
+
+
+def _id_generator(paths: Sequence[str], settings: Settings, target: Target) -> IdGenerator:
+    identities = [identity_of(path, settings.reading) for path in paths]
+    directory = target.seed_directory() if all(identities) and not settings.dry_run else None
+    return IdGenerator(directory, (settings.collection, identities))
+
+
+def _validate_and_store(
+    inputs: Iterable[_Input],
+    settings: Settings,
+    target: Target,
+    plan: Plan,
+    model: Model | None,
+    summary: Summary,
+    ids: IdGenerator | None,
+) -> list[str]:
+    """Return the notes on the files."""
+    notes: list[str] = []
+    with TemporaryFile(buffering=0) as file:
+        spool = Spool(file)
+        with _scratch_database() as scratch:
+            validation = Validation(settings, target, scratch, summary, ids, spool)
+            documents = Documents(settings, target, plan, validation, model)
+            for each in inputs:
+                notes += define_indexes(each.path, settings, validation)
+                documents.add_all(each.source, each.options, each.prefix)
+                notes += [each.prefix + note for note in each.source.notes]
+            validation.finish()
+        if problem := next(plan.unmatched_options(), ""):
+            raise InputError(problem)
+        if not settings.dry_run:
+            summary.forget_writes()
+            with writing(settings, target, summary, ids, spool.documents) as writer:
+                for name, define in validation.definitions:
+                    writer.define(name, define)
+                for name, create_index in validation.indexes:
+                    create_index(writer.collection(name))
+                for batch in spool:
+                    writer.store(batch)
+    return notes + documents.notes()
 
 
 @contextmanager
 def _scratch_database() -> Iterator[VelocityDB]:
     """It is on disk because the input may be larger than memory."""
-    with (
-        TemporaryDirectory() as directory,
-        VelocityDB(Config(data_dir=directory, storage_mode="persistent")) as db,
-    ):
-        yield db
+    with TemporaryDirectory() as directory:
+        try:
+            with VelocityDB(Config(data_dir=directory, storage_mode="persistent")) as db:
+                yield db
+        except StorageError as error:
+            if directory not in str(error):
+                raise
+            raise StorageError(f"{error}. {NO_SPACE}") from None
 
 
-def _read(
-    paths: Sequence[str],
-    settings: Settings,
-    plan: Plan,
-    documents: Documents,
-    validation: Validation,
-) -> tuple[list[str], list[object]]:
-    """Read the files. Return their notes, and what identifies each for generated ids."""
-    notes: list[str] = []
-    identities = []
+def _inputs(paths: Sequence[str], plan: Plan) -> Generator[_Input, None, None]:
+    """Open one file at a time."""
     for path in paths:
         prefix = f"{os.fsencode(path).decode(errors='replace')}: " if len(paths) > 1 else ""
-        if settings.is_plain and settings.collection:
-            notes += define_indexes(path, settings.collection, settings.rename, validation)
         with ExitStack() as opened:
             options = plan.read_options()
             try:
-                source, statuses = _open(path, options, opened)
+                source = _open(path, options, opened)
             except InputError as error:
                 raise InputError(prefix + str(error).removeprefix(prefix)) from None
-            identities += [identity_of(status, options) for status in statuses]
-            documents.add_all(source, options, prefix)
-        notes += [prefix + note for note in source.notes]
-    return notes, identities
+            yield _Input(path, source, options, prefix)
 
 
-def _open(
-    path: str, options: ReadOptions, opened: ExitStack
-) -> tuple[Source, list[os.stat_result]]:
-    """Return the documents at a path, and the status of each of its files."""
+def _open(path: str, options: ReadOptions, opened: ExitStack) -> Source:
     if path != "-" and os.path.isdir(path) and (parts := parts_of(path)):
-        return read_folder(parts, options), [os.stat(each.path) for each in parts]
+        return read_folder(parts, options)
     if path != "-" and options.format in (None, "sqlite") and is_database(path):
-        return read_database(path, options), [os.stat(path)]
+        return read_database(path, options)
     file = cast(io.BufferedReader, opened.enter_context(open_stream(path, "rb")))
-    return read(file, path, options, opened), [os.fstat(file.fileno())]
-
-
-def _store(
-    spool: Spool,
-    settings: Settings,
-    target: Target,
-    validation: Validation,
-    identities: list[object],
-) -> None:
-    db, summary = target.open(), validation.summary
-    store = Store(settings, target, db, summary)
-    for name, define in validation.definitions:
-        target.define(name, define)
-    for name, create_index in validation.indexes:
-        create_index(store.collection(name))
-    ids = None
-    if settings.auto_id:
-        directory = target.seed_directory() if all(identities) else None
-        ids = IdGenerator(directory, (settings.collection, identities))
-    progress = target.progress("import", spool.documents)
-    try:
-        for batch in spool:
-            store.store(ids.assigned(batch) if ids else batch)
-            progress.show(summary.documents)
-    except InputError:
-        raise
-    except MemoryError:
-        raise InputError(f"{OUT_OF_MEMORY} {store.resume_hint('Resume')}") from None
-    except BaseException as error:  # a full disk, a lost majority, Ctrl-C
-        target.stopped(error, store.resume_hint("Resume"))
-        raise
-    progress.end(summary.documents)
-    if ids:
-        with suppress(PermissionDeniedError):  # it requires the admin role
-            db.flush()
-        ids.done()
+    return read(file, path, options, opened)

@@ -6,9 +6,12 @@ import json
 import os
 import re
 from collections.abc import Iterator, Mapping
+from contextlib import ExitStack
 from typing import Any
+from zipfile import ZipFile
 
 from velocity._core.errors import QueryError, SchemaError
+from velocity.py.formats.archives import extracted
 from velocity.py.formats.compressions import decompressed
 from velocity.py.formats.conversion import legacy_value
 from velocity.py.formats.errors import InputError
@@ -16,6 +19,7 @@ from velocity.py.formats.extended_json import extended_wrappers
 from velocity.py.formats.json_text import from_plain
 from velocity.py.formats.notes import Notes
 from velocity.py.language.id_field import ID
+from velocity.py.transfer.settings import Settings
 from velocity.py.transfer.validation import Validation
 
 _SIZE_MAX = 1 << 24
@@ -26,29 +30,37 @@ _NOT_APPLIED = {
 }
 
 
-def define_indexes(
-    path: str, name: str, rename: Mapping[str, str], validation: Validation
-) -> Iterator[str]:
-    """Define the indexes of a dump on the collection `name`, and yield a note for each."""
-    dump = _DUMP.fullmatch(path)
-    if dump is None:
+def define_indexes(path: str, settings: Settings, validation: Validation) -> Iterator[str]:
+    """Define the indexes of a dump, and yield a note for each."""
+    name = settings.collection
+    if not (settings.is_plain and name and (found := _locate(path, settings.reading.member))):
         return
-    paths = (f"{dump[1]}.metadata.json{ending}" for ending in ("", ".gz"))
-    if (found := next(filter(os.path.isfile, paths), None)) is None:
-        return
-    indexes, options = _metadata(found)
+    indexes, options = _metadata(*found)
     if options:
         yield f"the collection options of the dump are not applied: {', '.join(options):.200}"
     for index in indexes:
         if list(index["key"]) != [ID]:
-            outcome = _define(index, name, rename, validation)
+            outcome = _define(index, name, settings.rename, validation)
             yield f"index {index.get('name')!r:.80} of the dump {outcome}"
 
 
-def _metadata(path: str) -> tuple[list[dict[str, Any]], list[str]]:
+def _locate(path: str, member: str | None) -> tuple[str, str | None] | None:
+    """Return the file with the metadata of a dump, and its member if that is a zip archive."""
+    dump = _DUMP.fullmatch(member or path)
+    if dump is None or not os.path.isfile(path):
+        return None
+    name = f"{dump[1]}.metadata.json"
+    if member:
+        with ZipFile(path) as archive:
+            return (path, name) if name in archive.namelist() else None
+    return next(((each, None) for each in (name, f"{name}.gz") if os.path.isfile(each)), None)
+
+
+def _metadata(path: str, member: str | None) -> tuple[list[dict[str, Any]], list[str]]:
     try:
-        with open(path, "rb") as file:
-            metadata = json.loads(decompressed(file, path).read(_SIZE_MAX))
+        with open(path, "rb") as file, ExitStack() as opened:
+            content = (member and extracted(file, member, opened)) or (file, path)
+            metadata = json.loads(decompressed(*content).read(_SIZE_MAX))
         indexes = [{**each, "key": {**each["key"]}} for each in metadata.get("indexes") or ()]
         return indexes, list({**(metadata.get("options") or {})})
     except (
@@ -61,7 +73,8 @@ def _metadata(path: str) -> tuple[list[dict[str, Any]], list[str]]:
         RecursionError,
     ) as error:
         raise InputError(
-            f"{path}: cannot read the indexes of the dump: {error}. Repair or remove this file"
+            f"{member or path}: cannot read the indexes of the dump: {error}. Repair or remove "
+            "this file"
         ) from None
 
 

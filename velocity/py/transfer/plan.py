@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import date, datetime, timedelta, timezone, tzinfo
 from decimal import Decimal
 from itertools import islice
@@ -11,10 +11,11 @@ from typing import Any
 from velocity._core.suggestions import did_you_mean
 from velocity.py.api.collection import Collection
 from velocity.py.formats.conversion import legacy_value, number
+from velocity.py.formats.csv.inference import Notation
 from velocity.py.formats.errors import InputError
 from velocity.py.formats.notes import Notes, quoted
 from velocity.py.formats.options import ALL_COLUMNS, ReadOptions, TargetType, types_option
-from velocity.py.formats.tabular.advice import advice, are_iso_dates
+from velocity.py.formats.tabular.advice import advice, are_iso_dates, is_null_marker
 from velocity.py.formats.tabular.cells import text_of
 from velocity.py.formats.tabular.converters import NUMBER_TYPES
 from velocity.py.language.id_field import ID
@@ -94,13 +95,30 @@ class Plan:
         self._columns: dict[str, _Values] = {}
         self._lines: list[str] = []
         self._notes = Notes(self._lines)
+        self._notations: dict[tuple[str, str], Notation] = {}
         self.dated: set[str] = set()
 
     def read_options(self) -> ReadOptions:
         """Return the options for the next file. Earlier files count as stored documents."""
+        formats = self._options.date_formats
         return self._options._replace(
-            target_types={**_uniform(self._columns), **self._options.target_types}
+            target_types={**_uniform(self._columns), **self._options.target_types},
+            date_formats={
+                name: formats.get(name) or formats[ALL_COLUMNS] for name in {*formats, *self.dated}
+            },
         )
+
+    def check_notations(self, notations: Iterable[Notation], prefix: str) -> None:
+        """Raise InputError if two files differ in a way that would falsify one of them."""
+        for each in notations:
+            earlier = self._notations.setdefault((each.column, each.aspect), each)
+            if each.value != earlier.value and (remedy := each.remedy or earlier.remedy):
+                raise InputError(
+                    f"{prefix}column {each.column!r} would be read with the {each.aspect} "
+                    f"{each.value!r}, but with {earlier.value!r} in an earlier file. {remedy}"
+                )
+            if each.remedy:
+                self._notations[each.column, each.aspect] = each
 
     def finished(self, fields: dict[str, Any]) -> dict[str, Any]:
         """Convert a document in place to the values that the target stores. Raises InputError."""
@@ -167,18 +185,16 @@ class Plan:
             self._notes.add(text, name)
         return value.replace(tzinfo=timezone(first))
 
-    def check(self) -> None:
-        """Raise InputError for an option that matched nothing in the input."""
+    def unmatched_options(self) -> Iterator[str]:
+        """Describe each option that matched nothing in the input."""
         formats, seen = self._options.date_formats, self._columns
         if not seen:
             return
         for option, names in ("rename", self._settings.rename), ("date-format", formats):
             for name in sorted(names.keys() - {ALL_COLUMNS, *seen}):
-                raise InputError(f"--{option}: column {name!r} not found{did_you_mean(name, seen)}")
+                yield f"--{option}: column {name!r} not found{did_you_mean(name, seen)}"
         if ALL_COLUMNS in formats and not self.dated - formats.keys():
-            raise InputError(
-                f"--date-format {formats[ALL_COLUMNS]!r} fits the first value of no column"
-            )
+            yield f"--date-format {formats[ALL_COLUMNS]!r} fits the first value of no column"
 
     def columns(self) -> list[ImportColumn]:
         rename = self._settings.rename
@@ -244,6 +260,10 @@ def _types_of(collection: Collection, options: ReadOptions) -> dict[str, TargetT
     for document in collection.scan(limit=DOCUMENTS_SAMPLED):
         for name, value in islice(document.fields.items(), COLUMNS_MAX):
             sample.setdefault(name, _Values()).add(value)
+    # One n/a makes strings of a column of numbers, which must not affect every later import.
+    sample = {
+        name: each for name, each in sample.items() if not any(map(is_null_marker, each.texts))
+    }
     if options.nulls or options.decimal or options.dates or options.timezone:
         # The strings may be what an earlier import left for lack of these options.
         native = options._replace(native_types=True)

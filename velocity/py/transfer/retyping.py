@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import sys
+from datetime import date
 from decimal import Decimal
 from typing import Any
 
@@ -28,9 +30,10 @@ class Retyping:
         dated: The fields to which --date-format was applied.
     """
 
-    def __init__(self, options: ReadOptions) -> None:
+    def __init__(self, options: ReadOptions, is_sheet: bool) -> None:
+        self._is_sheet = is_sheet
         self._options = options = options._replace(guess=True)  # --no-guess makes no strings here
-        self._fields: dict[str, _Field] = {}
+        self._fields: dict[tuple[str, bool], _Field] = {}
         self._is_needed = bool(
             options.types or options.nulls or options.date_formats or options.timezone
         ) or any(
@@ -51,18 +54,19 @@ class Retyping:
             nulls and not isinstance(value, (dict, list)) and _text(value).strip() in nulls
         ):
             return None
-        field = self._fields.get(name)
+        key = name, isinstance(value, date)  # a sheet may mix dates with text that needs a format
+        field = self._fields.get(key)
         if field is None:
-            field = _Field(name, value, self._options)
+            field = _Field(name, value, self._options, self._is_sheet)
             if len(self._fields) < _FIELDS_MAX and value != "":
-                self._fields[name] = field
+                self._fields[key] = field
                 self.dated.update([name] if field.format else [])
         return field.converted(value)
 
 
 class _Field:
-    def __init__(self, name: str, first: Any, options: ReadOptions) -> None:
-        self._name, self._options = name, options
+    def __init__(self, name: str, first: Any, options: ReadOptions, is_sheet: bool) -> None:
+        self._name, self._is_sheet = name, is_sheet
         text = str(first).strip() if isinstance(first, (str, int)) else ""
         type, self.format = dated(name, options.type_of(name), text, options)
         self._is_required = type != "auto"
@@ -70,7 +74,12 @@ class _Field:
         # Most formats cannot express these. Otherwise the file's type outranks the stored one.
         if type == "auto" and options.stored_type(name) in NATIVE_TYPES:
             type = str(options.stored_type(name))
-        elif type == "auto" and options.timezone and iso_shape(text).timed:
+        elif (
+            type == "auto"
+            and options.timezone
+            and name != options.id_field
+            and iso_shape(text).timed
+        ):
             type = "datetime"
         self._type = type
         self._mark = options.decimal
@@ -89,6 +98,14 @@ class _Field:
             return value  # for the schema to reject
         if type(value) is float and self._type == "int" and value.is_integer():
             return int(value)
+        if (
+            type(value) is float
+            and self._type == "decimal"
+            and self._is_sheet
+            and not value.is_integer()
+        ):
+            # Spreadsheets show no more digits. The others are the rounding errors of formulas.
+            return Decimal(f"{value:.{sys.float_info.dig}g}")
         if self._type == "string":
             return _text(value)
         if self._type == "json" and not isinstance(value, str):
@@ -117,7 +134,9 @@ class _Field:
             return None
         if self._type != "decimal" and not shape.currency and self._is_option:
             return "."
-        if shape.kind == "comma3" or (shape.kind == "point3" and shape.currency):
+        if shape.kind == "comma3" or (
+            shape.kind == "point3" and (shape.currency or self._is_sheet)
+        ):
             raise InputError(ambiguous_number(self._name, text))
         return "," if shape.kind == "comma" else "."
 

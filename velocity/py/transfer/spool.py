@@ -11,6 +11,8 @@ from velocity._core.errors import StorageError
 from velocity.py.transfer.summary import InputDocument, Position
 from velocity.py.wire.values import decoded, encoded_plain
 
+NO_SPACE = "Nothing was imported. Set TMPDIR to a directory with enough space for the documents"
+
 
 class Spool:
     """A sequence of batches that is written once and then read once."""
@@ -30,8 +32,7 @@ class Spool:
                 rest = rest[self._file.write(rest) :]
         except OSError as error:
             raise StorageError(
-                f"cannot write a temporary file: {error.strerror}. Nothing was imported. Set "
-                "TMPDIR to a directory with enough space for the documents"
+                f"cannot write a temporary file: {error.strerror}. {NO_SPACE}"
             ) from None
         self.documents += len(batch)
 

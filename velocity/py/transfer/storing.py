@@ -21,7 +21,7 @@ from velocity.py.api.database import VelocityDB
 from velocity.py.formats.errors import InputError
 from velocity.py.records.operation import BatchOperation
 from velocity.py.transfer.settings import Settings
-from velocity.py.transfer.summary import InputDocument, Position, Summary
+from velocity.py.transfer.summary import ERRORS_SHOWN, InputDocument, Position, Summary
 from velocity.py.transfer.target import Target
 
 # Errors of the database, which --on-error skip must not take for those of a document.
@@ -43,7 +43,12 @@ class Store:
         if self._settings.on_error == "stop":
             hint = self.resume_hint(f"Fix the {self.summary.unit} and resume")
             raise InputError(f"{position}: {error} {hint}") from None
+        self._count_error(position, error)
+
+    def _count_error(self, position: Position, error: Exception) -> None:
         self.summary.count_error(position, error)
+        if self._settings.on_error == "skip" and self.summary.invalid <= ERRORS_SHOWN:
+            self._target.skipped(self.summary.errors[-1])
 
     def collection(self, name: str) -> Collection:
         """Return a collection, and create it if necessary."""

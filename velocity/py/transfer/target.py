@@ -37,5 +37,8 @@ class Target(Protocol):
 
     def progress(self, label: str, total: int | None) -> Progress: ...
 
+    def skipped(self, error: str) -> None:
+        """Report an invalid document at once, since a pipe may never end."""
+
     def stopped(self, error: BaseException, hint: str) -> None:
         """Report how to resume after an error that is not the file's."""

@@ -10,18 +10,17 @@ from velocity.py.api.database import VelocityDB
 from velocity.py.api.dry_run import validate_ops
 from velocity.py.formats.errors import InputError
 from velocity.py.records.index_info import IndexInfo
+from velocity.py.transfer.destination import Destination
+from velocity.py.transfer.generated_ids import IdGenerator
 from velocity.py.transfer.settings import Settings
 from velocity.py.transfer.spool import Spool
-from velocity.py.transfer.storing import Store, operations, stamps
+from velocity.py.transfer.storing import operations, stamps
 from velocity.py.transfer.summary import ERRORS_SHOWN, OWN, InputDocument, Position, Summary
 from velocity.py.transfer.target import Define, Target
 
-BATCH = 1000  # documents per write
-BATCH_BYTES = 2 << 20  # a write also ends at this size, well below the limit of a Raft log entry
 
-
-class Validation(Store):
-    """Collects documents in batches, and passes the valid ones to a spool.
+class Validation(Destination):
+    """Passes the valid documents to a spool.
 
     The scratch database has the target's schemas and indexes. Documents are written to it only if
     these may reject them, or if their ids matter, as for the counts of a dry run.
@@ -32,35 +31,22 @@ class Validation(Store):
     """
 
     def __init__(
-        self, settings: Settings, target: Target, scratch: VelocityDB, spool: Spool
+        self,
+        settings: Settings,
+        target: Target,
+        scratch: VelocityDB,
+        summary: Summary,
+        ids: IdGenerator | None,
+        spool: Spool,
     ) -> None:
-        super().__init__(settings, target, scratch, Summary())
+        super().__init__(settings, target, scratch, summary, ids)
         self._spool = spool
         self._originals: dict[str, Collection | None] = {}
-        self._batch: list[InputDocument] = []
-        self._size = 0
-        self._native_types: dict[str, bool] = {}
         self.definitions: list[tuple[str, Define]] = []
         self.indexes: list[tuple[str, Callable[[Collection], object]]] = []
 
-    def add(self, documents: list[InputDocument], size: int) -> None:
-        """Add documents that have about `size` bytes each, and validate every full batch."""
-        at = 0
-        while at < len(documents):
-            fitting = min(BATCH - len(self._batch), (BATCH_BYTES - self._size) // size + 1)
-            part = documents[at : at + fitting]
-            self._batch += part
-            self._size += size * len(part)
-            at += fitting
-            if len(self._batch) == BATCH or self._size >= BATCH_BYTES:
-                self._flush()
-
-    def _flush(self) -> None:
-        batch, self._batch, self._size = self._batch, [], 0
-        self.store(batch)
-
     def define(self, name: str, define: Define) -> None:
-        self._flush()
+        self.flush()
         self._copy_definition(name)
         define(self._db)
         self.definitions.append((name, define))
@@ -71,14 +57,14 @@ class Validation(Store):
 
     def reject(self, position: Position, error: Exception) -> None:
         """Count an invalid document. Even if it stops the import, some more are searched."""
-        self._flush()
-        self.summary.count_error(position, error)
+        self.flush()
+        self._count_error(position, error)
         if self.summary.invalid > ERRORS_SHOWN:
             self.finish()
 
     def finish(self) -> None:
         """Raise InputError if an invalid document stops the import."""
-        self._flush()
+        self.flush()
         count = self.summary.invalid
         if count and self._settings.on_error == "stop":
             found = f"more than {ERRORS_SHOWN}" if count > ERRORS_SHOWN else count
@@ -109,11 +95,6 @@ class Validation(Store):
         if name not in self._db:
             self._db.create_collection(name, native_types=self._target.native_types)
         return self._db.collection(name)
-
-    def has_native_types(self, name: str) -> bool:
-        if name not in self._native_types:
-            self._native_types[name] = self.collection(name).native_types
-        return self._native_types[name]
 
     def _existing(
         self, handles: Mapping[str, Collection], batch: list[InputDocument]

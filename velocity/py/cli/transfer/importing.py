@@ -61,7 +61,7 @@ def run(options: argparse.Namespace) -> int:
         opened.callback(gc.set_threshold, *gc.get_threshold())
         gc.set_threshold(100_000)
         report = import_files(options.file or ["-"], settings, _Target(options, opened))
-    for note in report.errors + report.notes:
+    for note in report.notes:
         print_notice(f"velocity import: {note}")
     if report.dry_run and report.columns and not options.json:
         print_table(
@@ -125,6 +125,9 @@ class _Target:
 
     def progress(self, label: str, total: int | None) -> Progress:
         return Progress(label, total)
+
+    def skipped(self, error: str) -> None:
+        print_notice(f"velocity import: {error}")
 
     def stopped(self, error: BaseException, hint: str) -> None:
         print_notice(f"velocity import: stopped {hint}")

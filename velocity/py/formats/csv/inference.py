@@ -7,7 +7,7 @@ If the file does not resolve the ambiguity, the user must pass an option.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import date, timedelta
 from typing import NamedTuple
 
@@ -59,12 +59,23 @@ class Decision(NamedTuple):
     format: str | None = None
 
 
+class Notation(NamedTuple):
+    """How a column of one file is read. With a `remedy`, other files must not differ."""
+
+    column: str
+    aspect: str
+    value: str
+    remedy: str
+
+
 class Conventions(NamedTuple):
     """What the rest of the file suggests for cells that fit two notations. None: it is unclear."""
 
     separator: str
     mark: str | None
     order: str | None  # of dates with points
+    has_comma_amounts: bool = False
+    is_export: bool = False
 
 
 class Column:
@@ -198,12 +209,16 @@ class Column:
         if type == "auto" and self._fits(stored := options.stored_type(self.name)):
             type = str(stored)
         kinds = self.kinds()
+        if type == "auto" and options.timezone and kinds == {"iso", "time"}:
+            type = "datetime"
         has_dates = bool(kinds) and kinds <= DATES
         if format:
             decision = Decision(type, format=format)
+        elif type == "decimal":
+            decision = self._decimals(options.decimal, usual)
         elif type in NUMBER_TYPES:
             mark = self._mark(options.decimal, usual.mark, type == "int")
-            plain = mark == "." and type in _PLAIN and kinds <= _PLAIN[type] and self._is_plain()
+            plain = mark == "." and kinds <= _PLAIN[type] and self._is_plain()
             decision = Decision(type, mark=mark, plain=plain)
         elif type in TIME_TYPES:
             is_known = options.dates or not kinds & {"day2", "dotted"}
@@ -240,7 +255,7 @@ class Column:
         if stored == "decimal":
             return self.kinds() <= NUMBERS
         if stored == "string":
-            return TEXT not in self.shapes  # otherwise it is inferred, with the reason
+            return self.kinds().isdisjoint(("text", "boolean", "time"))
         return stored == "naive_time" and self.kinds() <= DATES
 
     def _strings(self, reason: str) -> Decision:
@@ -268,6 +283,37 @@ class Column:
         if mark is None and (three := self._first(lambda shape: "3" in shape.kind)):
             raise InputError(f"line {three.line}: {ambiguous_number(self.name, three.cell)}")
         return mark or "."
+
+    def _decimals(self, decimal: str | None, usual: Conventions) -> Decision:
+        """Amounts rarely have three decimals, so the mark of 1.800 is never assumed silently."""
+        three = self._first(lambda shape: "3" in shape.kind)
+        if decimal or usual.is_export or self.marks() or not three:
+            return Decision("decimal", mark=self._mark(decimal, usual.mark))
+        is_fraction = any(_MARKS.get(kind[:-1]) == usual.mark for kind in self.kinds())
+        is_doubtful = (is_fraction and self._proves_grouping()) or (
+            usual.mark == "." and usual.has_comma_amounts
+        )
+        mark = self._mark(None, None if is_doubtful else usual.mark)
+        note = (
+            f"column {self.name!r}: {three} is read with the decimal mark {mark!r}. To change "
+            "that, use --decimal"
+        )
+        return Decision("decimal", [note], mark)
+
+    def has_comma_amounts(self) -> bool:
+        """Return whether the cells are such as 12,50 €, even if they remain strings."""
+        shapes = (amount_shape(example.cell) for example in self.shapes.values())
+        return any(shape.kind == "comma" and shape.currency for shape in shapes)
+
+    def notations(self, decision: Decision, options: ReadOptions) -> Iterator[Notation]:
+        kinds = self.kinds()
+        if decision.type in NUMBER_TYPES and (self.marks() or kinds & {"point3", "comma3"}):
+            remedy = "" if self.marks() else "Specify it with --decimal"
+            yield Notation(self.name, "decimal mark", decision.mark, remedy)
+        if decision.order and kinds & {"day2", "dotted"}:
+            is_known = options.dates or self._first(lambda shape: shape.order)
+            remedy = "" if is_known else "Specify it with --dates"
+            yield Notation(self.name, "order", decision.order, remedy)
 
     def _numbers(self, decimal: str | None, usual: Conventions) -> Decision:
         marks, separator = self.marks(), usual.separator
@@ -410,6 +456,8 @@ def decide_all(
         "," if is_export else separator,
         "." if is_export else usual_mark(converted, separator),
         None if has_month_first else "dmy",
+        any(column.has_comma_amounts() for column in columns),
+        is_export,
     )
     return [
         Decision("string") if is_string(column) else column.decide(options, usual)

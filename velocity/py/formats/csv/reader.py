@@ -21,6 +21,7 @@ from velocity.py.formats.csv.dialect import SAMPLE, declared_separator, detect, 
 from velocity.py.formats.csv.inference import (
     Column,
     Decision,
+    Notation,
     decide_all,
     padding_notes,
     usual_mark,
@@ -29,10 +30,10 @@ from velocity.py.formats.csv.tokenizer import PIECE, QUOTED_EMPTY, Tokenizer
 from velocity.py.formats.errors import CorruptInputError, InputError
 from velocity.py.formats.options import ALL_COLUMNS, CellRange, ReadOptions
 from velocity.py.formats.streams import Text
-from velocity.py.formats.tabular.cells import to_float, unguarded
+from velocity.py.formats.tabular.cells import unguarded
 from velocity.py.formats.tabular.converters import Converter
 from velocity.py.formats.tabular.header import SAMPLE_ROWS, Row, find_header, footer_note
-from velocity.py.formats.tabular.totals import Sum, are_totals, totals_columns
+from velocity.py.formats.tabular.totals import Sum, are_totals, term, totals_columns
 
 COLUMN_NOTES_MAX = 50
 
@@ -89,7 +90,8 @@ class Delimited:
         size = os.fstat(file.fileno()).st_size
         self._body = Body(self._dialect, self._header, options, self._is_export, size)
         self._totals_line = 0
-        self._decisions = dict(zip(self._header.names, self._decide(self._inspect())))
+        self._inspected = self._inspect()
+        self._decisions = dict(zip(self._header.names, self._decide(self._inspected)))
         self.dated = {name for name, each in self._decisions.items() if each.format}
         self._converters = {
             name: Converter(name, each.type, options, each.mark, each.order, each.format)
@@ -108,6 +110,15 @@ class Delimited:
                 yield from self._converted(block)
             else:
                 yield block
+
+    def notations(self) -> Iterator[Notation]:
+        """Yield the notations of the columns, after the documents were read."""
+        for column in self._inspected:
+            yield from column.notations(self._decisions[column.name], self._options)
+        for name, converter in self._converters.items():
+            if converter.currency:
+                remedy = "The currency is not stored, so import the files separately"
+                yield Notation(name, "currency", converter.currency, remedy)
 
     def _tokenizer(self) -> Tokenizer:
         self._file.seek(self._begin)
@@ -184,13 +195,14 @@ class Delimited:
             return False
         usual = self._options.decimal or usual_mark(columns, self._dialect.separator) or "."
         marks = {at: min(columns[at].marks(), default=usual) for at in summed}
+        are_amounts = {at: columns[at].is_numeric() for at in summed}
         totals = {at: Sum() for at in summed}
         for block in self._blocks():
             others = block.part(slice(-1)) if block.lines[-1] == line else block
             for at, mark in marks.items():
                 for cell in others.columns[at].texts():
-                    totals[at].add(_number(cell, mark))
-        pairs = [(_number(cells[at], mark), totals[at]) for at, mark in marks.items()]
+                    totals[at].add(term(cell, mark, are_amounts[at]))
+        pairs = [(term(cells[at], mark, are_amounts[at]), totals[at]) for at, mark in marks.items()]
         return are_totals(cells, pairs, f"line {line}", self._notes)
 
     def _decide(self, columns: list[Column]) -> list[Decision]:
@@ -261,10 +273,3 @@ def _add(columns: list[Column], block: Block) -> int:
     for column, cells in zip(columns, block.columns):
         column.add_all(block.lines, cells)
     return len(block.lines)
-
-
-def _number(cell: str, mark: str) -> float | None:
-    try:
-        return to_float(cell.strip(), mark)
-    except ValueError:
-        return None

@@ -10,8 +10,8 @@ from typing import Any
 from velocity.py.formats.conversion import to_field_value
 from velocity.py.formats.errors import InputError
 from velocity.py.formats.options import CellRange, ReadOptions, null_advice, types_option
-from velocity.py.formats.tabular.cells import shape_of
-from velocity.py.formats.tabular.converters import NATIVE_TYPES
+from velocity.py.formats.tabular.cells import amount_shape, shape_of
+from velocity.py.formats.tabular.converters import NATIVE_TYPES, NUMBER_TYPES
 from velocity.py.formats.tabular.header import (
     EMPTY_ROW,
     REPEATED_HEADER,
@@ -24,7 +24,7 @@ from velocity.py.formats.tabular.header import (
     footer_note,
     too_many_cells,
 )
-from velocity.py.formats.tabular.totals import Sum, are_totals, totals_columns
+from velocity.py.formats.tabular.totals import Sum, are_totals, term, totals_columns
 from velocity.py.language.id_field import ID
 
 _TYPES = {"integer": "int", "long": "int", "boolean": "bool", "time": "datetime"} | {
@@ -131,7 +131,7 @@ def _is_totals(
     summed = totals_columns(_texts(cells), rows, [column.filled for column in columns])
     if summed is None:
         return False
-    pairs = [(cells[at], columns[at].total) for at in summed]
+    pairs = [(columns[at].term(cells[at]), columns[at].total) for at in summed]
     return are_totals(_texts(cells), pairs, f"row {number}", notes)
 
 
@@ -159,20 +159,37 @@ class _Column:
         self._is_checked = options.type_of(name) == "auto" and not (
             options.date_formats or options.stored_type(name) in NATIVE_TYPES
         )
+        self._is_numeric = (
+            options.type_of(name) in NUMBER_TYPES or options.stored_type(name) == "decimal"
+        )
+        self._mark = options.decimal
+        self._notation = ""  # the option that the conversion of the texts also requires
         self._texts = 0
         self._first = 0, ""  # the first text, with its row
         self._types: set[str] = set()  # that the texts could be converted to
 
+    def term(self, cell: Any) -> Any:
+        """Return what a cell adds to the sum."""
+        if not (self._is_numeric and isinstance(cell, str)):
+            return cell
+        self._mark = self._mark or {"point": ".", "comma": ","}.get(amount_shape(cell.strip()).kind)
+        return term(cell, self._mark or ".", True)
+
     def add(self, number: int, cell: Any) -> None:
+        self.total.add(self.term(cell))
         if not isinstance(cell, str):
             self.filled += 1
-            self.total.add(cell)
         elif (text := cell.strip()) and text not in self._nulls:
             self.filled += 1
             self._texts += 1
             self._first = self._first if self._first[0] else (number, text[:80])
             if "string" not in self._types:
-                self._types.add(_TYPES.get(shape_of(text).kind, "string"))
+                shape = shape_of(text)
+                self._types.add(_TYPES.get(shape.kind, "string"))
+                if shape.kind == "comma":
+                    self._notation = " and --decimal ','"
+                elif shape.order or (shape.kind in ("day2", "dotted") and not self._notation):
+                    self._notation = f" and --dates {shape.order or 'dmy or --dates mdy'}"
 
     def note(self) -> str:
         number, text = self._first
@@ -183,7 +200,7 @@ class _Column:
             return (
                 f"column {self._name!r} is imported as strings because the sheet stores values "
                 f"such as {text!r} (row {number}) as text. To convert them, use "
-                f"{types_option(self._name, min(types))}"
+                f"{types_option(self._name, min(types))}{self._notation}"
             )
         if 2 * self._texts > self.filled:
             return ""

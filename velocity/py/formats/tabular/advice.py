@@ -12,18 +12,28 @@ from velocity.py.formats.tabular.cells import TEXT, amount_shape, iso_shape, to_
 from velocity.py.formats.tabular.date_formats import formats_of
 
 _SHARE = 0.75  # of the distinct texts, which must look like values
-_MARKER = re.compile(r"#?n[./]?a\.?|null|none|nil|\\N|[-–—.?]{1,3}", re.IGNORECASE)
+is_null_marker = re.compile(r"#?n[./]?a\.?|null|none|nil|\\N|[-–—.?]{1,3}", re.IGNORECASE).fullmatch
 _CODE = re.compile(r"\(?[-+]?0\d.*|\+[\d ]{7,}|(?:\d+\.){3}\d+")  # zip, phone number, IP address
-_DAY = re.compile(r"\d{1,4}[-/., ]+\w{1,9}[-/., ]+\d\d|[A-Za-z]{3,9}[-. ]+\d\d?[-, ]+\d\d")
+_DAY = re.compile(
+    r"\d{1,4}[-/., ]+\w{1,9}[-/., ]+\d\d|[A-Za-z]{3,9}[-. ]+\d\d?[-, ]+\d\d|\d{4}[年년]"
+)
+_SIDE = re.compile(r".*[.,]\d\d ?(?:CR|DR|Cr|Dr|[CDSH])")  # credit or debit
 
 
 def advice(name: str, sample: Iterable[str], options: ReadOptions) -> str:
     """Return a note about a column of strings, or "". `sample` has some of its distinct values."""
     stripped = list(dict.fromkeys(filter(None, map(str.strip, sample))))
-    markers = [text for text in stripped if _MARKER.fullmatch(text)]
+    markers = [text for text in stripped if is_null_marker(text)]
     texts = [text for text in stripped if text not in markers]
     amounts = [text for text in texts if amount_shape(text) != TEXT and not _CODE.fullmatch(text)]
     dates = list(filter(_DAY.match, texts))
+    sided = list(filter(_SIDE.fullmatch, texts))
+    if sided and len(amounts + sided) >= _SHARE * len(texts):
+        return (
+            f"column {name!r} looks like amounts, such as {sided[0]!r}, but is imported as "
+            "strings. To convert it, replace the marks for credit and debit with signs, and use "
+            f"{_for_amounts(name, sided, markers, options)}"
+        )
     if len(amounts) >= _SHARE * len(texts) > 0:
         kind, values, remedy = "amounts", amounts, _for_amounts(name, amounts, markers, options)
     elif len(dates) >= _SHARE * len(texts) > 0:

@@ -70,6 +70,9 @@ _ANY_NUMBER = {  # what a numeric type accepts, by decimal mark, including 1'800
     )
     for mark, group in (".,", ",.")
 }
+_TYPOGRAPHIC = str.maketrans("–—\u2009", "-- ", "\u200e\u200f")  # with direction marks
+_NO_CENTS = re.compile(r"(?<=\d[.,])--?(?=\)?$)")
+_SIGN_GAP = re.compile(r"(?<=^[-+(]) +| +(?=[-)]$)")
 _ZONE = r" ?(?:(?:UTC|GMT)?([-+]\d\d(?::?[0-5]\d)?)|UTC|GMT|Z)"
 _ZONED = re.compile(rf"(.*:\d\d(?:[.,]\d+)?(?: ?[AaPp][Mm])?){_ZONE}", re.ASCII)
 _ISO = re.compile(
@@ -166,7 +169,7 @@ def amount_shape(cell: str) -> Shape:
     if len(cell) > VALUE_MAX or not any(map(str.isdigit, cell)):
         return TEXT
     number, currency = split_currency(cell)
-    text = _standard(number)
+    text = _standard_amount(number)
     marks = [mark for mark, pattern in _ANY_NUMBER.items() if pattern.fullmatch(text)]
     if len(marks) == 2:
         kind = "point3" if "." in text else "comma3" if "," in text else "integer"
@@ -216,10 +219,17 @@ def _standard(cell: str) -> str:
     return f"-{text[:-1]}" if text[-1:] == "-" and ("." in text or "," in text) else text
 
 
+def _standard_amount(cell: str) -> str:
+    """Like `_standard`, for a cell that is known to be a number. 12,- is a positive amount."""
+    text = cell if cell.isascii() else cell.translate(_TYPOGRAPHIC).translate(_WIDE)
+    if text[-1:].isdigit() and " " not in text:
+        return text
+    return _standard(_SIGN_GAP.sub("", _NO_CENTS.sub("", text)))
+
+
 def digits_of(cell: str, mark: str) -> str:
     """Return a number in Python's notation."""
-    text = _standard(cell)
-    if len(text) > VALUE_MAX or not _ANY_NUMBER[mark].fullmatch(text):
+    if len(cell) > VALUE_MAX or not _ANY_NUMBER[mark].fullmatch(text := _standard_amount(cell)):
         raise ValueError("not a number")
     return text.replace(" ", "").translate(_TO_PYTHON[mark])
 

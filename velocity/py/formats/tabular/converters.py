@@ -59,7 +59,7 @@ class Converter:
     ) -> None:
         self._name, self._type, self._options = name, type, options
         self.mark, self._order, self._format = mark, order, format
-        self._currency = ""
+        self.currency = ""
         converters: dict[str, Callable[[str], Any]] = {
             "int": lambda cell: to_int(self._number(cell), self.mark),
             "float": lambda cell: to_float(self._number(cell), self.mark),
@@ -94,13 +94,13 @@ class Converter:
         if len(cell) > VALUE_MAX:
             raise ValueError("too long")
         number, currency = split_currency(cell)
-        if currency and currency != self._currency:
+        if currency and currency != self.currency:
             digits_of(number, self.mark)  # a word sets no currency
-            if self._currency:
+            if self.currency:
                 keep = types_option(self._name, "string")
                 advice = f". Move the currencies to a column of their own, or use {keep}"
-                raise self._mismatch(cell, advice, f"in one currency ({self._currency})")
-            self._currency = currency
+                raise self._mismatch(cell, advice, f"in one currency ({self.currency})")
+            self.currency = currency
         return number
 
     def _decimal(self, cell: str) -> Decimal:

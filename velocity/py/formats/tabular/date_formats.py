@@ -10,7 +10,9 @@ from velocity.py.formats.errors import InputError
 
 _TEXT_MAX = 100
 _EXAMPLE = datetime(2001, 11, 23, 14, 35, 46, tzinfo=timezone.utc)
-_PARTS = re.compile(r"\w{1,9}([-/., ]+)\w{1,9}([-/., ]+)\d{1,4}(\.?)(?:(T|,? )\d.*)?", re.ASCII)
+_PARTS = re.compile(
+    r"\w{1,9}([-/., 年년]+)\w{1,9}([-/., 月월]+)\d{1,4}([.日일]?)(?:(T|,? )\d.*)?", re.ASCII
+)
 _ORDERS = ("Ymd", "dmY", "mdY", "dbY", "dBY", "bdY", "BdY", "dmy", "mdy", "dby", "dBy", "bdy")
 _CLOCKS = ("%H:%M", "%H:%M:%S", "%H:%M:%S.%f", "%I:%M %p", "%I:%M:%S %p", "%I:%M%p", "%H.%M.%S")
 
@@ -21,6 +23,7 @@ def _directives(format: str) -> set[str]:
 
 def checked_format(format: str) -> str:
     """Raise InputError for a format with which strptime would fail, or invent or lose a part."""
+    format = re.sub("%-?(.)", r"%\1", format)  # strptime requires no padding, and rejects %-d
     used = _directives(format)
     if "Z" in used:
         raise InputError(

@@ -8,6 +8,8 @@ from collections.abc import Sequence
 from typing import Any
 
 from velocity.py.formats.notes import quoted
+from velocity.py.formats.tabular.amounts import split_currency
+from velocity.py.formats.tabular.cells import VALUE_MAX, to_float
 from velocity.py.formats.tabular.header import KEEP_ADVICE
 
 _LABEL = re.compile(
@@ -41,6 +43,17 @@ class Sum:
         return self._terms > 1 and not is_rank
 
 
+def term(cell: str, mark: str, is_amount: bool) -> float | None:
+    """Return the number in a cell, if any. Only an amount may have a currency."""
+    text = cell.strip()
+    try:
+        return to_float(
+            split_currency(text)[0] if is_amount and len(text) <= VALUE_MAX else text, mark
+        )
+    except ValueError:
+        return None
+
+
 def totals_columns(cells: Sequence[str], rows: int, counts: Sequence[int]) -> list[int] | None:
     """Return the columns with the sums, if the last row resembles a row of totals, else None.
 
@@ -66,6 +79,7 @@ def are_totals(
         notes.append(f"{place}: skipped a row of totals ({quoted(cells)}). {KEEP_ADVICE}")
         return True
     notes.append(
-        f"{place} resembles a row of totals ({quoted(cells)}), but is imported because {reason}"
+        f"{place} resembles a row of totals ({quoted(cells)}), but is imported because {reason}. "
+        "To omit it, use --skip-footer"
     )
     return False
