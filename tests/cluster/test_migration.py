@@ -35,6 +35,7 @@ LOG = [
     (1, [*migration("begin step end", "fails"), call("delete", "duplicate", **JOBS)]),
     (2, [*migration("begin", "abandoned"), *migration("begin step", "ok"), create("between")]),
     (3, [call("delete", "a1", **JOBS), call("put", "b", {"net": "1"}, **JOBS)]),
+    (3, [call("delete", "a2", **JOBS), call("put", "a2", {"net": "2.5"}, **JOBS)]),
     (4, migration("step", "ok")),
     (55, [
         *migration("swap end", "ok"), call("put", "late", {}, **JOBS),
@@ -43,7 +44,7 @@ LOG = [
     (70, [create("next")]),
 ]  # fmt: skip
 # A replica is copied whenever one of these functions begins or ends.
-STEPS = {"_slices", "create_copy", "swap", "_execute_call", "drop_abandoned"}
+STEPS = {"slices", "with_history_start", "create_copy", "swap", "_execute_call", "drop_abandoned"}
 
 
 def test_a_crash_or_a_snapshot_at_each_step(tmp_path):
@@ -73,6 +74,21 @@ def test_a_crash_or_a_snapshot_at_each_step(tmp_path):
             assert not other.replica.engine.list_collections(copies=True)
             other.replica.install(str(path.with_suffix(".backup")))
             assert other.apply(LOG, 3)[len(LOG) + 1] == expected
+
+
+def test_a_restarted_node_copies_only_what_has_changed(tmp_path):
+    documents = [(f"a{n}", {"net": f"{n}.0"}) for n in range(2000)]
+    log = [
+        (0, [create("jobs"), call("put_many", documents, **JOBS)]),
+        (1, migration("begin" + " step" * 10, "ok")),
+        (2, [call("put", "a7", {"net": "-7"}, **JOBS), *migration("swap", "ok")]),
+    ]
+    with closing(Follower(tmp_path / "one")) as one:
+        one.apply(log[:-1], 3)
+    with closing(Follower(tmp_path / "one")) as one:
+        one.apply(log, 3)
+        assert one.replica.engine.stats()["writes"] < 50
+        assert len(jobs := one.replica.db["jobs"]) == 2000 and jobs["a7"]["net"] == -7
 
 
 @pytest.mark.parametrize("types", [TYPES, {}], ids=["copy", "flag"])

@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 import tracemalloc
 from concurrent.futures import ThreadPoolExecutor, wait
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from decimal import Decimal
 from threading import Event
 
@@ -154,6 +154,18 @@ def test_a_copy_that_exceeds_max_memory_is_discarded():
         with pytest.raises(velocity.MemoryLimitError):
             orders.migrate_types(TYPES)
         assert not is_migrated(db) and not engine_of(db).list_collections(copies=True)
+
+
+@pytest.mark.parametrize("count", [500, 1200, 3000])
+def test_a_cache_evicts_nothing_for_the_copy(count):
+    with velocity.open(max_memory="8MiB", evict=True) as db:
+        orders = legacy_orders(db, 0)
+        for n in range(count):
+            orders.put(str(n), {"net": str(n), "data": bytes(4000)})
+        before = len(orders)
+        with suppress(velocity.MemoryLimitError):
+            orders = orders.migrate_types(TYPES)
+        assert len(orders) == before and orders.native_types == (count == 500)
 
 
 @pytest.mark.slow

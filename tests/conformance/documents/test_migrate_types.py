@@ -13,7 +13,7 @@ from support.migrating import TYPES, is_migrated, legacy_orders
 from support.stale_writes import BY_HANDLE, Subject
 from support.threads import run_threads
 from support.waiting import DEADLINE, eventually
-from velocity import ConfigError, NotFoundError, Schema, SchemaError, UniqueError
+from velocity import ConfigError, HistoryLostError, NotFoundError, Schema, SchemaError, UniqueError
 from velocity.py.api.queue.documents import INDEXES
 
 pytestmark = pytest.mark.needs("native_types", "atomic")
@@ -95,7 +95,6 @@ def test_old_handles_raise(db, types):
     others = {
         "get": lambda s: s.c.get("a"),
         "find": lambda s: s.c.find({"n": 1}),
-        "migrate_types": lambda s: s.c.migrate_types(types),
     }
     for name, call in (others | BY_HANDLE).items():
         with suppress(NotFoundError):
@@ -113,6 +112,30 @@ def test_old_change_streams_end(db, types):
     with new.watch() as changes:
         new.put("a", {"net": Decimal(2)})
         assert changes.next(DEADLINE).id == "a"
+
+
+@pytest.mark.needs("watch", "history")
+def test_a_change_stream_cannot_resume_across_the_copy(db):
+    old = legacy_orders(db, 2)
+    with old.watch() as changes:  # an open stream retains the history
+        old.delete("o00000")
+        seen = changes.next(DEADLINE)
+        old.delete("o00001")
+        new = old.migrate_types(TYPES)
+        new.create_index("due")
+        with pytest.raises(HistoryLostError, match="precedes the migration") as raised:
+            new.watch(since=seen)
+        with new.watch(since=raised.value.floor) as later:
+            new.put("a", {})
+            assert later.next(DEADLINE).id == "a"
+
+
+@pytest.mark.needs("synchronous_api")
+def test_every_worker_may_migrate_when_it_starts(db):
+    old, handles = legacy_orders(db), []
+    run_threads(lambda _: handles.append(old.migrate_types(TYPES)), 3)
+    handles.append(old.migrate_types(TYPES))
+    assert list(map(len, handles)) == [300] * 4 and is_migrated(db)
 
 
 @either_way

@@ -35,6 +35,11 @@ def test_a_string_reads_back_as_its_value(value):
 
 
 @given(st.timedeltas())
+def test_the_durations_of_default_str(value):
+    assert converted("duration", str(value)) * 10**6 == value // timedelta(microseconds=1)
+
+
+@given(st.timedeltas())
 def test_the_durations_of_pydantic(value):
     text = pytest.importorskip("pydantic").TypeAdapter(timedelta).dump_python(value, mode="json")
     assert converted("duration", text) * 10**6 == value // timedelta(microseconds=1)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
-from velocity._core.errors import ConfigError
+from velocity._core.errors import ConfigError, NotFoundError
 from velocity.py.api.outcomes import finishing
 from velocity.py.api.queue.documents import INDEXES
 from velocity.py.schema.type_paths import checked_types
@@ -16,8 +16,14 @@ if TYPE_CHECKING:
 
 def migrate_types(collection: Collection, types: Mapping[str, str]) -> Collection:
     types = checked_types(types)
-    reject_queue(collection)
-    collection._backend.migrate_types(collection, types)
+    try:
+        reject_queue(collection)
+        collection._backend.migrate_types(collection, types)
+    except NotFoundError:  # of processes that all migrate when they start, one is the first
+        current = collection._backend.collection(collection.name)
+        if collection.native_types or not current.native_types:
+            raise
+        return migrate_types(current, types)
     with finishing("The collection was migrated"):
         return collection._backend.collection(collection.name)
 

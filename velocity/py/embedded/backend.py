@@ -202,7 +202,8 @@ class EmbeddedBackend(Backend):
     def migrate_types(self, collection: Collection, types: Mapping[str, str]) -> None:
         from velocity.py.embedded.migration import migrate
 
-        migrate(direct(collection), types)
+        cache_limit = self._config.max_memory if self._config.evict else None
+        migrate(direct(collection), types, self._last_sequence, cache_limit)
         self._outwait_name_leases()
 
     def indexes(self, collection: Collection) -> list[IndexInfo]:
@@ -284,8 +285,17 @@ class EmbeddedBackend(Backend):
         make: MakeEvent,
     ) -> Any:
         """Return the reader of a Watch."""
+        if since and collection._native_types:
+            from velocity.py.embedded.history_start import check_resumable
+
+            check_resumable(
+                collection.name, read_metadata(collection), since, self._last_sequence()
+            )
         base = self.admin.sequence_base
         return ChangeReader(collection, since, position, filter, make, base=base)
+
+    def _last_sequence(self) -> int:
+        return int(self.admin.sequence_base + self.engine.stats()["sequence"])
 
 
 def embedded_backend(db: VelocityDB) -> EmbeddedBackend:

@@ -18,12 +18,14 @@ from velocity.py.api.attempts import Attempts
 from velocity.py.api.collection import Collection
 from velocity.py.api.outcomes import preparing
 from velocity.py.embedded.evolve import stored_schema
+from velocity.py.embedded.history_start import with_history_start
 from velocity.py.embedded.metadata import pack_definition
 from velocity.py.embedded.migration import migrated_metadata
 from velocity.py.mongodb.definitions.catalog import Catalog
 from velocity.py.mongodb.definitions.definition import Definition, first_definition
 from velocity.py.mongodb.loading import write_records
 from velocity.py.mongodb.reads.source import Source
+from velocity.py.mongodb.streams.clock import current_sequence
 from velocity.py.mongodb.writes.unique import UniqueKeys
 from velocity.py.schema.migration import TypeMigration
 from velocity.py.storage.loading import check_indexable
@@ -57,6 +59,8 @@ def migrate_types(backend: MongoBackend, collection: Collection, types: Mapping[
                     continue
                 if types:
                     _copy(backend, collection, new, migration)
+                    now = current_sequence(backend.connection)
+                    new = replace(new, metadata=with_history_start(new.metadata, now))
                 else:
                     new = replace(blocked.successor(new.metadata), number=new.number)
             if catalog.swap(blocked, new):

@@ -24,6 +24,9 @@ _DURATION = re.compile(
         "#", r"([0-9]+(?:\.[0-9]+)?)"
     )
 )
+_TIMEDELTA = re.compile(
+    r"(?:(-?\d{1,9}) days?, )?(\d\d?):([0-5]\d):([0-5]\d(?:\.\d{6})?)", re.ASCII
+)
 _DAY = 86_400
 _SECONDS = 365 * _DAY, 7 * _DAY, _DAY, 3600, 60, 1  # of each unit; the year is pydantic's
 
@@ -39,14 +42,21 @@ def as_decimal(value: object) -> Decimal:
 
 
 def as_seconds(value: object) -> Decimal:
-    """Convert an ISO 8601 duration, or a number of seconds."""
-    if isinstance(value, str) and (match := _DURATION.fullmatch(value)):
-        sign, *counts = match.groups("0")
-        total = Decimal(0)
-        for count, seconds in zip(counts, _SECONDS, strict=True):
-            total = EXACT.fma(Decimal(sign + count), seconds, total)
-        value = total
+    """Convert an ISO 8601 duration, the `str` of a timedelta, or a number of seconds."""
+    if isinstance(value, str):
+        if match := _DURATION.fullmatch(value):
+            sign, *counts = match.groups("0")
+            value = _total_seconds([sign + count for count in counts])
+        elif match := _TIMEDELTA.fullmatch(value):
+            value = _total_seconds(["0", "0", *match.groups("0")])
     return as_decimal(value)
+
+
+def _total_seconds(counts: list[str]) -> Decimal:
+    total = Decimal(0)
+    for count, seconds in zip(counts, _SECONDS, strict=True):
+        total = EXACT.fma(Decimal(count), seconds, total)
+    return total
 
 
 def as_date_or_naive_time(value: object) -> date:

@@ -29,6 +29,7 @@ from velocity.py.api.database import VelocityDB
 from velocity.py.api.watch import MakeEvent
 from velocity.py.cluster.raft.members import APPLIED
 from velocity.py.cluster.state.sequences import (
+    CALL_BITS,
     Marker,
     Numbering,
     last_applied,
@@ -36,6 +37,8 @@ from velocity.py.cluster.state.sequences import (
     sequence_of,
 )
 from velocity.py.embedded.collection import EmbeddedCollection, direct
+from velocity.py.embedded.history_start import check_resumable
+from velocity.py.embedded.metadata import read_metadata
 from velocity.py.records.change_event import ChangeEvent
 from velocity.py.rpc.session import handle_of
 from velocity.py.runtime.threads import no_op
@@ -253,6 +256,9 @@ class ReplicaReader:
         self._stopped = False
         tip = history.tip
         self._done = _start(tip, since, position)  # the changes up to here are read
+        if since and collection._native_types:
+            end = tip.applied + (1 << CALL_BITS)  # with the entry that is being applied
+            check_resumable(collection.name, read_metadata(collection), since, end)
         self._feed = self._open(tip)
 
     def _open(self, tip: Tip) -> _Feed:

@@ -84,7 +84,9 @@ class Operations:
 
     def __init__(self, db: VelocityDB, meta: EmbeddedCollection) -> None:
         self._db, self._meta = db, meta
-        self.migrations = Migrations(meta, self._collection)
+        self.migrations = Migrations(
+            meta, self._collection, lambda collection: f"{LOADED}{collection._number}" in meta
+        )
         self._log_only: dict[str, Callable[..., Any]] = {
             CLAIM: self._claim,
             EFFECTS: self._effects,

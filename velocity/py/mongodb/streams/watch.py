@@ -19,6 +19,7 @@ from velocity._core.errors import (
 )
 from velocity._core.filter import Filter
 from velocity.py.api.watch import SLICE, MakeEvent, Watch
+from velocity.py.embedded.history_start import check_resumable
 from velocity.py.mongodb.reads.source import Source
 from velocity.py.mongodb.streams.changes import WATCH_AGAIN
 from velocity.py.mongodb.streams.clock import current_sequence
@@ -79,6 +80,8 @@ class _Watched(NamedTuple):
                 f"since={since} is beyond the end of the log (sequence {now}): it came from "
                 f"another database. {WATCH_AGAIN}"
             )
+        if since:
+            check_resumable(source.definition.name, source.definition.unpacked, since, now)
         start = Place(now if since is None else since, END if position is None else position)
         subscription = Subscription(source, start)
         self.feeds.subscribe(subscription, is_current=since is None)
