@@ -86,7 +86,7 @@ METADATA = {"v": 1, "c": 1, "m": 1}
         {"_id": "a"},
         {"_id": "a", "_v": 1},
         {"_id": "a", "_v": METADATA, "~zz": 1},
-        {"_id": "a", "_v": METADATA, "n": [bson.Decimal128("1")]},
+        {"_id": "a", "_v": METADATA, "n": [bson.Decimal128("NaN")]},
         {"_id": bson.ObjectId(bytes(12)), "_v": METADATA},
     ],
 )

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import subprocess
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from decimal import Decimal
 from itertools import count
 
@@ -15,6 +14,7 @@ import pytest
 import velocity
 from support.mongodb import TIMEOUT, connect_impatiently
 from support.mongodb_relay import Fault, Relay, nth
+from support.processes.programs import Program
 from support.waiting import DEADLINE, eventually, wait_until_set
 from velocity.py.mongodb.definitions import catalog
 
@@ -150,6 +150,17 @@ def test_a_drop_during_a_migration_leaves_nothing(db, other, monkeypatch):
     assert not db.list_collections() and not stored_collections(db)
 
 
+def test_a_backup_during_a_migration_is_complete_or_fails(db, other, monkeypatch, tmp_path):
+    with ExitStack() as pause:
+        pause.enter_context(paused_migration(filled(db), monkeypatch))
+        other.backup(tmp_path / "before")
+        with pytest.raises(velocity.BackupError, match="migrated during the backup"):
+            other.backup(tmp_path / "across", progress=lambda _: pause.close())
+    velocity.restore(tmp_path / "before", tmp_path / "restored")
+    with velocity.open(tmp_path / "restored") as restored:
+        assert nets(restored["orders"]) == ["19.90", "5"]
+
+
 @with_and_without_copy
 def test_a_crash_after_any_command_leaves_the_old_or_the_new_collection(
     db, url, types, monkeypatch
@@ -184,7 +195,7 @@ def crash(relay, step, types):
         f"import velocity; db = velocity.connect({relay.url!r}, timeout={TIMEOUT});"
         f"db['orders'].migrate_types({types})"
     )
-    with subprocess.Popen([sys.executable, "-c", code]) as process:
+    with Program([sys.executable, "-c", code]) as process:
         try:
             eventually(lambda: fault.command or process.poll() is not None)
         finally:
