@@ -229,8 +229,12 @@ def test_id_without_an_underscore_warns_unless_it_is_a_field(run, place, capsys,
 
 
 def test_values_may_be_written_as_in_the_tools_of_mongodb(run):
-    literal = {"$object": {"$date": "soon"}}
-    fields = {"at": {"$date": "2026-03-01T00:00:00Z"}, "n": {"$numberLong": "5"}, "x": literal}
+    literal = {"$date": "soon"}
+    fields = {
+        "at": {"$date": "2026-03-01T00:00:00Z"},
+        "n": {"$numberLong": "5"},
+        "x": {"$object": literal},
+    }
     run("update", "users", "bob", json.dumps(fields))
     stored = {"age": 17, "at": {"$time": "2026-03-01T00:00:00+00:00"}, "n": 5, "x": literal}
     assert json.loads(run("get", "users", "bob")) == stored

@@ -68,6 +68,14 @@ def test_exact_numbers_and_names_of_types_do_not_warn(run):
     assert run("count", "orders", json.dumps(filter)) == ("1\n", "")
 
 
+def test_a_collection_without_native_types_keeps_wrappers_as_objects(run):
+    fields = {"net": ORDER["net"], "odd": {"$numberDecimal": []}, "at": {"$date": "soon"}}
+    assert run("put", "legacy", "a", json.dumps(fields)).err.count("ordinary field name") == 2
+    assert json.loads(run("get", "legacy", "a").out) == fields
+    found = run("find", "legacy", json.dumps({"net": {"$eq": ORDER["net"]}})).out
+    assert json.loads(found)["fields"] == fields
+
+
 def test_a_new_collection_requires_the_option(run):
     assert "--native-types" in run("put", "other", "a", json.dumps(ORDER), code=2).err
     assert run("collections").out == "orders\n"

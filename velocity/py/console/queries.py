@@ -22,8 +22,8 @@ from velocity.py.console.descriptions import with_metadata
 from velocity.py.console.hints import hints
 from velocity.py.console.http import JSON, Request, Response, json_response
 from velocity.py.console.subject import Access
-from velocity.py.formats.json_arguments import ARGUMENT_WRAPPERS, load_object
-from velocity.py.formats.json_text import dump_json
+from velocity.py.formats.json_arguments import document_wrappers, load_object, query_wrappers
+from velocity.py.formats.json_text import Wrappers, dump_json, from_plain
 from velocity.py.language.id_field import ID
 
 DOCUMENTS_MAX = 200  # per response
@@ -41,7 +41,8 @@ def _query(request: Request) -> tuple[Collection, dict[str, Any]]:
     name = request.parameters.get("collection", "")
     request.permissions.require(request.path, Role.READ_ONLY, name)
     collection = request.db.collection(name)
-    return collection, load_object(request.parameters.get("filter", "") or "{}", "the filter")
+    filter = load_object(request.parameters.get("filter", "") or "{}", "the filter")
+    return collection, from_plain(filter, query_wrappers(collection.native_types))
 
 
 def _limits(request: Request) -> Limits:
@@ -100,24 +101,25 @@ def _page(
     access: Access, collection: Collection, filter: Any, sort: Any, limit: int, offset: int
 ) -> tuple[list[str], bool]:
     """Return documents as JSON, and whether more follow."""
+    taken = document_wrappers(collection.native_types)
     if access in (Access.CLIENT, Access.STORAGE):  # a cursor transfers little more than is used
         with collection.cursor(filter, sort, limit + 1, offset) as found:
-            return _texts(found, limit)
+            return _texts(found, limit, taken)
     try:
-        return _texts(collection.find(filter, sort, limit + 1, offset), limit)
+        return _texts(collection.find(filter, sort, limit + 1, offset), limit, taken)
     except MemoryLimitError:
         if limit <= LARGE_DOCUMENTS:
             raise
     return _page(access, collection, filter, sort, LARGE_DOCUMENTS, offset)
 
 
-def _texts(found: Iterable[Document], limit: int) -> tuple[list[str], bool]:
+def _texts(found: Iterable[Document], limit: int, taken: Wrappers) -> tuple[list[str], bool]:
     texts: list[str] = []
     size = 0
     for document in found:
         if len(texts) == limit or size > BYTES_MAX:
             return texts, True
-        texts.append(dump_json(with_metadata(document), taken=ARGUMENT_WRAPPERS))
+        texts.append(dump_json(with_metadata(document), taken=taken))
         size += len(texts[-1])
     return texts, False
 

@@ -1,4 +1,4 @@
-"""Prints documents and other values: as JSON, or as the rows of a table."""
+"""Values on the command line: read from JSON, and printed as JSON or as the rows of a table."""
 
 from __future__ import annotations
 
@@ -6,22 +6,40 @@ import argparse
 import json
 import re
 import sys
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import date, datetime
 from decimal import Decimal
+from functools import partial
 from typing import Any
 
+from velocity.py.cli.common.console import print_notice
 from velocity.py.cli.common.table import NUMBER, Cell, on_terminal, print_table, rich_console
-from velocity.py.formats.json_arguments import ARGUMENT_WRAPPERS
-from velocity.py.formats.json_text import dump_json
+from velocity.py.formats.json_arguments import ALL_WRAPPERS, document_wrappers, query_wrappers
+from velocity.py.formats.json_text import Wrappers, dump_json, from_plain
 
 _NOT_ASCII = re.compile(r"[^\0-~]")
 Row = Mapping[str, Any]
 
 
-def print_json(value: Any, indent: int | None = None) -> None:
+def unwrapped(
+    value: Any, native_types: bool, wrappers_of: Callable[[bool], Wrappers] = query_wrappers
+) -> Any:
+    """Convert the wrappers in a parsed argument, and warn of those that stay objects."""
+    wrappers = wrappers_of(native_types)
+    kept: dict[str, Any] = {}
+    finders = {name: partial(kept.setdefault, name) for name in ALL_WRAPPERS}
+    from_plain(value, {**finders, **wrappers})
+    for name in kept:
+        print_notice(
+            f"warning: {name} is taken as an ordinary field name, because the collection has no "
+            "native types. See --native-types and velocity migrate-types"
+        )
+    return from_plain(value, wrappers)
+
+
+def print_json(value: Any, indent: int | None = None, native_types: bool = False) -> None:
     """Print JSON. On a terminal, escape unprintable characters, and colour it if it is indented."""
-    text = dump_json(value, indent, ARGUMENT_WRAPPERS)
+    text = dump_json(value, indent, document_wrappers(native_types))
     if on_terminal():
         text = _NOT_ASCII.sub(
             lambda c: c[0] if c[0].isprintable() else json.dumps(c[0])[1:-1], text

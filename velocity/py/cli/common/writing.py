@@ -17,6 +17,8 @@ from velocity.py.cli.common.database import (
 from velocity.py.cli.common.options import data_dir, token_of
 from velocity.py.cluster.offline import offline_admin
 from velocity.py.formats.errors import InputError
+from velocity.py.formats.json_arguments import document_wrappers
+from velocity.py.formats.json_text import from_plain
 from velocity.py.values.native import has_native
 
 
@@ -51,23 +53,23 @@ def open_for_writing(options: argparse.Namespace, create: bool = False) -> Veloc
 def collection_to_write(
     options: argparse.Namespace, db: VelocityDB, name: str, values: object
 ) -> Collection:
-    """Return the collection for a write of `values`, and create it if necessary.
+    """Return the collection for a write of parsed JSON, and create it if necessary.
 
     It is looked up first, because a write to an eventual collection requires no majority of the
     nodes, but a request to create one does.
     """
-    needs_types = options.native_types or has_native(values)
     with suppress(NotFoundError, UnavailableError):  # an unknown name requires a majority
         collection = db.collection(name)
-        if needs_types and not collection.native_types:
+        if options.native_types and not collection.native_types:
             raise InputError(
                 f"collection {name!r} exists without native types. Convert it with "
                 "velocity migrate-types"
             )
         return collection
-    if needs_types and not (options.native_types or db._native_default):
-        raise InputError("decimals, dates and naive datetimes require --native-types")
+    is_native = options.native_types or db._native_default
+    if has_native(from_plain(values, document_wrappers(is_native))) and not is_native:
+        raise InputError("dates and naive datetimes require --native-types")
     with warn_if_unreplicated(options, db, name):
         return db.create_collection(
-            name, if_not_exists=True, shard=not options.unsharded, native_types=needs_types or None
+            name, if_not_exists=True, shard=not options.unsharded, native_types=is_native or None
         )

@@ -18,7 +18,7 @@ from velocity.py.cli.common.options import (
     add_native_types,
     add_unsharded,
 )
-from velocity.py.cli.common.values import print_json, print_result
+from velocity.py.cli.common.values import print_json, print_result, unwrapped
 from velocity.py.cli.common.writing import collection_to_write, open_for_writing
 from velocity.py.cli.data.selection import (
     add_selection,
@@ -28,7 +28,7 @@ from velocity.py.cli.data.selection import (
 )
 from velocity.py.console.descriptions import with_metadata
 from velocity.py.formats.errors import InputError
-from velocity.py.formats.json_arguments import load_object
+from velocity.py.formats.json_arguments import document_wrappers, load_object
 from velocity.py.formats.json_values import decoded
 from velocity.py.formats.streams import standard_input
 
@@ -115,11 +115,12 @@ def _not_found(options: argparse.Namespace) -> NotFoundError:
 
 def run_get(options: argparse.Namespace) -> int:
     with open_database(options, read_only=True) as db:
-        document = collection_of(db, options.collection).get(options.id)
+        collection = collection_of(db, options.collection)
+        document = collection.get(options.id)
         if document is None:
             raise _not_found(options)
         shown = with_metadata(document) if options.meta else document.fields
-        print_json(shown, indent=None if options.json else 2)
+        print_json(shown, indent=None if options.json else 2, native_types=collection.native_types)
     return 0
 
 
@@ -129,6 +130,7 @@ def run_put(options: argparse.Namespace) -> int:
     )
     with open_for_writing(options, create=True) as db:
         collection = collection_to_write(options, db, options.collection, fields)
+        fields = unwrapped(fields, collection.native_types, document_wrappers)
         version = collection.put(options.id, fields, ttl=options.ttl)
     print_result(options, {"id": options.id, "version": version}, version)
     return 0
@@ -147,6 +149,7 @@ def run_delete(options: argparse.Namespace) -> int:
     with open_for_writing(options) as db:
         collection = collection_of(db, options.collection)
         if filter is not None:
+            filter = unwrapped(filter, collection.native_types)
             if warn_of_mistakes(collection, filter) and not options.yes:
                 confirm("delete the matching documents anyway?", "deleted")
             count = collection.delete_where(
@@ -164,7 +167,8 @@ def run_delete(options: argparse.Namespace) -> int:
 
 def run_scan(options: argparse.Namespace) -> int:
     with open_database(options, read_only=True) as db:
-        documents = collection_of(db, options.collection).scan(
+        collection = collection_of(db, options.collection)
+        documents = collection.scan(
             options.prefix,
             options.start,
             options.end,
@@ -172,7 +176,7 @@ def run_scan(options: argparse.Namespace) -> int:
             options.limit,
         )
         for document in documents:
-            print_json(described(document, options.meta))
+            print_json(described(document, options.meta), native_types=collection.native_types)
     return 0
 
 

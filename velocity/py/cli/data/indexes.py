@@ -14,7 +14,7 @@ from velocity.py.cli.common.options import (
     comma_separated,
 )
 from velocity.py.cli.common.table import NUMBER, Cell, on_terminal, one_line, print_table
-from velocity.py.cli.common.values import print_json, print_result
+from velocity.py.cli.common.values import print_json, print_result, unwrapped
 from velocity.py.cli.common.writing import open_for_writing
 from velocity.py.formats.json_arguments import load_argument, load_object
 from velocity.py.formats.json_text import dump_json
@@ -120,6 +120,7 @@ def run_create(options: argparse.Namespace) -> int:
     where = None if options.where is None else load_object(options.where, "--where")
     with open_for_writing(options) as db:
         collection = collection_of(db, options.collection)
+        where = unwrapped(where, collection.native_types)
         name = collection.create_index(fields, options.unique, where, options.name)
     print_result(options, {"name": name}, one_line(name))
     return 0

@@ -15,7 +15,7 @@ from velocity.py.cli.common.options import (
     comma_separated,
 )
 from velocity.py.cli.common.table import on_terminal
-from velocity.py.cli.common.values import print_json, print_result, print_rows
+from velocity.py.cli.common.values import print_json, print_result, print_rows, unwrapped
 from velocity.py.cli.common.writing import open_for_writing
 from velocity.py.cli.data.documents import described
 from velocity.py.cli.data.selection import (
@@ -102,6 +102,7 @@ def run_find(options: argparse.Namespace) -> int:
     sort, fields = options.sort, options.fields
     with open_database(options, read_only=True) as db:
         collection = collection_of(db, options.collection)
+        filter = unwrapped(filter, collection.native_types)
         warn_of_mistakes(collection, filter, sort or ())
         if options.explain:
             print_json(collection.explain(filter, sort, options.limit), indent=2)
@@ -111,7 +112,7 @@ def run_find(options: argparse.Namespace) -> int:
         found = collection.find(filter, sort, limit, options.offset, fields)
         if not table:
             for document in found:
-                print_json(described(document, options.meta))
+                print_json(described(document, options.meta), native_types=collection.native_types)
             return 0
         leading = [described(document, options.meta) for document in found]
         rows = [each.pop("fields") for each in leading]
@@ -125,6 +126,7 @@ def run_count(options: argparse.Namespace) -> int:
     filter = load_object(options.filter, "the filter")
     with open_database(options, read_only=True) as db:
         collection = collection_of(db, options.collection)
+        filter = unwrapped(filter, collection.native_types)
         warn_of_mistakes(collection, filter)
         count = collection.count(filter)
     print_result(options, {"count": count}, count)
@@ -139,6 +141,8 @@ def run_aggregate(options: argparse.Namespace) -> int:
     writes = stages & {"$out", "$merge"}
     with open_for_writing(options) if writes else open_database(options, read_only=True) as db:
         collection = collection_of(db, options.collection)
+        native_types = collection.native_types
+        pipeline = unwrapped(pipeline, native_types)
         match pipeline:
             case [{"$match": dict() as filter}, *_]:
                 warn_of_mistakes(collection, filter)
@@ -147,5 +151,5 @@ def run_aggregate(options: argparse.Namespace) -> int:
         print_rows(results)
         return 0
     for result in results:
-        print_json(result)
+        print_json(result, native_types=native_types)
     return 0

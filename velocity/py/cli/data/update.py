@@ -14,7 +14,7 @@ from velocity.py.cli.common.options import (
     add_native_types,
     add_unsharded,
 )
-from velocity.py.cli.common.values import print_result
+from velocity.py.cli.common.values import print_result, unwrapped
 from velocity.py.cli.common.writing import collection_to_write, open_for_writing
 from velocity.py.cli.data.selection import (
     add_selection,
@@ -71,7 +71,6 @@ def run_update(options: argparse.Namespace) -> int:
         raise InputError("--ttl requires an id, got --filter")
     update = _load_update(options.update)
     elements = None if options.array_filters is None else load_argument(options.array_filters)
-    shared = {"upsert": options.upsert, "array_filters": elements}
     with open_for_writing(options, create=options.upsert) as db:
         name = options.collection
         target = (
@@ -79,6 +78,8 @@ def run_update(options: argparse.Namespace) -> int:
             if options.upsert
             else collection_of(db, name)
         )
+        filter, update, elements = unwrapped([filter, update, elements], target.native_types)
+        shared = {"upsert": options.upsert, "array_filters": elements}
         if filter is None:
             version = target.update(options.id, update, ttl=options.ttl, **shared)
             print_result(options, {"id": options.id, "version": version}, version)

@@ -6,7 +6,7 @@ import argparse
 import re
 import select
 import sys
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from typing import Any
 
 from velocity.py.api.database import VelocityDB
@@ -19,7 +19,7 @@ from velocity.py.cli.common.options import (
     add_json,
     check_minimum,
 )
-from velocity.py.cli.common.values import print_json
+from velocity.py.cli.common.values import print_json, unwrapped
 from velocity.py.cli.common.writing import open_for_writing
 from velocity.py.cli.data.selection import (
     warn_of_mistakes,
@@ -73,18 +73,16 @@ def run_watch(options: argparse.Namespace) -> int:
     filter = None if options.filter is None else load_object(options.filter, "the filter")
     if options.limit is not None:
         check_minimum("--limit", options.limit, 0)
-    with (
-        suppress(KeyboardInterrupt),
-        _open(options) as db,
-        collection_of(db, options.collection).watch(filter, options.since) as changes,
-    ):
-        if filter:
-            warn_of_mistakes(db[options.collection], filter)
+    with suppress(KeyboardInterrupt), _open(options) as db, ExitStack() as stack:
+        collection = collection_of(db, options.collection)
+        filter = unwrapped(filter, collection.native_types)
+        changes = stack.enter_context(collection.watch(filter, options.since))
+        warn_of_mistakes(collection, filter or {})
         print_notice(f"watching {options.collection!r}. Press Ctrl-C to stop")
         printed = 0
         while printed != options.limit:
             if (event := changes.next(IDLE)) is not None:
-                print_json(_described(event))
+                print_json(_described(event), native_types=collection.native_types)
                 sys.stdout.flush()
                 printed += 1
             elif _reader_has_left():

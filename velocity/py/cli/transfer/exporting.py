@@ -10,6 +10,7 @@ from velocity.py.cli.common.console import Progress, print_notice
 from velocity.py.cli.common.database import collection_of, open_database
 from velocity.py.cli.common.options import add_command, add_database
 from velocity.py.cli.common.skipping import SkipReport, add_skip_entry
+from velocity.py.cli.common.values import unwrapped
 from velocity.py.cluster.offline import with_complete_log
 from velocity.py.formats.json_arguments import load_object
 from velocity.py.formats.readers import FORMATS
@@ -77,11 +78,12 @@ def run(options: argparse.Namespace) -> int:
         with_complete_log(SkipReport(options).attach(opened)) as db,
     ):
         names = list(dict.fromkeys(options.collection)) or db.list_collections()
+        collections = [collection_of(db, name) for name in names]
         _, warnings = export(
-            [collection_of(db, name) for name in names],
+            collections,
             options.output,
             format=options.format,
-            filter=filter,
+            filter=unwrapped(filter, any(each.native_types for each in collections)),
             id_field=options.id_field,
             schemas=options.schemas,
             progress=Progress,
