@@ -10,7 +10,7 @@ from __future__ import annotations
 import dataclasses
 import re
 import sys
-from collections.abc import Callable, Mapping, Set
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from datetime import date, datetime, timedelta, timezone
 from enum import Enum
 from typing import Any, ClassVar, Protocol
@@ -121,8 +121,11 @@ class _Converter:
 
 
 def as_list(values: Any) -> Any:
-    """Convert a set, or an array such as NumPy's, for one of LIST_OPERATORS."""
-    return list(values) if isinstance(values, Set) or getattr(values, "ndim", 0) == 1 else values
+    """Convert a set, a NumPy array or a similar container for one of LIST_OPERATORS."""
+    if isinstance(values, (list, tuple, str, bytes, Mapping, Iterator)):  # the last is read once
+        return values
+    is_container = isinstance(values, Iterable) and getattr(values, "ndim", 1) > 0
+    return list(values) if is_container and fields_of(values) is None else values
 
 
 def _is(a: object, b: object) -> bool:

@@ -34,7 +34,7 @@ def test_remedies(db):
         for handle in plain, typed:
             with pytest.raises(kind, match=remedy):
                 call(handle)
-    assert "insert_one" not in dir(plain)
+    assert "sort" not in dir(plain.find()) + dir(typed.find())
     with pytest.raises(SchemaError, match="type=Item"):
         db.create_collection("d", Item)
     with pytest.raises(QueryError, match="Copy the id"):

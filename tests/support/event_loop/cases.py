@@ -19,6 +19,7 @@ from uuid import uuid4
 import pytest
 
 from velocity import BatchOperation, Query, Schema, aio
+from velocity._core.usage import PymongoRemedies
 from velocity.py.api.methods import METHODS, Target
 from velocity.py.config.settings import NAME_LEASE
 
@@ -117,6 +118,7 @@ TARGETS = {
 def names_of(kind: type) -> list[str]:
     table = (each for each in METHODS.values() if each.target is TARGETS.get(kind))
     names = {each.name for each in table if not each.internal} | set(dir(kind))
+    names -= {*vars(PymongoRemedies)}
     return sorted({name for name in names if name[0] != "_"} | (PROTOCOLS & set(dir(kind))))
 
 

@@ -63,7 +63,7 @@ RELEASED_SETTINGS = """
 
 
 def public(kind):
-    return {name for name in dir(kind) if not name.startswith("_")} - vars(PymongoRemedies).keys()
+    return {name for name in dir(kind) if name[0] != "_" and name not in vars(PymongoRemedies)}
 
 
 def listed(target):

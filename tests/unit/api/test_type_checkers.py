@@ -65,6 +65,7 @@ users.put_many([("a", User("Ann"))])
 stages = [{"$set": {"age": 4}}]
 low = [{"mark": {"$lt": 3}}]
 users.update("a", stages, array_filters=low)
+users.update("a", users["b"], exclude_unset=False)
 db["users"].update("a", stages, array_filters=low)
 db["users"].update_where({}, stages, array_filters=low)
 db.batch([velocity.BatchOperation("update", "users", "a", stages, array_filters=low)])

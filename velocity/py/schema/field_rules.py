@@ -121,7 +121,7 @@ def _library_of(kind: Any) -> str | None:
 
 
 def _config_of(model: Any) -> Any:
-    return model.__pydantic_config__ if dataclasses.is_dataclass(model) else model.model_config
+    return model.model_config if hasattr(model, "model_config") else model.__pydantic_config__
 
 
 def _has_post_init(model: Any) -> bool:

@@ -68,8 +68,9 @@ def _check_assigned(place: Place, value: Any, path: str) -> None:
 
 
 def _changed(given: Any, read: Any, path: str, is_serialized: bool) -> Iterator[str]:
-    if is_pydantic(type(given)):
-        codec, serialized = codec_of(type(given)), _serialized_fields(type(given))
+    kind: Any = type(given)
+    if is_pydantic(kind):
+        codec, serialized = codec_of(kind), _serialized_fields(kind)
         for name, field in codec.fields.items():
             if not field.exclude and hasattr(read, name):
                 own = getattr(given, name, None)
@@ -81,12 +82,12 @@ def _changed(given: Any, read: Any, path: str, is_serialized: bool) -> Iterator[
     elif isinstance(given, Mapping) and isinstance(read, Mapping) and given.keys() == read.keys():
         for name, each in given.items():
             yield from _changed(each, read[name], f"{path}.{name}", is_serialized)
-    elif type(given) in (list, tuple) and type(read) is type(given) and len(given) == len(read):
+    elif kind in (list, tuple) and type(read) is kind and len(given) == len(read):
         for pair in zip(given, read, strict=True):
             yield from _changed(*pair, path, is_serialized)
     elif (fields := fields_of(given)) is not None:
         yield from _changed(fields, fields_of(read), path, is_serialized)
-    elif is_serialized and type(given).__eq__ is not object.__eq__:
+    elif is_serialized and kind.__eq__ is not object.__eq__:
         with suppress(*REJECTED):  # an array has no truth value
             if given != read and given == given:  # unlike NaN
                 yield path

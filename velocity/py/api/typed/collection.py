@@ -648,6 +648,7 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         def run(of: Collection) -> int:
             compiled = ValidatedUpdate(self._validate, of, update, matching, filters)
             validated = partial(validation.update_matches, of, compiled)
+            write: Callable[..., int]
             if is_direct:
                 write = partial(of.update_where, fields=update, **options)
             elif batch_size is None:
