@@ -11,8 +11,10 @@ import pytest
 import velocity
 from support.cluster.clusters import Cluster, free_ports
 from support.cluster.deployment import Deployment, retried
+from support.migrating import TYPES, legacy_orders
 from support.native_order import ORDER, PRICE, assert_orders, create_orders
 from support.processes.programs import Program
+from support.threads import run_threads
 from support.waiting import DEADLINE, eventually
 from velocity import BatchOperation, ConfigError, SchemaError
 
@@ -113,6 +115,23 @@ def test_its_clients_use_only_the_other_collections(old, tmp_path, role):
             eventually(lambda: "Upgrade the client" in old("db['users']"))
         assert old("db.close()") == "None"
         assert_orders(db["orders"])
+
+
+def test_its_batch_that_waits_for_a_migration_fails(old, tmp_path):
+    put = "velocity.BatchOperation('put', 'orders', 'z', {'net': str(n)})"
+
+    def work(thread):
+        if thread:
+            assert "Error" in old(f"all(db.batch(({put},)) for n in range(100_000))")
+        else:
+            eventually(lambda: "z" in orders)
+            orders.migrate_types(TYPES)
+
+    with Cluster(tmp_path, 1, default_consistency="strong", timeout=DEADLINE) as cluster:
+        orders = legacy_orders(db := cluster.nodes["n1"], 3000)
+        old(f"(db := velocity.connect('{cluster.addresses['n1']}', timeout={DEADLINE}))")
+        run_threads(work, 2)
+        assert not db["orders"].count({"net": {"$type": "string"}})
 
 
 @pytest.mark.parametrize("role", ["server", "owner"])

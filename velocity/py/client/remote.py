@@ -44,6 +44,7 @@ from velocity.py.records.change_event import ChangeEvent
 from velocity.py.records.enums import Consistency
 from velocity.py.records.results import Health, Stats, known_fields
 from velocity.py.rpc.backend import RpcBackend, RpcCollection, named_ops
+from velocity.py.rpc.legacy_operations import legacy_field
 from velocity.py.rpc.mixed_calls import MIXED, converted, is_mixed, needs_conversion
 from velocity.py.rpc.requests import with_lists
 from velocity.py.wire.addresses import Address, address_of
@@ -180,6 +181,8 @@ class RemoteBackend(RpcBackend):
         if collection is not None:
             call["collection"] = [collection.name, collection._number]
         if self.default is not None:
+            if method.takes_operations:
+                call |= legacy_field(args, kwargs)
             args, kwargs = shielded_call(args, kwargs)
         if kwargs:
             call["kwargs"] = dict(kwargs)

@@ -14,6 +14,7 @@ from velocity._core.engine import FastPathHandler
 from velocity._core.errors import QueryError, VelocityError
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import WIRE_METHODS, Method, Target
+from velocity.py.rpc.legacy_operations import LEGACY, mark_legacy
 from velocity.py.rpc.session import HANDLERS, Session, handle_of
 from velocity.py.wire.errors import error_data
 from velocity.py.wire.frames import ERROR, RESULT
@@ -52,6 +53,8 @@ def parse(message: dict[str, Any]) -> WireCall:
         )
     if collection is not None:
         collection = parse_collection(collection)
+    if LEGACY in message:
+        mark_legacy(message[LEGACY], args, kwargs)
     timeout = kwargs.pop("timeout", None) if method.bounded else None
     return WireCall(method, collection, args, kwargs, timeout)
 

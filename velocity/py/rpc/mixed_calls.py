@@ -9,7 +9,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
-from functools import cache, partial
+from functools import partial
 from typing import Any
 
 from velocity._core.codec import message_encode
@@ -20,7 +20,7 @@ from velocity.py.api.backend import Backend
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import Method, method_names
 from velocity.py.api.pipeline_operands import plain_pipeline
-from velocity.py.records.operation import BatchOperation
+from velocity.py.records.operation import BatchOperation, as_legacy
 from velocity.py.records.results import Compare
 from velocity.py.rpc.requests import Arguments
 from velocity.py.values.native import has_native, is_decimal, is_naive
@@ -56,7 +56,9 @@ def needs_conversion(
         if not {list, tuple}.issuperset(map(type, values)):  # an iterator must not be consumed
             return True
         values = [
-            [item.fields, item.filter, item.array_filters] if type(item) is BatchOperation else item
+            [item.fields, item.filter, item.array_filters]
+            if isinstance(item, BatchOperation)
+            else item
             for items in values
             for item in items
         ]
@@ -93,8 +95,13 @@ class _Operations:
     """Looks a collection up only if a value depends on it, because that may take a round trip."""
 
     def __init__(self, backend: Backend) -> None:
-        self._default = backend.default
-        self._is_native = cache(partial(_has_native_types, backend))
+        self._backend, self._default = backend, backend.default
+        self._looked_up: dict[str, bool] = {}
+
+    def _is_native(self, name: str) -> bool:
+        if name not in self._looked_up:
+            self._looked_up[name] = _has_native_types(self._backend, name)
+        return self._looked_up[name]
 
     def convert(self, items: Any) -> Any:
         """The call itself rejects anything but operations and conditions."""
@@ -105,6 +112,8 @@ class _Operations:
         if not isinstance(name := given.get("collection"), str):
             return item
         values = {key: self._value(name, given[key]) for key in _VALUES if key in given}
+        if isinstance(item, BatchOperation) and self._looked_up.get(name) is False:
+            item = as_legacy(item)
         return {**item, **values} if isinstance(item, Mapping) else replace(item, **values)
 
     def _value(self, name: str, value: Any) -> Any:

@@ -12,6 +12,7 @@ from typing import Any
 from velocity._core.errors import ConfigError, NotFoundError, QueryError, SchemaError
 from velocity.py.api.database import VelocityDB
 from velocity.py.rpc.dispatch import Execute, WireCall
+from velocity.py.rpc.legacy_operations import mark_legacy
 from velocity.py.rpc.session import Session
 from velocity.py.server.requirements import requirements
 from velocity.py.wire.native_types import is_native_number
@@ -45,10 +46,13 @@ def execute_without_types(
 ) -> Any:
     """Execute a call, unless it touches a collection with native types."""
     check_numbers(call)
-    for name in dict.fromkeys(_names_in(db, call)):
+    names = list(dict.fromkeys(_names_in(db, call)))
+    for name in names:
         with suppress(NotFoundError, SchemaError):  # the call reports it
             if db._handle(name).native_types:
                 raise upgrade_required(name)
+    if call.method.takes_operations:
+        mark_legacy(names, call.args, call.kwargs)
     result = execute(db, call, session)
     if call.method.name in _RETURN_NUMBERS and is_native_number(result):
         raise upgrade_required(*call.args[:1])

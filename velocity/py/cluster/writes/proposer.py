@@ -68,9 +68,9 @@ class Proposer:
             self.node.before_read(self.timeout)
         return self.supports(version)
 
-    def encoder(self, method: Method, collection: Collection | None) -> EncodeCall:
-        """Return an encoder for the calls of a method."""
-        head: dict[str, Any] = {"method": method.wire}
+    def encoder(self, method: Method, collection: Collection | None, **fields: Any) -> EncodeCall:
+        """Return an encoder for the calls of a method, which may have additional fields."""
+        head: dict[str, Any] = {"method": method.wire, **fields}
         if collection is not None:
             head["collection"] = named(collection)
         return call_encoder(head, self.config.default, CALL_MAX, self.has_types(collection))

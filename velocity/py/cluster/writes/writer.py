@@ -30,6 +30,7 @@ from velocity.py.language.projections import returned_part
 from velocity.py.records.operation import BatchOperation
 from velocity.py.records.results import Compare
 from velocity.py.rpc.dispatch import WireCall, execute
+from velocity.py.rpc.legacy_operations import LEGACY, legacy_field, mark_legacy
 from velocity.py.rpc.session import Session
 from velocity.py.wire.frames import MESSAGE_MAX
 from velocity.py.wire.native_types import is_native_number
@@ -69,7 +70,8 @@ class Writer:
                 method, collection, self._encode(method, collection, args, kwargs)
             )
         if (default := self.proposer.config.default) is not None:  # once, as a client does
-            encode = call_encoder({}, default, MESSAGE_MAX, self.proposer.has_types(collection))
+            head = legacy_field(args, kwargs)
+            encode = call_encoder(head, default, MESSAGE_MAX, self.proposer.has_types(collection))
             args, kwargs = arguments_of(encode((*args,), {**kwargs}))
         try:
             return self._evaluate(method, collection, args, kwargs)
@@ -110,7 +112,8 @@ class Writer:
         args: Sequence[Any],
         kwargs: Mapping[str, Any],
     ) -> bytes:
-        return self.proposer.encoder(method, collection)((*args,), dict(kwargs))
+        head = legacy_field(args, kwargs) if method.takes_operations else {}
+        return self.proposer.encoder(method, collection, **head)((*args,), dict(kwargs))
 
     def _propose_call(
         self,
@@ -150,7 +153,10 @@ class Writer:
 def arguments_of(message: bytes) -> tuple[list[Any], dict[str, Any]]:
     """Return the arguments of an encoded call, as every node will decode them."""
     call = decoded(message)
-    return call["args"], call.get("kwargs", {})
+    args, kwargs = call["args"], call.get("kwargs", {})
+    if LEGACY in call:
+        mark_legacy(call[LEGACY], args, kwargs)
+    return args, kwargs
 
 
 def _all_native(method: Method, collection: Collection | None, args: Sequence[Any]) -> bool:
