@@ -61,6 +61,13 @@ def test_sets_and_arrays_as_lists(db):
         assert handle.count({"_id": {"$in": numpy.array(["1", "3"])}}) == 1
 
 
+def test_result_is_hashable(db):
+    result, other = db["c"].find(), db["c"].find()
+    assert result != other and {result: 1, other: 2}[result] == 1
+    result.documents.pop()
+    assert result == result.copy() == result.documents
+
+
 def test_result_is_a_list_for_serializers(db):
     encode = pytest.importorskip("fastapi.encoders").jsonable_encoder
     result = db["c"].find(sort="n")

@@ -212,6 +212,19 @@ cdef class QueryResult(list):
     def __delitem__(self, place):
         reject_change()
 
+    def __hash__(self):
+        return object.__hash__(self)
+
+    def __eq__(self, other):
+        """Results are hashable, so two of them compare by identity."""
+        return self is other if type(other) is QueryResult else self.documents == other
+
+    def __ne__(self, other):
+        return not self == other
+
+    def copy(self):
+        return self.documents.copy()
+
     def __iadd__(self, other):
         return [*self, *other]
 
