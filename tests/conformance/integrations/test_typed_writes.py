@@ -2,13 +2,18 @@
 
 from __future__ import annotations
 
+import copy
 import dataclasses
+import pickle
 from concurrent.futures import ThreadPoolExecutor
+from datetime import date, datetime, timezone
+from typing import TypedDict
 
 import pytest
 
 from support.waiting import run_async
 from velocity import NotFoundError, QueryError, SchemaError, UsageWarning
+from velocity.py.api.typed import validated_writes
 from velocity.py.api.typed.origins import TRACKED
 
 pydantic = pytest.importorskip("pydantic")
@@ -194,7 +199,7 @@ def test_harmless_writes_of_partial_instances(tasks):
     tasks.put("copy", part)
     tasks.update("a", part, exclude_unset=True)
     assert tasks["a"] == STORED.model_copy(update={"title": "new"})
-    collected = id(tasks.find_one(fields=["title"]))
+    collected = id(tasks.find_one(fields=["title"]).model_fields_set)
     assert collected not in TRACKED
 
 
@@ -203,3 +208,101 @@ def test_partial_instance_without_weak_references(db, tasks):
     with pytest.raises(UsageWarning, match="read with fields="):
         slotted.put("a", slotted.find_one(fields=["title"]))
     assert tasks["a"] == STORED
+
+
+def test_copy_of_a_partial_model(tasks):
+    for deep in False, True:
+        made = tasks.find_one(fields=["title"]).model_copy(update={"title": "new"}, deep=deep)
+        for each in made, copy.copy(made):
+            with pytest.raises(SchemaError, match="read with fields="):
+                tasks.put("a", each)
+    assert made == Task(title="new") and b"velocity" not in pickle.dumps(made)
+    tasks.update("a", made, exclude_unset=True)
+    assert tasks["a"] == STORED.model_copy(update={"title": "new"})
+    tasks.put("a", made.model_copy(update={"tags": [], "credits": 1}))
+    assert tasks["a"] == Task(title="new", credits=1)
+
+
+@dataclasses.dataclass
+class Plain:
+    title: str = ""
+    credits: int = 0
+
+
+class Keys(TypedDict, total=False):
+    title: str
+    credits: int
+
+
+@pytest.mark.parametrize("model", [Plain, Slotted, Keys])
+def test_partial_instance_is_recognized_by_its_values(db, tasks, model):
+    typed, replace = db.collection("c", type=model), dict if model is Keys else dataclasses.replace
+    for changes in {}, {"title": "new"}:
+        with pytest.raises(UsageWarning, match="read with fields="):
+            typed.put("a", replace(typed.find_one(fields=["title"]), **changes))
+    assert tasks["a"] == STORED
+    typed.update("a", {"title": "old"})
+    typed.put("a", replace(typed["a"], credits=0))
+    typed.put("a", model(title="new", credits=1))
+    assert tasks["a"] == Task(title="new", credits=1)
+
+
+def test_current_date_needs_a_time_zone(db):
+    class Times(pydantic.BaseModel):
+        day: date = date(2026, 1, 1)
+        local: pydantic.NaiveDatetime | None = None
+        naive: datetime = datetime(2026, 1, 1)
+        aware: datetime = datetime(2020, 1, 1, tzinfo=timezone.utc)
+
+    times = db.create_collection("c", type=Times)
+    times.put("a", Times())
+    for name, error in ("day", QueryError), ("local", QueryError), ("naive", UsageWarning):
+        with pytest.raises(error, match=r"Use \$set"):
+            times.update("a", {"$currentDate": {name: True}})
+    assert times.update("a", {"$currentDate": {"aware": True}}) == 2
+
+
+@pytest.mark.filterwarnings("ignore:an update of")  # MongoDB cannot rule out concurrent writes
+def test_validated_update_that_is_too_large_to_send(tasks, monkeypatch):
+    monkeypatch.setattr(validated_writes, "BATCH_BYTES_MAX", 100)
+    tasks.put_many((str(n), Task(title="x", credits=1)) for n in range(10))
+    assert tasks.update_where({"title": "x"}, SPEND, limit=4) == 4
+    with pytest.raises(SchemaError):
+        tasks.update_where({}, SPEND)
+    assert tasks.update_where({"credits": 1}, SPEND) == 6
+    assert tasks.distinct("credits") == [0, 20]
+
+
+@atomic
+def test_validated_update_of_a_document_that_keeps_changing(db, tasks, monkeypatch):
+    @dataclasses.dataclass
+    class Busy:
+        credits: int
+
+        def __post_init__(self):
+            tasks.untyped.update("a", {"$inc": {"hits": 1}})
+
+    monkeypatch.setattr(validated_writes, "CONDITIONAL_MAX", 2)
+    busy = db.collection("c", type=Busy)
+    for write in (
+        lambda: busy.update("a", SPEND),
+        lambda: busy.update_where({}, SPEND),
+        lambda: busy.compare_and_swap("a", {"credits": 18}, {"credits": 17}),
+    ):
+        with pytest.warns(UsageWarning, match="concurrent writes"):
+            assert write()
+    assert tasks["a"].credits == 17
+
+
+def test_nested_patch_model(db):
+    class Board(pydantic.BaseModel):
+        top: Task
+
+    class BoardPatch(pydantic.BaseModel):
+        top: Patch | None = None
+
+    boards = db.create_collection("c", type=Board)
+    boards.put("a", Board(top=STORED))
+    with pytest.raises(UsageWarning, match="replaces all of 'top'"):
+        boards.update("a", BoardPatch(top=Patch(title="new")), exclude_unset=True)
+    assert boards.update("a", Board(top=Task(title="new")), exclude_unset=True) == 2

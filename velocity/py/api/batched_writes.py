@@ -93,7 +93,7 @@ def write_all(
                 if not (batch := next_batch(ids, most)):
                     break
                 check()
-                count += write(_restricted(rest, batch))
+                count += write(restricted(rest, batch))
     except VelocityError as error:
         if count:
             report_progress(error, count)
@@ -142,7 +142,7 @@ def _split_id_list(filter: Filter) -> tuple[set[str] | None, Filter]:
     return set(listed), rest
 
 
-def _restricted(filter: Filter, ids: list[str]) -> Filter:
+def restricted(filter: Filter, ids: list[str]) -> Filter:
     """The filter's conditions stay at the top level, where the positional `$` finds them."""
     if ID not in filter:
         return {ID: {"$in": ids}, **filter}

@@ -7,10 +7,17 @@ A check that passes is never repeated. One that fails or is inconclusive is repe
 
 from __future__ import annotations
 
+from collections import OrderedDict
 from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any
 
-from velocity._core.errors import QueryError, QueryTimeoutError, UsageWarning
+from velocity._core.errors import (
+    ConfigError,
+    MemoryLimitError,
+    QueryError,
+    QueryTimeoutError,
+    UsageWarning,
+)
 from velocity._core.usage import warn_application
 
 if TYPE_CHECKING:
@@ -34,14 +41,16 @@ class Sampler:
         passed: The checks that have passed.
         bindings: The last binding of each of the database's collections, by name.
         by_model: The state of the checks of typed handles.
+        parts: The latest partial reads of typed handles, by id (typed/origins.py).
     """
 
-    __slots__ = ("_findings", "_uses", "bindings", "by_model", "passed")
+    __slots__ = ("_findings", "_uses", "bindings", "by_model", "parts", "passed")
 
     def __init__(self, bindings: dict[str, Any]) -> None:
         self.passed: set[Check] = set()
         self.bindings = bindings
         self.by_model: dict[Any, Any] = {}
+        self.parts: OrderedDict[str, Any] = OrderedDict()
         self._findings: dict[Check, Finding] = {}
         self._uses: dict[Check, int] = {}
 
@@ -65,7 +74,7 @@ class Sampler:
             examine: Callable[..., Finding] = check[0]
             try:
                 finding = examine(collection, *check[1:])
-            except QueryTimeoutError:
+            except (QueryTimeoutError, MemoryLimitError, ConfigError):  # 0.1.0 has no timeouts
                 finding = INCONCLUSIVE
             except QueryError:  # an invalid path, which the call itself reports
                 finding = None
@@ -100,10 +109,11 @@ def sampler_of(collection: Collection) -> Sampler:
 
 
 def sample(collection: Collection, path: str, filter: Any = None) -> list[dict[str, Any]]:
-    """Return some documents, with only the field in which a path starts."""
+    """Return some documents, with only the field in which a path starts. With a filter, the
+    first match suffices, because finding more could take a scan of the collection."""
     found = collection.find(
         filter,
-        limit=SAMPLE_MAX,
+        limit=SAMPLE_MAX if filter is None else 1,
         fields=[path.partition(".")[0]],
         consistency="local" if collection.level else None,  # it must not need a quorum
         timeout=SAMPLE_TIMEOUT,

@@ -45,7 +45,7 @@ from velocity.py.api.handles import ProxyCollection
 from velocity.py.api.indexes import IndexFields
 from velocity.py.api.interface import SearchFields
 from velocity.py.api.methods import METHODS, Call, Method, Timeout
-from velocity.py.api.typed import defaults, validation
+from velocity.py.api.typed import defaults, validated_writes
 from velocity.py.api.typed.documents import Id, TypedDocuments, TypedTransaction, Update, given
 from velocity.py.api.typed.filters import stored_filter
 from velocity.py.api.typed.pipelines import stored_pipeline, stored_projection
@@ -132,12 +132,12 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         def run(of: Collection) -> int:
             filters = options.get("array_filters")
             compiled = ValidatedUpdate(self._validate, of, update, None, filters)
-            return validation.update_one(of, key, compiled, options.get("ttl"))
+            return validated_writes.update_one(of, key, compiled, options.get("ttl"))
 
         return self._atomic("update", run, options.get("consistency"))
 
     def _swap_validated(self, request: CASRequest, **options: Any) -> CASResult:
-        run = partial(validation.swap, request=request, validate=self._validate)
+        run = partial(validated_writes.swap, request=request, validate=self._validate)
         return self._atomic("compare_and_swap", run, **options)
 
     def _read_definition(self) -> None:
@@ -647,7 +647,7 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
 
         def run(of: Collection) -> int:
             compiled = ValidatedUpdate(self._validate, of, update, matching, filters)
-            validated = partial(validation.update_matches, of, compiled)
+            validated = partial(validated_writes.update_matches, of, compiled)
             write: Callable[..., int]
             if is_direct:
                 write = partial(of.update_where, fields=update, **options)

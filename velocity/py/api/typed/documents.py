@@ -81,6 +81,8 @@ class TypedDocuments(PymongoRemedies, Generic[T]):
         self._native_types = binding.form.native_types
         self._sampler = sampler_of(collection)
         self._sampler.bindings[name] = binding
+        self._parts = self._sampler.parts
+        self._marks_parts = bool(binding.version or binding.revision)
         self._rule = rule_of(binding.model)
         self._checks = checks_of(self._sampler, self._rule)
         self._validate = partial(validate_result, binding, name)
@@ -132,7 +134,7 @@ class TypedDocuments(PymongoRemedies, Generic[T]):
         elif binding.id is not None:
             id = binding.key(id)
             check_same_id(id, binding.own_id(value))
-        if overwrites and (origins.TRACKED or binding.version or binding.revision):
+        if overwrites and (origins.TRACKED or self._parts or self._marks_parts):
             origins.check_overwrite(self._name, self._sampler, binding, id, value)
         return id, binding.fields(self._name, id, value, self._kept, False)
 
@@ -157,8 +159,9 @@ class TypedDocuments(PymongoRemedies, Generic[T]):
         if fields is None or fields == {}:
             return fields, self._convert
         fields = stored_projection(self._scope, fields)
-        identity = None if removes else self._sampler
-        return fields, origins.part_reader(self._name, identity, self._binding, fields)
+        return fields, origins.part_reader(
+            self._name, self._sampler, self._binding, fields, removes
+        )
 
     def _filter(self, filter: Filter, writes: bool = False) -> Any:
         stored = self._translations.filter(filter)
@@ -182,10 +185,10 @@ class TypedDocuments(PymongoRemedies, Generic[T]):
 
     def _update(self, given: Any, key: str | None, exclude_unset: bool | None) -> Any:
         binding = self._binding
-        if origins.TRACKED or binding.version or binding.revision:
+        if origins.TRACKED or self._parts or self._marks_parts:
             value = given.get("$set", given) if type(given) is dict else given
             if not (exclude_unset and origins.is_shallow(value)):
-                origins.check_overwrite(self._name, self._sampler, binding, key, value)
+                origins.check_overwrite(self._name, self._sampler, binding, key, value, merges=True)
         if binding.is_serialized:
             check_assignments(binding.root, given)
         update = self._translations.update(given, key, exclude_unset)

@@ -29,7 +29,20 @@ def patch_fields(
     if exclude_unset is None:
         remedy = "Pass exclude_unset=True to keep the stored values, or False to overwrite them"
         warn_of_defaults(binding, patch, written, remedy)
+    elif exclude_unset and is_pydantic(type(patch)):
+        _warn_of_nested_patches(binding, patch)
     return written
+
+
+def _warn_of_nested_patches(binding: Binding[Any], patch: Any) -> None:
+    """An incomplete instance of another class than its field's is probably meant to be merged."""
+    for name in getattr(patch, "model_fields_set", ()):
+        value, place = getattr(patch, name, None), binding.root.child(name)[1]
+        if place.names and not {*place.classes} & {*type(value).__mro__} and _unset_names(value):
+            warn_application(
+                f"the update replaces all of {name!r}, including the fields that were not set in "
+                f"the {type(value).__name__}. To keep them, use $set with dotted paths"
+            )
 
 
 def warn_of_defaults(binding: Binding[Any], patch: Any, written: Any, remedy: str) -> None:

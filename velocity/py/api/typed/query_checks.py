@@ -87,6 +87,8 @@ class QueryChecks:
         for operator, changes in update.items():
             if operator in _NEUTRAL and type(changes) is dict:
                 checks += self.of_paths(operator, changes)
+            elif operator == "$currentDate" and type(changes) is dict:
+                checks += self._open([(_naive_times, str(path)) for path in changes])
         return checks
 
     def of_pipeline(self, pipeline: Any) -> list[Check]:
@@ -237,6 +239,17 @@ def _missing_default(collection: Collection, path: str) -> Finding:
         "default, but queries and update operators treat it as missing. Call fill_defaults() to "
         "store the default"
     )
+
+
+def _naive_times(collection: Collection, path: str) -> Finding:
+    for value in sampled_values(collection, path):
+        form = _time_form(value.isoformat() if isinstance(value, datetime) else value)
+        if form and form[1] is None:
+            return (
+                f"$currentDate sets a datetime with a time zone, which cannot be compared with the "
+                f"naive ones in {path!r:.80} of {collection.name!r}. Use $set with datetime.now()"
+            )
+    return None
 
 
 def _other_form(collection: Collection, path: str, form: Any) -> Finding:

@@ -153,13 +153,18 @@ def require_equality(operation: str, subject: Any, place: Place) -> None:
         require_order(operation, subject, place)
 
 
+def rejects_time_zones(place: Place) -> bool:
+    """Whether a place holds only dates or naive datetimes."""
+    return bool(place.classes) and all(kind.__name__ in _WITHOUT_ZONE for kind in place.classes)
+
+
 def range_bound(operator: str, subject: Any, place: Place, given: Any) -> Any:
     """Return the stored form of a bound. Raises QueryError if it is not comparable."""
     require_order(operator, subject, place, given)
     value, names = coerced(place, given), {kind.__name__ for kind in place.classes}
     is_aware = bool(names) and names <= _AWARE
     if isinstance(value, datetime) and value.tzinfo is not None:
-        if names and names <= _WITHOUT_ZONE:
+        if rejects_time_zones(place):
             raise QueryError(
                 f"{operator} on {subject!r:.80} requires a {min(names)}, got {given!r:.80}"
             )

@@ -15,7 +15,7 @@ from velocity.py.api.typed.filters import element_condition, stored_filter
 from velocity.py.api.typed.legacy import reject_decimals
 from velocity.py.api.typed.patches import patch_fields
 from velocity.py.api.typed.pipelines import stored_pipeline
-from velocity.py.api.typed.scope import Scope, limits_depth, require_order
+from velocity.py.api.typed.scope import Scope, limits_depth, rejects_time_zones, require_order
 from velocity.py.api.typed.shapes import Shaped
 from velocity.py.language.arguments import has_operators
 from velocity.py.schema.coercion import by_name, stored_object, stored_value
@@ -101,6 +101,11 @@ def stored_operand(scope: Scope, operator: str, name: str, place: Place, value: 
         return Place([Decimal], scope.form).encode(value)
     if operator in ("$inc", "$mul"):
         return place.encode(value)
+    if operator == "$currentDate" and rejects_time_zones(place):
+        raise QueryError(
+            f"$currentDate sets a datetime with a time zone, which {name!r:.80} cannot hold",
+            remedy="Use $set with date.today() or datetime.now()",
+        )
     if operator == "$rename" and isinstance(value, str):
         return scope.locate(value)[0]
     if operator == "$pull":

@@ -1,13 +1,12 @@
 """Keeps updates from making a document unreadable.
 
 Most updates are proven harmless field by field, and run as untyped ones do. Any other is computed
-here, validated, and written on the condition that the document has not changed. An eventual
-collection has no such conditions, so there the ordinary update follows the validation.
+and validated before it is written (validated_writes.py).
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import MISSING
 from datetime import datetime, timezone
@@ -16,17 +15,8 @@ from functools import lru_cache
 from typing import Any
 
 from velocity._core.document import Document
-from velocity._core.engine import CASResult
-from velocity._core.errors import NOTHING_CHANGED, ConflictError, SchemaError
-from velocity._core.foreign import TimeToLive
-from velocity._core.limits import checked
-from velocity.py.api.attempts import Attempts
-from velocity.py.api.backend import Op
-from velocity.py.api.collection import Collection
-from velocity.py.api.filtered_writes import APPLICATION_LEASE, CompiledUpdate, FilteredWrite, Write
-from velocity.py.api.swap import checked_swap, swap_result
-from velocity.py.records.enums import Consistency
-from velocity.py.records.results import CASRequest
+from velocity._core.errors import NOTHING_CHANGED, SchemaError
+from velocity.py.api.filtered_writes import CompiledUpdate, Write
 from velocity.py.schema.binding import Binding
 from velocity.py.schema.field_rules import FieldRule, rule_of
 from velocity.py.values.equality import copied
@@ -133,68 +123,3 @@ class ValidatedUpdate(CompiledUpdate):
         fields = {**document.to_dict(), **changed} if kind == "update" else changed
         self._validate(document, fields)
         return kind, changed
-
-
-def _attempts(name: str, collection: Collection) -> Attempts:
-    return Attempts(name, [collection], lease=APPLICATION_LEASE)
-
-
-def update_one(
-    collection: Collection, id: str, update: ValidatedUpdate, ttl: TimeToLive | None
-) -> int:
-    """Like `Collection.update`."""
-    with _attempts("update", collection) as attempts:
-        while attempts.begin() and (old := collection.get(id)) is not None:
-            kind, fields = update.write_of(old)
-            if collection.consistency is Consistency.EVENTUAL:
-                return collection.update(
-                    id, update.given[0], ttl=ttl, array_filters=update.given[2]
-                )
-            with suppress(ConflictError):
-                return collection._backend.apply([(kind, collection, id, fields, ttl, old._stamp)])[
-                    0
-                ]
-    update.validate()  # an invalid update is reported first
-    raise collection._not_found(id)
-
-
-def update_matches(
-    collection: Collection, update: ValidatedUpdate, filter: Any, limit: int | None = None
-) -> int:
-    """Like `Collection.update_where`."""
-    update.validate()
-    backend = collection._backend
-    write = FilteredWrite(collection, collection._plain_filter(filter), update, limit)
-
-    def apply(ops: Iterable[Op]) -> list[int]:
-        return backend.apply(list(ops))  # the model's code must not run within the write
-
-    with _attempts("update_where", collection) as attempts:
-        while attempts.begin():
-            found = backend.find(collection, write.filter, limit=write.limit)
-            if collection.consistency is Consistency.EVENTUAL:
-                return _update_eventual(collection, update, write, found)
-            if (count := write.attempt(found, apply)) is not None:
-                return count
-
-
-def _update_eventual(
-    collection: Collection, update: ValidatedUpdate, write: FilteredWrite, found: list[Document]
-) -> int:
-    for document in checked(found):
-        update.write_of(document)
-    changes, _, filters = update.given
-    return collection.update_where(write.filter, changes, limit=write.limit, array_filters=filters)
-
-
-def swap(collection: Collection, request: CASRequest, validate: Validate) -> CASResult:
-    """Like `Collection.compare_and_swap`, for some fields of an existing document."""
-    terms = checked_swap(collection, request)
-    with _attempts("compare_and_swap", collection) as attempts:
-        while attempts.begin():
-            if (old := collection.get(request.key)) is None or not terms.holds(old):
-                return swap_result(False, old)
-            _, fields = terms.write(old)
-            validate(old, fields)
-            if (written := collection._rewrite(old, fields, request.ttl)) is not None:
-                return swap_result(True, written)
