@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import dataclasses
 import os
 import re
+import subprocess
 import sys
 from datetime import datetime, timedelta, timezone
 from functools import partial
@@ -14,6 +16,7 @@ import velocity
 from support.cluster.deployment import Deployment, retried
 from support.cluster.load import under_load
 from support.cluster.scheduler.traffic import Traffic
+from support.processes.programs import Program
 from support.queues import HOUR, counted
 from support.waiting import DEADLINE, after_expiry, eventually, repeat_until
 from velocity.py.cluster.node.log_store import last_position
@@ -204,3 +207,17 @@ def test_earlier_divergence_is_found_and_repaired(tmp_path, diverge):
             with nodes.connect(name) as db:
                 retried(lambda db=db: db["jobs"].put("after", {}))
                 eventually(lambda db=db: db.health().ok)
+
+
+def test_typed_calls_on_a_server_without_timeouts_and_cursors():
+    serve = (
+        "import velocity; server = velocity.serve(velocity.open(), '127.0.0.1:0'); "
+        "print(server.addresses[0], flush=True); input()"
+    )
+    model = dataclasses.make_dataclass("Counter", [("n", int, 1)])
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True}
+    with Program([OLD_PYTHON, "-I", "-c", serve], **pipes) as server:
+        with velocity.connect(server.stdout.readline().strip()) as db:
+            counters = db.create_collection("c", type=model)
+            counters.put("a", model())
+            assert counters.update_where({"n": 1}, {"$rename": {"n": "old"}}) == 1
