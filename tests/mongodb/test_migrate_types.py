@@ -16,7 +16,7 @@ from support.mongodb import TIMEOUT, connect_impatiently
 from support.mongodb_relay import Fault, Relay, nth
 from support.processes.programs import Program
 from support.waiting import DEADLINE, eventually, wait_until_set
-from velocity.py.mongodb.definitions import catalog
+from velocity.py.mongodb.definitions import catalog, ddl
 
 TYPES = {"net": "decimal"}
 with_and_without_copy = pytest.mark.parametrize("types", [TYPES, {}], ids=["copy", "flag"])
@@ -120,6 +120,22 @@ def test_no_acknowledged_write_is_lost(db, other):
             assert [each.result(DEADLINE) for each in futures] == [new["a"]["n"], new["b"]["n"]]
         finally:
             other.close()
+
+
+def test_the_replaced_collection_never_reads_as_empty(db, other, monkeypatch):
+    orders, old, run, reads = filled(db), other["orders"], ddl._run, []
+
+    def read_after_drop(connection, command, **options):
+        result = run(connection, command, **options)
+        if "collectionUUID" in command:
+            reads.append(pytest.raises(velocity.NotFoundError, old.get, "a"))
+        return result
+
+    with paused_migration(orders, monkeypatch) as future:
+        assert old.get("a")
+        monkeypatch.setattr(catalog, "CACHE_MAX", DEADLINE)
+        monkeypatch.setattr(ddl, "_run", read_after_drop)
+    assert len(future.result(DEADLINE)) == 2 and reads
 
 
 def test_writes_wait_and_reads_continue(db, url, monkeypatch):

@@ -7,6 +7,7 @@ generation, on which the replacement is conditional.
 from __future__ import annotations
 
 import threading
+import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import replace
@@ -21,7 +22,7 @@ from velocity.py.embedded.evolve import stored_schema
 from velocity.py.embedded.history_start import with_history_start
 from velocity.py.embedded.metadata import pack_definition
 from velocity.py.embedded.migration import migrated_metadata
-from velocity.py.mongodb.definitions.catalog import Catalog
+from velocity.py.mongodb.definitions.catalog import CACHE_MAX, Catalog
 from velocity.py.mongodb.definitions.definition import Definition, first_definition
 from velocity.py.mongodb.loading import write_records
 from velocity.py.mongodb.reads.source import Source
@@ -58,7 +59,9 @@ def migrate_types(backend: MongoBackend, collection: Collection, types: Mapping[
                 if not catalog.change(old, blocked):
                     continue
                 if types:
+                    known_at = time.monotonic() + CACHE_MAX  # when every client knows of the block
                     _copy(backend, collection, new, migration)
+                    time.sleep(max(0.0, known_at - time.monotonic()))
                     now = current_sequence(backend.connection)
                     new = replace(new, metadata=with_history_start(new.metadata, now))
                 else:

@@ -100,7 +100,7 @@ class Catalog:
 
     def using(self, definition: Definition, call: MongoOperation | None = None) -> Use:
         """Enclose calls on a collection's documents, which fail if it was dropped."""
-        return Use(self, definition.number, call)
+        return Use(self, definition, call)
 
     def _read(self, query: Stored) -> list[Definition]:
         """Finishes drops, so that no old handle can write to a collection reported as missing."""
@@ -371,8 +371,11 @@ class Catalog:
 class Use:
     """The block of `Catalog.using`, and within it that of a call. It is a class for speed."""
 
-    def __init__(self, catalog: Catalog, number: int, call: MongoOperation | None) -> None:
-        self._catalog, self._number, self._call = catalog, number, call
+    def __init__(
+        self, catalog: Catalog, definition: Definition, call: MongoOperation | None
+    ) -> None:
+        self._catalog, self._number, self._call = catalog, definition.number, call
+        self._is_migrating = bool(definition.replacement)
 
     def __enter__(self) -> None:
         if self._call is not None:
@@ -387,6 +390,8 @@ class Use:
             raise
         if error is not None:
             self._check_exists(error)
+        elif self._is_migrating:  # between its drop and its tombstone, it reads as empty
+            self._catalog.current(self._number)
 
     def _check_exists(self, error: BaseException) -> None:
         is_named = self._number in self._catalog._cache  # unlike an unfinished replacement
