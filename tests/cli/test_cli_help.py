@@ -85,7 +85,7 @@ def test_every_example_parses(example):
 
 @pytest.fixture
 def shop(tmp_path, monkeypatch):
-    """A working directory with the database and the CSV file that the examples use."""
+    """A working directory with the database and the CSV files that the examples use."""
     monkeypatch.chdir(tmp_path)
     monkeypatch.delenv("VELOCITY_DATA_DIR", raising=False)
     with velocity.open("shop") as db:
@@ -95,6 +95,8 @@ def shop(tmp_path, monkeypatch):
             "articles", velocity.Schema().add_field("title", "string", fulltext=True)
         )
         db.queue("emails").put({"to": "ada@example.com"}, id="welcome-ada")
+        db.create_collection("orders").put("a", {"lines": [{"net": "19.90"}], "due": "2026-03-01"})
+    Path("may.csv").write_text("Day,Amount\n2026-05-01,$19.90\n")
     Path("people.csv").write_text("email,age\nada@example.com,36\n")
 
 

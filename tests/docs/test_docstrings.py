@@ -231,8 +231,6 @@ def test_help_shows_what_opening_returns(function, result):
 def test_open_has_the_parameters_of_config_and_passes_on_each():
     settings = inspect.signature(velocity.Config).parameters
     assert list(inspect.signature(velocity.open).parameters.values()) == list(settings.values())
-    body = resolve("velocity", "open").node.body
-    [call] = [node.value for node in body if isinstance(node, ast.Assign)]
-    passed = [ast.unparse(each) for each in (*call.args, *call.keywords)]
-    keywords = [f"{name}={name}" for name in list(settings)[1:-1]]
-    assert passed == ["data_dir", *keywords, "**unknown"]
+    for name in settings:
+        with pytest.raises(velocity.ConfigError, match=name):
+            velocity.open(**{name: object()})

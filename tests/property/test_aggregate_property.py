@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import math
 from datetime import datetime, timedelta, timezone
+from types import SimpleNamespace
 
 import pytest
 from hypothesis import example, given, settings
@@ -195,7 +196,7 @@ def test_group_is_the_same_in_the_core_and_in_the_stages(db, contents, match, gr
 
 
 def test_simple_group_is_described_for_a_server():
-    context = Context(Compiler(""), database=object())
+    context = Context(Compiler(""), database=SimpleNamespace(has_native=False))
     [group] = compile_stages(context, [{"$group": {"_id": "$a.b", "n": {"$count": {}}}}])
     assert simple_group(group) == ("a.b", ["a.b"], [("n", "$count", 0, 0)])
 

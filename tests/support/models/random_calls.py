@@ -41,6 +41,7 @@ NOT_COMPARED = {
     "close": "ends the run",
     "cluster": "describes the backend",
     "config": "describes the backend",
+    "native_types": "never changes; the tests of native types cover it",
     "consistency": "describes the backend",
     "import_file": "reads a file; tests/conformance/integrations/test_import_file.py covers it",
     "export_file": "writes a file; test_export_file.py reads it",

@@ -76,6 +76,8 @@ class Method(ByFields):
         metric: The kind of call under which `calls` and `slow_queries` report it, if any.
         queue_verb: The operation on a job queue that it carries, if any.
         reads_inline: Whether it is a read that an event loop can attempt without a thread.
+        takes_pipeline: Whether it may have a pipeline, whose stages can name other collections.
+        names_collection: Whether an argument has the name of a collection that must exist.
     """
 
     target: Target
@@ -101,6 +103,8 @@ class Method(ByFields):
     metric: str | None = None
     queue_verb: str | None = None
     reads_inline: bool = False
+    takes_pipeline: bool = False
+    names_collection: bool = False
 
     @property
     def writes_documents(self) -> bool:
@@ -199,10 +203,12 @@ _TABLE = (
     _collection("count", _READ, reads_inline=True, metric="count", **_QUERY),
     _collection("distinct", _READ, **_QUERY),
     # See only_reads.
-    _collection("aggregate", _READ, metric="aggregate", **_QUERY),
+    _collection("aggregate", _READ, metric="aggregate", takes_pipeline=True, **_QUERY),
     _collection("cursor", _READ, wire=None, traced=True),
     _collection("aggregate_cursor", _READ, wire=None, traced=True),
-    _collection("open_cursor", _READ, wire="_open_cursor", internal=True, bounded=True),
+    _collection(
+        "open_cursor", _READ, wire="_open_cursor", internal=True, bounded=True, takes_pipeline=True
+    ),
     _collection(
         "read_cursor", _READ, wire="_read_cursor", internal=True, bounded=True, pinned=True
     ),
@@ -252,8 +258,8 @@ _TABLE = (
     _database("collection", _READ, wire="_collection"),
     _database("list_collections", _READ),
     _database("create_collection", _WRITE, wire="_create_collection", changes_catalog=True),
-    _database("rename_collection", _WRITE, changes_catalog=True),
-    _database("drop_collection", _WRITE, changes_catalog=True, removes=True),
+    _database("rename_collection", _WRITE, changes_catalog=True, names_collection=True),
+    _database("drop_collection", _WRITE, changes_catalog=True, removes=True, names_collection=True),
     # Batches and transactions
     _database("batch", _WRITE, **_OPERATIONS),
     _database("transact", _WRITE, atomic=True, **_OPERATIONS),
@@ -271,7 +277,7 @@ _TABLE = (
     ),
     _collection("validate", _READ, wire="_fitted", internal=True),
     _collection("load", _WRITE, wire="_load", internal=True, needs_admin=True),  # skips schemas
-    _database("query", _READ, bounded=True),
+    _database("query", _READ, bounded=True, names_collection=True),
     _database("memoize", _WRITE, wire=None),
     # Administration
     _database("config", _READ, wire="_config", is_property=True),

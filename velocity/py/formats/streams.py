@@ -91,7 +91,7 @@ def seekable(file: io.BufferedReader, opened: ExitStack) -> io.BufferedReader:
     return temporary_copy(file, opened)
 
 
-def temporary_copy(file: io.BufferedReader, opened: ExitStack) -> io.BufferedReader:
+def temporary_copy(file: IO[bytes], opened: ExitStack) -> io.BufferedReader:
     """Copy the rest of the file to a named temporary file, which `opened` closes and removes."""
     copy = opened.enter_context(tempfile.NamedTemporaryFile())
     shutil.copyfileobj(file, copy, 1 << 20)

@@ -28,7 +28,7 @@ from velocity.py.wire.frames import MESSAGE_MAX
 from velocity.py.wire.native_types import NATIVE_BIT, is_native_number
 
 MIXED = method_names(commits=True).union(
-    method_names(takes_operations=True), ["aggregate", "open_cursor"]
+    method_names(takes_operations=True), method_names(takes_pipeline=True)
 )
 _VALUES = "fields", "filter", "array_filters"  # of an operation or a condition
 

@@ -18,10 +18,6 @@ from velocity.py.server.requirements import requirements
 from velocity.py.wire.native_types import is_native_number
 
 _RETURN_NUMBERS = "collection", "create_collection"
-_NAME_COLLECTIONS = (
-    "aggregate", "batch", "drop_collection", "open_cursor", "query", "rename_collection",
-    "transact",
-)  # fmt: skip
 
 
 def upgrade_required(name: object = None) -> ConfigError:
@@ -61,8 +57,9 @@ def execute_without_types(
 
 def _names_in(db: VelocityDB, call: WireCall) -> Iterator[str]:
     """Yield the collections that a call finds by name."""
-    if call.method.name == "backup":
+    method = call.method
+    if method.name == "backup":
         yield from db.list_collections()
-    elif call.method.name in _NAME_COLLECTIONS:
+    elif method.names_collection or method.takes_pipeline or method.takes_operations:
         with suppress(QueryError, SchemaError):  # the call is invalid, and reports that
             yield from (name for _, name in requirements(call, db._backend.default) if name)

@@ -44,7 +44,7 @@ def add_commands(commands: Any) -> None:
             "import -d copy shop.jsonl.gz",
             "import -d shop people.csv -c people --id-field email",
             "import -d shop people.csv -c people --auto-id --dry-run",
-            "import -d bank *.csv -c entries --auto-id --native-types --types Amount=decimal",
+            "import -d bank may.csv -c entries --auto-id --native-types --types Amount=decimal",
         ],
         "Files written by other programs require --collection, and --id-field or --auto-id.",
     )

@@ -33,9 +33,12 @@ def migrate(proposer: Proposer, collection: Collection, types: Mapping[str, str]
         return Migration(direct(handle_of(db, *named(collection))), types).is_needed()
 
     attempts = migration_attempts()
-    while attempts.begin() and proposer.node.replica.reading(is_needed):
+    while attempts.begin():
+        if not proposer.node.replica.reading(is_needed):
+            return
         with suppress(ConflictError):
-            return _attempt(proposer, collection, types)
+            _attempt(proposer, collection, types)
+            return
 
 
 def _attempt(proposer: Proposer, collection: Collection, types: Mapping[str, str]) -> None:
