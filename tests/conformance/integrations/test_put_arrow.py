@@ -150,7 +150,10 @@ WRONG = {
         "column 'd': the timestamps have no time zone. Pass one, such as timezone=",
     ),
     "no ids": ({"id": ["a"]}, "id column '_id' does not exist.* id_field"),
-    "a null id": ({"_id": ["a"] * 5000 + [None]}, "row 5001, column '_id': id must not be null"),
+    "a null id": (
+        {"_id": [*map(str, range(5000)), None]},
+        "row 5001, column '_id': id must not be null",
+    ),
     "a float id": ({"_id": [1.5]}, "row 1, column '_id': id must be a string or an integer"),
     "too large": (
         {"_id": ["a"], "n": pa.array([1 << 63], pa.uint64())},
