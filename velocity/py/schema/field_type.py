@@ -2,14 +2,30 @@
 
 from __future__ import annotations
 
-from enum import Enum
+from collections.abc import Iterator
+from enum import Enum, EnumMeta
+from itertools import islice
+from typing import Any
 
 
-class FieldType(str, Enum):
+class _WithoutNativeTypes(EnumMeta):
+    """Programs that iterate over the types expect each to be valid in any collection."""
+
+    def __len__(cls) -> int:
+        return list(cls.__members__).index("DECIMAL")
+
+    def __iter__(cls) -> Iterator[Any]:
+        return islice(cls.__members__.values(), len(cls))
+
+    def __reversed__(cls) -> Iterator[Any]:
+        return reversed(list(cls))
+
+
+class FieldType(str, Enum, metaclass=_WithoutNativeTypes):
     """The type of a schema field.
 
     A type can also be given by name, in any case: `"int"` or `"INT"`. The last three require a
-    collection with `native_types=True`.
+    collection with `native_types=True`, and iteration omits them. `__members__` has all types.
 
     Attributes:
         STRING: A `str`.
