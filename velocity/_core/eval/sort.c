@@ -189,12 +189,12 @@ vel_status sort_end(vel_sort *s) {
     return status;
 }
 
-vel_status sort_add(vel_sort *s, const uint8_t *record, vel_error *error) {
+static vel_status add_record(vel_sort *s, const uint8_t *record, vel_error *error) {
     size_t key = s->keys.size, at = s->records.size;
     vel_record r;
     record_read(record, &r);
     vel_status status = buffer_reserve(&s->entries, sizeof(sort_entry));
-    if (!status) status = REJECT_UNKNOWN_TAGS(add_key(s, &r), error);
+    if (!status) status = add_key(s, &r);
     uint64_t order = xxh3_64(r.id, r.id_size, s->hash_seed) & s->hash_mask;
     if (!status && is_past_cutoff(s, key, order)) {
         s->keys.size = key;
@@ -216,13 +216,21 @@ vel_status sort_add(vel_sort *s, const uint8_t *record, vel_error *error) {
     return limits_hold(s->records.size + s->keys.size + s->entries.size);
 }
 
-vel_status sort_records(vel_sort *s, vel_buffer *records, vel_error *error) {
+vel_status sort_add(vel_sort *s, const uint8_t *record, vel_error *error) {
+    return REJECT_UNKNOWN_TAGS(add_record(s, record, error), error);
+}
+
+static vel_status add_records(vel_sort *s, vel_buffer *records, vel_error *error) {
     vel_status status = VEL_OK;
     for (size_t at = 0; at < records->size && !status;) {
         const uint8_t *record = records->data + at;
-        status = sort_add(s, record, error);
+        status = add_record(s, record, error);
         at += vel_align8(record_size(record));
     }
     records->size = 0;
     return status;
+}
+
+vel_status sort_records(vel_sort *s, vel_buffer *records, vel_error *error) {
+    return REJECT_UNKNOWN_TAGS(add_records(s, records, error), error);
 }
