@@ -38,7 +38,8 @@ def test_the_other_methods_of_the_table(db, backend, tmp_path):
     (tmp_path / "people.csv").write_text("key,n\nb,3\n")
     assert people.import_file(tmp_path / "people.csv", id_field="key").documents == 1
     assert people.export_file(tmp_path / "people.jsonl") == 2
-    assert repr(people.migrate_types({"n": "decimal"})["b"]["n"]) == "Decimal('3')"
+    people = people.migrate_types({"n": "decimal"})
+    assert repr(people["b"]["n"]) == "Decimal('3')"
     results = iter(range(2))
     cached = db.memoize(collection="results")(lambda: next(results))
     assert (cached(), cached()) == (0, 0)
