@@ -18,7 +18,7 @@ pydantic = pytest.importorskip("pydantic")
 @dataclass
 class Part:
     price: Decimal | None
-    parts: list["Part"]
+    parts: "list[Part]"
 
 
 def test_paths_of_a_model():

@@ -49,9 +49,7 @@ def reader_of(model: type[T]) -> Callable[[Mapping[str, Any]], T]:
             f"{model!r:.80}"
         )
     if all(map(_is_plain_struct, readers.known)):
-        import msgspec
-
-        return WithArgument(msgspec.convert, model)  # five times as fast
+        return WithArgument(_struct_converter(), model)  # five times as fast
     return reader
 
 
@@ -66,6 +64,19 @@ def _is_plain_struct(model: Any) -> bool:
     if config is None or config.array_like or config.tag is not None:
         return False
     return bool(model.__struct_encode_fields__ == model.__struct_fields__)
+
+
+def _struct_converter() -> Callable[..., Any]:
+    """Return msgspec.convert, in a form that raises ValueError also with msgspec 0.19."""
+    import msgspec
+
+    def convert(value: Any, model: Any, from_attributes: bool = False) -> Any:
+        try:
+            return msgspec.convert(value, model, from_attributes=from_attributes)
+        except msgspec.ValidationError as error:
+            raise ValueError(str(error)) from None
+
+    return msgspec.convert if ValueError in msgspec.ValidationError.__mro__ else convert
 
 
 def _is_positional(model: Any) -> bool:
@@ -180,7 +191,7 @@ class _Readers:
 
         msgspec.msgpack.Decoder(model)  # raises TypeError for unsupported types
         readers: dict[str, Reader] = {}
-        declared = Fields(readers, types.SimpleNamespace)
+        declared, convert = Fields(readers, types.SimpleNamespace), _struct_converter()
         fields, config = msgspec.structs.fields(model), model.__struct_config__
         names = {each.encode_name: each.name for each in fields}
         renamed = {each.name: each.name for each in fields if each.name not in names}
@@ -198,7 +209,7 @@ class _Readers:
                 unknown = stored.keys() - names.keys() - renamed.keys() - {config.tag_field}
                 if unknown:
                     raise ValueError(f"unknown field {min(unknown)!r}")
-            return msgspec.convert(declared(found), model, from_attributes=True)
+            return convert(declared(found), model, from_attributes=True)
 
         self.known[model] = known = Instances(model, frozenset(names), read)
         readers.update((each.name, self.of(each.type)) for each in fields)
