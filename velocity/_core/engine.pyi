@@ -443,6 +443,8 @@ class QueryResult(list[Document]):
         """
     def to_pandas(self) -> Any:
         """Return the documents as a `pandas.DataFrame`, in order. See `Collection.to_pandas`."""
+    def copy(self) -> list[Document]:
+        """Return the documents as a new list, which can be modified."""
     # These raise, so type checkers must reject their calls.
     append: None  # type: ignore[assignment]
     clear: None  # type: ignore[assignment]

@@ -45,8 +45,9 @@ def test_the_stub_has_the_runtime_docstrings(name):
         if isinstance(node, ast.FunctionDef) and not node.name.startswith("_")
     }
     members = vars(public) if inspect.isclass(public) else {}
-    if public is velocity.QueryResult:  # without the methods of a list, and pymongo's that raise
-        members = {key: members[key] for key in members.keys() - {*dir(list), "limit", "skip"}}
+    if public is velocity.QueryResult:
+        raising = {*dir(list), "limit", "skip"} - {"copy"}
+        members = {key: members[key] for key in members.keys() - raising}
     at_runtime = {name: inspect.getdoc(public)} | {
         key: inspect.getdoc(member) for key, member in members.items() if not key.startswith("_")
     }

@@ -223,6 +223,7 @@ cdef class QueryResult(list):
         return not self == other
 
     def copy(self):
+        """Return the documents as a new list, which can be modified."""
         return self.documents.copy()
 
     def __iadd__(self, other):
