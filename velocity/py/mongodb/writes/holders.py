@@ -47,9 +47,9 @@ def _states(
     states: list[Record] = []
     with stages.stage() as stage, fixed_time(time.time_ns()), suppress(VelocityError):
         staged = stage.collection(entry.name, definition_of(entry), records)
-        for kind, _, id, fields, *_ in ops:
+        for kind, _, id, fields, ttl, *_ in ops:
             assert id is not None
-            stage.engine.apply([(kind, staged, id, fields, None, None)])
+            stage.engine.apply([(kind, staged, id, fields, ttl, None)])
             if (document := staged.get(id)) is not None:
                 states.append(Record(str(len(states)), document.to_dict(), 1, 1, 1, 0))
     return states
