@@ -19,6 +19,7 @@ from support.faults import fault
 from support.same import same
 from support.waiting import DEADLINE
 from velocity import BatchOperation, Schema
+from velocity._core.document import order_key
 from velocity.py.api import batch, filtered_writes
 from velocity.py.api.collection import Collection
 from velocity.py.embedded.backend import EmbeddedBackend
@@ -135,6 +136,8 @@ def test_results_errors_and_events_are_those_of_the_general_path(rounds, store, 
                 ours.clear(), theirs.clear()
                 for u, id in enumerate(IDS):
                     fields = {**random_updates.document(rng), "f": 1.5, "u": u}
+                    if len(order_key(fields.get("a"))) > 1024:  # too long for its index
+                        del fields["a"]
                     ours.put(id, fields), theirs.put(id, fields)
                 changes(our_events), changes(their_events)
                 for _ in range(20):
