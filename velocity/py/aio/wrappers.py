@@ -57,11 +57,12 @@ Async = Callable[Concatenate["AsyncWrapper[S]", P], Coroutine[Any, Any, T]]
 class AsyncWrapper(Generic[S]):
     """A synchronous object and the runner of its calls."""
 
-    __slots__ = ("_runner", "_sync")
+    __slots__ = ("_checks_filters", "_runner", "_sync")
 
     def __init__(self, sync: S, runner: Runner) -> None:
         self._sync = sync
         self._runner = runner
+        self._checks_filters = not isinstance(sync, Collection) or sync._native_types
 
 
 class AsyncCollectionBase(AsyncWrapper[C], PymongoRemedies):
@@ -174,11 +175,13 @@ def _inline_first(method: Callable[Concatenate[S, P], T], may_wait: str | None) 
     """`may_wait` names the runner's flag for a call by id, whose positional arguments are small."""
     name = method.__name__
     run, is_query = _run_claim if name in CLAIMS else _run, name in QUERIES
+    has_pipeline = is_query and METHODS[name].takes_pipeline
 
     @forwarder
     async def call(self: AsyncWrapper[Any], /, *args: Any, **kwargs: Any) -> Any:
-        if is_query and (review := pending_review(self, name, args, kwargs)):
-            await review
+        if is_query and (self._checks_filters or has_pipeline):
+            if review := pending_review(self, name, args, kwargs):
+                await review
         runner = self._runner
         handle = runner.inline
         if handle is None and may_wait and not getattr(runner, may_wait):
