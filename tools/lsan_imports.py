@@ -7,12 +7,14 @@ could not tell them from ours.
 import gc
 import sys
 from collections.abc import Callable
-from importlib.machinery import ExtensionFileLoader
+from importlib.machinery import ExtensionFileLoader, SourceFileLoader
 
 
-def unwatched(method: Callable[..., object]) -> Callable[..., object]:
+def unwatched(
+    method: Callable[..., object], within: str = "site-packages"
+) -> Callable[..., object]:
     def load(loader: ExtensionFileLoader, argument: object) -> object:
-        if "site-packages" not in loader.path:
+        if within not in loader.path:
             return method(loader, argument)
         import ctypes
 
@@ -31,6 +33,8 @@ def unwatched(method: Callable[..., object]) -> Callable[..., object]:
 
 ExtensionFileLoader.create_module = unwatched(ExtensionFileLoader.create_module)
 ExtensionFileLoader.exec_module = unwatched(ExtensionFileLoader.exec_module)
+# The extension of bson never releases two datetimes of this module.
+SourceFileLoader.exec_module = unwatched(SourceFileLoader.exec_module, "bson/datetime_ms.py")
 
 # CPython abandons its locks in a forked child, which a delegate is, and their stacks are also like
 # ours. A process has only one leak check, so a delegate has it now. Other owners run the same code.
