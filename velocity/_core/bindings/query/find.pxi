@@ -446,8 +446,9 @@ cdef class QueryBase(QueryExecutor):
         elif fields is not None:
             documents = self._parts(documents, fields, filter)
         total = not more and (not offset or len(documents) > 0)
-        return QueryResult(documents, more, offset + len(documents) if total else None, self,
-                           filter)
+        result = QueryResult.__new__(QueryResult)
+        result.fill(documents, more, offset + len(documents) if total else None, self, filter)
+        return result
 
     def find_one_and_update(self, filter, update, sort=None, upsert=False, return_new=True, *,
                             fields=None, ttl=None, array_filters=None, consistency=None,

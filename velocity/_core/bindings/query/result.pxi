@@ -156,6 +156,9 @@ cdef class QueryResult(list):
     cdef double _staleness
 
     def __init__(self, list documents, bint has_more, total=None, collection=None, filter=None):
+        self.fill(documents, has_more, total, collection, filter)
+
+    cdef int fill(self, list documents, bint has_more, total, collection, filter) except -1:
         self.documents = documents
         self._documents_changed()
         self.has_more = has_more
@@ -165,6 +168,7 @@ cdef class QueryResult(list):
             collection = (<CollectionBase>collection)._waiting
         self._collection = collection
         self._filter = copy_filter(filter) if total is None else None
+        return 0
 
     cpdef _documents_changed(self):
         """Update the list's own items, which C code reads. Applications may modify `documents`."""
