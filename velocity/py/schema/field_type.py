@@ -18,7 +18,7 @@ class _WithoutNativeTypes(EnumMeta):
         return islice(cls.__members__.values(), len(cls))
 
     def __reversed__(cls) -> Iterator[Any]:
-        return reversed(list(cls))
+        return iter(list(cls)[::-1])
 
 
 class FieldType(str, Enum, metaclass=_WithoutNativeTypes):
