@@ -78,7 +78,8 @@ def test_context_and_subclass_formatting_are_ignored():
         def __str__(self):
             return "1"
 
-    with decimal.localcontext(Context(2, Emax=3, capitals=0, traps=list(Context().traps))):
+    signals = list(decimal.DefaultContext.traps)
+    with decimal.localcontext(Context(2, Emax=3, capitals=0, traps=signals)):
         assert stored(Price("1.2345E+20")).as_tuple() == (0, (1, 2, 3, 4, 5), 16)
 
 
