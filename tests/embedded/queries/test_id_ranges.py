@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from support.waiting import eventually
+
 COUNT = 1200
 FIELDS = {
     f"{'aé😀'[n % 3]}{n:04}": {"rare": n % 97, "half": n % 2, "tie": n % 5, "_id": "hidden"}
@@ -32,9 +34,11 @@ def test_a_long_range_continues_with_an_index(items, sort):
 
 
 def test_a_short_range_and_a_frequent_value_are_only_scanned(items):
+    """The planner only estimates a range while a background thread holds the commit lock."""
     items.create_index("half")
-    assert items.explain({"_id": {"$lt": IDS[10]}, "rare": 7})["documents_examined"] == 10
-    assert items.explain({"_id": {"$lt": IDS[300]}, "half": 1})["documents_examined"] == 300
+    short, frequent = {"_id": {"$lt": IDS[10]}, "rare": 7}, {"_id": {"$lt": IDS[300]}, "half": 1}
+    eventually(lambda: items.explain(short)["documents_examined"] == 10)
+    eventually(lambda: items.explain(frequent)["documents_examined"] == 300)
 
 
 @pytest.mark.slow
