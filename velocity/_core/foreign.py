@@ -132,10 +132,14 @@ def _is(a: object, b: object) -> bool:
     return a is b
 
 
+def is_decimal(value: Any) -> bool:
+    return isinstance(value, getattr(sys.modules.get("decimal"), "Decimal", ()))
+
+
 def is_decimal_or_date(value: Any) -> bool:
     if isinstance(value, date):
         return not isinstance(value, datetime)
-    return isinstance(value, getattr(sys.modules.get("decimal"), "Decimal", ()))
+    return is_decimal(value)
 
 
 def _scalar(value: Any, native_types: bool) -> Any:

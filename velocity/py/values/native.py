@@ -4,16 +4,15 @@ datetimes. It does not import `decimal`, which would delay every start.
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Mapping
 from datetime import date, datetime
 from typing import Any
 
+from velocity._core.foreign import is_decimal
+
+__all__ = ["as_datetime", "has_native", "is_decimal", "is_naive"]
+
 _COMMON = frozenset({str, int, float, bool, bytes, type(None)})
-
-
-def is_decimal(value: Any) -> bool:
-    return isinstance(value, getattr(sys.modules.get("decimal"), "Decimal", ()))
 
 
 def is_naive(value: Any) -> bool:

@@ -12,6 +12,7 @@ from datetime import date, datetime, time, timedelta, timezone
 from decimal import Decimal
 
 from velocity.py.values.decimals import EXACT, is_storable, to_decimal
+from velocity.py.values.native import as_datetime
 
 _NUMBER = re.compile(r"[+-]?(\d+(\.\d*)?|\.\d+)([eE][+-]?\d{1,6})?", re.ASCII)
 _TIME = re.compile(
@@ -77,8 +78,7 @@ def as_date(value: object) -> date:
 
 
 def as_naive_time(value: object) -> datetime:
-    moment = as_date_or_naive_time(value)
-    return moment if isinstance(moment, datetime) else datetime.combine(moment, time())
+    return as_datetime(as_date_or_naive_time(value))
 
 
 def as_aware_time(value: object) -> datetime:
