@@ -15,12 +15,8 @@ from velocity.py.mongodb.client.errors import (
     NAMESPACE_EXISTS,
     RejectedError,
 )
-from velocity.py.mongodb.definitions.definition import (
-    INDEX_PREFIX,
-    Definition,
-    keys_name,
-    stored_index,
-)
+from velocity.py.mongodb.definitions.definition import Definition, keys_name
+from velocity.py.mongodb.definitions.indexes import INDEX_PREFIX, stored_index
 from velocity.py.mongodb.layout import Stored
 from velocity.py.records.index_info import IndexDefinition
 

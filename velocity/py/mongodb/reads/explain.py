@@ -9,7 +9,8 @@ from typing import Any
 from bson import json_util
 
 from velocity.py.language.id_field import ID
-from velocity.py.mongodb.definitions.definition import Definition, stored_index
+from velocity.py.mongodb.definitions.definition import Definition
+from velocity.py.mongodb.definitions.indexes import stored_index
 from velocity.py.mongodb.layout import Stored
 from velocity.py.mongodb.reads.filters import translate_filter
 from velocity.py.mongodb.reads.queries import Query

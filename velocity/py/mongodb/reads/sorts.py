@@ -8,12 +8,8 @@ from typing import Any
 
 from velocity.py.language.arguments import Sort
 from velocity.py.language.id_field import ID
-from velocity.py.mongodb.definitions.definition import (
-    KEYS_MAX,
-    Definition,
-    StoredIndex,
-    stored_index,
-)
+from velocity.py.mongodb.definitions.definition import Definition
+from velocity.py.mongodb.definitions.indexes import KEYS_MAX, StoredIndex, stored_index
 from velocity.py.mongodb.layout import Stored, decode_name, encode_path
 from velocity.py.storage.primitives import Record
 
