@@ -26,6 +26,7 @@ TTL_MAX = 1e9  # seconds; the engine decides on longer ones
 EXACT_MAX = 2**52  # sums of numbers below it are equal in MongoDB, as integers and as floats
 KEY_FIELDS_MAX = 500  # bytes of BSON that certainly make an index key within the engine's limit
 
+_BOUNDS = {"$min": "$lt", "$max": "$gt"}
 _EMPTY = Document("-", {})
 _random = reset_on_fork(random.Random(), random.Random.seed)  # no system call for each token
 
@@ -120,16 +121,30 @@ def merge(rules: Rules, id: str, fields: Any, ttl: Any, increments: Sequence[str
 
 
 def operators(rules: Rules, id: str, update: Any, ttl: Any) -> Edit:
-    """Apply `$set` and `$inc` on top-level fields, or merge such fields."""
-    return merge(rules, id, operands(update), ttl, list(update.get("$inc", ())))
+    """Apply `$set`, `$inc`, `$min` and `$max` on top-level fields, or merge such fields."""
+    edit = merge(rules, id, operands(update), ttl, list(update.get("$inc", ())))
+    values = edit.parts[-1]
+    for operator, better in _BOUNDS.items():
+        for name, bound in update.get(operator, {}).items():
+            if type(bound) not in (int, float) or bound != bound:
+                raise Unsuitable
+            old, new = field(name), values[encode_name(name)]
+            replaces = {"$or": [has_type(old, ["missing"]), {better: [new, old]}]}
+            values[encode_name(name)] = {"$cond": [replaces, new, old]}
+            edit.guards.append(has_type(old, ["missing", "null", "int", "long", "double"]))
+    return edit
 
 
 def operands(update: Any) -> dict[str, Any]:
-    """Return the value or the increment for each field of an update that `operators` accepts."""
-    is_plain = type(update) is dict and not has_operators(update)
-    changes = simple_update_fields(_EMPTY, {"$set": update} if is_plain else update)
-    if changes is None:
+    """Return the operand for each field of an update that `operators` accepts."""
+    if type(update) is not dict:
         raise Unsuitable
+    changes: dict[str, Any] = {}
+    for operator, fields in (update if has_operators(update) else {"$set": update}).items():
+        some = simple_update_fields(_EMPTY, {"$set" if operator in _BOUNDS else operator: fields})
+        if some is None or some.keys() & changes.keys():
+            raise Unsuitable
+        changes |= some
     return changes
 
 
