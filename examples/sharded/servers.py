@@ -27,7 +27,7 @@ class Servers:
     """MongoDB processes and their files, which `close` removes.
 
     `parameters` are server parameters of each mongod, as "name=value". `processes` has the running
-    processes by port.
+    processes by port, and `shards` the port of each shard of the sharded cluster by name.
     """
 
     def __init__(self, parameters: Sequence[str] = (), root: str | None = None) -> None:
@@ -36,6 +36,7 @@ class Servers:
         self.parameters = parameters
         self.directory = Path(tempfile.mkdtemp(prefix="velocity-mongodb-", dir=root))
         self.processes: dict[int, subprocess.Popen[bytes]] = {}
+        self.shards: dict[str, int] = {}
 
     def __enter__(self) -> Servers:
         return self
@@ -54,14 +55,26 @@ class Servers:
         process.wait(START_TIMEOUT)
 
     def sharded_cluster(self) -> str:
-        """Start a router and two shards, one of them the config server. Return its address."""
+        """Start a router and two shards, and return the router's address.
+
+        From MongoDB 8.0, the config server is one of the shards, which saves a process.
+        """
         config, shard = self.members("config", "--configsvr"), self.members("shard1", "--shardsvr")
         router = self.start("mongos", "--configdb", set_address("config", config))
+        with self.client(config[0]) as client:
+            has_config_shard = client.server_info()["versionArray"] >= [8]
+        shards = {"shard1": shard}
+        if not has_config_shard:
+            shards = {"shard0": self.members("shard0", "--shardsvr"), **shards}
         with ThreadPoolExecutor() as pool:
-            list(pool.map(self.initiate, ("config", "shard1"), (config, shard)))
+            list(pool.map(self.initiate, ("config", *shards), (config, *shards.values())))
         with self.client(router) as client:
-            client.admin.command("transitionFromDedicatedConfigServer")
-            client.admin.command("addShard", set_address("shard1", shard))
+            if has_config_shard:
+                client.admin.command("transitionFromDedicatedConfigServer")
+                self.shards["config"] = config[0]
+            for name, ports in shards.items():
+                client.admin.command("addShard", set_address(name, ports))
+                self.shards[name] = ports[0]
         return f"{HOST}:{router}"
 
     def replica_set(self, name: str, *options: str, count: int = 1) -> list[int]:
