@@ -270,6 +270,10 @@ class UsageWarning(UserWarning):
     """A call is valid, but probably does not do what was intended. The message names another."""
 
 
+class PerformanceWarning(UserWarning):
+    """A call has transferred far more data than it returned. The message has the remedy."""
+
+
 # The errors that several backends raise.
 
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from velocity.py.backup.create import BackupReport, Progress
 from velocity.py.mongodb.maintenance import backup, health, statistics
-from velocity.py.mongodb.reads.queries import slow_queries
+from velocity.py.mongodb.reads.excess import ExcessLog
 from velocity.py.monitoring.alerts import log_changes
 from velocity.py.monitoring.call_counts import CallCounts
 from velocity.py.records.results import Health, Level, Stats
@@ -26,6 +26,7 @@ class MongoAdmin(StorageAdmin):
     def __init__(self, backend: MongoBackend) -> None:
         super().__init__(backend)
         self.log = CallCounts()
+        self.excess = ExcessLog()
         self._logged: dict[str, Level] = {}
 
     def stats(self) -> Stats:
@@ -43,7 +44,7 @@ class MongoAdmin(StorageAdmin):
 
     def slow_queries(self) -> list[dict[str, Any]]:
         self._backend.check_open()
-        return slow_queries(self._backend.connection)
+        return self.excess.entries()
 
     def compact(self) -> int:
         """Remove the remains of dropped collections. Return 0: MongoDB manages its own files."""

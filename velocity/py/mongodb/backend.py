@@ -69,10 +69,10 @@ class MongoBackend(StorageBackend):
 
     def intercept(self, call: Call) -> Any:
         kind = call.method.metric
-        if kind is None:
-            return call.run()
+        if kind is None or not self.admin.log.is_counting:
+            return self.admin.excess.run(call)
         with self.admin.log.timing(kind):
-            return call.run()
+            return self.admin.excess.run(call)
 
     def source(self, number: int) -> Source:
         """Return a collection with its cached definition."""

@@ -44,10 +44,6 @@ class MongoCollection(QueryingCollection):
         return not self._backend.definitions.is_leased(self._number, self.name) and super()._stale
 
     @property
-    def _intercepts(self) -> bool:  # type: ignore[override]
-        return self._backend.admin.log.is_counting
-
-    @property
     def _sharded(self) -> bool:
         return self._source.definition.sharded or not self._backend.connection.is_sharded
 

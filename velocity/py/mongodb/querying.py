@@ -10,14 +10,17 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from velocity._core.document import Document
 from velocity._core.engine import make_documents
+from velocity.py.api.collection import Level
+from velocity.py.api.cursor import Batches
 from velocity.py.language.aggregate.group import Group
 from velocity.py.language.aggregate.simple_group import SimpleGroup, simple_group
 from velocity.py.language.arguments import Sort
 from velocity.py.language.id_field import ID
 from velocity.py.mongodb.layout import id_range
 from velocity.py.mongodb.reads import cursors, groups
+from velocity.py.mongodb.reads.excess import MeasuredBatches, Subject
 from velocity.py.mongodb.reads.explain import explain
-from velocity.py.mongodb.reads.queries import Query, logged_if_slow
+from velocity.py.mongodb.reads.queries import Query
 from velocity.py.mongodb.reads.searches import Count, Find, Ids, Searches
 from velocity.py.mongodb.reads.source import Source
 from velocity.py.storage.handle import StorageCollection
@@ -47,8 +50,7 @@ class QueryingCollection(StorageCollection):
 
     def _count(self, filter: Mapping[str, Any]) -> int:
         began, query = time.monotonic(), Query(self._source, filter)
-        with logged_if_slow(query, "count"):
-            total = query.count()
+        total = self._backend.admin.excess.measure(Subject(self.name, "count", filter), query.count)
         if self._searches is not None:
             self._searches.append(Count(copied(filter), total, time.monotonic() - began))
         return total
@@ -57,8 +59,8 @@ class QueryingCollection(StorageCollection):
         self, filter: Mapping[str, Any], order: Sort, skip: int, limit: int | None
     ) -> list[Document]:
         began, query = time.monotonic(), Query(self._source, filter, order, skip, limit)
-        with logged_if_slow(query, "find"):
-            records = query.find()
+        subject = Subject(self.name, "find", filter, list(order) or None)
+        records = self._backend.admin.excess.measure(subject, query.find)
         if self._searches is not None:
             seconds = time.monotonic() - began
             self._searches.append(Find(filter, order, skip, limit, records, seconds))
@@ -80,10 +82,14 @@ class QueryingCollection(StorageCollection):
         names: Set[str] | None = None,
     ) -> Generator[Document, None, None]:
         query = Query(self._source, filter, order, skip, limit)
-        with logged_if_slow(query, call), closing(query.stream(names)) as records:
+        with closing(query.stream(names)) as records:
             while documents := make_documents(list(islice(records, _ENCODED_AT_ONCE))):
                 self._backend._check_name(self)
                 yield from documents
+
+    def _batches(self, query: Mapping[str, Any], size: Any, consistency: Level) -> Batches:
+        batches = super()._batches(query, size, consistency)
+        return MeasuredBatches(batches, self._backend.admin.excess, self.name, query)
 
     def _repeatable(self, read: Callable[[], T]) -> T:
         return cursors.repeating(read)

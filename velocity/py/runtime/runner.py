@@ -9,11 +9,11 @@ import time
 import weakref
 from collections.abc import Awaitable, Callable
 from concurrent.futures import ThreadPoolExecutor
-from contextvars import copy_context
 from typing import Any, TypeVar
 
 from velocity._core.engine import after_fork, detect_fork
 from velocity._core.limits import Limits
+from velocity.py.runtime.call_sites import context_for_executor
 
 T = TypeVar("T")
 THREADS_MAX = 16  # this many writers can share one fsync
@@ -73,7 +73,7 @@ class Runner:
         bound = functools.partial(call, *args, **kwargs)
         if self.barriers:
             bound = functools.partial(_after, self.barriers.copy(), bound)
-        context = copy_context()  # holds the parent of a tracing span
+        context = context_for_executor()  # also holds the parent of a tracing span
         try:
             outcome = loop.run_in_executor(self._executor.pool, context.run, bound)
         except RuntimeError:  # the main thread has exited, which shuts down all executors

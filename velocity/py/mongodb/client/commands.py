@@ -8,6 +8,8 @@ from typing import NamedTuple
 
 from pymongo import monitoring
 
+from velocity.py.mongodb.client.transfer import count_reply
+
 
 class Running(NamedTuple):
     """A command that has no reply yet, and the monotonic time at which it was sent."""
@@ -48,6 +50,7 @@ class Commands(monitoring.CommandListener):
             self.running[threading.get_ident()] = Running(event, time.monotonic())
 
     def succeeded(self, event: monitoring.CommandSucceededEvent) -> None:
+        count_reply(event.reply)
         if self.running:
             self.running.pop(threading.get_ident(), None)
 

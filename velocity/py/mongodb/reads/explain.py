@@ -12,7 +12,6 @@ from velocity.py.language.id_field import ID
 from velocity.py.mongodb.definitions.definition import Definition
 from velocity.py.mongodb.definitions.indexes import stored_index
 from velocity.py.mongodb.layout import Stored
-from velocity.py.mongodb.reads.filters import translate_filter
 from velocity.py.mongodb.reads.queries import Query
 from velocity.py.mongodb.reads.sorts import stored_order
 
@@ -43,7 +42,6 @@ def explain(query: Query) -> dict[str, Any]:
     scans = [stage for stage in stages if stage.get("indexName") not in (None, *_ID_INDEXES)]
     names = _index_names(query.source.definition)
     plan = _plan(query, kinds, bool(scans))
-    remaining = [name for name, each in query.filter.items() if not _is_exact(query, {name: each})]
     merged = [len(stage["inputStages"]) for stage in stages if stage["stage"] == "SORT_MERGE"]
     finishes = " and ".join(["filters"] * (not exact) + ["sorts"] * query.sorts)
     return {
@@ -68,7 +66,7 @@ def explain(query: Query) -> dict[str, Any]:
             "returned": received,
         },
         "engine": {
-            "filter": [] if exact else [str(name) for name in remaining or query.filter],
+            "filter": query.remaining,
             "sort": [[path, int(direction)] for path, direction in query.order if query.sorts],
             "skip": query.skip - request.skip,
             "limit": query.limit if request.limit is None else None,
@@ -109,10 +107,6 @@ def _index_names(definition: Definition) -> dict[str, str]:
     """Return the names of our indexes by those of MongoDB's."""
     pairs = ((stored_index(index), index.name) for index in reversed(definition.indexes))
     return {stored.name: name for stored, name in pairs if stored is not None}
-
-
-def _is_exact(query: Query, filter: Stored) -> bool:
-    return translate_filter(filter, query.source.definition.native_types).exact
 
 
 def _checks_only_expiry(stage: Stored) -> bool:

@@ -5,18 +5,17 @@ from __future__ import annotations
 import time
 from collections import deque
 from collections.abc import Generator, Iterable, Iterator, Mapping, Set
-from contextlib import closing, contextmanager, suppress
+from contextlib import closing, suppress
 from functools import partial
 from itertools import islice
 from typing import Any, NamedTuple
-from weakref import WeakKeyDictionary
 
 from velocity._core.filter import Filter
 from velocity.py.language import document_operators  # noqa: F401  # declares $expr and others
 from velocity.py.language.arguments import Sort
 from velocity.py.language.expressions.sort import sort_key, sorted_first
 from velocity.py.language.id_field import ID, names_id
-from velocity.py.mongodb.client.connection import Connection
+from velocity.py.mongodb.client import transfer
 from velocity.py.mongodb.client.errors import AbortedError, RejectedError
 from velocity.py.mongodb.layout import Stored, decode_record, encode_name, has_position, unexpired
 from velocity.py.mongodb.reads.cursors import BATCH, reading, repeating, results
@@ -28,7 +27,6 @@ from velocity.py.mongodb.reads.sorts import (
     with_tie_breakers,
 )
 from velocity.py.mongodb.reads.source import Source
-from velocity.py.monitoring.call_stats import SLOW_KEPT, report_slow_query
 from velocity.py.storage.primitives import Record
 from velocity.py.storage.stage import check_sort
 
@@ -38,10 +36,6 @@ _PARALLEL_LISTS = "parallel arrays"  # in the error for a sort by two lists of o
 # The sorts that MongoDB has rejected lately, with their collections. A rejection aborts a
 # transaction, so a commit that repeats a query must not send such a sort again.
 _rejected_sorts: deque[tuple[int, Sort]] = deque(maxlen=256)
-
-_SLOW_PLAN = "full collection scan (MongoDB can evaluate no part of the filter)"
-
-_slow_logs: WeakKeyDictionary[Connection, deque[dict[str, Any]]] = WeakKeyDictionary()
 
 
 def find(
@@ -98,6 +92,18 @@ class Query:
     @property
     def stored_filter(self) -> Stored:
         return {**self.translation.query, **unexpired(time.time_ns())}
+
+    @property
+    def remaining(self) -> list[str]:
+        """The paths and operators at the top of the filter that our engine must evaluate."""
+        if self.translation.exact:
+            return []
+        native_types = self.source.definition.native_types
+        return [
+            str(name)
+            for name, each in self.filter.items()
+            if not translate_filter({name: each}, native_types).exact
+        ] or list(map(str, self.filter))
 
     def count(self) -> int:
         """Return the number of matches."""
@@ -191,6 +197,10 @@ class Query:
 
     def _sorted_here(self, records: Iterable[Record], order: Sort) -> list[Record]:
         self.sorts = True
+        transfer.note(
+            f"the client sorts by {_listed(path for path, _ in self.order)}",
+            "Sort by fields that hold no lists, objects or bytes",
+        )
         key = partial(_key, order=order)
         first = sorted_first(records, key, None if self.limit is None else self.skip + self.limit)
         found: dict[str, Record] = {}
@@ -223,6 +233,12 @@ class Query:
         """Send a request, and yield the documents of its cursor that match the whole filter."""
         self.request, self.received = request, 0
         source, exact = self.source, self.translation.exact
+        if not exact:
+            transfer.note(
+                f"the client evaluates the filter's {_listed(self.remaining)}",
+                "Add a selective condition that MongoDB evaluates, such as an equality or a range",
+                unfiltered=not self.translation.query,
+            )
         projection = None
         if names is not None and exact:
             projection = dict.fromkeys(["_v", *map(encode_name, names)], True)
@@ -249,25 +265,9 @@ class Query:
                     yield record
 
 
+def _listed(names: Iterable[str]) -> str:
+    return ", ".join(map(repr, names))[:200]
+
+
 def _key(record: Record, order: Sort) -> bytes:
     return sort_key({**record.fields, ID: record.id}, order)
-
-
-def slow_queries(connection: Connection) -> list[dict[str, Any]]:
-    """Return the most recent slow queries of a connection, newest first."""
-    return [dict(entry) for entry in list(_slow_logs.get(connection, ()))]
-
-
-@contextmanager
-def logged_if_slow(query: Query, call: str) -> Iterator[None]:
-    """Log the query that the block runs, if the client has to examine every document."""
-    began = time.monotonic()
-    try:
-        yield
-    finally:
-        if not query.translation.exact and not query.translation.query:
-            source, seconds = query.source, time.monotonic() - began
-            sort = list(query.order) or None
-            name = source.definition.name
-            entry = report_slow_query(name, call, seconds, query.filter, sort, _SLOW_PLAN)
-            _slow_logs.setdefault(source.connection, deque(maxlen=SLOW_KEPT)).appendleft(entry)

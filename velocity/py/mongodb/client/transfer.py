@@ -1,0 +1,64 @@
+"""Counts the documents that the running call receives, and collects the reasons for them."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Mapping
+from contextvars import ContextVar
+from typing import Any, TypeVar
+
+import bson
+
+T = TypeVar("T")
+
+_SAMPLED_MIN = 8  # documents of a reply whose size is worth estimating
+
+
+class Transfer:
+    """What one call or cursor has received.
+
+    Attributes:
+        bytes: An estimate, from a sample of each reply.
+        remedies: The remedy for each cause of work in the client.
+        is_unfiltered: Whether MongoDB could evaluate no part of a filter.
+    """
+
+    def __init__(self) -> None:
+        self.documents = self.bytes = 0
+        self.seconds = 0.0
+        self.remedies: dict[str, str] = {}
+        self.is_unfiltered = False
+
+    def measure(self, run: Callable[[], T]) -> T:
+        token, began = _current.set(self), time.monotonic()
+        try:
+            return run()
+        finally:
+            self.seconds += time.monotonic() - began
+            _current.reset(token)
+
+
+_current: ContextVar[Transfer | None] = ContextVar("transfer", default=None)
+
+
+def is_measuring() -> bool:
+    return _current.get() is not None
+
+
+def note(cause: str, remedy: str, *, unfiltered: bool = False) -> None:
+    """Record why the client does work. The texts may name fields and operators, but no values.
+
+    `cause` follows "because", and `remedy` is a sentence without its period.
+    """
+    if (transfer := _current.get()) is not None:
+        transfer.remedies[cause] = remedy
+        transfer.is_unfiltered |= unfiltered
+
+
+def count_reply(reply: Mapping[str, Any]) -> None:
+    if (transfer := _current.get()) is not None and (cursor := reply.get("cursor")):
+        batch = cursor.get("firstBatch") or cursor.get("nextBatch") or ()
+        transfer.documents += len(batch)
+        if len(batch) >= _SAMPLED_MIN:
+            sizes = sorted(len(bson.encode(batch[at])) for at in (0, len(batch) // 2, -1))
+            transfer.bytes += sizes[1] * len(batch)

@@ -1,0 +1,37 @@
+"""Finds the line of the application that has called the library, also across an `await`."""
+
+from __future__ import annotations
+
+import sys
+import warnings
+from contextvars import Context, ContextVar, copy_context
+from typing import NamedTuple
+
+_LIBRARY = ("velocity.", "contextlib", "collections.abc")
+
+
+class CallSite(NamedTuple):
+    file: str
+    line: int
+    module: str
+
+    def warn(self, warning: Warning) -> None:
+        warnings.warn_explicit(warning, type(warning), *self)
+
+
+_awaited_at: ContextVar[CallSite] = ContextVar("awaited_at")
+
+
+def call_site() -> CallSite:
+    frame = sys._getframe()
+    while (module := str(frame.f_globals.get("__name__"))).startswith(_LIBRARY) and frame.f_back:
+        frame = frame.f_back
+    site = CallSite(frame.f_code.co_filename, frame.f_lineno, module)
+    return _awaited_at.get(site) if module.startswith("concurrent.") else site
+
+
+def context_for_executor() -> Context:
+    """Return a copy of the context, in which a thread of an executor has the current call site."""
+    context = copy_context()
+    context.run(_awaited_at.set, call_site())
+    return context
