@@ -25,12 +25,13 @@ class ThreadCommands(threading.local):
         sent: The number of commands that it has begun to send, including the driver's retries.
         refused: The number of those that the server reported to have written nothing.
         last: The name of the last command or, for a pipeline, of its first stage.
+        is_retryable: Whether the last command is a retryable write or part of a transaction.
         is_patient: Whether the current call may take longer than the database's timeout.
     """
 
     sent = refused = 0
     last = ""
-    is_patient = False
+    is_patient = is_retryable = False
 
 
 class Commands(monitoring.CommandListener):
@@ -45,7 +46,7 @@ class Commands(monitoring.CommandListener):
         thread.sent += 1
         if name == "aggregate" and (pipeline := event.command["pipeline"]):
             name = next(iter(pipeline[0]))
-        thread.last = name
+        thread.last, thread.is_retryable = name, "txnNumber" in event.command
         if thread.is_patient:
             self.running[threading.get_ident()] = Running(event, time.monotonic())
 

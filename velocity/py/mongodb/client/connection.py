@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 import re
+import sys
 import threading
 import time
 import weakref
@@ -37,6 +38,7 @@ from velocity.py.mongodb.client import errors
 from velocity.py.mongodb.client.commands import Commands
 from velocity.py.mongodb.client.driver import MAJORITY as MAJORITY
 from velocity.py.mongodb.client.driver import Client, Driver
+from velocity.py.mongodb.client.redaction import redact
 from velocity.py.mongodb.client.url import parse
 from velocity.py.mongodb.layout import Stored
 from velocity.py.runtime.forks import reset_on_fork
@@ -190,7 +192,7 @@ class Connection:
         return MongoOperation(self, self.timeout if seconds is None else seconds, writes)
 
     def _translated(self, error: PyMongoError | BSONError, attempts: int) -> VelocityError:
-        ours = errors.translated(error, attempts)
+        ours = errors.translated(error, attempts, self._commands.thread.is_retryable)
         if isinstance(ours, errors.UnauthorizedError):
             return self._denied(self._commands.thread.last)
         if isinstance(ours, UnavailableError) and not attempts:
@@ -250,6 +252,7 @@ class MongoOperation:
         connection = self._connection
         self._calls, self._thread = calls, thread = connection._calls, connection._commands.thread
         self._before = thread.sent, thread.refused, thread.is_patient
+        self._outer = sys.exc_info()[1]
         calls.append(None)
         if connection.closed:
             self._end()
@@ -267,15 +270,13 @@ class MongoOperation:
 
     def _fail(self, error: BaseException) -> None:
         """Raise our error in place of the driver's."""
+        redact(error, errors.READABLE, self._outer)
         if not isinstance(error, (PyMongoError, BSONError)):
             return
         connection, thread, (sent, refused, _) = self._connection, self._thread, self._before
         # A router may have made attempts of its own before the one that was refused.
         attempts = thread.sent - sent - (0 if connection.is_sharded else thread.refused - refused)
         ours = connection._translated(error, attempts if self._writes else 0)
-        if isinstance(ours, PermissionDeniedError):
-            error.args = ()  # the server's message quotes the command and its documents
-            raise ours from None
         raise ours from error
 
     def _end(self) -> None:

@@ -17,6 +17,7 @@ from velocity._core.errors import (
     UnavailableError,
     VelocityError,
 )
+from velocity.py.mongodb.client.redaction import WRITE_COUNTS
 
 TEXT_MAX = 300  # characters of the server's or the driver's message
 LOCKED = (
@@ -42,18 +43,30 @@ LIFETIME_EXCEEDED = 290
 DUPLICATE_KEY = 11000
 INTERRUPTED = 11601
 _NO_PLAN = 291
+_ATLAS = 8000  # any error of the proxy before a Free or Flex cluster
 _DIFFERENT_CASE = 13297
 _UNSTORABLE = {15, 171}  # too deep, parallel arrays
 _TOO_LARGE = {10334, 17419, 17420}
 _TRANSACTION_TOO_LARGE = {257, 388}
+# A write was refused because its data is moving between shards: an unsharded collection is on two
+# of them, or movePrimary or resharding is in progress.
+_MOVING = {61, 319, 338}
 # A lock timeout, a write conflict, a snapshot that is too old or unavailable, an aborted
 # transaction, a migration, or outdated routing: a transaction may succeed if it is repeated.
-_CONFLICTS = {24, WRITE_CONFLICT, 239, 246, 249, NO_SUCH_TRANSACTION, 272, LIFETIME_EXCEEDED, 13388}
+_CONFLICTS = {
+    24, 46, WRITE_CONFLICT, 150, 239, 246, 249, 250, NO_SUCH_TRANSACTION, 272, LIFETIME_EXCEEDED,
+    343, 13388, *_MOVING,
+}  # fmt: skip
 # A server or a shard was unreachable, overloaded, shut down, stepped down or ran out of time, or
 # it lost a cursor.
 _UNAVAILABLE = {
-    6, 7, 43, 50, 64, 70, 71, 79, 89, 90, 91, 100, 133, 134, 175, 189, 202, 216, 217, 237, 262, 279,
-    317, 358, 365, 384, 402, 462, 9001, 10107, 11600, INTERRUPTED, 11602, 13435, 13436,
+    6, 7, 43, 50, 64, 70, 71, 79, 82, 89, 90, 91, 100, 133, 134, 175, 189, 202, 216, 217, 237, 262,
+    279, 317, 342, 358, 365, 384, 402, 462, 9001, 10107, 11600, INTERRUPTED, 11602, 13435, 13436,
+}  # fmt: skip
+# Their messages describe servers, namespaces and limits, and quote values only within objects.
+READABLE = {
+    15, 20, 26, INDEX_NOT_FOUND, NAMESPACE_EXISTS, 59, 73, 117, 146, 166, 286, 292, 14031, _ATLAS,
+    _DIFFERENT_CASE, *_CONFLICTS, *_UNAVAILABLE,
 }  # fmt: skip
 _DETAILS = re.compile(r" ?\(configured timeouts:[^)]*\)|, (Timeout|full error): .*", re.DOTALL)
 # The driver describes the state of its connection pool instead of the cause.
@@ -76,16 +89,26 @@ class UnauthorizedError(PermissionDeniedError):
     """The user lacks a privilege, which only the command can tell."""
 
 
-def translated(error: errors.PyMongoError | BSONError, attempts: int) -> VelocityError:
+def translated(
+    error: errors.PyMongoError | BSONError, attempts: int, is_retryable: bool
+) -> VelocityError:
     """Return our error for one of the driver's.
 
     `attempts` is the number of times that a command which changes data may have been executed.
+    `is_retryable` is whether it is a retryable write, whose statements each change one document.
     """
     if isinstance(error, BSONError):
         return _unstorable(_SIZE if isinstance(error, errors.DocumentTooLarge) else summary(error))
     code, text = _details(error).get("code"), summary(error)
+    if code == _ATLAS:
+        code = _code_behind_atlas(text)
+    if code in _MOVING:
+        text = f"data is being moved between shards ({text})"
+        if attempts == 1 and is_retryable and _wrote_nothing(error):
+            attempts = 0
     if _is_aborted(error, code, attempts):
-        cause = "is unavailable" if is_unavailable(error) else "aborted the transaction"
+        is_down = code in _MOVING or is_unavailable(error)
+        cause = "is unavailable" if is_down else "aborted the transaction"
         if code == WRITE_CONFLICT:
             text = f"another transaction is writing one of its documents. {LOCKED}"
         return AbortedError(f"MongoDB {cause}: {text}", "not-applied", server_code=code)
@@ -122,6 +145,21 @@ def translated(error: errors.PyMongoError | BSONError, attempts: int) -> Velocit
             "transactionTooLargeForCacheThreshold). Write fewer documents at once"
         )
     return RejectedError(f"MongoDB rejected the call (error {code}): {text}", code=code)
+
+
+def _code_behind_atlas(text: str) -> int:
+    if re.search("bad auth|authentication failed", text, re.IGNORECASE):
+        return AUTHENTICATION_FAILED
+    is_denied = re.search("not.allowed|not authorized|unauthorized", text, re.IGNORECASE)
+    return UNAUTHORIZED if is_denied else _ATLAS
+
+
+def _wrote_nothing(error: errors.PyMongoError) -> bool:
+    """Whether no statement of a refused write has succeeded."""
+    if is_unavailable(error):
+        return False
+    counts = error.details if isinstance(error, errors.BulkWriteError) else {}
+    return not any(counts.get(name) for name in WRITE_COUNTS)
 
 
 def _is_aborted(error: errors.PyMongoError, code: int | None, attempts: int) -> bool:
