@@ -2,7 +2,7 @@
 
 Reads run on the database's executor. A wait can last indefinitely and must not occupy one of its
 threads, so the watch has its own thread. All waiting tasks share one future, which that thread
-completes.
+completes. A watch that already receives its changes in the background needs no such thread.
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ import contextlib
 import threading
 import time
 from collections.abc import AsyncIterator, Callable, Coroutine
+from functools import partial
 from queue import SimpleQueue
 from typing import Any
 
@@ -165,13 +166,16 @@ class AsyncWatch(AsyncIterator[ChangeEvent]):
         """Wait for at most `timeout` seconds until changes may follow `sequence`."""
         loop = asyncio.get_running_loop()
         detect_fork()
-        if not self._has_thread:
-            BackgroundThread("velocity-watch", _wait_for_changes, self._requests)
-            self._has_thread = True
         future = self._future
         if future is None or future.done() or future.get_loop() is not loop:
             future = self._future = loop.create_future()
-            self._requests.put((watch, sequence, future))
+            if not watch._notify(partial(_complete, future)):
+                if not self._has_thread:
+                    BackgroundThread("velocity-watch", _wait_for_changes, self._requests)
+                    self._has_thread = True
+                self._requests.put((watch, sequence, future))
+        if not self._has_thread:  # the next read renews the notification
+            timeout = WAIT if timeout is None else min(timeout, WAIT)
         if self.closed:  # the thread may have exited already, or missed the close
             self._requests.put(None)
         else:
@@ -195,5 +199,16 @@ def _wait_for_changes(requests: SimpleQueue[_WaitRequest | None]) -> None:
         with contextlib.suppress(VelocityError):  # the next read raises it
             while not watch._reader.wait(sequence, WAIT):
                 check_main_thread()
+        _complete(future)
+
+
+def _complete(future: asyncio.Future[None]) -> None:
+    """Complete a future from any thread, unless it is complete."""
+
+    def complete() -> None:
+        if not future.done():
+            future.set_result(None)
+
+    if not future.done():
         with contextlib.suppress(RuntimeError):  # the loop is closed
-            future.get_loop().call_soon_threadsafe(future.set_result, None)
+            future.get_loop().call_soon_threadsafe(complete)

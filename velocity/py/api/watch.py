@@ -11,7 +11,7 @@ an event is taken by a step of a `for` loop and returned with no call in between
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import Any, Protocol
 
@@ -52,6 +52,7 @@ class Watch(Iterator[ChangeEvent]):
     """
 
     _ends_with_main_thread = True  # if that thread fails; otherwise the process would hang
+    _can_narrow = False  # whether `_narrow` has an effect
 
     def __init__(
         self,
@@ -133,6 +134,20 @@ class Watch(Iterator[ChangeEvent]):
         """
         return False
 
+    def _narrow(self, filters: Sequence[Mapping[str, Any]] = (), ids: Sequence[str] = ()) -> None:
+        """Declare the only changes that are needed from now on, to spare a remote reader the rest.
+
+        They are those of the ids, and those after which a document matches one of the filters.
+        Removals of other ids are not needed. Each call replaces the previous one.
+        """
+
+    def _notify(self, callback: Callable[[], None]) -> bool:
+        """Call back from any thread when there may be changes, at least for the next two seconds.
+
+        Return False if the reader cannot, because it has no thread in the background.
+        """
+        return False
+
     def _wait_after(self, sequence: int, seconds: float) -> None:
         wait_cooperatively(partial(self._reader.wait, sequence), seconds)
 
@@ -153,13 +168,18 @@ class Watch(Iterator[ChangeEvent]):
         self._reader.stop()
 
 
+def removal_filter(filter: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the part of a filter that applies to removals."""
+    return {ID: filter[ID]} if ID in filter else {}
+
+
 def _id_filter(filter: Mapping[str, Any], native_types: bool) -> MakeEvent:
     """Return an event factory for a filter on "_id", which encoded bodies do not contain.
 
     The factory returns None for a change that does not match. A removal is matched only by its id.
     """
     for_document = Filter(filter, native_types)
-    for_removal = Filter({ID: filter[ID]} if ID in filter else {}, native_types)
+    for_removal = Filter(removal_filter(filter), native_types)
 
     def make(
         kind: ChangeKind, id: str, document: Document | None, *position: int

@@ -45,6 +45,7 @@ def updates(
         # The filter is on a field, which the core can evaluate without Python.
         changes = retried(lambda: results.watch({"key": {"$in": list(keys)}}))
         with changes:
+            changes._narrow(ids=list(keys))
             yield from current()  # now that no change can be missed
             with contextlib.suppress(velocity.HistoryLostError, velocity.UnavailableError):
                 while keys and (now := time.monotonic()) < end:

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import math
-from collections import defaultdict
-from collections.abc import Iterator, Mapping
+from collections import defaultdict, deque
+from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from typing import NamedTuple
 
@@ -18,7 +18,10 @@ from velocity._core.errors import (
 from velocity.py.mongodb.client.connection import Connection
 from velocity.py.mongodb.client.errors import RejectedError
 from velocity.py.mongodb.layout import Stored, decode_record
+from velocity.py.mongodb.reads.filters import SIZE_MAX
 from velocity.py.mongodb.streams.clock import latest_tick
+from velocity.py.mongodb.streams.ranking import Ranking, transaction_of
+from velocity.py.mongodb.streams.selection import WRITES, Selection, union
 from velocity.py.mongodb.streams.sequences import (
     Numbering,
     Place,
@@ -57,20 +60,30 @@ class Change(NamedTuple):
     size: int
 
 
+class Demand(NamedTuple):
+    """What one watch needs of a stream."""
+
+    stored_name: str
+    name: str
+    selection: Selection
+
+
 class Stream:
-    """The changes from a tick on. After an error it must be closed.
+    """The demanded changes from a tick on. After an error it must be closed.
 
     Attributes:
-        names: The name of each collection, by its stored name.
         tick: All changes of earlier ticks have been returned.
     """
 
-    def __init__(self, connection: Connection, names: Mapping[str, str], tick: int) -> None:
-        self.names, self.tick = names, tick
-        self._connection = connection
+    def __init__(self, connection: Connection, demands: Sequence[Demand], tick: int) -> None:
+        self.tick, self._connection = tick, connection
+        self._names = {each.stored_name: each.name for each in demands}
+        self._demanded = _identities(demands)
+        self._filters = _filters(demands)
+        self._ranking = Ranking(connection, self._filters)
+        self._received: deque[tuple[Stored, Place | None]] = deque()
         self._returned: dict[str, Place] = {}  # the last change of each collection
         self._numberings: dict[str, Numbering] = defaultdict(Numbering)
-        selected = [{"ns.coll": {"$in": list(names)}}, {"operationType": "invalidate"}]
         # The first batch may take a long scan of the oplog.
         with self._call(math.inf), ExitStack() as resources:
             self._session = resources.enter_context(
@@ -78,7 +91,7 @@ class Stream:
             )
             self._events = resources.enter_context(
                 connection.database.watch(
-                    [{"$match": {"$or": selected}}, {"$project": _PROJECTION}],
+                    [{"$match": self._query()}, {"$project": _PROJECTION}],
                     full_document="whenAvailable",
                     full_document_before_change="whenAvailable",
                     start_at_operation_time=time_of(tick),
@@ -89,41 +102,75 @@ class Stream:
             )
             self._resources = resources.pop_all()
 
+    def _query(self) -> Stored:
+        whole = [name for name in self._names if name not in self._filters]
+        selected: list[Stored] = [{"ns.coll": {"$in": whole}}, {"operationType": "invalidate"}]
+        for name, queries in self._filters.items():
+            drops = {"operationType": {"$nin": WRITES}}
+            selected.append({"ns.coll": name, "$or": [*queries.values(), drops]})
+        return {"$or": selected}
+
+    @property
+    def has_unread(self) -> bool:
+        """Whether `read` has not returned all the events of the last reply."""
+        return bool(self._received)
+
     @property
     def alive(self) -> bool:
         """Whether it can be read. It ends where a database of this name was dropped."""
-        return self._events.alive
+        return self.has_unread or self._events.alive
 
     @property
     def latest_tick(self) -> int:
         """The cluster time of the last reply."""
         return latest_tick(self._session)
 
-    def has_all_after(self, stored_name: str, place: Place) -> bool:
-        """Whether further reads return every change of a collection after a place."""
+    def has_all_after(self, demand: Demand, place: Place) -> bool:
+        """Whether further reads return every demanded change after a place."""
+        stored_name, _, selection = demand
         is_ahead = place < before(self.tick) or place < self._returned.get(stored_name, place)
-        return stored_name in self.names and not is_ahead
+        queries = self._filters.get(stored_name)
+        is_selected = queries is None or selection.key in queries
+        return stored_name in self._names and is_selected and not is_ahead
+
+    def was_opened_for(self, demands: Sequence[Demand]) -> bool:
+        return self._demanded == _identities(demands)
 
     def read(self, seconds: float | None) -> Change | None:
         """Advance by one event or one wait, within a time limit as in `Connection.call`."""
-        with self._call(seconds):
-            event = self._events.try_next()
-        if event is None:
+        if not self._received:
+            self._receive(seconds)
+        if not self._received:
             if token := self._events.resume_token:
                 self.tick = max(self.tick, tick_of(time_of_token(token)))
             return None
+        event, place = self._received.popleft()
         self.tick = tick_of(event["clusterTime"])
         if event["operationType"] == "invalidate":
             self.tick += 1
             return None
         stored_name = event["ns"]["coll"]
-        transaction = (event["lsid"], event["txnNumber"]) if "txnNumber" in event else None
-        place = self._numberings[stored_name].place(self.tick, transaction)
-        outcome = _outcome(event, self.names[stored_name], place)
+        place = place or self._numberings[stored_name].place(self.tick, transaction_of(event))
+        outcome = _outcome(event, self._names[stored_name], place)
         if outcome is None:
             return None
         self._returned[stored_name] = place
         return Change(stored_name, place, outcome, OVERHEAD + (event.get("size") or 0))
+
+    def _receive(self, seconds: float | None) -> None:
+        """Read a whole reply, so that one ranking serves all its events."""
+        events = []
+        with self._call(seconds):
+            while (event := self._events.try_next()) is not None:
+                events.append(event)
+                if not self._events._cursor._has_next():  # the driver has no public equivalent
+                    break
+        with self._call(math.inf):  # a tick can have any number of events
+            places = iter(self._ranking.places(list(filter(self._is_filtered, events))))
+        self._received += ((e, next(places) if self._is_filtered(e) else None) for e in events)
+
+    def _is_filtered(self, event: Stored) -> bool:
+        return event.get("ns", {}).get("coll") in self._filters
 
     def close(self) -> None:
         with suppress(VelocityError), self._connection.call(CLOSE_TIMEOUT):
@@ -142,6 +189,19 @@ class Stream:
             ) from error
 
 
+def _identities(demands: Sequence[Demand]) -> set[tuple[str, str, bytes]]:
+    return {(each.stored_name, each.name, each.selection.key) for each in demands}
+
+
+def _filters(demands: Sequence[Demand]) -> dict[str, dict[bytes, Stored]]:
+    """Return the queries of each collection of which only some changes are needed."""
+    selections = defaultdict(list)
+    for demand in demands:
+        selections[demand.stored_name].append(demand.selection)
+    size_max = SIZE_MAX // len(selections)
+    return {name: found for name, each in selections.items() if (found := union(each, size_max))}
+
+
 def is_probe(stored: Stored) -> bool:
     """Whether a document is a transaction's lock on an absent id."""
     metadata = stored.get("_v")
@@ -151,7 +211,7 @@ def is_probe(stored: Stored) -> bool:
 def _outcome(event: Stored, name: str, place: Place) -> ChangeEvent | VelocityError | None:
     """Translate an event. Return None if it changed no document, as the lock of a transaction."""
     operation = event["operationType"]
-    if operation not in ("insert", "update", "replace", "delete"):
+    if operation not in WRITES:
         return collection_dropped_error(name)
     old, new = event.get("fullDocumentBeforeChange"), event.get("fullDocument")
     if (old is None and operation in ("update", "delete")) or (not new and operation != "delete"):

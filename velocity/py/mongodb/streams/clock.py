@@ -6,16 +6,22 @@ writes to its oplog only every 10 seconds. A nudge makes each shard write an emp
 
 from __future__ import annotations
 
+import math
+import threading
+import time
+from copy import copy
 from weakref import WeakSet
 
 from pymongo.client_session import ClientSession
 from pymongo.read_concern import ReadConcern
 
+from velocity._core.engine import detect_fork
 from velocity._core.errors import PermissionDeniedError, UnavailableError
 from velocity.py.mongodb.client.connection import MAJORITY, Connection
 from velocity.py.mongodb.client.errors import RejectedError
 from velocity.py.mongodb.definitions.catalog import CATALOG
 from velocity.py.mongodb.streams.sequences import before, tick_of, time_of
+from velocity.py.runtime.forks import reset_on_fork
 
 _unprivileged: WeakSet[Connection] = WeakSet()  # they may not run appendOplogNote
 
@@ -29,6 +35,34 @@ def current_sequence(connection: Connection) -> int:
     tick = _visit_shards(connection)
     nudge(connection, tick)
     return before(tick + 1).sequence
+
+
+class SharedClock:
+    """Lets the threads that ask for `current_sequence` at the same time share one reading."""
+
+    def __init__(self) -> None:
+        self._reset()
+        reset_on_fork(self, SharedClock._reset)
+
+    def _reset(self) -> None:
+        self._lock = threading.RLock()
+        self._reading: tuple[float, int | UnavailableError] = -math.inf, 0  # with its start
+
+    def current_sequence(self, connection: Connection) -> int:
+        detect_fork()
+        asked = time.monotonic()
+        with self._lock:
+            if self._reading[0] <= asked:
+                began = time.monotonic()
+                try:
+                    self._reading = began, current_sequence(connection)
+                except UnavailableError as error:
+                    self._reading = time.monotonic(), copy(error)  # for all that are waiting
+                    raise
+            _, outcome = self._reading
+        if isinstance(outcome, UnavailableError):
+            raise copy(outcome)
+        return outcome
 
 
 def nudge(connection: Connection, tick: int) -> int:

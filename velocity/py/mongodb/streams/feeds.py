@@ -16,7 +16,8 @@ from velocity._core.engine import detect_fork
 from velocity._core.errors import HistoryLostError, UnavailableError, collection_dropped_error
 from velocity.py.mongodb.client.connection import Connection
 from velocity.py.mongodb.streams import clock
-from velocity.py.mongodb.streams.changes import WAIT, Change, Stream
+from velocity.py.mongodb.streams.changes import WAIT, Change, Demand, Stream
+from velocity.py.mongodb.streams.selection import Selection
 from velocity.py.mongodb.streams.sequences import TICKS_PER_SECOND, Place, before
 from velocity.py.mongodb.streams.subscription import Subscription
 from velocity.py.runtime.forks import reset_on_fork
@@ -25,7 +26,8 @@ LAG_MAX = 3 * TICKS_PER_SECOND  # of a feed that counts as current
 
 # Times in seconds.
 NUDGE_INTERVAL_MIN, NUDGE_INTERVAL_MAX = 1.5 * WAIT, 1.0
-STREAM_MIN = 0.25  # a stream is read for this long before it is reopened
+STREAM_MIN = WAIT  # a stream is read for this long before it is reopened for a subscription
+SURPLUS_MAX = 0.25  # and for this long before it is reopened only to select less
 LINGER = 5.0  # a feed ends when none of its watches was used for this long
 RETRY_DELAY = 0.1
 JOIN_TIMEOUT = 1.0
@@ -62,6 +64,12 @@ class Feeds:
         with self.lock:
             self.assigned.pop(subscription, None)
 
+    def reselect(self, subscription: Subscription, selection: Selection) -> None:
+        """Replace the selection for all changes that have not been queued or skipped yet."""
+        detect_fork()
+        with self.lock:
+            subscription.demand = subscription.demand._replace(selection=selection)
+
     def current_feed(self, tick: float, other_than: Feed | None = None) -> Feed | None:
         """Return a feed that keeps up with the writes and has not passed a tick."""
         for feed in self.running:
@@ -92,7 +100,7 @@ class _Barrier(NamedTuple):
 class Feed:
     """A thread that reads one stream, for as long as it has subscriptions in use.
 
-    A subscription that needs another collection or an earlier change receives nothing until the
+    A subscription that needs other changes or earlier ones receives nothing until the
     stream is reopened. The stream makes progress in between, however often that is required.
 
     Attributes:
@@ -171,25 +179,28 @@ class Feed:
                 member.error = collection_dropped_error(member.name)
                 member.wake()
             self._advance(change, stream.tick)
-            self._publish(change, [each for each in served if each not in renamed])
+            unchanged = (each for each, demand in served.items() if each.demand is demand)
+            self._publish(change, [each for each in unchanged if each not in renamed])
             self._merge()
         if not stream.alive:
             self._close_stream()
         return True
 
-    def _stream_for(self, members: list[Subscription]) -> tuple[Stream, list[Subscription]]:
+    def _stream_for(self, members: list[Subscription]) -> tuple[Stream, dict[Subscription, Demand]]:
         """Return the stream to read, and the members that have missed none of its changes."""
-        names = {each.stored_name: each.name for each in members}
+        demands = {each: each.demand for each in members}
         if stream := self._stream:
-            served = [m for m in members if stream.has_all_after(m.stored_name, m.place)]
-            is_new = self.tick == self._first_tick or time.monotonic() < self._opened + STREAM_MIN
-            if is_new or (served, stream.names) == (members, names):
+            served = {m: its for m, its in demands.items() if stream.has_all_after(its, m.place)}
+            serves_all, age = len(served) == len(members), time.monotonic() - self._opened
+            age_min = SURPLUS_MAX if serves_all else STREAM_MIN
+            must_continue = self.tick == self._first_tick or age < age_min or stream.has_unread
+            if must_continue or (serves_all and stream.was_opened_for([*demands.values()])):
                 return stream, served
             self._close_stream()
         self.tick = self._first_tick = min(each.place.next_tick for each in members)
-        self._stream = Stream(self._connection, names, self.tick)
+        self._stream = Stream(self._connection, [*demands.values()], self.tick)
         self._opened = time.monotonic()
-        return self._stream, members
+        return self._stream, demands
 
     def _prompt_shards(self, needs_barrier: bool) -> None:
         """Set a barrier, or nudge the shards if they may be holding back a change.
@@ -227,8 +238,9 @@ class Feed:
                 member.offer(change)
             member.place = max(member.place, passed)
             if reached is not None:
-                member.caught_up = max(member.caught_up, reached.time)
-                member.wake()
+                earlier, member.caught_up = member.caught_up, max(member.caught_up, reached.time)
+                if member.requested > earlier:
+                    member.wake()
 
     def _merge(self) -> None:
         """Hand the subscriptions to another current feed that is not ahead of this one."""

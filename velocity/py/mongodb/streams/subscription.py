@@ -9,9 +9,10 @@ from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
 
-from velocity._core.errors import NotFoundError
+from velocity._core.errors import NotFoundError, VelocityError
 from velocity.py.mongodb.reads.source import Source
-from velocity.py.mongodb.streams.changes import Change
+from velocity.py.mongodb.streams.changes import Change, Demand
+from velocity.py.mongodb.streams.selection import Selection
 from velocity.py.mongodb.streams.sequences import Place
 
 BACKLOG_MAX = 4 << 20  # bytes
@@ -23,17 +24,20 @@ class Subscription:
     It has no lock, because an interrupt of the watch's thread could leave that locked.
 
     Attributes:
+        demand: The changes that it needs after `place`.
         place: All changes up to here have been queued.
         changes: The queue. Each change comes with the total size of those before it.
         error: Why the feed ended the subscription, until the watch raises it.
         used: When the watch last looked for changes, by `time.monotonic`.
         requested: When it last asked to catch up.
         caught_up: All changes that were acknowledged before this time have been queued.
+        on_wake: Called by `wake`, for a watch that waits without a thread.
     """
 
-    def __init__(self, source: Source, place: Place) -> None:
+    def __init__(self, source: Source, selection: Selection, place: Place) -> None:
         self.connection, self.place = source.connection, place
         self.name, self.stored_name = source.definition.name, source.definition.stored_name
+        self.demand = Demand(self.stored_name, self.name, selection)
         self.changes: deque[tuple[Change, int]] = deque()
         self.error: Exception | None = None
         self.used = time.monotonic()
@@ -42,6 +46,7 @@ class Subscription:
         self._is_dropped = False
         self._total = 0
         self._waiters: deque[threading.Lock] = deque()
+        self.on_wake: Callable[[], None] | None = None
 
     @property
     def is_full(self) -> bool:
@@ -59,8 +64,13 @@ class Subscription:
             return not self._is_dropped
 
     def offer(self, change: Change) -> None:
-        """Queue a change, unless it was queued before or belongs to another collection."""
-        if change.stored_name == self.stored_name and change.place > self.place:
+        """Queue a change, unless it was queued before or is not needed."""
+        if change.stored_name != self.stored_name or change.place <= self.place:
+            return
+        outcome = change.outcome
+        if not isinstance(outcome, VelocityError) and not self.demand.selection.admits(outcome):
+            self.place = change.place
+        else:
             self.changes.append((change, self._total))
             self.place = change.place
             self._total += change.size
@@ -80,6 +90,8 @@ class Subscription:
         return condition()
 
     def wake(self) -> None:
+        if on_wake := self.on_wake:
+            on_wake()
         while self._waiters:
             with suppress(IndexError):
                 self._waiters.popleft().release()

@@ -7,7 +7,7 @@ a waiting watch holds no connection, and an interrupt cannot disturb the driver.
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from copy import copy
 from operator import length_hint
 from typing import Any, NamedTuple
@@ -18,12 +18,14 @@ from velocity._core.errors import (
     database_closed,
 )
 from velocity._core.filter import Filter
-from velocity.py.api.watch import SLICE, MakeEvent, Watch
+from velocity.py.api.watch import SLICE, MakeEvent, Watch, removal_filter
 from velocity.py.embedded.history_start import check_resumable
+from velocity.py.language.id_field import ID
 from velocity.py.mongodb.reads.source import Source
 from velocity.py.mongodb.streams.changes import WATCH_AGAIN
-from velocity.py.mongodb.streams.clock import current_sequence
+from velocity.py.mongodb.streams.clock import SharedClock
 from velocity.py.mongodb.streams.feeds import Feeds
+from velocity.py.mongodb.streams.selection import Selection
 from velocity.py.mongodb.streams.sequences import END, Place
 from velocity.py.mongodb.streams.subscription import Subscription
 from velocity.py.records.change_event import ChangeEvent
@@ -31,12 +33,12 @@ from velocity.py.records.change_event import ChangeEvent
 
 class Watches:
     def __init__(self) -> None:
-        self._feeds = Feeds()
+        self._feeds, self._clock = Feeds(), SharedClock()
 
     def open(
         self, source: Source, filter: Mapping[str, Any] | None, since: int | ChangeEvent | None
     ) -> Watch:
-        return MongoWatch(_Watched(self._feeds, source), filter, since)
+        return MongoWatch(_Watched(self._feeds, self._clock, source, filter), since)
 
     def close(self) -> None:
         self._feeds.close()
@@ -44,6 +46,21 @@ class Watches:
 
 class MongoWatch(Watch):
     """A watch whose changes come from MongoDB."""
+
+    _can_narrow = True
+
+    def __init__(self, watched: _Watched, since: int | ChangeEvent | None) -> None:
+        super().__init__(watched, watched.filter, since)
+        self._native_types = watched._native_types
+
+    def _narrow(self, filters: Sequence[Mapping[str, Any]] = (), ids: Sequence[str] = ()) -> None:
+        by_id = {ID: {"$in": list(ids)}}
+        documents = {"$or": [*filters, by_id]} if filters else by_id
+        self._reader.reselect(Selection(documents, by_id, self._native_types))
+
+    def _notify(self, callback: Callable[[], None]) -> bool:
+        self._reader.notify(callback)
+        return True
 
     def _wait_after(self, sequence: int, seconds: float) -> None:
         self._reader.wait(sequence, seconds)  # blocks on a lock, where a greenlet yields
@@ -59,10 +76,12 @@ class MongoWatch(Watch):
 
 
 class _Watched(NamedTuple):
-    """A collection with the interface Watchable."""
+    """A collection with the interface Watchable, and the whole filter of its watch."""
 
     feeds: Feeds
+    clock: SharedClock
     source: Source
+    filter: Mapping[str, Any] | None
 
     @property
     def _native_types(self) -> bool:
@@ -73,7 +92,9 @@ class _Watched(NamedTuple):
     ) -> MongoReader:
         source = self.source
         compiled = None if filter is None else Filter(filter, native_types=self._native_types)
-        now = current_sequence(source.connection)
+        whole = self.filter or {}
+        selection = Selection(whole, removal_filter(whole), self._native_types)
+        now = self.clock.current_sequence(source.connection)
         source.catalog.current(source.definition.number)  # a later drop is in the stream
         if since is not None and since > now:
             raise HistoryLostError(
@@ -83,7 +104,7 @@ class _Watched(NamedTuple):
         if since:
             check_resumable(source.definition.name, source.definition.unpacked, since, now)
         start = Place(now if since is None else since, END if position is None else position)
-        subscription = Subscription(source, start)
+        subscription = Subscription(source, selection, start)
         self.feeds.subscribe(subscription, is_current=since is None)
         reader = MongoReader(self.feeds, subscription, compiled, make)
         if since is not None:
@@ -158,6 +179,15 @@ class MongoReader:
         """Block until there may be changes to read, or until `stop`. Return False on timeout."""
         self._subscribe()
         return self._subscription.wait(self._is_readable, seconds)
+
+    def notify(self, callback: Callable[[], None]) -> None:
+        self._subscription.on_wake = callback
+        self._subscribe()
+        if self._is_readable():
+            callback()
+
+    def reselect(self, selection: Selection) -> None:
+        self._feeds.reselect(self._subscription, selection)
 
     def wait_for_writes(self, requested: float) -> bool:
         """Wait for one slice, or until there may be changes to read.
