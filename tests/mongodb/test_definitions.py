@@ -24,6 +24,7 @@ from velocity import (
 )
 from velocity.py.mongodb.definitions import catalog, ddl
 from velocity.py.mongodb.definitions.catalog import CATALOG
+from velocity.py.storage import leases
 
 STRICT = Schema().add_field("n", "int").add_field("tag", "string", default="new")
 
@@ -254,9 +255,9 @@ def test_a_catalog_entry_of_an_unknown_format_is_rejected_and_kept(db, other, se
 def test_a_drop_removes_old_tombstones_and_unfinished_collections(url, db, server):
     for name in "ab":
         db.create_collection(name, shard=False)
-    assert dies_in(url, lambda db: db.create_collection("unfinished", shard=False), 4)
+    assert dies_in(url, lambda db: db.create_collection("unfinished", shard=False), 5)
     db.drop_collection("a")
-    assert server[CATALOG].count_documents({}) == 3
+    assert server[CATALOG].count_documents({}) == 4  # with the lease of the creation
     server[CATALOG].update_many({}, {"$inc": {"since": -catalog.ABANDONED}})
     tombstone = db["b"]._source.definition.stored_name
     db.drop_collection("b")
@@ -270,6 +271,7 @@ class TestAClientThatDies:
     @pytest.fixture(params=["replica set", pytest.param("sharded", marks=pytest.mark.slow)])
     def url(self, request, monkeypatch):
         monkeypatch.setattr(catalog, "PATIENCE", 0.0)
+        monkeypatch.setattr(leases, "DURATION", 0.0)
         is_sharded = request.param == "sharded"
         with new_database(None if is_sharded else request.getfixturevalue("replica_set")) as url:
             yield url
@@ -290,8 +292,7 @@ class TestAClientThatDies:
             return db.create_collection(name, Schema().add_field("n", "int", unique=True))
 
         for name in self.deaths(url, create):
-            assert name not in db.list_collections()
-            create(db, name).put("a", {"n": 1})
+            (db[name] if name in db else create(db, name)).put("a", {"n": 1})
             with pytest.raises(UniqueError):
                 db[name].put("b", {"n": 1})
 

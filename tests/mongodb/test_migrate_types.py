@@ -17,6 +17,7 @@ from support.mongodb_relay import Fault, Relay, nth
 from support.processes.programs import Program
 from support.waiting import DEADLINE, eventually, wait_until_set
 from velocity.py.mongodb.definitions import catalog, ddl
+from velocity.py.storage import leases
 
 TYPES = {"net": "decimal"}
 with_and_without_copy = pytest.mark.parametrize("types", [TYPES, {}], ids=["copy", "flag"])
@@ -152,6 +153,7 @@ def test_writes_wait_and_reads_continue(db, url, monkeypatch):
 def test_a_stalled_migration_cannot_replace_later_writes(db, other, monkeypatch):
     with paused_migration(filled(db), monkeypatch) as future:
         monkeypatch.setattr(catalog, "PATIENCE", 0)
+        monkeypatch.setattr(leases, "DURATION", 0.0)
         other["orders"].put("c", {"net": "7"})
     with pytest.raises(velocity.ConflictError, match="cancelled by another client"):
         future.result(DEADLINE)
@@ -182,6 +184,7 @@ def test_a_crash_after_any_command_leaves_the_old_or_the_new_collection(
     db, url, types, monkeypatch
 ):
     monkeypatch.setattr(catalog, "PATIENCE", 0)
+    monkeypatch.setattr(leases, "DURATION", 0.0)
     filled(db)
     outcomes = []
     with Relay(url) as relay:

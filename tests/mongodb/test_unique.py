@@ -12,10 +12,9 @@ from support.mongodb import TIMEOUT, new_database
 from support.threads import run_threads
 from support.waiting import after_expiry
 from velocity import Schema, UniqueError
-from velocity.py.mongodb.backend import MongoBackend
 from velocity.py.mongodb.definitions.catalog import Catalog
+from velocity.py.mongodb.jobs.job import MongoJob
 from velocity.py.mongodb.reads.source import Source
-from velocity.py.storage import definitions
 
 RACERS = 4
 
@@ -126,8 +125,8 @@ def test_a_new_index_covers_existing_documents_on_all_pages(db, other):
 
 STAGES = {
     "announced": (Catalog, "redefine"),
-    "checked": (definitions, "_check_documents"),
-    "built": (MongoBackend, "prepare_definition"),
+    "checked": (MongoJob, "_check"),
+    "built": (MongoJob, "_build"),
 }
 
 

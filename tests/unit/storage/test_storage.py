@@ -149,7 +149,7 @@ def test_concurrent_changes_of_the_definition_both_apply(connect):
 
 def test_a_crash_during_the_check_leaves_the_old_schema(connect):
     items, other = connect(), connect()
-    items.backend.before_commit += [nothing, crash, crash]  # announce, install, withdraw
+    items.backend.before_commit += [nothing] * 2 + [crash] * 3  # from the installation on
     with pytest.raises(Crash):
         items.evolve(NUMBERED)
     other.put("a", {"n": "text"})
@@ -162,20 +162,21 @@ def test_a_crash_during_the_check_leaves_the_old_schema(connect):
 def test_filling_in_defaults_keeps_a_concurrent_update(connect):
     items, other = connect(), connect()
     items.put_many([("a", {}), ("b", {})])
-    items.backend.before_commit += [nothing, nothing, lambda: other.update("a", {"theirs": 1})]
+    items.backend.before_commit += [nothing] * 3 + [lambda: other.update("a", {"theirs": 1})]
     items.evolve(NUMBERED)
     assert [each.fields for each in other.scan()] == [{"theirs": 1, "n": 0}, {"n": 0}]
 
 
-def test_the_next_connection_finishes_filling_in_defaults(connect):
+def test_the_next_change_finishes_filling_in_defaults(connect):
     items = connect()
     items.put("a", {})
-    items.backend.before_commit += [nothing, nothing, crash]  # announce, install, fill
+    items.backend.before_commit += [nothing] * 3 + [crash]  # lease, announce, install, fill
     with pytest.raises(Crash):
         items.evolve(NUMBERED)
-    assert items["a"].fields == {}
-    assert connect()["a"].fields == {"n": 0}
-    assert connect().backend.pages == 0
+    other = connect()
+    assert (other["a"].fields, other.backend.pages) == ({}, 0)
+    other.create_index("n")
+    assert other["a"].fields == {"n": 0}
 
 
 def test_expired_records_are_invisible_and_later_writes_remove_them(connect):

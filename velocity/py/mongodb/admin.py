@@ -34,7 +34,7 @@ class MongoAdmin(StorageAdmin):
         return Stats.of(counters, time.monotonic() - self._opened)
 
     def health(self) -> Health:
-        checks = health.checks(self._backend.connection)
+        checks = health.checks(self._backend.connection, self._backend.definitions)
         log_changes(self._logged, checks)
         return Health.of(checks)
 
@@ -47,9 +47,9 @@ class MongoAdmin(StorageAdmin):
         return self.excess.entries()
 
     def compact(self) -> int:
-        """Remove the remains of dropped collections. Return 0: MongoDB manages its own files."""
+        """Remove the remains of drops and abandoned changes. Return 0: MongoDB manages space."""
         self._backend.definitions.sweep()
-        return 0
+        return super().compact()
 
     def backup(
         self,

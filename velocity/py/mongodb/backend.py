@@ -15,26 +15,24 @@ from velocity.py.api.collection import Collection
 from velocity.py.api.methods import Call
 from velocity.py.api.registry import ConnectOptions
 from velocity.py.api.watch import Watch
-from velocity.py.embedded.metadata import unpack
 from velocity.py.language.arguments import sort_of
 from velocity.py.mongodb import loading, migration
 from velocity.py.mongodb.admin import MongoAdmin
 from velocity.py.mongodb.client.connection import Connection
-from velocity.py.mongodb.definitions import ddl
 from velocity.py.mongodb.definitions.catalog import Catalog
-from velocity.py.mongodb.definitions.definition import identity, indexes_of
 from velocity.py.mongodb.handle import MongoCollection
+from velocity.py.mongodb.jobs.job import MongoJob
 from velocity.py.mongodb.reads.searches import Searches
 from velocity.py.mongodb.reads.source import Source
 from velocity.py.mongodb.streams.watch import Watches
 from velocity.py.mongodb.writes import commit, holders
 from velocity.py.mongodb.writes.rules import RulesCache
-from velocity.py.mongodb.writes.unique import UniqueKeys
 from velocity.py.records.change_event import ChangeEvent
 from velocity.py.records.enums import Consistency
 from velocity.py.schema.definition import Schema
 from velocity.py.storage import reads, writes
 from velocity.py.storage.backend import StorageBackend
+from velocity.py.storage.leases import State
 from velocity.py.storage.primitives import CatalogEntry, Change, Record
 
 
@@ -49,6 +47,7 @@ class MongoBackend(StorageBackend):
         change_count=False, long_batches=False, search=False, native_types=True
     )
     collection_type = MongoCollection
+    _job_type = MongoJob
     admin: MongoAdmin
 
     def __init__(self, url: str, options: ConnectOptions) -> None:
@@ -141,28 +140,12 @@ class MongoBackend(StorageBackend):
 
     def _named(self, name: str) -> CatalogEntry:
         entry = super()._named(name)
-        with suppress(PermissionDeniedError):  # defaults are filled in only behind the fence
-            definition = self.definitions.cached(entry.number)
-            self.definitions.settle(definition)
-            self.definitions.unblock_if_abandoned(definition)
+        with suppress(PermissionDeniedError):
+            self.definitions.enforce_if_abandoned(self.definitions.cached(entry.number))
         return entry
 
-    def evolve(self, collection: Collection, schema: Schema | None) -> None:
-        # A repeated call changes nothing, but must finish the change of a client that died.
-        self.definitions.settle(self.definitions.current(collection._number))
-        super().evolve(collection, schema)
-
-    def prepare_definition(self, collection: Collection, definition: bytes) -> None:
-        source, new = self.source_of(collection), indexes_of(unpack(definition))
-        current = source.definition
-        with self.definitions.using(current):
-            ddl.create_indexes(self.connection, current.stored_name, new)
-        built = {identity(index) for index in indexes_of(current.unpacked) if index.unique}
-        missing = {identity(index): index for index in new if index.unique}
-        tokens = {each: token for each, token in current.key_tokens.items() if each not in built}
-        if by_token := {token: missing[each] for each, token in tokens.items() if each in missing}:
-            for page in reads.pages(self, collection):
-                UniqueKeys(self._stages, current, by_token).record(source, page)
+    def _with_leases(self) -> list[tuple[CatalogEntry, State | None]]:
+        return self.definitions.with_leases()
 
     # --- reads ---
 

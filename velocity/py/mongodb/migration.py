@@ -1,34 +1,35 @@
 """`migrate_types`: blocks a collection's writes, and replaces it with a converted copy.
 
-The block is a lease, so other clients end it if this one dies. That changes the collection's
+Other clients end the block if the collection's lease expires. That changes the collection's
 generation, on which the replacement is conditional.
 """
 
 from __future__ import annotations
 
-import threading
 import time
-from collections.abc import Iterator, Mapping
-from contextlib import contextmanager, suppress
+from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from velocity._core.errors import ConflictError, VelocityError
 from velocity._core.limits import unlimited
-from velocity.py.api.attempts import Attempts
 from velocity.py.api.collection import Collection
 from velocity.py.api.outcomes import preparing
 from velocity.py.embedded.evolve import stored_schema
 from velocity.py.embedded.history_start import with_history_start
 from velocity.py.embedded.metadata import pack_definition
 from velocity.py.embedded.migration import migrated_metadata
-from velocity.py.mongodb.definitions.catalog import CACHE_MAX, Catalog
+from velocity.py.mongodb.definitions.catalog import CACHE_MAX
 from velocity.py.mongodb.definitions.definition import Definition, first_definition
 from velocity.py.mongodb.loading import write_records
 from velocity.py.mongodb.reads.source import Source
 from velocity.py.mongodb.streams.clock import current_sequence
 from velocity.py.mongodb.writes.unique import UniqueKeys
 from velocity.py.schema.migration import TypeMigration
+from velocity.py.storage.definitions import run_job
+from velocity.py.storage.jobs import Job
+from velocity.py.storage.leases import Lease
 from velocity.py.storage.loading import check_indexable
 from velocity.py.storage.pending import PENDING, definition_of
 from velocity.py.storage.reads import pages
@@ -36,66 +37,56 @@ from velocity.py.storage.reads import pages
 if TYPE_CHECKING:
     from velocity.py.mongodb.backend import MongoBackend
 
-RENEWAL = 1.0  # seconds between renewals of the lease
-
 
 def migrate_types(backend: MongoBackend, collection: Collection, types: Mapping[str, str]) -> None:
     """Backend.migrate_types. An invalid value is usually found before any write is blocked."""
-    catalog, attempts = backend.definitions, Attempts("migrate_types")
-    while attempts.begin():
-        old = catalog.writable(backend.current_source(collection).definition)
-        if old.native_types and not types:
-            return
-        migration = TypeMigration(old.name, types, stored_schema(old.unpacked))
-        metadata = migrated_metadata(old.unpacked, migration)
-        metadata.pop(PENDING, None)
-        new = first_definition(old.name, old.level, old.sharded, pack_definition(metadata))
-        documents = ((each.id, each.fields) for page in pages(backend, collection) for each in page)
-        if not migration.check(documents) and definition_of(new.entry) == definition_of(old.entry):
-            return
-        blocked = replace(old.successor(old.metadata), replacement=new.number)
-        with _leased(catalog, blocked):
-            with preparing():
-                if not catalog.change(old, blocked):
-                    continue
-                if types:
-                    known_at = time.monotonic() + CACHE_MAX  # when every client knows of the block
-                    _copy(backend, collection, new, migration)
-                    time.sleep(max(0.0, known_at - time.monotonic()))
-                    now = current_sequence(backend.connection)
-                    new = replace(new, metadata=with_history_start(new.metadata, now))
-                else:
-                    new = replace(blocked.successor(new.metadata), number=new.number)
-            if catalog.swap(blocked, new):
-                return
-        backend.entry_of(collection)  # raises NotFoundError if it was dropped
-        raise ConflictError(
-            f"the migration of collection {old.name!r} was cancelled by another client, because "
-            "this one was unresponsive or their clocks differ",
-            effect="Nothing was changed",
-            remedy="Retry the call",
-        )
+
+    def work(job: Job) -> bool:
+        job.resume_fill()
+        job.withdraw()
+        return _attempt(backend, collection, types, job.lease)
+
+    if types or not backend.current_source(collection).definition.native_types:
+        run_job(backend, collection, "migrate_types", work)
 
 
-@contextmanager
-def _leased(catalog: Catalog, blocked: Definition) -> Iterator[None]:
-    """Renew a block of writes. In the end, undo whatever has not become the new collection."""
-    ended = threading.Event()
-
-    def renew() -> None:
-        while not ended.wait(RENEWAL):
-            with suppress(VelocityError):
-                catalog.renew(blocked)
-
-    thread = threading.Thread(target=renew, name="velocity-migration", daemon=True)
-    thread.start()
+def _attempt(
+    backend: MongoBackend, collection: Collection, types: Mapping[str, str], lease: Lease
+) -> bool:
+    catalog, old = backend.definitions, backend.current_source(collection).definition
+    migration = TypeMigration(old.name, types, stored_schema(old.unpacked))
+    metadata = migrated_metadata(old.unpacked, migration)
+    metadata.pop(PENDING, None)
+    new = first_definition(old.name, old.level, old.sharded, pack_definition(metadata))
+    documents = ((each.id, each.fields) for page in pages(backend, collection) for each in page)
+    if not migration.check(documents) and definition_of(new.entry) == definition_of(old.entry):
+        return True
+    blocked = replace(old.successor(old.metadata), replacement=new.number)
     try:
-        yield
+        with preparing():
+            lease.confirm()
+            if not catalog.change(old, blocked):
+                return False
+            if types:
+                known_at = time.monotonic() + CACHE_MAX  # when every client knows of the block
+                _copy(backend, collection, new, migration)
+                time.sleep(max(0.0, known_at - time.monotonic()))
+                now = current_sequence(backend.connection)
+                new = replace(new, metadata=with_history_start(new.metadata, now))
+            else:
+                new = replace(blocked.successor(new.metadata), number=new.number)
+        if catalog.swap(blocked, new):
+            return True
     finally:
-        ended.set()
         with suppress(VelocityError), unlimited():  # left to the next writer
-            catalog.unblock(blocked)
-        thread.join(RENEWAL)
+            catalog.unblock(blocked)  # undoes whatever has not become the new collection
+    backend.entry_of(collection)  # raises NotFoundError if it was dropped
+    raise ConflictError(
+        f"the migration of collection {old.name!r} was cancelled by another client, because this "
+        "one was unresponsive",
+        effect="Nothing was changed",
+        remedy="Retry the call",
+    )
 
 
 def _copy(
@@ -109,4 +100,5 @@ def _copy(
         check_indexable(backend, new.entry, page)
         write_records(target, page)
         if new.unique_indexes:
-            UniqueKeys(backend._stages, new).record(target, page)
+            UniqueKeys(backend._stages, new).record(target, [each.id for each in page])
+        backend.definitions.keep(new)

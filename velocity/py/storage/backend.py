@@ -11,12 +11,10 @@ from typing import Any
 from velocity._core.document import Document
 from velocity._core.engine import CollectionBase, validated_fields
 from velocity._core.errors import (
+    CorruptionError,
     NotFoundError,
-    PermissionDeniedError,
-    SchemaError,
     StorageError,
     UnavailableError,
-    UniqueError,
     collection_dropped_error,
     collection_not_found,
     database_closed,
@@ -25,7 +23,6 @@ from velocity.py.api.attempts import Attempts
 from velocity.py.api.backend import Admin, Backend, Capabilities, DocumentScan, Op, unsupported
 from velocity.py.api.collection import Collection
 from velocity.py.api.dry_run import validate_ops
-from velocity.py.api.outcomes import finishing
 from velocity.py.api.registry import ConnectOptions
 from velocity.py.config.settings import Config
 from velocity.py.embedded import evolve, indexes
@@ -36,9 +33,11 @@ from velocity.py.records.index_info import IndexDefinition, IndexInfo, signed_fi
 from velocity.py.records.results import Health, Stats
 from velocity.py.runtime.locks import LimitedLock
 from velocity.py.schema.definition import Schema
-from velocity.py.storage import definitions, loading, migration, reads, writes
+from velocity.py.storage import abandoned, definitions, loading, migration, reads, writes
 from velocity.py.storage.handle import StorageCollection
-from velocity.py.storage.pending import definition_of, is_entry_of, metadata_of
+from velocity.py.storage.jobs import Job
+from velocity.py.storage.leases import State
+from velocity.py.storage.pending import LEASE, definition_of, is_entry_of, metadata_of
 from velocity.py.storage.primitives import CatalogEntry, Record, Storage
 from velocity.py.storage.stage import StagePool
 
@@ -66,22 +65,27 @@ class StorageAdmin(Admin):
         return Stats(len(entries), documents, uptime=time.monotonic() - self._opened)
 
     def health(self) -> Health:
-        """Run the health check `storage`, which fails if the catalog cannot be read."""
+        """Run the health checks `storage` and `definitions`.
+
+        The first fails if the catalog cannot be read. The second names the running changes of
+        schemas and indexes, and warns of abandoned ones.
+        """
         self._backend.check_open()
         try:
-            list(self._backend.catalog())
-        except (StorageError, UnavailableError) as error:
+            changes = abandoned.health_check(self._backend._with_leases())
+        except (CorruptionError, StorageError, UnavailableError) as error:
             return Health.of({"storage": str(error)})
-        return Health.of({"storage": "ok"})
+        return Health.of({"storage": "ok", "definitions": changes})
 
     def flush(self) -> None:
         """Return immediately, because every commit is already durable."""
         self._backend.check_open()  # commits are durable
 
     def compact(self) -> int:
-        """Purge expired records. Return 0, because the reclaimed space is unknown."""
+        """Purge expired records and abandoned changes. Return 0: the freed space is unknown."""
         self._backend.check_open()
         self._backend.purge(time.time_ns())
+        abandoned.discard(self._backend, self._backend._with_leases())
         return 0
 
 
@@ -110,6 +114,7 @@ class StorageBackend(Storage, Backend):
         unique_indexes=False, explain=False, watch=False, search=False, backup=False
     )
     collection_type = StorageCollection
+    _job_type = Job
 
     def __init__(self, options: ConnectOptions) -> None:
         super().__init__()
@@ -120,6 +125,7 @@ class StorageBackend(Storage, Backend):
         self._closed = False
         self._last_write = object()  # replaced by each write
         self._next_purge = 0.0
+        self._pending_monitor = abandoned.PendingMonitor()
         self._migrating: int | None = None  # the collection whose writes must take the lock
 
     def __str__(self) -> str:
@@ -203,10 +209,7 @@ class StorageBackend(Storage, Backend):
         Raises:
             NotFoundError: The collection does not exist.
         """
-        handle = self.collection_type(self, self._named(name))
-        with suppress(PermissionDeniedError, SchemaError, UniqueError):  # left to the next evolve
-            definitions.fill(self, handle)  # finishes an evolve that was interrupted
-        return handle
+        return self.collection_type(self, self._named(name))
 
     def create_collection(
         self, name: str, schema: Schema | None, level: Consistency | None
@@ -297,11 +300,13 @@ class StorageBackend(Storage, Backend):
                 entry = self._named(name)
                 if self._entry_if_any(new_name) is not None:
                     return False
-                with self.write_lock():
-                    if self.rename_entry(entry, new_name):
-                        return True
+                with suppress(NotFoundError):  # a concurrent call dropped or renamed it first
+                    return definitions.rename(self, self.collection_type(self, entry), new_name)
         finally:
             self.invalidate_scans()
+
+    def _with_leases(self) -> list[tuple[CatalogEntry, State | None]]:
+        return [(entry, metadata_of(entry).get(LEASE)) for entry in self.catalog()]
 
     def _entry_if_any(self, name: str) -> CatalogEntry | None:
         self.check_open()
@@ -337,11 +342,7 @@ class StorageBackend(Storage, Backend):
         def change(staged: CollectionBase) -> None:
             evolve.evolve(staged, schema)
 
-        definitions.alter(self, collection, change, check=schema is not None)
-        unfilled = "The schema was changed. Repeat the call to fill in its defaults"
-        # After a concurrent rename, the first lookup of the new name fills in the rest.
-        with finishing(unfilled), evolve.filling(), suppress(NotFoundError):
-            definitions.fill(self, collection)
+        definitions.alter(self, collection, definitions.EVOLVE, change, check=schema is not None)
 
     def migrate_types(self, collection: Collection, types: Mapping[str, str]) -> None:
         """Convert a collection to native types with `commit_parts`, under the write lock.
@@ -380,7 +381,8 @@ class StorageBackend(Storage, Backend):
             SchemaError: A document cannot be indexed, or a different index has this name.
             ConfigError: The index is unique, and the backend does not support unique indexes.
         """
-        definitions.alter(self, collection, lambda staged: indexes.create(staged, index))
+        call = f"create_index {index.name!r}"
+        definitions.alter(self, collection, call, lambda staged: indexes.create(staged, index))
 
     def drop_index(self, collection: Collection, name: str) -> None:
         """Remove an index definition.
@@ -398,7 +400,7 @@ class StorageBackend(Storage, Backend):
             evolve.check_not_of_schema(collection.name, self.schema(collection), name)
             indexes.drop(staged, name)
 
-        definitions.alter(self, collection, change, check=False)
+        definitions.alter(self, collection, f"drop_index {name!r}", change, check=False)
 
     # --- documents ---
 

@@ -12,11 +12,13 @@ from typing import TYPE_CHECKING
 from velocity.py.api.attempts import Attempts
 from velocity.py.api.collection import Collection
 from velocity.py.embedded.evolve import stored_schema
-from velocity.py.embedded.metadata import pack_definition
+from velocity.py.embedded.metadata import Metadata, pack_definition
 from velocity.py.embedded.migration import ATTEMPTS_MAX, migrated_metadata
 from velocity.py.schema.migration import TypeMigration
+from velocity.py.storage.definitions import run_job
+from velocity.py.storage.jobs import Job
 from velocity.py.storage.loading import check_indexable
-from velocity.py.storage.pending import MIGRATIONS, PENDING, metadata_of
+from velocity.py.storage.pending import LEASE, MIGRATIONS, PENDING, metadata_of
 from velocity.py.storage.primitives import CatalogEntry, Change
 from velocity.py.storage.reads import pages
 
@@ -26,22 +28,34 @@ if TYPE_CHECKING:
 
 def migrate(backend: StorageBackend, collection: Collection, types: Mapping[str, str]) -> None:
     attempts = Attempts("migrate_types", most=ATTEMPTS_MAX)
-    while attempts.begin() and not _attempt(backend, collection, types):
-        pass
+
+    def work(job: Job) -> bool:
+        attempts.begin()
+        job.resume_fill()
+        return _attempt(backend, collection, types)
+
+    run_job(backend, collection, "migrate_types", work)
+
+
+def _settled(entry: CatalogEntry) -> Metadata:
+    """Return the metadata without the state of jobs, whose handles the migration ends."""
+    return {key: each for key, each in metadata_of(entry).items() if key not in (PENDING, LEASE)}
 
 
 def _attempt(backend: StorageBackend, collection: Collection, types: Mapping[str, str]) -> bool:
     entry = backend.entry_of(collection)
-    before = metadata_of(entry)
-    before.pop(PENDING, None)  # the handles of their owners end
+    before = _settled(entry)
     migration = TypeMigration(entry.name, types, stored_schema(before))
     after = migrated_metadata(before, migration)
     documents = (each[:2] for page in pages(backend, collection) for each in page)
     if not migration.check(documents) and pack_definition(after) == pack_definition(before):
         return True
     metadata = pack_definition(after | {MIGRATIONS: before.get(MIGRATIONS, 0) + 1})
-    last = Change(entry.number, entry.metadata, new_metadata=metadata, name=entry.name)
-    with backend.write_lock():
+    with backend.write_lock():  # which also holds back the renewals of the lease
+        entry = backend.entry_of(collection)
+        if pack_definition(_settled(entry)) != pack_definition(before):
+            return False
+        last = Change(entry.number, entry.metadata, new_metadata=metadata, name=entry.name)
         backend._migrating = entry.number
         try:
             if not types:

@@ -3,9 +3,11 @@
 The check scans the collection while other processes write, and it holds no lock. So the new
 definition is first added to the metadata as pending, which makes every write that began earlier
 start again. A later write that violates it still succeeds, but records the violation in the same
-commit, and the new definition is then rejected. One that a crashed process has left is harmless.
+commit, and the new definition is then rejected.
 
     metadata["pending"] = {token: {"definition": packed metadata, "violation": message or None}}
+
+It also has `"leased": True`, unless its owner is of release 0.2.0, which takes no lease.
 """
 
 from __future__ import annotations
@@ -19,6 +21,7 @@ from velocity.py.embedded.metadata import (
     Metadata,
     empty_definition,
     has_native_types,
+    pack,
     pack_definition,
     unpack,
     unpack_stored,
@@ -27,6 +30,7 @@ from velocity.py.storage.primitives import CatalogEntry, Record
 from velocity.py.storage.stage import Stage
 
 PENDING = "pending"
+LEASE = "lease"  # of the running or abandoned job (leases.py)
 MIGRATIONS = "migrations"  # their count (migration.py)
 FILLING = "filling"  # a token for each new schema, while documents may still lack its defaults
 
@@ -47,12 +51,16 @@ def is_entry_of(entry: CatalogEntry, handle: Collection) -> bool:
 def packed_definition(metadata: Metadata) -> bytes:
     """Pack the schema and the indexes, without the state of changes that are in progress."""
     return pack_definition(
-        {key: metadata[key] for key in sorted(metadata) if key not in (PENDING, FILLING)}
+        {key: metadata[key] for key in sorted(metadata) if key not in (PENDING, FILLING, LEASE)}
     )
 
 
 def definition_of(entry: CatalogEntry) -> bytes:
     return packed_definition(metadata_of(entry))
+
+
+def has_same_schema(one: Metadata, other: Metadata) -> bool:
+    return pack(one.get("schema", {})) == pack(other.get("schema", {}))
 
 
 def violation(name: str, definition: bytes, records: Sequence[Record]) -> str | None:

@@ -101,6 +101,7 @@ def _evaluate(
     parts = {}
     for number, (collection, ids) in touched.items():
         entry = backend.entry_of(collection)
+        backend._pending_monitor.notice(backend, collection, entry)
         stored = records_by_id(backend, number, list(ids))
         parts[number] = _Part(entry, list(ids), stored | backend._holders(number, stored, batch))
     return _apply_in(stage, batch, parts)

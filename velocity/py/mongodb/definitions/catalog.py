@@ -21,6 +21,7 @@ from velocity._core.errors import (
 from velocity._core.limits import check, remaining
 from velocity.py.api.attempts import Attempts
 from velocity.py.api.outcomes import finishing, preparing
+from velocity.py.embedded.metadata import pack_definition
 from velocity.py.mongodb.client import transactions
 from velocity.py.mongodb.client.connection import (
     Connection,
@@ -39,7 +40,11 @@ from velocity.py.mongodb.definitions.entries import (
     state_fields,
     unchanged,
 )
+from velocity.py.mongodb.definitions.leases import EntryStore, NameStore
 from velocity.py.mongodb.layout import Stored
+from velocity.py.storage.leases import Lease, Observer, State
+from velocity.py.storage.pending import PENDING
+from velocity.py.storage.primitives import CatalogEntry
 
 CATALOG = "velocity.catalog"
 
@@ -47,7 +52,7 @@ CATALOG = "velocity.catalog"
 NAME_LEASE = 0.1  # a name is resolved from the cache for this long, so a drop waits
 CACHE_MAX = 1.0  # a definition of this age is read again, so a rename waits
 ABANDONED = 24 * 3600.0  # `sweep` removes tombstones and unfinished collections of this age
-PATIENCE = 10.0  # other clients then finish a change of a definition, or end a block of writes
+PATIENCE = 10.0  # other clients then enforce a definition that its author has only stored
 POLL, BLOCKED_POLL = 0.02, 0.1
 
 
@@ -58,6 +63,7 @@ class Catalog:
         self._connection = connection
         self._cache: dict[int, Definition] = {}
         self._read_at: dict[int, float] = {}  # when the catalog last had its entry
+        self._migrations: dict[int, Observer] = {}  # of the leases that have blocked writes
         self._is_indexed = self._may_alter = False
 
     @property
@@ -98,6 +104,16 @@ class Catalog:
         """Whether a MongoDB collection has the documents of one of ours."""
         return bool(self._read({"stored_name": stored_name, "state": "live"}))
 
+    def lease_store(self, number: int, name: str) -> EntryStore:
+        return EntryStore(self._connection, self._entries, number, name)
+
+    def with_leases(self) -> list[tuple[CatalogEntry, State | None]]:
+        """Return each collection of a known format, and its lease."""
+        asked = time.time()
+        with self._connection.call():
+            found = list(self._entries.find({"state": "live", "format": {"$in": FORMATS}}))
+        return [(self._remember(definition_in(e), asked).entry, e.get("lease")) for e in found]
+
     def using(self, definition: Definition, call: MongoOperation | None = None) -> Use:
         """Enclose calls on a collection's documents, which fail if it was dropped."""
         return Use(self, definition, call)
@@ -131,6 +147,13 @@ class Catalog:
         """Create a collection. Return False if the name is taken."""
         if self.named(name) is not None:
             return False
+        with Lease(NameStore(self._connection, self._entries, name), "create_collection") as lease:
+            with preparing():
+                if not lease.acquire(lambda _: self.named(name) is None) or self.named(name):
+                    return False
+            return self._create(name, level, metadata, sharded)
+
+    def _create(self, name: str, level: int, metadata: bytes, sharded: bool) -> bool:
         sharded = sharded and self._connection.is_sharded
         definition = first_definition(name, level, sharded, metadata)
         number, stored_name = definition.number, definition.stored_name
@@ -178,14 +201,17 @@ class Catalog:
         """Remove the tombstones and unfinished collections that no client can refer to."""
         old = {
             "format": {"$in": FORMATS},
-            "state": {"$in": ["creating", "dropped"]},
+            "state": {"$in": ["reserved", "creating", "dropped"]},
             "since": {"$lt": time.time() - ABANDONED},
         }
         with preparing():
             with self._connection.call():
                 entries = list(self._entries.find(old))
             for entry in entries:
-                if self._set(entry["_id"], old, {"state": "dropped"}):
+                if entry["state"] == "reserved":
+                    store = NameStore(self._connection, self._entries, entry["_id"])
+                    store.replace(entry["lease"]["token"], None)
+                elif self._set(entry["_id"], old, {"state": "dropped"}):
                     self._remove(entry["_id"], entry["stored_name"])
 
     def prepare(self, definition: Definition) -> None:
@@ -252,11 +278,35 @@ class Catalog:
         """Wait until the server enforces a definition, or make it do so if its author is gone."""
         generation = definition.generation
         while definition.applying and definition.generation == generation:
-            if abs(time.time() - definition.applying) > PATIENCE:
-                self._apply(definition)
+            if self.enforce_if_abandoned(definition):
                 return
+            check()
             time.sleep(POLL)
             definition = self.current(definition.number)
+
+    def enforce_if_abandoned(self, definition: Definition) -> bool:
+        if not definition.applying or abs(time.time() - definition.applying) <= PATIENCE:
+            return False
+        self._apply(definition)
+        return True
+
+    def withdraw(self, number: int) -> None:
+        """Remove a collection's pending definitions and their MongoDB indexes.
+
+        It needs no new generation, so any writer may do it. The next one deletes their unique keys.
+        """
+        attempts = Attempts("the withdrawal of a definition")
+        while attempts.begin() and PENDING in (old := self.current(number)).unpacked:
+            rest = {key: each for key, each in old.unpacked.items() if key != PENDING}
+            same = {**unchanged(old), "metadata": old.metadata}
+            if self._set(number, same, {"metadata": pack_definition(rest)}):
+                self._drop_unused_indexes(old)
+
+    def _drop_unused_indexes(self, definition: Definition) -> None:
+        """The definition is read after the indexes, so that those of a later change remain."""
+        with self.using(definition):
+            if names := ddl.index_names(self._connection, definition.stored_name):
+                ddl.drop_unused_indexes(self._connection, self.current(definition.number), names)
 
     def _apply(self, definition: Definition) -> None:
         """A delayed command can undo a later one, so repeat it until the generation is current."""
@@ -264,6 +314,7 @@ class Catalog:
         while attempts.begin():
             with self.using(definition):
                 ddl.enforce(self._connection, definition)
+            self._drop_unused_indexes(definition)
             asked = time.time()
             if self._set(definition.number, unchanged(definition), {"applying": 0.0}):
                 self._remember(replace(definition, applying=0.0), asked)
@@ -291,24 +342,23 @@ class Catalog:
                     "not-applied",
                 )
             time.sleep(BLOCKED_POLL)
-            self.unblock_if_abandoned(definition)
+            self._unblock_if_abandoned(definition)
             definition = self.current(definition.number)
         if definition.name != name:
             raise collection_dropped_error(name)
         return definition
 
-    def renew(self, blocked: Definition) -> None:
-        """Keep other clients from ending a block, and `sweep` from removing the replacement."""
-        self._set(blocked.number, unchanged(blocked), {"since": time.time()})
-        self._set(blocked.replacement, {"state": "creating"}, {"since": time.time()})
+    def keep(self, replacement: Definition) -> None:
+        """Keep `sweep` from removing a collection that is being filled."""
+        self._set(replacement.number, {"state": "creating"}, {"since": time.time()})
 
-    def unblock_if_abandoned(self, definition: Definition) -> None:
-        if definition.replacement:
-            with self._connection.call():
-                entry = self._entries.find_one(unchanged(definition), {"since": 1})
-            if entry is not None and abs(time.time() - entry["since"]) > PATIENCE:
-                with preparing():
-                    self.unblock(definition)
+    def _unblock_if_abandoned(self, blocked: Definition) -> None:
+        store = self.lease_store(blocked.number, blocked.name)
+        state = store.read()
+        if self._migrations.setdefault(blocked.number, Observer()).is_expired(state):
+            with preparing(), Lease(store, "migrate_types") as lease:
+                if lease.take(state):
+                    self.unblock(blocked)
 
     def unblock(self, blocked: Definition) -> None:
         """Accept writes again, and remove the replacement. After `swap`, this does nothing."""

@@ -69,15 +69,23 @@ def check_alterable(connection: Connection, definition: Definition) -> None:
 
 
 def enforce(connection: Connection, definition: Definition) -> None:
-    """Make the server reject the writers of earlier generations, and drop obsolete indexes."""
-    name = definition.stored_name
-    _run(connection, {"collMod": name, **_validator(definition)})
-    needed = {index.name for index in filter(None, map(stored_index, definition.indexes))}
+    """Make the server reject the writers of earlier generations."""
+    _run(connection, {"collMod": definition.stored_name, **_validator(definition)})
+
+
+def index_names(connection: Connection, stored_name: str) -> set[str]:
+    """Return the names of the MongoDB indexes that serve ours, including those being built."""
     with connection.call():
-        existing = [index["name"] for index in connection.collection(name).list_indexes()]
-    for index in existing:
-        if index.startswith(INDEX_PREFIX) and index not in needed:
-            _run(connection, {"dropIndexes": name, "index": index}, tolerated=INDEX_NOT_FOUND)
+        names = [index["name"] for index in connection.collection(stored_name).list_indexes()]
+    return {name for name in names if name.startswith(INDEX_PREFIX)}
+
+
+def drop_unused_indexes(connection: Connection, definition: Definition, names: set[str]) -> None:
+    """Drop those of the indexes that a definition does not need, or abort their builds."""
+    needed = {index.name for index in filter(None, map(stored_index, definition.indexes))}
+    for name in names - needed:
+        command = {"dropIndexes": definition.stored_name, "index": name}
+        _run(connection, command, tolerated=INDEX_NOT_FOUND)
 
 
 def delete_keys(connection: Connection, stored_name: str, tokens: list[int]) -> None:

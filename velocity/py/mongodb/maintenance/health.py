@@ -5,13 +5,20 @@ from __future__ import annotations
 from collections.abc import Mapping
 from contextlib import suppress
 
-from velocity._core.errors import ConfigError, PermissionDeniedError, StorageError, UnavailableError
+from velocity._core.errors import (
+    ConfigError,
+    CorruptionError,
+    PermissionDeniedError,
+    StorageError,
+    UnavailableError,
+)
 from velocity.py.mongodb.client.connection import Connection
-from velocity.py.mongodb.definitions.catalog import CATALOG
+from velocity.py.mongodb.definitions.catalog import Catalog
 from velocity.py.mongodb.layout import Stored
 from velocity.py.mongodb.maintenance.statistics import storage_by_shard
 from velocity.py.monitoring.alerts import space_alert
 from velocity.py.records.copying import MARKER
+from velocity.py.storage import abandoned
 
 TIMEOUT_MAX = 20.0  # seconds; a router gives up on a shard, and names it, after 15
 LIFETIME, LIFETIME_MAX = "transactionLifetimeLimitSeconds", 30
@@ -22,7 +29,7 @@ _UNFINISHED = (
 )
 
 
-def checks(connection: Connection) -> dict[str, str]:
+def checks(connection: Connection, catalog: Catalog) -> dict[str, str]:
     """Return the results by name. The checks end at the first server that does not respond."""
     seconds = min(connection.timeout, TIMEOUT_MAX)
     try:
@@ -42,11 +49,13 @@ def checks(connection: Connection) -> dict[str, str]:
         return found | {"shards": _outage(connection, seconds, error)}
     try:
         with connection.call(seconds):
-            marker = connection.collection(CATALOG).find_one({"name": MARKER, "state": "live"})
-    except _FAILURES as error:
+            collections = catalog.with_leases()
+        changes = abandoned.health_check(collections)
+    except (*_FAILURES, CorruptionError) as error:
         return found | {"storage": f"cannot read the catalog: {error}"}
-    copy = "ok" if marker is None else _UNFINISHED
-    return found | {"storage": "ok", "copy": copy, "settings": _settings(connection, seconds)}
+    copy = _UNFINISHED if any(entry.name == MARKER for entry, _ in collections) else "ok"
+    found |= {"storage": "ok", "definitions": changes, "copy": copy}
+    return found | {"settings": _settings(connection, seconds)}
 
 
 def _disks(shards: Mapping[str, Stored]) -> str:

@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from typing import Any
 
 from velocity._core.engine import CollectionBase, detect_fork, validated_fields
 from velocity._core.errors import SchemaError
 from velocity._core.foreign import Default
 from velocity.py.embedded.metadata import empty_definition
-from velocity.py.language.arguments import BRANCHES
 from velocity.py.mongodb.definitions.definition import Definition
+from velocity.py.mongodb.definitions.dependencies import names_of
 from velocity.py.records.index_info import IndexDefinition
 from velocity.py.runtime.forks import reset_on_fork
 from velocity.py.runtime.threads import released_on_fork
@@ -26,7 +26,7 @@ class Rules:
         self.definition = definition
         metadata, prefix = definition.unpacked, definition.number
         self.is_pending = bool(metadata.get(PENDING))
-        self._indexes = [(index, _names(index)) for index in definition.indexes]
+        self._indexes = [(index, names_of(index)) for index in definition.indexes]
         fields = metadata.get("schema", {}).get("fields", {})
         self._required = [name for name, field in fields.items() if field.get("required")]
         optional = {name: {"type": field["type"]} for name, field in fields.items()}
@@ -94,17 +94,3 @@ class RulesCache:
 
 def top_level(path: str) -> str:
     return path.partition(".")[0]
-
-
-def _names(index: IndexDefinition) -> set[str] | None:
-    """Return the top-level fields on which an index depends, or None if they may be any."""
-    paths = [*(path for path, _ in index.fields), *_paths(index.where or {})]
-    return None if any(path.startswith("$") for path in paths) else set(map(top_level, paths))
-
-
-def _paths(filter: Mapping[str, Any]) -> Iterable[str]:
-    for name, condition in filter.items():
-        if name in BRANCHES:
-            yield from (path for branch in condition for path in _paths(branch))
-        else:
-            yield name

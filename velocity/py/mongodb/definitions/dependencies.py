@@ -1,0 +1,41 @@
+"""The top-level fields on which the entries of an index depend."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+from velocity.py.language.arguments import BRANCHES
+from velocity.py.mongodb.layout import Stored, encode_name
+from velocity.py.records.index_info import IndexDefinition
+
+
+def names_of(index: IndexDefinition) -> set[str] | None:
+    """Return the fields of an index and of its filter, or None if they may be any."""
+    paths = [*(path for path, _ in index.fields), *_paths(index.where or {})]
+    if any(path.startswith("$") for path in paths):
+        return None
+    return {path.partition(".")[0] for path in paths}
+
+
+def depends_on(index: IndexDefinition, names: Iterable[str]) -> bool:
+    its = names_of(index)
+    return any(its is None or name in its for name in names)
+
+
+def projection_for(indexes: Iterable[IndexDefinition], names: Iterable[str] = ()) -> Stored | None:
+    """Return the projection of a record to the fields of indexes and to others. None keeps all."""
+    needed = set(names)
+    for its in map(names_of, indexes):
+        if its is None:
+            return None
+        needed |= its
+    return dict.fromkeys(["_v", *map(encode_name, needed)], 1)
+
+
+def _paths(filter: Mapping[str, Any]) -> Iterable[str]:
+    for name, condition in filter.items():
+        if name in BRANCHES:
+            yield from (path for branch in condition for path in _paths(branch))
+        else:
+            yield name

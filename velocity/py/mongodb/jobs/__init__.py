@@ -1,0 +1,1 @@
+"""Changes of schemas and indexes, whose scans run on the shards."""
