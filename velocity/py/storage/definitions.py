@@ -22,7 +22,7 @@ from velocity.py.embedded import evolve
 from velocity.py.embedded.metadata import NATIVE_TYPES, Metadata, read_metadata, unpack
 from velocity.py.storage.jobs import Job
 from velocity.py.storage.leases import LeaseLost, State
-from velocity.py.storage.pending import FILLING, has_same_schema, metadata_of, packed_definition
+from velocity.py.storage.pending import FILLING, metadata_of, packed_definition
 from velocity.py.storage.stage import Stage
 
 if TYPE_CHECKING:
@@ -100,8 +100,7 @@ def alter(
             job.withdraw()
             job.repair()
             return True
-        if has_same_schema(unpack(old), unpack(new)):
-            job.resume_fill()
+        job.resume_fill()
         return job.install_checked(old, new) if check else job.install(old, new)
 
     def work(job: Job) -> bool:
