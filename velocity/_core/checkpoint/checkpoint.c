@@ -24,7 +24,8 @@ bool checkpoint_buffer_full(const vel_engine *e) {
 
 bool checkpoint_is_due(const vel_engine *e) {
     const vel_keyspaces *s = &e->keyspaces;
-    if (e->options.read_only || atomic_get_acquire(&s->waiting)) return false;
+    if (e->options.keeps_tables || atomic_get_acquire(&s->waiting)) return false;
+    if (e->options.read_only) return checkpoint_buffer_full(e);
     return checkpoint_buffer_full(e) ||
            (atomic_get_relaxed(&s->stale) &&
             (keyspaces_most_runs(s) || atomic_get_relaxed(&s->write_buffer.count)));
@@ -140,6 +141,15 @@ void checkpoint_relieve_stall(vel_engine *e) {
     background_wake_checkpointer(e);
 }
 
+/* A read-only engine has no run manifest to store. */
+static void flush_private(vel_engine *e) {
+    pthread_mutex_lock(&e->commit_lock);
+    checkpoint_flush(e);
+    pthread_mutex_unlock(&e->commit_lock);
+    for (uint32_t group = 0; group < RUN_GROUPS; group++)
+        runs_remove_obsolete(&e->keyspaces.runs[group], e->directory);
+}
+
 /* Take a checkpoint, so that recovery after a crash has only a short log tail to replay. */
 static void flush_and_store(vel_engine *e) {
     checkpoint_snapshot m;
@@ -149,6 +159,10 @@ static void flush_and_store(vel_engine *e) {
     if (keyspaces_most_runs(&e->keyspaces) >= RUNS_MAX - 1 &&
         !atomic_get_relaxed(&e->keyspaces.lost))
         return;
+    if (e->options.read_only) {
+        flush_private(e);
+        return;
+    }
     pthread_mutex_lock(&e->commit_lock);
     flush_begin(e, &f);
     atomic_set_release(&e->keyspaces.storing_manifest, true);
@@ -281,7 +295,7 @@ static bool merge_group(vel_engine *e, uint32_t group, const uint32_t busy[RUN_G
     merge_state j = {.e = e, .closing = atomic_get_relaxed(&e->closing)};
     merge_pick pick;
     vel_error error;
-    if (atomic_get_relaxed(&e->keyspaces.lost) || e->options.read_only ||
+    if (atomic_get_relaxed(&e->keyspaces.lost) || e->options.keeps_tables ||
         !runs_pick_merge(runs, busy[group], count_live_keys(e, group), pages_max, &pick))
         return false;
     memcpy(j.busy, busy, sizeof j.busy);
@@ -307,8 +321,20 @@ static bool merge_any(vel_engine *e, const uint32_t busy[RUN_GROUPS], uint64_t p
     return merge_group(e, RUN_GROUP_TREES, busy, pages_max) || keydirs;
 }
 
+/* The runs that a read-only engine shares with the owner. Merging would copy them to memory. */
+static uint32_t count_shared_runs(vel_engine *e, vel_runs *r) {
+    uint32_t count = 0;
+    pthread_mutex_lock(&r->lock);
+    while (count < r->count && r->at[count]->info.id < e->keyspaces.manifest.next_run) count++;
+    pthread_mutex_unlock(&r->lock);
+    return count;
+}
+
 bool checkpoint_merge(vel_engine *e, uint64_t pages_max) {
-    return merge_any(e, (uint32_t[RUN_GROUPS]){0}, pages_max);
+    uint32_t busy[RUN_GROUPS] = {0};
+    for (uint32_t group = 0; e->options.read_only && group < RUN_GROUPS; group++)
+        busy[group] = count_shared_runs(e, &e->keyspaces.runs[group]);
+    return merge_any(e, busy, pages_max);
 }
 
 /* --- faulting in ------------------------------------------------------------------------------ */

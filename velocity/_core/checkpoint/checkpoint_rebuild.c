@@ -145,7 +145,7 @@ static vel_status rebuild_all(vel_engine *e, vel_error *error) {
     atomic_set_release(&s->waiting, 0);
     keyspaces_close_readers(s);
     for (vel_runs *runs = s->runs; runs < s->runs + RUN_GROUPS; runs++) {
-        if (e->options.read_only) runs_clear(runs);
+        if (e->options.keeps_tables) runs_clear(runs);
         else runs_drop(runs, e->directory, first_run);
     }
     return VEL_OK;

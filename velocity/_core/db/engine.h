@@ -184,12 +184,12 @@ VEL_INLINE bool engine_is_cache(const vel_engine *e) {
 }
 /* Whether hash tables and trees are evicted as well as records (keydir/evict.h). */
 VEL_INLINE bool engine_evicts_tables(const vel_engine *e) {
-    return e->options.bounded && e->directory && !e->options.read_only;
+    return e->options.bounded && e->directory && !e->options.keeps_tables;
 }
 /* Whether reads of the runs include the write buffers (keyspaces.h). The memtables need memory that
  * a max_memory limit could deny. */
 VEL_INLINE bool engine_uses_memtables(const vel_engine *e) {
-    return e->directory && !e->options.read_only && !e->slab.budget;
+    return e->directory && !e->options.keeps_tables && !e->slab.budget;
 }
 /* Register an active call that may block; close waits for it. engine_enter returns the same errors
  * as engine_usable. */

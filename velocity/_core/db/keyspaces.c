@@ -53,7 +53,7 @@ uint64_t keyspaces_memtable_memory(const vel_keyspaces *s) {
 }
 
 bool keyspaces_is_recording(const vel_engine *e) {
-    return e->directory && (!e->options.read_only || e->keyspaces.tail);
+    return e->directory && (!e->options.keeps_tables || e->keyspaces.tail);
 }
 
 void keyspaces_add(vel_engine *e, vel_btree *t) {

@@ -133,8 +133,8 @@ uint64_t keyspaces_memtable_memory(const vel_keyspaces *s);
 
 void keyspaces_begin(vel_keyspaces *s);
 void keyspaces_close(vel_keyspaces *s);
-/* Whether changes are recorded in the write buffer. A read-only engine records them only while open
- * replays the log. */
+/* Whether changes are recorded in the write buffer. With keeps_tables, they are only while open
+ * replays the log. A read-only engine flushes them to private runs, in anonymous files. */
 bool keyspaces_is_recording(const struct vel_engine *e);
 /* Assign a new keyspace to an empty tree, if changes are recorded. */
 void keyspaces_add(struct vel_engine *e, vel_btree *t);

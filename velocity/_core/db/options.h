@@ -8,6 +8,7 @@ typedef struct {
     const char *data_dir;     /* NULL: memory only */
     bool existing;            /* return VEL_NOT_FOUND instead of creating a database */
     bool read_only;           /* write no file and hold no lock; requires `existing` */
+    bool keeps_tables;        /* with read_only: record no changes, and evict no tables or trees */
     /* Hybrid and persistent modes: memory holds cache_size bytes of records and the disk holds all.
      * Without a directory, documents are deleted when max_memory is reached
      * (write/cache_mode.h). */

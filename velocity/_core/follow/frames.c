@@ -1,7 +1,10 @@
 /* frames.c: see frames.h. */
 #include "follow/frames.h"
 
+#include "checkpoint/checkpoint.h"
+#include "db/wake.h"
 #include "follow/collections.h"
+#include "keydir/evict.h"
 #include "replay/replay.h"
 
 #define WINDOW_FIRST ((size_t)4 << 10)  /* bytes read when there may be nothing new */
@@ -109,6 +112,9 @@ vel_status frames_apply(vel_follower *f, frame_cursor *c, vel_error *error) {
     for (; c->entered && !status; c->entered--) status = enter_segment(f);
     for (size_t at = 0; at < c->size && !status; at += load_u32(data + at))
         status = apply_frame(f, data + at, error);
+    checkpoint_relieve_stall(f->e);
+    if (checkpoint_is_due(f->e)) background_wake_checkpointer(f->e);
+    evict_if_needed(f->e);
     epoch_collect(&f->e->limbo, &f->e->slab);
     return status;
 }

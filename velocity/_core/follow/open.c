@@ -134,6 +134,7 @@ vel_status follow_open(const vel_options *options, follow_hold hold, vel_followe
     if (!f) return VEL_E_NOMEM;
     effective.read_only = effective.existing = true;
     effective.sync_writes = false;
+    effective.keeps_tables |= !options->bounded || !options->cache_size || options->max_memory;
     if (!effective.cache_size) effective.cache_size = CACHE_DEFAULT;
     f->tailer.headerless = f->manifest_file.fd = -1;
     f->hold = hold;

@@ -351,6 +351,7 @@ static vel_status open_fresh(const vel_follower *f, vel_follower **out, uint64_t
     vel_options options = f->e->options;
     open_path(f->e->directory, path, sizeof path);
     options.data_dir = path;
+    options.keeps_tables = true;
     vel_status status = follow_open(&options, f->hold, out, error);
     if (status) return status;
     vel_engine *e = (*out)->e;

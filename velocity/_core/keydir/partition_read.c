@@ -47,8 +47,7 @@ static vel_status fault_in_blocks(tag_search *s, bool locked, vel_error *error) 
 bool partitions_count_lookups(vel_engine *e, const vel_collection *c, uint64_t count) {
     const vel_partitions *p = atomic_get_acquire(&c->partitions);
     if (!p || !atomic_get_relaxed(&p->sparse)) return false;
-    if ((atomic_add_relaxed(&e->keyspaces.lookups, count) + count) % LOOKUPS_JUDGED < count &&
-        !e->options.read_only)
+    if ((atomic_add_relaxed(&e->keyspaces.lookups, count) + count) % LOOKUPS_JUDGED < count)
         background_wake_checkpointer(e);
     return atomic_get_relaxed(&e->keyspaces.packed_memory);
 }

@@ -105,6 +105,9 @@ static vel_status replay_document(vel_engine *e, uint64_t address, vel_collectio
     if (!(status = reserve(&x))) {
         uint64_t header = block_header_make(address, r->size, r->expiry != 0);
         if (!x.plan.deletes) store_u64(slab_at(&e->slab, x.plan.ref), header | BLOCK_COLD);
+        /* A follower's last segment grows, and keydir_pointer_is_valid needs its end. */
+        if (e->options.read_only && address >= e->log.next_address)
+            atomic_set_relaxed(&e->log.next_address, address + 1);
         publish(&x);
     }
     if (e->index_batch->count) index_batch_clear(e->index_batch);
