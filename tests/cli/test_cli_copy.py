@@ -16,7 +16,7 @@ from support.handshakes import rejecting_server
 from support.processes.programs import Program
 from support.waiting import DEADLINE
 from velocity.py.cli import main
-from velocity.py.copying import mirror
+from velocity.py.copying import mirror, pages
 
 
 @pytest.fixture
@@ -58,6 +58,7 @@ def test_a_url_without_a_scheme_does_not_become_a_directory(source, capsys):
 
 def test_progress_ends_with_the_full_count(source, capsys, monkeypatch):
     monkeypatch.setattr(mirror, "STEP", 0)
+    monkeypatch.setattr(pages, "PAGE_FIRST", 1)
     assert main(["copy", "shop", "new", "-c", "users"]) == 0
     lines = capsys.readouterr().err.splitlines()
     assert lines[0] == "copying users: 1 of 20" and "copying users: 20 of 20" in lines
@@ -137,7 +138,7 @@ def test_a_hangup_leaves_the_copy_unfinished(source):
 
 
 def test_a_second_signal_leaves_the_copy_unfinished(source, capsys, monkeypatch):
-    def step(self, pool):
+    def step(self, pool, repairs):
         signal.raise_signal(signal.SIGINT)
         signal.raise_signal(signal.SIGTERM)
         pytest.fail("the copy continued")

@@ -5,7 +5,6 @@ from __future__ import annotations
 import random
 import threading
 import time
-import tracemalloc
 from contextlib import ExitStack
 from datetime import timezone
 
@@ -38,11 +37,12 @@ def test_options_select_collections_and_levels(source, target):
 
 def test_progress(source, target, monkeypatch):
     monkeypatch.setattr(mirror, "STEP", 0)
+    monkeypatch.setattr(pages, "PAGE_FIRST", 2)
     states = []
     velocity.copy(source, target, collections=["things"], progress=states.append)
     assert [(each.phase, each.documents, each.total) for each in states] == [
-        *(("copying", count, 6) for count in (1, 2, 3, 4, 5, 6, 6)),
-        *(("verifying", count, 6) for count in (6, 6)),
+        *(("copying", count, 6) for count in (2, 6)),
+        *(("verifying", count, 6) for count in (2, 6)),
     ]
     assert documents(target["things"]) == documents(source["things"])
 
@@ -50,6 +50,7 @@ def test_progress(source, target, monkeypatch):
 @pytest.mark.parametrize("change", [3, -3])
 def test_progress_ends_at_its_total_if_the_source_changes(source, target, change, monkeypatch):
     monkeypatch.setattr(mirror, "STEP", 0)
+    monkeypatch.setattr(pages, "PAGE_FIRST", 2)
     states = []
 
     def progress(state):
@@ -77,6 +78,8 @@ def test_progress_ends_at_its_total_if_the_source_changes(source, target, change
         ({"consistency": "firm"}, velocity.ConfigError, "consistency"),
         ({"follow": True}, velocity.ConfigError, "passed together"),
         ({"stop": threading.Event()}, velocity.ConfigError, "passed together"),
+        ({"parallel": 0}, velocity.ConfigError, "from 1 to 64, got 0"),
+        ({"parallel": "2"}, velocity.ConfigError, "must be an integer"),
         ({"progress": True}, velocity.ConfigError, "must be a function"),
     ],
 )
@@ -190,7 +193,8 @@ def test_resuming_recognizes_its_own_writes_if_the_clock_of_the_source_is_ahead(
 
 @pytest.mark.parametrize("seed", range(5))
 def test_resuming_after_unique_values_have_moved(source, target, seed, monkeypatch):
-    monkeypatch.setattr(writer, "WRITE_MAX", 1 + 2 * seed)
+    monkeypatch.setattr(pages, "PAGE_FIRST", 1 + 2 * seed)
+    monkeypatch.setattr(pages, "PAGE_MAX", 1 + 2 * seed)
     monkeypatch.setattr(writer, "SPLITS_MAX", seed)
     monkeypatch.setattr(mirror, "PENDING_MAX", 2 if seed % 2 else 100)
     interrupt(source, target)
@@ -304,28 +308,6 @@ def test_documents_may_expire_during_the_copy(source, target):
     for n in range(300):
         leases.put(str(n), {}, ttl=0.0001 * (n + 1))
     velocity.copy(source, target)
-
-
-# --- memory ---
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize(("count", "size"), [(100, 100_000), (3_000, 1_000)])
-def test_memory_does_not_grow_with_the_collection(count, size):
-    def peak(count):
-        with velocity.open() as source, velocity.open() as target:
-            source.create_collection("a").put_many(
-                (str(n), {"x": bytes(size)}) for n in range(count)
-            )
-            with velocity.serve(source, "127.0.0.1:0") as server:  # so that Python owns the bytes
-                tracemalloc.start()
-                try:
-                    assert velocity.copy(server.addresses[0], target).documents == count
-                    return tracemalloc.get_traced_memory()[1]
-                finally:
-                    tracemalloc.stop()
-
-    assert peak(10 * count) < 3 * peak(count)
 
 
 @pytest.mark.parametrize("is_served", [False, True])

@@ -12,7 +12,7 @@ import pytest
 import velocity
 from support.copying import MARKER, Interrupted, check_live_move, churn, contents, fill, follow
 from support.waiting import DEADLINE
-from velocity.py.copying import follower, job, mirror, writer
+from velocity.py.copying import feeds, follower, job, mirror, pages, writer
 from velocity.py.embedded import follower as read_only
 
 
@@ -119,7 +119,8 @@ def test_followed_changes_do_not_prevent_resuming(source, target):
 @pytest.mark.parametrize("seed", range(4))
 def test_changes_between_all_steps(source, target, seed, monkeypatch):
     for module, name, value in [
-        (mirror, "STEP", 0), (mirror, "EVENTS_MAX", 5 + 5 * seed), (writer, "READ_MAX", 1 + seed),
+        (mirror, "STEP", 0), (feeds, "IDS_MAX", 5 + 5 * seed), (writer, "READ_MAX", 1 + seed),
+        (pages, "PAGE_FIRST", 1), (pages, "PAGE_MAX", 1 + seed),
     ]:  # fmt: skip
         monkeypatch.setattr(module, name, value)
     stop, rng, steps = threading.Event(), random.Random(seed), iter(range(100))

@@ -162,7 +162,7 @@ def command(*arguments) -> Program:
     return Program(words, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
 
 
-def read_until(program: Program, start: str) -> None:
+def read_until(program: Program, start: str | tuple[str, ...]) -> None:
     lines = []
     while not lines or not lines[-1].startswith(start):
         lines.append(program.stderr.readline())
@@ -174,7 +174,7 @@ def check_kills(source, source_place, target_place, rounds: int, step: float) ->
     rng = random.Random(rounds)
     for number in range(rounds):
         with command(source_place, target_place, "--follow") as program:
-            read_until(program, "copying")
+            read_until(program, ("copying", "verifying"))
             with suppress(subprocess.TimeoutExpired):
                 program.wait(number * step)
             program.kill()

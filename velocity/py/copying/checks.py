@@ -5,14 +5,17 @@ from __future__ import annotations
 import logging
 import sys
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import TYPE_CHECKING, cast
 
-from velocity._core.errors import ConfigError, NotFoundError, SchemaError
+from velocity._core.document import Document
+from velocity._core.errors import ConfigError, HistoryLostError, NotFoundError, SchemaError
 from velocity._core.suggestions import similar
 from velocity.py.api.backend import Backend
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.registry import is_mongodb
+from velocity.py.copying.checkpoint import Checkpoint
 from velocity.py.copying.comparison import Comparison, pairs
 from velocity.py.copying.definitions import Definition
 from velocity.py.copying.endpoints import (
@@ -174,15 +177,29 @@ def check_untouched(target: VelocityDB, name: str, marker: Marker) -> None:
     existing = target._handle(name)
     if not keeps_modified(target, Definition.of(existing)):
         return
-    newest = max(existing.scan(), key=lambda each: each._stamp, default=None)
-    if newest is not None and newest._stamp > marker.horizon(name):
+    if (id := _written_after(existing, marker.horizon(name), marker.checkpoint(name))) is not None:
         raise ConfigError(
             f"collection {name!r} of the target was written after its unfinished copy stopped, "
-            f"last in document {newest.id!r:.80}. To keep the target as it is, drop its collection "
+            f"as in document {id!r:.80}. To keep the target as it is, drop its collection "
             f"{MARKER!r}",
             code="copy_target_written",
             remedy="To discard these writes and resume, pass overwrite=True",
         )
+
+
+def _written_after(collection: Collection, horizon: int, saved: Checkpoint | None) -> str | None:
+    """Return the id of a later document. Read all of them only if the history cannot tell."""
+
+    def is_later(document: Document | None) -> bool:
+        return document is not None and document._stamp > horizon
+
+    if saved and saved.target and saved.numbers[1] == collection._number:
+        with suppress(HistoryLostError), saved.target.watch(collection) as watch:
+            while (event := watch.next(0)) is not None:
+                if is_later(event.document) and is_later(collection.get(event.id)):
+                    return event.id
+            return None
+    return next((each.id for each in collection.scan() if is_later(each)), None)
 
 
 def warn_of_level(target: VelocityDB, name: str, definition: Definition) -> None:

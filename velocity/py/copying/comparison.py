@@ -17,14 +17,14 @@ REPORTED_MAX = 5
 Pair = tuple[str, Document | None, Document | None]  # an id, the original and the copy
 
 
-def pairs(source: Collection, target: Collection, start: bytes = b"") -> Iterator[Pair]:
-    """Yield each id from `start` on that either collection has, in order.
+def pairs(source: Collection, target: Collection) -> Iterator[Pair]:
+    """Yield each id that either collection has, in order.
 
     Strings compare by code point, which is also the order of their UTF-8.
     """
-    copies = target._backend.scan(target, start, None)
+    copies = target._backend.scan(target, b"", None)
     copy = next(copies, None)
-    for original in source._backend.scan(source, start, None):
+    for original in source._backend.scan(source, b"", None):
         id = original.id
         while copy is not None and copy.id < id:
             yield copy.id, None, copy

@@ -5,12 +5,13 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Iterable
 from contextlib import ExitStack
+from functools import partial
 from threading import Event
 
 from velocity._core.errors import ConfigError
 from velocity.py.api.database import VelocityDB
 from velocity.py.config.settings import consistency_setting, flag_setting
-from velocity.py.copying.options import Options
+from velocity.py.copying.options import PARALLEL, PARALLEL_MAX, Options
 from velocity.py.records.copying import CopyProgress, CopyReport
 from velocity.py.records.enums import Consistency
 
@@ -24,14 +25,16 @@ def copy(
     consistency: Consistency | str | None = None,
     overwrite: bool = False,
     follow: bool = False,
+    parallel: int = PARALLEL,
     stop: Event | None = None,
     progress: Callable[[CopyProgress], object] | None = None,
 ) -> CopyReport:
     """Copy a database to another, and verify the result.
 
     Schemas, indexes, consistency levels, versions, times and expiry are kept. After an error or a
-    crash, call it again to resume: it compares both databases and writes only the differences.
-    Nothing else may write to the copied collections of the target until a copy has succeeded.
+    crash, call it again to resume: it continues from its last checkpoint, even if the source has
+    changed. Nothing else may write to the copied collections of the target until a copy has
+    succeeded.
 
     Args:
         source: An open database, a data directory, or an address or URL as for `connect`. Without
@@ -44,6 +47,7 @@ def copy(
         overwrite: Replace the documents and definitions of target collections with the same names,
             and revert what others have written to an unfinished copy.
         follow: Keep applying the source's changes until `stop` is set.
+        parallel: The number of id ranges that are copied or verified at a time, from 1 to 64.
         stop: Required with `follow`. Set it after the source's writers have stopped. The copy
             then applies and verifies the remaining changes, and returns.
         progress: A function that is called with a `CopyProgress`, in the calling thread.
@@ -55,8 +59,8 @@ def copy(
         ConfigError: An argument is invalid, both databases are the same, the target has other data
             in these collections, or it cannot hold one of them.
         NotFoundError: The source, or a named collection, does not exist.
-        ConflictError: Verification found a difference, or the source is still being written after
-            `stop`. The copy is unfinished and can be resumed.
+        ConflictError: Verification found a difference, or the source changes too fast to follow or
+            is still being written after `stop`. The copy is unfinished and can be resumed.
 
     Examples:
         >>> import velocity
@@ -74,19 +78,24 @@ def copy(
         raise ConfigError(f"stop must be a threading.Event, got {type(stop).__name__}")
     if progress is not None and not callable(progress):
         raise ConfigError(f"progress must be a function, got {type(progress).__name__}")
+    if type(parallel) is not int or not 1 <= parallel <= PARALLEL_MAX:
+        raise ConfigError(
+            f"parallel must be an integer from 1 to {PARALLEL_MAX}, got {parallel!r:.80}"
+        )
     options = Options(
         None if collections is None else _names("collections", collections),
         _names("unsharded", unsharded),
         None if consistency is None else consistency_setting("consistency", consistency),
         flag_setting("overwrite", overwrite),
         follow,
+        parallel,
         progress or (lambda state: None),
     )
     endpoints.check_paths(source, target)
     with ExitStack() as stack:
         source = stack.enter_context(endpoints.opened("source", source))
         target = stack.enter_context(endpoints.opened("target", target))
-        running = stack.enter_context(job.Job(source, target, options))
+        running = stack.enter_context(job.retried(partial(job.Job, source, target, options)))
         if stop is None:
             running.copy_once()
         else:

@@ -14,11 +14,13 @@ from velocity.py.api.database import VelocityDB
 from velocity.py.api.open import open
 from velocity.py.client.remote import RemoteBackend
 from velocity.py.embedded.backend import EmbeddedBackend
+from velocity.py.embedded.opening import OtherSettingsError
 from velocity.py.shared.owner import SOCKET
 from velocity.py.wire.addresses import UNIX
 from velocity.py.wire.features import QUEUE_RULES
 
 TIMEOUT = 60.0  # seconds; a bulk write on a busy server takes longer than a typical call
+CACHE_SIZE = 2  # MiB; a pass reads each document once
 FORMING, POLL = 5.0, 0.02  # seconds; the first leader of a new cluster chooses its id
 
 # A URL, also a mistyped one, anything with credentials, or HOST:PORT.
@@ -62,9 +64,10 @@ def opened(role: str, place: Any) -> AbstractContextManager[VelocityDB]:
     if not isinstance(place, (str, os.PathLike)):
         kind = type(place).__name__
         raise ConfigError(f"{role} must be a database, a path or an address, got {kind}")
-    if role == "source":
-        return open(place, read_only=True)
-    return open(place, storage_mode="persistent")
+    is_source = role == "source"
+    with suppress(OtherSettingsError):  # this process has it open, and shares its memory
+        return open(place, read_only=is_source, storage_mode="persistent", cache_size=CACHE_SIZE)
+    return open(place, read_only=True) if is_source else open(place, storage_mode="persistent")
 
 
 def is_node(db: VelocityDB) -> bool:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import logging
 import time
 from collections.abc import Callable
 from concurrent.futures import wait
@@ -11,11 +10,10 @@ from threading import Event
 
 from velocity._core.errors import ConflictError, HistoryLostError, NotFoundError, SchemaError
 from velocity.py.copying.definitions import Definition
+from velocity.py.copying.feeds import draining
 from velocity.py.copying.job import Job, not_verified, retried
 from velocity.py.copying.mirror import Mirror
 from velocity.py.records.copying import CopyPhase, CopyProgress
-
-logger = logging.getLogger("velocity")
 
 # Times in seconds.
 POLL = 0.05
@@ -34,6 +32,13 @@ class Follower:
 
     def run(self) -> None:
         """Return when `stop` is set and the target is equal to the source."""
+        with (
+            draining(lambda: [each.source_feed for each in self._mirrors]),
+            draining(lambda: [each.target_feed for each in self._mirrors]),
+        ):
+            self._follow()
+
+    def _follow(self) -> None:
         while not self._stop.is_set() or self._is_scanning or not self._catalog_due:
             if not self._round() and not self._is_scanning:
                 time.sleep(POLL)
@@ -68,7 +73,7 @@ class Follower:
                 return True
             self._catalog_due = time.monotonic() + CATALOG_POLL
         for mirror in [each for each in self._mirrors if each.phase][:1]:
-            self._attempt(mirror, partial(job.step, mirror, partial(mirror.step, job.pool)))
+            self._attempt(mirror, partial(job.step, mirror))
         # In threads, since each change stream of MongoDB takes a while to confirm its end.
         before = {each: each.changes for each in self._mirrors}
         futures = {each: job.pool.submit(retried, partial(_catch_up, each)) for each in before}
@@ -84,14 +89,13 @@ class Follower:
         return is_active or bool(changes) or not self._catalog_due
 
     def _attempt(self, mirror: Mirror, work: Callable[[], object]) -> None:
-        """Start a collection again if it was dropped or redefined, or has lost its history."""
+        """Recover if a collection was dropped or redefined, or has lost its history."""
         name = mirror.source.name
         try:
             work()
             return
         except HistoryLostError:
-            logger.warning("the change history of collection %r was lost: comparing it again", name)
-            self._job.discard(name)
+            self._attempt(mirror, partial(retried, mirror.recover))
         except NotFoundError:
             self._job.discard(name)
         except SchemaError:  # an index that the source has just dropped may reject a document

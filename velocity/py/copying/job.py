@@ -15,7 +15,6 @@ from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.registry import is_mongodb
 from velocity.py.copying import checks
-from velocity.py.copying.comparison import Comparison
 from velocity.py.copying.definitions import Definition
 from velocity.py.copying.endpoints import TIMEOUT, location, same_database
 from velocity.py.copying.marker import Marker
@@ -27,8 +26,8 @@ logger = logging.getLogger("velocity")
 
 T = TypeVar("T")
 
-THREADS = 8
-RETRY_PAUSES = 0.5, 1.0, 2.0, 4.0  # seconds; each attempt also waits for the database's timeout
+THREADS_MIN = 8  # for the changes of as many collections
+RETRY_PAUSES = 0.5, 1, 2, 4, 8, 15, 30  # seconds; each attempt also waits for its timeout
 
 
 def retried(work: Callable[[], T]) -> T:
@@ -67,8 +66,8 @@ class Job:
         self.refresh_source()
         checks.check_names(source.list_collections(), sorted(self._owned), options)
         for name in [] if options.overwrite else sorted(self._owned.intersection(target)):
-            retried(partial(checks.check_untouched, target, name, self.marker))
-        self.pool = ThreadPoolExecutor(THREADS, "velocity-copy")
+            checks.check_untouched(target, name, self.marker)
+        self.pool = ThreadPoolExecutor(max(THREADS_MIN, options.parallel), "velocity-copy")
 
     def __enter__(self) -> Job:
         return self
@@ -126,12 +125,14 @@ class Job:
 
     def _claim(self, sources: dict[str, Collection], desired: dict[str, Definition]) -> None:
         """Check that the collections can be copied, and only then record them in the target."""
-        unfinished, existing = self.marker.sources(), self.target.list_collections()
+        origins, existing = self.marker.sources(), self.target.list_collections()
+        unfinished = {name: each for name, each in origins.items() if each != self.marker.source}
         for name, source in sources.items():
             if name in existing and name not in self._owned and not self.options.overwrite:
                 checks.check_vacant(source, self.target, desired[name], unfinished)
         for name, source in sources.items():
-            checks.check_documents(source, self.target)
+            if not self.marker.checkpoint(name):
+                checks.check_documents(source, self.target)
             checks.warn_of_level(self.target, name, desired[name])
         self.marker.claim(list(sources))
         self.refresh_source()
@@ -145,9 +146,9 @@ class Job:
         mirror = self.mirrors.get(name)
         if mirror is None or mirror.source._number != source._number:
             self.discard(name)
-            comparison = Comparison(checks.keeps_modified(self.target, desired))
+            keeps_modified = checks.keeps_modified(self.target, desired)
             target = self._created(name, desired)
-            mirror = Mirror(source, target, desired, comparison, self.marker, self.options.follow)
+            mirror = Mirror(source, target, desired, keeps_modified, self.marker, self.options)
             self.mirrors[name] = mirror
         mirror.definition, mirror.is_defined = desired, False
         mirror.define()
@@ -175,45 +176,55 @@ class Job:
 
     # --- copying ---
 
-    def step(self, mirror: Mirror, work: Callable[[], T]) -> T:
+    def step(self, mirror: Mirror, repairs: bool = True) -> None:
         """Run one step of a mirror's pass, and report it."""
         phase = mirror.phase
         assert phase is not None
         if not is_mongodb(self.source._backend) and (not self._total or self._total[0] != mirror):
             self._total = mirror, retried(mirror.source.count)
-        result = retried(work)
+        if differences := retried(partial(mirror.step, self.pool, repairs)):
+            raise not_verified(mirror.source.name, differences, follow=False)
         total = self._total and max(self._total[1], mirror.documents)  # the source may be in use
         if mirror.has_read_all:
             total, self._total = mirror.documents, None
         self.options.progress(CopyProgress(phase, mirror.source.name, mirror.documents, total))
-        return result
 
     def copy_once(self) -> None:
         """Copy all collections, and only then verify them.
 
         No document has then changed between its two reads, so the copy is the state that the
-        source had between the two phases.
+        source had between the two phases. What a resumed copy has skipped may be outdated, so its
+        verification writes the differences, and is repeated if there were any.
         """
         retried(self.update_catalog)
-        for mirror in self.mirrors.values():
-            self._copy(mirror)
+        mirrors = self.mirrors.values()
+        for mirror in mirrors:
+            retried(mirror.replay)
+            if mirror.phase == "copying":
+                self._run_pass(mirror)
             if not mirror.is_defined:
                 if error := retried(mirror.define):
                     raise not_verified(mirror.source.name, str(error), follow=False)
                 mirror.start_pass("copying")  # evolve may have rewritten documents
-                self._copy(mirror)
-        self.refresh_source()
-        for name, mirror in self.mirrors.items():
-            mirror.start_pass("verifying")
-            while mirror.phase:
-                if differences := self.step(mirror, partial(mirror.verify_step, self.pool)):
-                    raise not_verified(name, differences, follow=False)
+                self._run_pass(mirror)
+        written = sum(each.written for each in mirrors)
+        self._verify(repairs=True)
+        if written != sum(each.written for each in mirrors):
+            self._verify(repairs=False)
 
-    def _copy(self, mirror: Mirror) -> None:
+    def _verify(self, repairs: bool) -> None:
+        retried(self.refresh_source)
+        for mirror in self.mirrors.values():
+            if not mirror.phase:
+                retried(partial(mirror.start_pass, "verifying"))
+            self._run_pass(mirror, repairs and mirror.is_resumed)
+
+    def _run_pass(self, mirror: Mirror, repairs: bool = True) -> None:
         while mirror.phase:
-            self.step(mirror, partial(mirror.step, self.pool))
+            self.step(mirror, repairs)
             retried(self.marker.check)
-        retried(mirror.write_changed)
+        if repairs:
+            retried(mirror.write_changed)
 
     def finish(self) -> CopyReport:
         """Verify the definitions, and mark the copy as finished."""

@@ -1,8 +1,8 @@
 """Marker: a collection in the target that lists the unfinished copies.
 
-It has one document for each collection that a copy may overwrite, with the location of the source
-and a token of the run. It holds no position, because a source that has changed since must be
-compared from its start anyway.
+It has one document for each collection that a copy may overwrite, with the location of the source,
+a token of the run, and a `checkpoint`. That is valid only if `checkpoint_run` is the same token, so
+a run that was taken over cannot leave one. Release 0.2.0 writes neither field.
 
 Its `horizon` is raised before each write, to at least the modification times of the documents. A
 later modification time in the target therefore reveals another writer, also after a crash.
@@ -18,6 +18,7 @@ from typing import Any
 from velocity._core.document import Document
 from velocity._core.errors import ConflictError, NotFoundError, PermissionDeniedError
 from velocity.py.api.database import VelocityDB
+from velocity.py.copying.checkpoint import Checkpoint
 from velocity.py.copying.endpoints import is_node
 from velocity.py.records.copying import MARKER
 
@@ -28,6 +29,11 @@ class Marker:
         self._run = secrets.token_hex(8)
         self._claimed: set[str] = set()
         self._horizons: dict[str, int] = {}
+        self._checkpoints: dict[str, str] = {
+            name: fields["checkpoint"]
+            for name, fields in _entries(target).items()
+            if fields["source"] == source and fields.get("checkpoint_run") == fields["run"]
+        }
 
     def sources(self) -> dict[str, str]:
         """Return the source of each collection that has an unfinished copy."""
@@ -45,11 +51,23 @@ class Marker:
             MARKER, consistency=level, if_not_exists=True, shard=False, native_types=False
         )
         horizons = {name: max(time.time_ns(), self.horizon(name)) for name in names}
-        fields = {"source": self.source, "run": self._run}
-        marker.put_many((name, {**fields, "horizon": horizons[name]}) for name in names)
+        fields = {"source": self.source, "run": self._run, "checkpoint_run": self._run}
+        saved = {name: self._checkpoints.get(name, "") for name in names}
+        marker.put_many(
+            (name, {**fields, "horizon": horizons[name], "checkpoint": saved[name]})
+            for name in names
+        )
         self._claimed.update(names)
         self._horizons.update(horizons)
         self._flush()
+
+    def checkpoint(self, name: str) -> Checkpoint | None:
+        return Checkpoint.decode(self._checkpoints.get(name, ""))
+
+    def save(self, name: str, checkpoint: Checkpoint) -> None:
+        if (text := checkpoint.encode()) != self._checkpoints.get(name):
+            self._update(name, {"checkpoint": text, "checkpoint_run": self._run})
+            self._checkpoints[name] = text
 
     def horizon(self, name: str) -> int:
         """Return the latest modification time, in ns, that a copy may have written."""
@@ -65,9 +83,12 @@ class Marker:
     def raise_horizon(self, name: str, newest: int = 0) -> None:
         """Raise the horizon to the present, or to `newest` if that is later."""
         horizon = max(newest, time.time_ns())
-        with suppress(NotFoundError):  # another run has finished the copy, which `check` reports
-            self._target[MARKER].update(name, {"$max": {"horizon": horizon}})
+        self._update(name, {"$max": {"horizon": horizon}})
         self._horizons[name] = horizon
+
+    def _update(self, name: str, update: dict[str, Any]) -> None:
+        with suppress(NotFoundError):  # another run has finished the copy, which `check` reports
+            self._target[MARKER].update(name, update)
 
     def check(self) -> None:
         """Raise ConflictError unless this run still has all its collections."""
@@ -86,6 +107,7 @@ class Marker:
     def release(self, name: str) -> None:
         self._target[MARKER].delete(name)
         self._claimed.discard(name)
+        self._checkpoints.pop(name, None)
 
     def remove(self) -> None:
         """Make the copy durable, and then release all its collections in one step."""

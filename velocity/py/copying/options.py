@@ -8,6 +8,8 @@ from typing import NamedTuple
 from velocity.py.records.copying import CopyProgress
 from velocity.py.records.enums import Consistency
 
+PARALLEL, PARALLEL_MAX = 4, 64  # ranges that are copied at a time
+
 
 class Options(NamedTuple):
     collections: frozenset[str] | None
@@ -15,6 +17,7 @@ class Options(NamedTuple):
     consistency: Consistency | None
     overwrite: bool
     follow: bool
+    parallel: int
     progress: Callable[[CopyProgress], object]
 
     def selects(self, name: str) -> bool:

@@ -2,20 +2,15 @@
 
 from __future__ import annotations
 
-import sys
-from collections import deque
-from collections.abc import Callable, Iterator, Mapping
-from concurrent.futures import Executor, Future, wait
+from collections.abc import Iterator, Mapping
 
 from velocity._core.document import Document
 from velocity._core.engine import make_documents
 from velocity._core.errors import UniqueError
 from velocity.py.api.collection import Collection
 
-BATCH_BYTES = 2 << 20
-WRITE_MAX = 4000  # documents in one write
+BATCH_BYTES = 512 << 10
 READ_MAX = 500  # documents in one read by id
-IN_FLIGHT = 2  # batches that are written while the next is read
 SPLITS_MAX = 32  # of one batch, in search of the documents that violate a unique index
 
 Sizes = dict[str, int]  # the approximate size of a document in bytes, by its id
@@ -66,52 +61,3 @@ def store(target: Collection, documents: list[Document]) -> list[Document]:
                 parts += part[len(part) // 2 :], part[: len(part) // 2]
                 splits += 1
     return rejected
-
-
-class BatchWriter:
-    """Collects documents with distinct ids, and writes them in the background.
-
-    Leaving its `with` block waits for all writes. `write` stores one batch, as `store` does.
-
-    Attributes:
-        rejected: The documents that `store` has rejected.
-    """
-
-    def __init__(
-        self, write: Callable[[list[Document]], list[Document]], pool: Executor, in_flight: int
-    ) -> None:
-        self._write, self._pool, self._in_flight = write, pool, in_flight
-        self._batch: list[Document] = []
-        self._size = 0
-        self._writes: deque[Future[list[Document]]] = deque()
-        self.rejected: Sizes = {}
-
-    def __enter__(self) -> BatchWriter:
-        return self
-
-    def __exit__(self, kind: type[BaseException] | None, *error: object) -> None:
-        try:
-            if kind is None:
-                self._send()
-                self._wait(0)
-        finally:
-            wait(self._writes)
-
-    def add(self, document: Document) -> None:
-        self._batch.append(document)
-        self._size += sys.getsizeof(document)
-        if self._size >= BATCH_BYTES or len(self._batch) == WRITE_MAX:
-            self._send()
-
-    def _send(self) -> None:
-        if self._batch:
-            self._wait(self._in_flight - 1)
-            self._writes.append(self._pool.submit(self._write, self._batch))
-            self._batch, self._size = [], 0
-
-    def _wait(self, remaining: int) -> None:
-        while len(self._writes) > remaining:
-            self.rejected.update(
-                (each.id, sys.getsizeof(each)) for each in self._writes[0].result()
-            )
-            self._writes.popleft()

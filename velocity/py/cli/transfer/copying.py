@@ -24,6 +24,7 @@ from velocity.py.console.attachment import check_exists
 from velocity.py.console.redaction import redacted
 from velocity.py.copying import endpoints
 from velocity.py.copying.copy import copy
+from velocity.py.copying.options import PARALLEL
 from velocity.py.records.copying import CopyProgress, CopyReport
 from velocity.py.records.enums import Consistency
 
@@ -60,6 +61,13 @@ def add_commands(commands: Any) -> None:
     )
     add("--overwrite", action="store_true", help="replace existing collections of the same names")
     add("--follow", action="store_true", help="keep applying changes until Ctrl-C or SIGTERM")
+    add(
+        "--parallel",
+        type=int,
+        default=PARALLEL,
+        metavar="N",
+        help=f"number of id ranges to copy at a time ({PARALLEL} by default)",
+    )
     _add_connection(parser.add_argument_group("connection"))
     add_json(parser)
 
@@ -121,6 +129,7 @@ def _copy(
                 consistency=options.consistency,
                 overwrite=options.overwrite,
                 follow=options.follow,
+                parallel=options.parallel,
                 stop=stop,
                 progress=display.update,
             )
