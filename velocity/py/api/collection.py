@@ -135,7 +135,7 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
         from html import escape
 
         table: str = self.find(sort="_id", limit=10)._repr_html_()
-        return f"{escape(repr(self))} {len(self):,} documents{table}"
+        return f"{escape(repr(self))} {self._estimated_count():,} documents{table}"
 
     def _ipython_key_completions_(self) -> list[str]:
         return [document.id for document in self.scan(limit=100)]
@@ -676,7 +676,7 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
                     document = self.get(id)
                     if document is not None and filtered_writes.delete_if_unchanged(self, document):
                         return id, document
-                if not len(self):
+                if not self:
                     raise NotFoundError(f"collection {self.name!r} is empty")
 
     @intercepted
@@ -1443,7 +1443,7 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
         most, skipped = checked_count("limit", limit), checked_count("offset", offset) or 0
         project = self._projector(fields, filter)
         more = None if most is None else most + 1
-        documents = self._backend.find(self, filter, sort, skipped, more)
+        documents = self._find_for(fields, filter, sort, skipped, more)
         has_more = most is not None and len(documents) > most
         if has_more:
             del documents[most:]

@@ -193,5 +193,5 @@ def _found(
     filter = copied(collection._plain_filter(filter))  # the caller may modify its own
     most, skipped = checked_count("limit", limit), checked_count("offset", offset) or 0
     project = collection._projector(fields, filter)
-    with closing(collection._stream("cursor", filter, sort_of(sort), skipped, most)) as found:
+    with closing(collection._stream_for(fields, filter, sort_of(sort), skipped, most)) as found:
         yield from found if project is None else map(project, found)

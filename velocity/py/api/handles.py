@@ -97,6 +97,13 @@ class ProxyCollection(CollectionHandle):
     def _stale(self) -> bool:
         return self._inner._stale
 
+    def __bool__(self) -> bool:
+        return bool(self._around(Call(METHODS["__len__"], self._inner, (), {}, bool)))
+
+    def _estimated_count(self) -> int:
+        estimate = type(self._inner)._estimated_count
+        return int(self._around(Call(METHODS["__len__"], self._inner, (), {}, estimate)))
+
     def _intercept(
         self,
         method: Method,

@@ -124,6 +124,22 @@ class QueryExecutor(Handle):
     def _count(self, filter: Mapping[str, Any]) -> int:
         return len(self._backend.find(cast("Collection", self), filter))
 
+    def _estimated_count(self) -> int:
+        """Return the number of documents, or an estimate if counting them is expensive."""
+        return len(cast("Collection", self))
+
+    def _find_for(
+        self, fields: Any, filter: Mapping[str, Any], sort: Any, skip: int, limit: int | None
+    ) -> list[Document]:
+        """Return the result of a query. It may lack what the valid `fields` does not need."""
+        return self._backend.find(cast("Collection", self), filter, sort, skip, limit)
+
+    def _stream_for(
+        self, fields: Any, filter: Mapping[str, Any], order: Sort, skip: int, limit: int | None
+    ) -> Generator[Document, None, None]:
+        """Like `_find_for`, for a cursor."""
+        return self._stream("cursor", filter, order, skip, limit)
+
     def _stream(
         self,
         call: str,

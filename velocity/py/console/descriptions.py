@@ -27,7 +27,7 @@ def describe_collection(collection: Collection) -> dict[str, Any]:
     schema = collection.schema
     return {
         "name": collection.name,
-        "documents": len(collection),
+        "documents": collection._estimated_count(),
         "consistency": collection.consistency.value,
         "native_types": collection.native_types,
         "indexes": [

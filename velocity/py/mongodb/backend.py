@@ -22,6 +22,8 @@ from velocity.py.mongodb.client.connection import Connection
 from velocity.py.mongodb.definitions.catalog import Catalog
 from velocity.py.mongodb.handle import MongoCollection
 from velocity.py.mongodb.jobs.job import MongoJob
+from velocity.py.mongodb.reads.projections import Projection, filter_paths, path_of
+from velocity.py.mongodb.reads.scans import MongoScan
 from velocity.py.mongodb.reads.searches import Searches
 from velocity.py.mongodb.reads.source import Source
 from velocity.py.mongodb.streams.watch import Watches
@@ -47,6 +49,7 @@ class MongoBackend(StorageBackend):
         change_count=False, long_batches=False, search=False, native_types=True
     )
     collection_type = MongoCollection
+    _scan_type = MongoScan
     _job_type = MongoJob
     admin: MongoAdmin
 
@@ -244,6 +247,16 @@ class MongoBackend(StorageBackend):
         if not all(change._is_for(source.definition.entry) for source, change in parts):
             return False
         return commit.commit(self._stages, parts, searches)
+
+    def _touched(self, number: int, ids: Sequence[str], batch: Sequence[Op]) -> dict[str, Record]:
+        """Deletions and conditions depend only on the fields of unique indexes."""
+        if any(op[3] is not None and op[1]._number == number for op in batch):
+            return super()._touched(number, ids, batch)
+        source, projection = self.source(number), Projection(())
+        for index in source.definition.unique_indexes.values():
+            projection.require(path_of(path)[:1] for path, _ in index.fields)
+            projection.require(filter_paths(index.where or {}))
+        return {record.id: record for record in source.read(ids, projection.stored)}
 
     def _holders(
         self, number: int, stored: Mapping[str, Record], batch: Sequence[Op]

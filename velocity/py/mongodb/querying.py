@@ -10,25 +10,30 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from velocity._core.document import Document
 from velocity._core.engine import make_documents
-from velocity.py.api.collection import Level
+from velocity.py.api.collection import Filter, Level
 from velocity.py.api.cursor import Batches
 from velocity.py.language.aggregate.group import Group
 from velocity.py.language.aggregate.simple_group import SimpleGroup, simple_group
-from velocity.py.language.arguments import Sort
+from velocity.py.language.arguments import Sort, sort_of
 from velocity.py.language.id_field import ID
 from velocity.py.mongodb.layout import id_range
-from velocity.py.mongodb.reads import cursors, groups
+from velocity.py.mongodb.maintenance.statistics import estimated_count
+from velocity.py.mongodb.reads import cursors, groups, resuming
 from velocity.py.mongodb.reads.excess import MeasuredBatches, Subject
 from velocity.py.mongodb.reads.explain import explain
+from velocity.py.mongodb.reads.outages import Patience
+from velocity.py.mongodb.reads.projections import Projection
 from velocity.py.mongodb.reads.queries import Query
 from velocity.py.mongodb.reads.searches import Count, Find, Ids, Searches
-from velocity.py.mongodb.reads.source import Source
+from velocity.py.mongodb.reads.source import METADATA, Source
 from velocity.py.storage.handle import StorageCollection
 from velocity.py.storage.primitives import Record
+from velocity.py.storage.reads import is_id, live
 from velocity.py.values.equality import copied
 
 if TYPE_CHECKING:
     from velocity.py.api.aggregation import PipelineInput, PushedDown
+    from velocity.py.api.columns import ColumnSource
     from velocity.py.language.aggregate.registry import Stage
     from velocity.py.mongodb.backend import MongoBackend
 
@@ -48,6 +53,18 @@ class QueryingCollection(StorageCollection):
     def _source(self) -> Source:
         return self._backend.source_of(self)
 
+    def __bool__(self) -> bool:
+        return any(self._backend.scan(self, b"", None, limit=1, ids=True))
+
+    def __contains__(self, id: object) -> bool:
+        if not isinstance(id, str):
+            return False
+        source = self._source
+        return is_id(id) and bool(live(source.read([id], METADATA)))
+
+    def _estimated_count(self) -> int:
+        return estimated_count(self._source)
+
     def _count(self, filter: Mapping[str, Any]) -> int:
         began, query = time.monotonic(), Query(self._source, filter)
         total = self._backend.admin.excess.measure(Subject(self.name, "count", filter), query.count)
@@ -55,10 +72,28 @@ class QueryingCollection(StorageCollection):
             self._searches.append(Count(copied(filter), total, time.monotonic() - began))
         return total
 
-    def _matching(
-        self, filter: Mapping[str, Any], order: Sort, skip: int, limit: int | None
+    def _find_for(
+        self, fields: Any, filter: Mapping[str, Any], sort: Any, skip: int, limit: int | None
     ) -> list[Document]:
-        began, query = time.monotonic(), Query(self._source, filter, order, skip, limit)
+        return self._matching(filter, sort_of(sort), skip, limit, fields)
+
+    def _query(
+        self, fields: Any, filter: Mapping[str, Any], order: Sort, skip: int, limit: int | None
+    ) -> Query:
+        query = Query(self._source, filter, order, skip, limit)  # validates the filter
+        if fields is not None:
+            query.select(Projection.of_fields(self._plain(fields), filter, self._native_types))
+        return query
+
+    def _matching(
+        self,
+        filter: Mapping[str, Any],
+        order: Sort,
+        skip: int,
+        limit: int | None,
+        fields: Any = None,
+    ) -> list[Document]:
+        began, query = time.monotonic(), self._query(fields, filter, order, skip, limit)
         subject = Subject(self.name, "find", filter, list(order) or None)
         records = self._backend.admin.excess.measure(subject, query.find)
         if self._searches is not None:
@@ -81,14 +116,37 @@ class QueryingCollection(StorageCollection):
         limit: int | None = None,
         names: Set[str] | None = None,
     ) -> Generator[Document, None, None]:
-        query = Query(self._source, filter, order, skip, limit)
-        with closing(query.stream(names)) as records:
+        query = Query(self._source, filter, order, skip, limit, Projection.of_names(names))
+        yield from self._documents(query, cursors.cursor_batch.get())
+
+    def _stream_for(
+        self, fields: Any, filter: Mapping[str, Any], order: Sort, skip: int, limit: int | None
+    ) -> Generator[Document, None, None]:
+        query = self._query(fields, filter, order, skip, limit)
+        return self._documents(query, cursors.cursor_batch.get())
+
+    def _documents(self, query: Query, batch: int | None) -> Generator[Document, None, None]:
+        """With the size of a batch, the stream keeps a position. Otherwise it may be repeated."""
+        with closing(query.stream() if batch is None else resuming.stream(query, batch)) as records:
             while documents := make_documents(list(islice(records, _ENCODED_AT_ONCE))):
-                self._backend._check_name(self)
+                Patience(query.source.connection).run(lambda: self._backend._check_name(self))
                 yield from documents
 
+    def _columnar(self, call: str, filter: Filter, fields: Any) -> tuple[ColumnSource, Filter]:
+        from velocity.py.api import columns
+
+        query = Query(self._source, self._plain_filter(filter))
+        query.select(Projection.of_columns(fields))
+
+        def matches() -> ColumnSource:
+            with closing(self._documents(query, None if filter else cursors.BATCH)) as found:
+                return columns.in_memory(self.name, found, self._native_types)
+
+        return self._repeatable(matches), None
+
     def _batches(self, query: Mapping[str, Any], size: Any, consistency: Level) -> Batches:
-        batches = super()._batches(query, size, consistency)
+        self._check_level(consistency, False)
+        batches = cursors.CursorBatches(self, query, size)
         return MeasuredBatches(batches, self._backend.admin.excess, self.name, query)
 
     def _repeatable(self, read: Callable[[], T]) -> T:

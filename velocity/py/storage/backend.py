@@ -39,6 +39,7 @@ from velocity.py.storage.jobs import Job
 from velocity.py.storage.leases import State
 from velocity.py.storage.pending import LEASE, definition_of, is_entry_of, metadata_of
 from velocity.py.storage.primitives import CatalogEntry, Record, Storage
+from velocity.py.storage.recent_writes import RecentWrites
 from velocity.py.storage.stage import StagePool
 
 PURGE_INTERVAL = 1.0  # seconds; writes remove expired records at most this often
@@ -114,6 +115,7 @@ class StorageBackend(Storage, Backend):
         unique_indexes=False, explain=False, watch=False, search=False, backup=False
     )
     collection_type = StorageCollection
+    _scan_type = reads.StorageScan
     _job_type = Job
 
     def __init__(self, options: ConnectOptions) -> None:
@@ -123,7 +125,7 @@ class StorageBackend(Storage, Backend):
         self.admin = StorageAdmin(self)
         self._stages = StagePool(options.default)
         self._closed = False
-        self._last_write = object()  # replaced by each write
+        self._writes = RecentWrites()
         self._next_purge = 0.0
         self._pending_monitor = abandoned.PendingMonitor()
         self._migrating: int | None = None  # the collection whose writes must take the lock
@@ -178,9 +180,14 @@ class StorageBackend(Storage, Backend):
         """Raise NotFoundError if a drop or a rename has returned. Reads call it."""
         self.entry_of(collection)
 
-    def invalidate_scans(self) -> None:
-        """Make open scans fetch their pages again. Call it after a write that bypasses `apply`."""
-        self._last_write = object()
+    def invalidate_scans(self, number: int | None = None, ids: Sequence[str] | None = None) -> None:
+        """Make open scans fetch their pages again. Call it after a write that bypasses `apply`.
+
+        Args:
+            number: The collection that was written, or `None` for any.
+            ids: The ids that were written, or `None` for any.
+        """
+        self._writes.add(number, ids)
 
     def prepare_definition(self, collection: Collection, definition: bytes) -> None:
         """Build the storage's indexes for a new definition. By default, do nothing.
@@ -436,7 +443,7 @@ class StorageBackend(Storage, Backend):
             ids: Yield ids instead of documents.
         """
         self.check_open()
-        return reads.StorageScan(self, collection, low, high, reverse, limit, ids)
+        return self._scan_type(self, collection, low, high, reverse, limit, ids)
 
     def find(
         self,
@@ -528,6 +535,10 @@ class StorageBackend(Storage, Backend):
         page: Sequence[Record],
     ) -> None:
         """Called with each page that a scan fetches from the start of a range."""
+
+    def _touched(self, number: int, ids: Sequence[str], batch: Sequence[Op]) -> dict[str, Record]:
+        """Return the records of a batch in one collection, with the fields that it depends on."""
+        return reads.records_by_id(self, number, ids)
 
     def _holders(
         self, number: int, stored: Mapping[str, Record], batch: Sequence[Op]

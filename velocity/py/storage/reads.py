@@ -73,25 +73,35 @@ def read(backend: StorageBackend, collection: Collection, ids: list[str]) -> lis
 
 
 class StorageScan(PagedScan):
-    """A page is valid until the next write through this backend, or until a document expires."""
+    """A page is valid until this backend writes within its range, or until a document expires."""
 
     def __init__(self, backend: StorageBackend, collection: Collection, *arguments: Any) -> None:
         super().__init__(*arguments)
         self._backend, self._collection = backend, collection
-        self._last_write: object = None
+        self._last_write = backend._writes.last
         self._expires = 0
 
     def _fetch(self, size: int) -> tuple[list[Any], bool]:
-        self._last_write = self._backend._last_write
-        rest = pages(self._backend, self._collection, self._low, self._high, self._reverse, size)
-        records = next(rest, [])
+        self._last_write = self._backend._writes.last
+        records = self._records(size)
         self._backend._scanned(self._collection, self._low, self._high, self._reverse, records)
         self._expires = min((each.expires for each in records if each.expires), default=sys.maxsize)
         items = [each.id for each in records] if self._ids else make_documents(records)
         return items, bool(records)
 
+    def _records(self, size: int) -> list[Record]:
+        rest = pages(self._backend, self._collection, self._low, self._high, self._reverse, size)
+        return next(rest, [])
+
     def _is_current(self) -> bool:
-        return self._last_write is self._backend._last_write and time.time_ns() < self._expires
+        writes = self._backend._writes
+        if (last := writes.last) is not self._last_write:
+            end = (self._page[0] if self._ids else self._page[0].id).encode()
+            low, high = (end, self._high) if self._reverse else (self._low, end + b"\0")
+            if writes.may_affect(self._last_write, self._collection._number, low, high):
+                return False
+            self._last_write = last
+        return time.time_ns() < self._expires
 
 
 def find(
@@ -138,7 +148,7 @@ def matching(
     plan = plan_by_id(filter) if names_id(filter) else None
     records: Iterable[Record] | None
     if plan is not None and plan.ids is not None:
-        ids = [id for id in plan.ids if _is_id(id)]
+        ids = [id for id in plan.ids if is_id(id)]
         stored = records_by_id(backend, number, ids)
         records = [stored[id] for id in (ids[::-1] if reverse else ids) if id in stored]
         ordered = True
@@ -159,7 +169,7 @@ def matching(
     return found, ordered
 
 
-def _is_id(text: str) -> bool:
+def is_id(text: str) -> bool:
     try:
         Document(text, {})
     except SchemaError:

@@ -21,7 +21,6 @@ from velocity.py.api.dry_run import validate_ops
 from velocity.py.embedded.metadata import empty_definition
 from velocity.py.storage.pending import definition_of, with_violations
 from velocity.py.storage.primitives import CatalogEntry, Change, Record
-from velocity.py.storage.reads import records_by_id
 from velocity.py.storage.stage import Stage
 from velocity.py.values.clock import commit_time, fixed_time
 
@@ -52,12 +51,21 @@ def apply(
                     if evaluated is not None and commit(evaluated[1]):
                         return evaluated
             finally:
-                backend.invalidate_scans()
+                _invalidate_scans(backend, batch)
     raise UnavailableError(
         "the write timed out: too many conflicts with concurrent writes. Write fewer documents at "
         "once, or retry",
         "not-applied",
     )
+
+
+def _invalidate_scans(backend: StorageBackend, batch: list[Op]) -> None:
+    touched: dict[int, list[str]] = {}
+    for _, collection, id, *_ in batch:
+        if id is not None:
+            touched.setdefault(collection._number, []).append(id)
+    for number, ids in touched.items():
+        backend.invalidate_scans(number, ids)
 
 
 def evaluate_on(
@@ -102,7 +110,7 @@ def _evaluate(
     for number, (collection, ids) in touched.items():
         entry = backend.entry_of(collection)
         backend._pending_monitor.notice(backend, collection, entry)
-        stored = records_by_id(backend, number, list(ids))
+        stored = backend._touched(number, list(ids), batch)
         parts[number] = _Part(entry, list(ids), stored | backend._holders(number, stored, batch))
     return _apply_in(stage, batch, parts)
 

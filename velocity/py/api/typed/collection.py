@@ -346,6 +346,9 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
     def __len__(self) -> int:
         return len(self.untyped)
 
+    def __bool__(self) -> bool:
+        return bool(self.untyped)
+
     def __contains__(self, id: object) -> bool:
         return self._binding.key(id) in self.untyped
 

@@ -117,7 +117,7 @@ def run_rename(options: argparse.Namespace) -> int:
 
 def run_drop(options: argparse.Namespace) -> int:
     with open_for_writing(options) as db:
-        documents = len(collection_of(db, options.collection))
+        documents = collection_of(db, options.collection)._estimated_count()
         if not options.yes:
             question = f"drop {options.collection!r} with {counted(documents, 'documents')}?"
             confirm(question, "dropped")

@@ -148,7 +148,7 @@ def compile_add_fields(context: Context, spec: Any) -> Callable[[Fields], Fields
     return lambda document: root.compute(document, document, scope)
 
 
-def _is_flag(definition: Any) -> bool:
+def is_flag(definition: Any) -> bool:
     """Whether a projection value is an include or exclude flag rather than an expression."""
     return isinstance(definition, bool) or is_number(definition)
 
@@ -164,14 +164,14 @@ def compile_project(context: Context, spec: Any) -> Callable[[Fields], Fields]:
     before, pairs = first_found(context, pairs)
     changes = {path: changed_list(context.at(path), definition) for path, definition in pairs}
     others = [(path, definition) for path, definition in pairs if path != "_id"]
-    excludes = _excludes(pairs, others)
+    excludes = excludes_fields(pairs)
     root = _Node()
     _add_id(context, root, pairs, excludes)
     for path, definition in others:
         change = changes[path]
         if change is not None:
             root.add(location, path, None, change)
-        elif not _is_flag(definition):
+        elif not is_flag(definition):
             root.add(location, path, context.at(path).expression(definition))
         elif bool(definition) is excludes:
             fail(
@@ -189,25 +189,26 @@ def compile_project(context: Context, spec: Any) -> Callable[[Fields], Fields]:
     return lambda document: project(before(document))
 
 
-def _excludes(pairs: list[tuple[str, Any]], others: list[tuple[str, Any]]) -> bool:
+def excludes_fields(pairs: list[tuple[str, Any]]) -> bool:
     """Whether the projection is an exclusion, which keeps the fields that it does not name.
 
     "_id" may be excluded from an inclusion and included in an exclusion. $slice alone keeps all
     other fields. $elemMatch is allowed in both kinds.
     """
-    deciding = [definition for _, definition in others if not is_slice(definition)]
+    others = [definition for path, definition in pairs if path != "_id"]
+    deciding = [definition for definition in others if not is_slice(definition)]
     if others and not deciding:
         return True
     plain = [each for each in deciding if not (isinstance(each, Mapping) and "$elemMatch" in each)]
     definitions = plain or deciding or [definition for _, definition in pairs]
-    return all(_is_flag(definition) and not definition for definition in definitions)
+    return all(is_flag(definition) and not definition for definition in definitions)
 
 
 def _add_id(context: Context, root: _Node, pairs: list[tuple[str, Any]], excludes: bool) -> None:
     # _id is kept by default, unless an inclusion names paths inside it.
     inside = any(path.startswith("_id.") for path, _ in pairs)
     definition = dict(pairs).get("_id", excludes or not inside)
-    if not _is_flag(definition):
+    if not is_flag(definition):
         root.add(context.location, "_id", context.at("_id").expression(definition))
     elif bool(definition) is not excludes:
         root.kept.add("_id")

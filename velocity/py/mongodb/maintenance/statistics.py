@@ -6,7 +6,6 @@ import time
 from collections import Counter
 from contextlib import suppress
 from dataclasses import fields
-from datetime import datetime, timedelta, timezone
 from typing import Any, NamedTuple
 
 from pymongo.errors import OperationFailure
@@ -16,7 +15,9 @@ from velocity._core.errors import NotFoundError, PermissionDeniedError
 from velocity.py.mongodb.client.connection import Connection, StoredCollection
 from velocity.py.mongodb.client.errors import UNAUTHORIZED
 from velocity.py.mongodb.definitions.catalog import Catalog
-from velocity.py.mongodb.layout import Stored, unexpired
+from velocity.py.mongodb.layout import Stored
+from velocity.py.mongodb.reads.sizes import count_live, expired
+from velocity.py.mongodb.reads.source import Source
 from velocity.py.mongodb.streams.clock import current_sequence
 from velocity.py.monitoring.measured import UNMEASURED
 from velocity.py.records.results import Stats
@@ -68,6 +69,11 @@ def counters(connection: Connection, catalog: Catalog) -> dict[str, Any]:
     return found | {UNMEASURED: [each.name for each in fields(Stats) if each.name not in measured]}
 
 
+def estimated_count(source: Source) -> int:
+    with source.call():
+        return _size(source.connection.collection(source.definition.stored_name)).documents
+
+
 def storage_by_shard(connection: Connection) -> dict[str, Stored]:
     """Return each shard's reply to dbStats by its replica set. Call it within `Connection.call`."""
     reply = connection.database.command("dbStats")
@@ -88,11 +94,8 @@ def _size(documents: StoredCollection) -> _Size:
     stored = documents.estimated_document_count() if by_shard is None else sum(by_shard.values())
     now = time.time_ns()
     if stored <= COUNTED_MAX:
-        return _Size(documents.count_documents(unexpired(now)), False, by_shard)
-    # The date in the TTL index is rounded up to the next second.
-    soon = datetime.now(timezone.utc) + timedelta(seconds=1)
-    expired = {"_v.x": {"$lte": soon}, "_v.e": {"$lte": now}}
-    live = stored - documents.count_documents(expired, limit=EXPIRED_MAX)
+        return _Size(count_live(documents, now), False, by_shard)
+    live = stored - documents.count_documents(expired(now), limit=EXPIRED_MAX)
     return _Size(max(live, 0), True, by_shard)
 
 

@@ -3,14 +3,16 @@
 A concurrent write can move an index entry. A query that may use an index therefore reads a
 snapshot, which MongoDB keeps for only a few minutes. If it expires on a collection below the level
 quorum, the whole call is repeated on current data. Its queries then read the index of ids, in which
-no entry moves.
+no entry moves. A `Cursor` cannot be repeated, so it keeps a position instead (resuming.py).
 """
 
 from __future__ import annotations
 
+from collections import OrderedDict
 from collections.abc import Callable, Generator, Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from contextvars import ContextVar
+from functools import partial
 from itertools import islice
 from typing import Any, TypeVar
 
@@ -19,17 +21,20 @@ from pymongo.command_cursor import CommandCursor
 from pymongo.cursor import Cursor
 
 from velocity._core.errors import UnavailableError
+from velocity.py.api.cursor import Batch, LocalBatches
 from velocity.py.language.id_field import ID
 from velocity.py.mongodb.client.connection import StoredCollection
 from velocity.py.mongodb.client.errors import RejectedError
 from velocity.py.mongodb.layout import Stored
+from velocity.py.mongodb.reads.projections import WidenedError
 from velocity.py.mongodb.reads.source import Source
 
 BATCH = 500  # documents in a reply; MongoDB also limits it to 16 MB
-_AT_ONCE = 20  # documents that are taken from the driver in one call; a divisor of BATCH
+AT_ONCE = 20  # documents that are taken from the driver in one call; a divisor of BATCH
 
+Opened = Cursor[Stored] | CommandCursor[Stored]
 # Sends a query to a collection, with further options.
-Start = Callable[[StoredCollection, dict[str, Any]], Cursor[Stored] | CommandCursor[Stored]]
+Start = Callable[[StoredCollection, dict[str, Any]], Opened]
 
 T = TypeVar("T")
 
@@ -38,6 +43,8 @@ T = TypeVar("T")
 _EXPIRED = {43, 239, 246, 250, 272}
 
 _is_repeating: ContextVar[bool] = ContextVar("is_repeating", default=False)
+# While a `Cursor` reads, the number of documents in a reply.
+cursor_batch: ContextVar[int | None] = ContextVar("cursor_batch", default=None)
 
 
 def results(source: Source, paths: Iterable[str], start: Start) -> Generator[Stored, None, None]:
@@ -46,17 +53,51 @@ def results(source: Source, paths: Iterable[str], start: Start) -> Generator[Sto
     Closing the generator closes the cursor on the server.
     """
     with reading(source, paths) as (documents, options):
-        with source.query():
-            cursor = start(documents, options)
+        yield from drained(source, partial(start, documents, options))
+
+
+def drained(source: Source, start: Callable[[], Opened]) -> Generator[Stored, None, None]:
+    """Open a cursor, and yield its documents."""
+    with source.query():
+        cursor = start()
+    try:
+        while cursor.alive:
+            with source.query():
+                some = list(islice(cursor, AT_ONCE))
+            yield from some
+    finally:
+        if cursor.alive:
+            with pymongo.timeout(source.connection.timeout):
+                cursor.close()
+
+
+class _Untimed(OrderedDict[str, Any]):
+    """A command to which the driver cannot add maxTimeMS. It has no option for that."""
+
+    def __setitem__(self, name: str, value: Any) -> None:
+        if name != "maxTimeMS":
+            super().__setitem__(name, value)
+
+
+def open_cursor(documents: StoredCollection, command: Stored, batch: int) -> Opened:
+    """Send a query whose time limit applies to each reply. maxTimeMS would limit their sum."""
+    untimed = _Untimed(command, readConcern=documents.read_concern.document)
+    return documents.database.cursor_command(untimed).batch_size(batch)
+
+
+class CursorBatches(LocalBatches):
+    """Tells the queries of a `Cursor` that they cannot be repeated, and how much to read ahead."""
+
+    def fetch(self) -> Batch:
+        token = cursor_batch.set(min(self._size + -self._size % AT_ONCE, BATCH))
         try:
-            while cursor.alive:
-                with source.query():
-                    some = list(islice(cursor, _AT_ONCE))
-                yield from some
+            return super().fetch()
         finally:
-            if cursor.alive:
-                with pymongo.timeout(source.connection.timeout):
-                    cursor.close()
+            cursor_batch.reset(token)
+
+
+def has_expired(error: BaseException) -> bool:
+    return getattr(error.__cause__, "code", None) in _EXPIRED
 
 
 class _ExpiredError(UnavailableError):
@@ -66,14 +107,20 @@ class _ExpiredError(UnavailableError):
 def repeating(read: Callable[[], T]) -> T:
     """Call `read`, and call it again without snapshots if one of them expires."""
     try:
-        return read()
+        return _widening(read)
     except _ExpiredError:
         pass
     token = _is_repeating.set(True)
     try:
-        return read()
+        return _widening(read)
     finally:
         _is_repeating.reset(token)
+
+
+def _widening(read: Callable[[], T]) -> T:
+    while True:  # a projection has a finite number of fields
+        with suppress(WidenedError):
+            return read()
 
 
 @contextmanager
@@ -89,6 +136,6 @@ def reading(
         try:
             yield source.connection.collection(source.definition.stored_name, "snapshot"), {}
         except (UnavailableError, RejectedError) as error:
-            if getattr(error.__cause__, "code", None) not in _EXPIRED:
+            if not has_expired(error):
                 raise
             raise _ExpiredError(str(error), "not-applied") from error

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator
 from typing import Any
 
 from bson import json_util
@@ -12,6 +11,7 @@ from velocity.py.language.id_field import ID
 from velocity.py.mongodb.definitions.definition import Definition
 from velocity.py.mongodb.definitions.indexes import stored_index
 from velocity.py.mongodb.layout import Stored
+from velocity.py.mongodb.reads.plans import shards_of, stages_of
 from velocity.py.mongodb.reads.queries import Query
 from velocity.py.mongodb.reads.sorts import stored_order
 
@@ -35,9 +35,7 @@ def explain(query: Query) -> dict[str, Any]:
         received = returned if exact else query.received
     request = query.request
     reply = _explained(query)
-    statistics, winner = reply["executionStats"], reply["queryPlanner"]["winningPlan"]
-    shards = winner.get("shards") or [{"winningPlan": winner}]
-    stages = [stage for shard in shards for stage in _stages(shard["winningPlan"])]
+    statistics, shards, stages = reply["executionStats"], shards_of(reply), stages_of(reply)
     kinds = list(dict.fromkeys(stage["stage"] for stage in stages))
     scans = [stage for stage in stages if stage.get("indexName") not in (None, *_ID_INDEXES)]
     names = _index_names(query.source.definition)
@@ -83,15 +81,6 @@ def _explained(query: Query) -> Stored:
         command["limit"] = request.limit or query.received + 1
     with source.query():
         return source.connection.database.command("explain", command, verbosity="executionStats")
-
-
-def _stages(plan: Stored) -> Iterator[Stored]:
-    """Yield the stages of a plan, each after its inputs."""
-    plan = plan.get("queryPlan", plan)
-    for each in [plan["inputStage"]] if "inputStage" in plan else plan.get("inputStages", ()):
-        yield from _stages(each)
-    if "stage" in plan:  # MongoDB truncates a large plan
-        yield plan
 
 
 def _plan(query: Query, kinds: list[str], uses_index: bool) -> str:

@@ -4,24 +4,28 @@ from __future__ import annotations
 
 import time
 from collections import deque
-from collections.abc import Generator, Iterable, Iterator, Mapping, Set
+from collections.abc import Callable, Generator, Iterable, Iterator, Mapping
 from contextlib import closing, suppress
 from functools import partial
 from itertools import islice
 from typing import Any, NamedTuple
 
 from velocity._core.filter import Filter
+from velocity.py.api.batched_writes import restricted
 from velocity.py.language import document_operators  # noqa: F401  # declares $expr and others
 from velocity.py.language.arguments import Sort
-from velocity.py.language.expressions.sort import sort_key, sorted_first
+from velocity.py.language.expressions.sort import sorted_first
 from velocity.py.language.id_field import ID, names_id
 from velocity.py.mongodb.client import transfer
 from velocity.py.mongodb.client.errors import AbortedError, RejectedError
-from velocity.py.mongodb.layout import Stored, decode_record, encode_name, has_position, unexpired
+from velocity.py.mongodb.layout import Stored, has_position, unexpired
 from velocity.py.mongodb.reads.cursors import BATCH, reading, repeating, results
 from velocity.py.mongodb.reads.filters import sortable_prefix, translate_filter
+from velocity.py.mongodb.reads.plans import has_flat_index
+from velocity.py.mongodb.reads.projections import Projection, filter_paths, path_of
 from velocity.py.mongodb.reads.sorts import (
     is_sorted_alike,
+    key_of,
     sorted_differently,
     stored_order,
     with_tie_breakers,
@@ -31,7 +35,9 @@ from velocity.py.storage.primitives import Record
 from velocity.py.storage.stage import check_sort
 
 _COUNT_MAX = 1 << 61  # of skip and limit, whose sum must fit in 64 bits
-_PARALLEL_LISTS = "parallel arrays"  # in the error for a sort by two lists of one document
+_SKIPPED_MAX = 100  # documents that the client skips rather than ask for a plan
+_LISTED_MAX = 10_000  # documents of a sorted stream that are kept rather than check all matches
+PARALLEL_LISTS = "parallel arrays"  # in the error for a sort by two lists of one document
 
 # The sorts that MongoDB has rejected lately, with their collections. A rejection aborts a
 # transaction, so a commit that repeats a query must not send such a sort again.
@@ -58,7 +64,7 @@ class Request(NamedTuple):
     limit: int | None = None
 
 
-class _MisorderedError(Exception):
+class MisorderedError(Exception):
     """MongoDB's order of the documents may differ from ours."""
 
 
@@ -67,6 +73,7 @@ class Query:
 
     Attributes:
         translation: The part of the filter that MongoDB evaluates.
+        projection: The parts of the documents that it sends.
         request: The last request that was sent.
         received: The number of documents that were read from its cursor.
         sorts: Whether our engine has sorted the documents.
@@ -79,6 +86,7 @@ class Query:
         order: Sort = (),
         skip: int = 0,
         limit: int | None = None,
+        projection: Projection | None = None,
     ) -> None:
         native_types = source.definition.native_types
         self._compiled = Filter(filter, native_types=native_types)
@@ -88,6 +96,18 @@ class Query:
         self.limit = None if limit is None else min(limit, _COUNT_MAX)
         self.translation = translate_filter(filter, native_types)
         self.request, self.received, self.sorts = Request(), 0, False
+        self.select(projection or Projection())
+
+    def select(self, projection: Projection) -> None:
+        """Take a projection, and add what the client needs to finish the query."""
+        self.projection = projection
+        projection.require(path_of(path) for path, _ in self.order)
+        if not self.translation.exact:
+            projection.require(filter_paths(self.filter))
+
+    def keys(self, order: Sort) -> Query:
+        """Return a query for only the sort keys of all matches."""
+        return Query(self.source, self.filter, projection=Projection(map(path_of, dict(order))))
 
     @property
     def stored_filter(self) -> Stored:
@@ -110,7 +130,10 @@ class Query:
         return repeating(self._count)
 
     def _count(self) -> int:
+        if not self.filter:
+            return self.source.count(time.time_ns())
         if not self.translation.exact:
+            self.select(Projection(()))
             return sum(1 for _ in self._matches(Request()))
         source = self.source
         snapshot = reading(source, self.translation.query)
@@ -125,29 +148,49 @@ class Query:
         if self.limit == 0:
             return []
         order, leading = self._total_order(), sortable_prefix(self.order)
-        if leading == self.order:
-            with suppress(_MisorderedError):
+        if leading == self.order or has_flat_index(self.source, self.stored_filter, order):
+            with suppress(MisorderedError):
                 return self._sorted_by_server(order)
         elif leading and self.limit is not None:
-            with suppress(_MisorderedError):
+            with suppress(MisorderedError):
                 return self._sorted_here(self._head(leading, self.skip + self.limit), order)
+        if self.limit is not None and (found := self._sorted_by_keys(order)) is not None:
+            return found
         return self._sorted_here(self._matches(Request()), order)
 
-    def stream(self, names: Set[str] | None = None) -> Generator[Record, None, None]:
+    def _sorted_by_keys(self, order: Sort) -> list[Record] | None:
+        """Sort the keys, and then read the result. Return None if it has changed in between."""
+        keys = self.keys(order)
+        first = repeating(lambda: self._sorted_here(keys._matches(Request()), order))
+        self.request, self.received = keys.request, keys.received
+        found = self.among([each.id for each in first])
+        return found if [each.stamp for each in found] == [each.stamp for each in first] else None
+
+    def among(self, ids: list[str]) -> list[Record]:
+        """Read earlier matches again, and return those that still match, in the order of `ids`."""
+        filter = {name: each for name, each in self.filter.items() if name != "$sampleRate"}
+        query = Query(self.source, restricted(filter, ids), projection=self.projection)
+        found = {record.id: record for record in query.find()}
+        return [found[id] for id in ids if id in found]
+
+    def stream(self) -> Generator[Record, None, None]:
         """Yield the result, in constant memory if MongoDB can sort it.
 
-        With `names`, the records may lack all other fields. Read it in `cursors.repeating`.
+        Read it in `cursors.repeating`.
         """
-        if (self.limit is not None and self.limit <= BATCH) or not self._can_stream():
+        # A repetition has a new query, so a projection that this one had widened would be lost.
+        self.projection.require(path_of(path)[:1] for path, _ in self.order)
+        is_short = self.limit is not None and self.limit <= (_LISTED_MAX if self.order else BATCH)
+        if is_short or not self._is_sorted_alike(self.order):
             yield from self.find()
             return
         request = Request(self._total_order())
-        if not request.order and names is None and set(self.translation.query) <= {ID}:
+        if not request.order and set(self.translation.query) <= {ID}:
             # This reads no snapshot, so the natural order would repeat a reinserted document.
             request = Request(((ID, 1),))
         if self.translation.exact:
             request = Request(request.order, self.skip, self.limit)
-        with closing(self._matches(request, names)) as records:
+        with closing(self._matches(request)) as records:
             yield from islice(islice(records, self.skip - request.skip, None), self.limit)
 
     def _total_order(self) -> Sort:
@@ -156,23 +199,38 @@ class Query:
             return ()
         return with_tie_breakers(self.order, self.translation.query, self.source.definition)
 
-    def _can_stream(self) -> bool:
-        """Whether MongoDB sorts all matches as we do. A stream cannot be corrected afterwards."""
-        if not self.order:
-            return True
-        if any(has_position(path) for path, _ in self.order):
+    def lacks_lists(self, order: Sort) -> bool:
+        """Whether the sort keys of all matches are known to be outside lists."""
+        if any(has_position(path) for path, _ in order):
             return False
-        source, query = self.source, {"$and": [self.stored_filter, sorted_differently(self.order)]}
+        return has_flat_index(self.source, self.stored_filter, order) or self._is_sorted_alike(
+            order
+        )
+
+    def _is_sorted_alike(self, order: Sort) -> bool:
+        """Whether MongoDB sorts all matches as we do. This examines all of them."""
+        if not order or order[0][0] == ID:
+            return True
+        if any(has_position(path) for path, _ in order):
+            return False
+        source, query = self.source, {"$and": [self.stored_filter, sorted_differently(order)]}
         with reading(source, query) as (documents, options), source.query():
             return documents.find_one(query, {ID: 1}, session=source.session, **options) is None
 
     def _sorted_by_server(self, order: Sort) -> list[Record]:
         if not self.translation.exact:
             return self._page(Request(order))
+        return self._page(self.sliced(order, self.order))
+
+    def sliced(self, order: Sort, checked: Sort) -> Request:
+        """Return the request for an exact filter. `checked` is the part of `order` that matters."""
+        skip = self.skip
         # A skipped document could be misplaced without a trace, if its key is inside a list.
-        skip = 0 if any("." in path for path, _ in self.order) else self.skip
-        limit = None if self.limit is None else self.skip - skip + self.limit
-        return self._page(Request(order, skip, limit))
+        if any("." in path for path, _ in checked):
+            skip = skip if skip > _SKIPPED_MAX and self.lacks_lists(checked) else 0
+        if skip < self.skip:
+            transfer.note("the client skips the offset", "Continue from the last sort key instead")
+        return Request(order, skip, None if self.limit is None else self.skip - skip + self.limit)
 
     def _page(self, request: Request) -> list[Record]:
         """Without a snapshot, a scan can meet an id again that was deleted and inserted."""
@@ -189,19 +247,24 @@ class Query:
         last = None
         with closing(self._in_order(Request(order), order)) as records:
             for at, record in enumerate(records):
-                key = _key(record, order)
+                key = key_of(record, order)
                 if at >= count and key != last:
                     return
                 last = key
                 yield record
 
-    def _sorted_here(self, records: Iterable[Record], order: Sort) -> list[Record]:
+    def note_sort(self, order: Sort) -> None:
         self.sorts = True
         transfer.note(
-            f"the client sorts by {_listed(path for path, _ in self.order)}",
+            f"the client sorts by {_listed(path for path, _ in self.order or order)}",
             "Sort by fields that hold no lists, objects or bytes",
         )
-        key = partial(_key, order=order)
+
+    def _sorted_here(self, records: Iterable[Record], order: Sort) -> list[Record]:
+        """`records` must not have sent their request yet."""
+        self.note_sort(order)
+        self.projection.require(path_of(path) for path, _ in order)
+        key = partial(key_of, order=order)
         first = sorted_first(records, key, None if self.limit is None else self.skip + self.limit)
         found: dict[str, Record] = {}
         for record in first[self.skip :]:
@@ -212,42 +275,45 @@ class Query:
         """Yield the matches for as long as they are certainly in our order."""
         sort = self.source.definition.number, request.order
         if sort in _rejected_sorts:
-            raise _MisorderedError
+            raise MisorderedError
         try:
             with closing(self._matches(request)) as records:
                 for record in records:
                     if not is_sorted_alike(record, order):
-                        raise _MisorderedError
+                        raise MisorderedError
                     yield record
         except RejectedError as error:
-            if _PARALLEL_LISTS not in str(error):
+            if PARALLEL_LISTS not in str(error):
                 raise
             _rejected_sorts.append(sort)
             if self.source.session is not None:
                 raise AbortedError(str(error), "not-applied") from error
-            raise _MisorderedError from error
+            raise MisorderedError from error
 
-    def _matches(
-        self, request: Request, names: Set[str] | None = None
-    ) -> Generator[Record, None, None]:
+    def matcher(self) -> Callable[[Record], bool]:
+        """Return the test of whether a document that MongoDB has sent matches the whole filter."""
+        if self.translation.exact:
+            return lambda _: True
+        transfer.note(
+            f"the client evaluates the filter's {_listed(self.remaining)}",
+            "Add a selective condition that MongoDB evaluates, such as an equality or a range",
+            unfiltered=not self.translation.query,
+        )
+        matches = self._compiled.matches
+        if names_id(self.filter):
+            return lambda record: matches({**record.fields, ID: record.id})
+        return lambda record: matches(record.fields)
+
+    def _matches(self, request: Request) -> Generator[Record, None, None]:
         """Send a request, and yield the documents of its cursor that match the whole filter."""
         self.request, self.received = request, 0
-        source, exact = self.source, self.translation.exact
-        if not exact:
-            transfer.note(
-                f"the client evaluates the filter's {_listed(self.remaining)}",
-                "Add a selective condition that MongoDB evaluates, such as an equality or a range",
-                unfiltered=not self.translation.query,
-            )
-        projection = None
-        if names is not None and exact:
-            projection = dict.fromkeys(["_v", *map(encode_name, names)], True)
+        source, matches = self.source, self.matcher()
         cursor = results(
             source,
             [*self.translation.query, *(path for path, _ in request.order)],
             lambda documents, options: documents.find(
                 self.stored_filter,
-                projection,
+                self.projection.stored,
                 sort=list(stored_order(request.order)) or None,
                 skip=request.skip,
                 limit=request.limit or 0,
@@ -257,17 +323,12 @@ class Query:
                 **options,
             ),
         )
-        matches, with_id = self._compiled.matches, not exact and names_id(self.filter)
         with closing(cursor):
-            for record in map(decode_record, cursor):
+            for record in map(self.projection.decode, cursor):
                 self.received += 1
-                if exact or matches({**record.fields, ID: record.id} if with_id else record.fields):
+                if matches(record):
                     yield record
 
 
 def _listed(names: Iterable[str]) -> str:
     return ", ".join(map(repr, names))[:200]
-
-
-def _key(record: Record, order: Sort) -> bytes:
-    return sort_key({**record.fields, ID: record.id}, order)

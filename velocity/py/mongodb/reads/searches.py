@@ -7,10 +7,10 @@ from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 from velocity.py.language.arguments import Sort
-from velocity.py.language.expressions.sort import sort_key
-from velocity.py.language.id_field import ID
 from velocity.py.mongodb.reads import queries
-from velocity.py.mongodb.reads.source import Source
+from velocity.py.mongodb.reads.projections import Projection
+from velocity.py.mongodb.reads.sorts import key_of
+from velocity.py.mongodb.reads.source import METADATA, Source
 from velocity.py.storage.primitives import Record
 from velocity.py.storage.reads import live
 from velocity.py.values.equality import copied
@@ -45,15 +45,15 @@ class Find:
 
     def holds(self, source: Source) -> bool:
         """Whether the result is still correct. MongoDB may now choose others among ties."""
-        again = queries.find(source, *self._arguments)
+        again = queries.Query(source, *self._arguments, Projection(())).find()
         if _stamps(again) == self._stamps:
             return True
         if self._sort_keys(again) != self._keys:
             return False
-        return _stamps(live(source.read(list(self._stamps)))) == self._stamps
+        return _stamps(live(source.read(list(self._stamps), METADATA))) == self._stamps
 
     def _sort_keys(self, records: Sequence[Record]) -> list[bytes]:
-        return [sort_key({**each.fields, ID: each.id}, self._order) for each in records]
+        return [key_of(each, self._order) for each in records]
 
 
 class Ids:
@@ -72,7 +72,9 @@ Searches = list[Count | Find | Ids]
 
 
 def _ids(source: Source) -> list[str]:
-    return sorted(record.id for record in queries.find(source, {}, (), 0, None))
+    return sorted(
+        record.id for record in queries.Query(source, {}, projection=Projection(())).find()
+    )
 
 
 def _stamps(records: Sequence[Record]) -> dict[str, int]:

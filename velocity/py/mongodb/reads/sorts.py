@@ -7,6 +7,7 @@ from itertools import accumulate
 from typing import Any
 
 from velocity.py.language.arguments import Sort
+from velocity.py.language.expressions.sort import sort_key
 from velocity.py.language.id_field import ID
 from velocity.py.mongodb.definitions.definition import Definition
 from velocity.py.mongodb.definitions.indexes import KEYS_MAX, StoredIndex, stored_index
@@ -73,11 +74,27 @@ def is_sorted_alike(record: Record, order: Sort) -> bool:
     return True
 
 
+def key_of(record: Record, order: Sort) -> bytes:
+    return sort_key({**record.fields, ID: record.id}, order)
+
+
+def value_of(record: Record, path: str) -> Any:
+    """Return the value at a path that crosses no list, or None if it is missing."""
+    first, *rest = path.split(".")
+    value: Any = record.id if first == ID else record.fields.get(first)
+    for name in rest:
+        value = value.get(name) if type(value) is dict else None
+    return value
+
+
+def outer_lists(path: str) -> list[Stored]:
+    """Return a query for each place where a stored path can cross a list."""
+    return [{each: {"$type": "array"}} for each in accumulate(path.split(".")[:-1], "{}.{}".format)]
+
+
 def sorted_differently(order: Sort) -> Stored:
     """Return a query for the documents with keys that are bytes, objects or in lists."""
     branches: list[Stored] = []
     for path, _ in stored_order(order):
-        *outer, whole = accumulate(path.split("."), "{}.{}".format)
-        branches += [{each: {"$type": "array"}} for each in outer]
-        branches.append({whole: {"$type": ["array", "binData", "object"]}})
+        branches += [*outer_lists(path), {path: {"$type": ["array", "binData", "object"]}}]
     return {"$or": branches}

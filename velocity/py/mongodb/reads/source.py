@@ -14,10 +14,12 @@ from velocity._core.limits import check, remaining
 from velocity.py.mongodb.client.connection import Connection, StoredCollection, within_limit
 from velocity.py.mongodb.definitions.catalog import Catalog, Use
 from velocity.py.mongodb.definitions.definition import Definition, keys_name
-from velocity.py.mongodb.layout import decode_record, id_range, unexpired
+from velocity.py.mongodb.layout import Stored, decode_record, id_range, unexpired
+from velocity.py.mongodb.reads.sizes import count_live
 from velocity.py.storage.primitives import Record
 
 IDS_MAX = 1000  # in one query
+METADATA = {f"_v.{name}": 1 for name in "vcme"}  # the projection for a record without fields
 
 
 class Source(NamedTuple):
@@ -30,7 +32,7 @@ class Source(NamedTuple):
 
     @property
     def documents(self) -> StoredCollection:
-        """The documents, for writes and reads by id. A query gets them from snapshots.py."""
+        """The documents, for writes and reads by id. A query gets them from cursors.py."""
         concern = "snapshot" if self.definition.is_strong else "majority"
         return self.connection.collection(self.definition.stored_name, concern)
 
@@ -58,40 +60,55 @@ class Source(NamedTuple):
             return self.call(math.inf)
         return within_limit(self.call(seconds))
 
-    def read(self, ids: Sequence[str]) -> list[Record]:
+    def read(self, ids: Sequence[str], projection: Stored | None = None) -> list[Record]:
         """Return the records with these ids, including expired ones, in any order."""
         if len(ids) == 1:
-            record = self.read_one(ids[0])
+            record = self.read_one(ids[0], projection)
             return [] if record is None else [record]
         records: list[Record] = []
         for at in range(0, len(ids), IDS_MAX):
             some = ids[at : at + IDS_MAX]
             with self.call(math.inf):
                 found = self.documents.find(
-                    {"_id": {"$in": some}}, batch_size=len(some) + 1, session=self.session
+                    {"_id": {"$in": some}},
+                    projection,
+                    batch_size=len(some) + 1,
+                    session=self.session,
                 )
                 records += map(decode_record, found)
         return records
 
-    def read_one(self, id: str) -> Record | None:
+    def read_one(self, id: str, projection: Stored | None = None) -> Record | None:
         """Return a record, even if it has expired. MongoDB can linearize the read of only one."""
         concern = "linearizable" if self.definition.is_strong else "majority"
         with self.call():
             documents = self.connection.collection(self.definition.stored_name, concern)
-            stored = documents.find_one({"_id": id}, session=self.session)
+            stored = documents.find_one({"_id": id}, projection, session=self.session)
         return None if stored is None else decode_record(stored)
 
-    def page(self, low: bytes, high: bytes | None, reverse: bool, limit: int) -> list[Record]:
-        """Return the first live records of an id range, as many as fit in one reply."""
+    def page(
+        self, low: bytes, high: bytes | None, reverse: bool, limit: int, *, ids: bool = False
+    ) -> list[Record]:
+        """Return the first live records of an id range, as many as fit in one reply.
+
+        With `ids`, they have no fields.
+        """
         query: dict[str, Any] = {"_id": id_range(low, high), **unexpired(time.time_ns())}
         with self.query():
             order = [("_id", -1 if reverse else 1)]
             found = self.documents.find(  # a negative limit ends the cursor after one batch
-                query, sort=order, limit=-limit, batch_size=limit, session=self.session
+                query,
+                METADATA if ids else None,
+                sort=order,
+                limit=-limit,
+                batch_size=limit,
+                session=self.session,
             )
             return list(map(decode_record, found))
 
     def count(self, now: int) -> int:
         """Return the number of records that are live at a time."""
         with self.query():
+            if self.session is None:
+                return count_live(self.documents, now)
             return self.documents.count_documents(unexpired(now), session=self.session)

@@ -1,0 +1,45 @@
+"""IdTable: the ids that a cursor must remember, in bounded memory."""
+
+from __future__ import annotations
+
+import sqlite3
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+
+from velocity._core.errors import StorageError
+
+
+class IdTable:
+    """The ids that were returned, and those that wait in the order of their sort keys."""
+
+    def __init__(self, database: sqlite3.Connection) -> None:
+        self._execute = database.execute
+        database.executescript(
+            "PRAGMA journal_mode = OFF;"
+            "CREATE TABLE returned (id BLOB PRIMARY KEY) WITHOUT ROWID;"
+            "CREATE TABLE waiting (key BLOB, id BLOB, PRIMARY KEY (key, id)) WITHOUT ROWID;"
+        )
+
+    def add_returned(self, id: str) -> bool:
+        """Return False if the id was added before."""
+        return (
+            self._execute("INSERT OR IGNORE INTO returned VALUES (?)", [id.encode()]).rowcount > 0
+        )
+
+    def add_waiting(self, key: bytes, id: str) -> None:
+        self._execute("INSERT OR IGNORE INTO waiting VALUES (?, ?)", [key, id.encode()])
+
+    def waiting(self) -> Iterator[str]:
+        return (id.decode() for (id,) in self._execute("SELECT id FROM waiting ORDER BY key, id"))
+
+
+@contextmanager
+def id_table() -> Iterator[IdTable]:
+    """SQLite keeps 2 MB of an unnamed database in memory, and the rest in a temporary file."""
+    try:
+        with closing(sqlite3.connect("", check_same_thread=False)) as database:
+            yield IdTable(database)
+    except sqlite3.OperationalError as error:
+        raise StorageError(f"cannot write the ids of a cursor to a temporary file: {error}").amend(
+            remedy="Set TMPDIR to a directory with free space"
+        ) from None

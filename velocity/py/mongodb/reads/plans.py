@@ -1,0 +1,40 @@
+"""Reads MongoDB's query plans."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from velocity.py.language.arguments import Sort
+from velocity.py.mongodb.layout import Stored, has_position
+from velocity.py.mongodb.reads.sorts import stored_order
+from velocity.py.mongodb.reads.source import Source
+
+
+def has_flat_index(source: Source, query: Stored, order: Sort) -> bool:
+    """Whether an index provides the order of a query, and has no keys from lists."""
+    if not source.definition.indexes or any(has_position(path) for path, _ in order):
+        return False
+    sort = dict(stored_order(order))
+    command = {"find": source.definition.stored_name, "filter": query, "sort": sort, "limit": 1}
+    with source.query():
+        reply = source.connection.database.command("explain", command, verbosity="queryPlanner")
+    stages = stages_of(reply)
+    return not any(each["stage"] == "SORT" or each.get("isMultiKey") for each in stages)
+
+
+def shards_of(reply: Stored) -> list[Stored]:
+    winner = reply["queryPlanner"]["winningPlan"]
+    return winner.get("shards") or [{"winningPlan": winner}]
+
+
+def stages_of(reply: Stored) -> list[Stored]:
+    """Return the stages of all shards in a reply to explain, each after its inputs."""
+    return [stage for shard in shards_of(reply) for stage in _stages(shard["winningPlan"])]
+
+
+def _stages(plan: Stored) -> Iterator[Stored]:
+    plan = plan.get("queryPlan", plan)
+    for each in [plan["inputStage"]] if "inputStage" in plan else plan.get("inputStages", ()):
+        yield from _stages(each)
+    if "stage" in plan:  # MongoDB truncates a large plan
+        yield plan

@@ -1,0 +1,203 @@
+"""Reads the result of a cursor, however long that takes.
+
+It reads current data in an order that ends with the id, and remembers the last document. If MongoDB
+loses its cursor, new ones continue after that document. If MongoDB's order turns out to differ from
+ours, the client sorts the keys of the remaining documents, and then reads them by id.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Generator
+from contextlib import closing, suppress
+from functools import cached_property, partial
+from itertools import islice
+
+from velocity.py.language.arguments import Sort
+from velocity.py.language.id_field import ID
+from velocity.py.mongodb.client.errors import RejectedError
+from velocity.py.mongodb.layout import Stored
+from velocity.py.mongodb.reads import cursors
+from velocity.py.mongodb.reads.filters import sortable_prefix
+from velocity.py.mongodb.reads.id_table import IdTable, id_table
+from velocity.py.mongodb.reads.outages import Patience
+from velocity.py.mongodb.reads.positions import ranges_after
+from velocity.py.mongodb.reads.projections import Projection, WidenedError, path_of
+from velocity.py.mongodb.reads.queries import PARALLEL_LISTS, MisorderedError, Query, Request
+from velocity.py.mongodb.reads.sorts import (
+    is_sorted_alike,
+    key_of,
+    stored_order,
+    value_of,
+    with_tie_breakers,
+)
+from velocity.py.storage.primitives import Record
+
+Records = Generator[Record, None, None]
+
+_BY_ID: Sort = ((ID, 1),)
+
+
+def stream(query: Query, batch: int) -> Records:
+    """Yield the result of a query, of which each reply has at most `batch` documents."""
+    if query.limit is not None and query.limit <= batch:
+        yield from query.find()
+        return
+    order = with_tie_breakers(query.order, query.translation.query, query.source.definition)
+    if not query.order and sortable_prefix(order) != order:
+        order = _BY_ID
+    with closing(_Result(query, order, batch).records()) as records:
+        yield from islice(records, query.limit)
+    # For a moment, a collection that was dropped reads as empty.
+    source = query.source
+    Patience(source.connection).run(partial(source.catalog.current, source.definition.number))
+
+
+class _Result:
+    """The matches of a query after its offset, each of them once."""
+
+    def __init__(self, query: Query, order: Sort, batch: int) -> None:
+        paths = [path for path, _ in order]
+        self._order = order[: paths.index(ID) + 1] if ID in paths else order
+        self._query, self._batch = query, batch
+        self._skip = query.skip  # what remains for the client
+
+    def records(self) -> Records:
+        query, order = self._query, self._order
+        request = Request(order)
+        if query.translation.exact:
+            request = query.sliced(order, order)
+        self._skip -= request.skip
+        walk = _Walk(query, request, self._batch)
+        if order[0][0] == ID:
+            yield from self._selected(walk.matches(), None)
+            return
+        with id_table() as table:
+            if order[-1][0] == ID and (sortable_prefix(order) == order or query.lacks_lists(order)):
+                with suppress(MisorderedError):
+                    yield from self._selected(walk.matches(), table)
+                    return
+            if walk.position is None:
+                self._skip = query.skip
+            yield from self._selected(self._sorted_here(table, walk.key), table)
+
+    def _selected(self, records: Records, table: IdTable | None) -> Records:
+        with closing(records):
+            for record in records:
+                if table is None or table.add_returned(record.id):
+                    self._skip -= 1
+                    if self._skip < 0:
+                        yield record
+
+    def _sorted_here(self, table: IdTable, after: bytes) -> Records:
+        query, order = self._query, self._order
+        query.note_sort(order)
+        with closing(_Walk(query.keys(order), Request(_BY_ID), cursors.BATCH).matches()) as records:
+            for record in records:
+                if (key := key_of(record, order)) > after:
+                    table.add_waiting(key, record.id)
+        waiting = table.waiting()
+        while ids := list(islice(waiting, self._batch)):
+            yield from Patience(query.source.connection).run(partial(query.among, ids))
+
+
+class _Walk:
+    """Follows MongoDB's order. `position` is the last document, whether or not it has matched."""
+
+    def __init__(self, query: Query, request: Request, batch: int) -> None:
+        self._query, self._request, self._order, self._batch = query, request, request.order, batch
+        self._documents = query.source.documents
+        self._opened = time.time_ns()
+        self.position: Record | None = None
+        query.projection.require(path_of(path) for path, _ in self._order)
+
+    @property
+    def key(self) -> bytes:
+        return b"" if self.position is None else key_of(self.position, self._order)
+
+    def matches(self) -> Records:
+        """Raises MisorderedError before a document that could be misplaced."""
+        source, matches = self._query.source, self._query.matcher()
+        patience = Patience(source.connection, has_begun=False)
+        while True:
+            with patience, suppress(WidenedError), closing(self._rest()) as records:
+                for record in records:
+                    patience.reset()
+                    is_new = record.created > self._opened
+                    if is_new and self._end is not None and key_of(record, self._order) > self._end:
+                        return
+                    is_wanted = not (is_new and record.id > self._last_id) and matches(record)
+                    self.position = record
+                    if is_wanted:
+                        yield record
+                return
+            # A second snapshot would expire too, and each time a sort without an index starts over.
+            self._documents = source.connection.collection(source.definition.stored_name)
+
+    def _rest(self) -> Records:
+        if self.position is None:
+            count = yield from self._range([], self._request, b"")
+            if count != self._request.limit:  # otherwise duplicates have used up the limit
+                return
+        assert self.position is not None
+        after = self.key
+        for conditions in ranges_after(self.position, self._order, self._last_of):
+            yield from self._range(conditions, Request(self._order), after)
+
+    def _range(
+        self, conditions: list[Stored], request: Request, after: bytes
+    ) -> Generator[Record, None, int]:
+        """Yield the documents with a key above `after`, and return how many were received."""
+        count, order = 0, self._order
+        with closing(self._found(conditions, request, self._query.projection)) as records:
+            for record in records:
+                count += 1
+                if not is_sorted_alike(record, order):
+                    raise MisorderedError
+                is_repeated = self.position is not None and self.position.id == record.id
+                if not is_repeated and (not after or key_of(record, order) > after):
+                    yield record
+        return count
+
+    def _found(self, conditions: list[Stored], request: Request, projection: Projection) -> Records:
+        source = self._query.source
+        command = {
+            "find": source.definition.stored_name,
+            "filter": {"$and": [self._query.stored_filter, *conditions]},
+            "projection": projection.stored or {},
+            "sort": dict(stored_order(request.order)),
+            "skip": request.skip,
+            "batchSize": self._batch,
+            "allowDiskUse": True,
+            **({"limit": request.limit} if request.limit else {}),
+        }
+        start = partial(cursors.open_cursor, self._documents, command, self._batch)
+        try:
+            with closing(cursors.drained(source, start)) as found:
+                yield from map(projection.decode, found)
+        except RejectedError as error:
+            if PARALLEL_LISTS in str(error):
+                raise MisorderedError from error
+            raise
+
+    def _last_of(self, conditions: list[Stored]) -> Record | None:
+        """Return the last document, unless its keys are not all scalars."""
+        order = self._order
+        request = Request(tuple((path, -direction) for path, direction in order), 0, 1)
+        keys = Projection(path_of(path)[:1] for path, _ in order)
+        for last in list(self._found(conditions, request, keys)):
+            if is_sorted_alike(last, order):
+                return None if any(type(value_of(last, p)) is list for p, _ in order) else last
+        return None
+
+    # The first document that was inserted meanwhile fixes the end, so that more cannot postpone it.
+
+    @cached_property
+    def _end(self) -> bytes | None:
+        last = self._last_of([])
+        return None if last is None else key_of(last, self._order)
+
+    @cached_property
+    def _last_id(self) -> str:
+        last = self._query.source.page(b"", None, True, 1, ids=True)
+        return last[0].id if last else ""
