@@ -60,20 +60,27 @@ class MongoCollection(QueryingCollection):
 
     # --- writes of one document ---
 
-    def _either(self, direct: Callable[[SingleWrites], T], general: Callable[[], T]) -> T:
-        """Try a direct write. If it declines or fails without effect, take the general path."""
+    def _either(
+        self, direct: Callable[[SingleWrites], T], general: Callable[[], T], id: Any = None
+    ) -> T:
+        """Try a direct write. If it declines or fails without effect, take the general path.
+
+        `id` is that of the document, if it is known.
+        """
         source = self._source.writable()
         rules = self._backend.rules.get(source.definition)
         try:
             if not rules.is_pending:
-                return direct(SingleWrites(source, rules))
+                result = direct(SingleWrites(source, rules))
+                id = result.id if isinstance(result, Document) else id
+                return result
         except (Unsuitable, SchemaError, NotFoundError):
             pass  # the cached definition may be outdated
         except RejectedError as error:
             if error.code not in (BAD_VALUE, DUPLICATE_KEY, VALIDATION_FAILED):
                 raise
         finally:
-            self._backend.invalidate_scans()
+            self._backend.invalidate_scans(self._number, None if id is None else [id])
         return general()
 
     def _write_one(
@@ -83,6 +90,7 @@ class MongoCollection(QueryingCollection):
         return self._either(
             lambda writes: writes.write(kind, id, fields, ttl),
             lambda: Collection._write_one(self, kind, id, fields, ttl, None),
+            id,
         )
 
     def _apply_operators(
@@ -93,7 +101,7 @@ class MongoCollection(QueryingCollection):
 
         if array_filters is not None:
             return general()
-        return self._either(lambda writes: writes.apply_operators(id, operators, ttl), general)
+        return self._either(lambda writes: writes.apply_operators(id, operators, ttl), general, id)
 
     def _rewrite(
         self,
@@ -106,6 +114,7 @@ class MongoCollection(QueryingCollection):
         return self._either(
             lambda writes: writes.rewrite(document, whole, ttl),
             lambda: Collection._rewrite(self, document, whole, ttl),
+            document.id,
         )
 
     @intercepted
@@ -145,6 +154,7 @@ class MongoCollection(QueryingCollection):
             lambda: Collection.compare_and_swap(
                 self, *arguments, expected_revision=expected_revision
             ),
+            id,
         )
 
     def _claim(

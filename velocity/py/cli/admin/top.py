@@ -160,7 +160,10 @@ def _collections(db: VelocityDB) -> dict[str, dict[str, int]]:
     for name in names:
         try:
             collection = db.collection(name)
-            collections[name] = {"documents": len(collection), "changes": collection.change_count}
+            collections[name] = {
+                "documents": collection._estimated_count(),
+                "changes": collection.change_count,
+            }
         except (NotFoundError, UnavailableError):
             continue  # just dropped, or the cluster has lost its majority
     return collections

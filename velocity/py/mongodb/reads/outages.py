@@ -27,6 +27,7 @@ class Patience:
     def __init__(self, connection: Connection, has_begun: bool = True) -> None:
         self._timeout = connection.timeout
         self._deadline = None if has_begun else time.monotonic() + self._timeout
+        self._has_failed = False
 
     def reset(self) -> None:
         """Record that the read has advanced."""
@@ -43,7 +44,8 @@ class Patience:
     def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> bool:
         if error is None or not (isinstance(error, UnavailableError) or has_expired(error)):
             return False
-        if self._deadline is None:
+        is_first, self._has_failed = not self._has_failed, True
+        if self._deadline is None or (is_first and has_expired(error)):
             self._deadline = time.monotonic() + max(self._timeout, OUTAGE_MAX)
             return True
         time.sleep(_PAUSE)
