@@ -54,12 +54,14 @@ class Servers:
         process.kill()
         process.wait(START_TIMEOUT)
 
-    def sharded_cluster(self) -> str:
+    def sharded_cluster(self, replicas: int = 1) -> str:
         """Start a router and two shards, and return the router's address.
 
-        From MongoDB 8.0, the config server is one of the shards, which saves a process.
+        From MongoDB 8.0, the config server is one of the shards, which saves a process. The
+        shard "shard1" has `replicas` members.
         """
-        config, shard = self.members("config", "--configsvr"), self.members("shard1", "--shardsvr")
+        config = self.members("config", "--configsvr")
+        shard = self.members("shard1", "--shardsvr", count=replicas)
         router = self.start("mongos", "--configdb", set_address("config", config))
         with self.client(config[0]) as client:
             has_config_shard = client.server_info()["versionArray"] >= [8]
