@@ -15,7 +15,7 @@ import pytest
 
 import velocity
 from support.interleaving import after
-from support.mongodb import TIMEOUT, new_database
+from support.mongodb import TIMEOUT, new_database, new_servers
 from support.mongodb_traffic import received
 from support.processes.programs import Program
 from support.threads import run_threads
@@ -238,3 +238,24 @@ def test_a_repeated_call_builds_a_missing_index(items):
     items._source.documents.drop_index(name)
     items.create_index("n")
     assert stored_indexes(items) == {name}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("stop", [signal.SIGINT, signal.SIGKILL])
+def test_a_build_that_outlives_its_owner_does_not_block_other_changes(stop, monkeypatch):
+    monkeypatch.setattr(leases, "DURATION", 0.0 if stop == signal.SIGKILL else 2 * DEADLINE)
+    with new_servers("enableTestCommands=1") as servers:
+        url = f"mongodb://127.0.0.1:{servers.replica_set('rs')[0]}/test"
+        code = (
+            "import signal, velocity; signal.signal(signal.SIGINT, signal.default_int_handler);"
+            f"velocity.connect({url!r}, timeout={TIMEOUT})['items'].create_index('n')"
+        )
+        with velocity.connect(url, timeout=TIMEOUT) as db:
+            items, admin = db.create_collection("items"), db._backend.connection.client.admin
+            items.put("a", {"n": 1})
+            admin.command("configureFailPoint", "hangAfterInitializingIndexBuild", mode="alwaysOn")
+            with Program([sys.executable, "-c", code]) as owner:
+                eventually(lambda: stored_indexes(items))
+                owner.send_signal(stop)
+            items.evolve(FREE)
+            assert (items["a"]["plan"], stored_indexes(items), report(db)) == ("free", set(), "ok")

@@ -9,6 +9,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from decimal import Decimal
 from itertools import count
 
+import pymongo
 import pytest
 
 import velocity
@@ -137,6 +138,36 @@ def test_the_replaced_collection_never_reads_as_empty(db, other, monkeypatch):
         monkeypatch.setattr(catalog, "CACHE_MAX", DEADLINE)
         monkeypatch.setattr(ddl, "_run", read_after_drop)
     assert len(future.result(DEADLINE)) == 2 and reads
+
+
+def test_a_write_that_is_delayed_across_the_copy_is_not_acknowledged(db, other, monkeypatch):
+    orders, run = db.create_collection("orders"), ddl._run
+    orders.put("a", {"net": "1"})
+    old, insert = other["orders"], pymongo.collection.Collection.insert_one
+    arrived, dropped = threading.Event(), threading.Event()
+
+    def delayed(collection, document, **options):
+        if document["_id"] == "late":
+            arrived.set()
+            wait_until_set(dropped)
+        return insert(collection, document, **options)
+
+    def pause_after_drop(connection, command, **options):
+        result = run(connection, command, **options)
+        if "collectionUUID" in command and not dropped.is_set():
+            dropped.set()
+            write.exception(DEADLINE)
+        return result
+
+    monkeypatch.setattr(pymongo.collection.Collection, "insert_one", delayed)
+    monkeypatch.setattr(ddl, "_run", pause_after_drop)
+    with ThreadPoolExecutor() as pool:
+        write = pool.submit(old.insert, "late", {})
+        wait_until_set(arrived)
+        assert list(orders.migrate_types(TYPES)) == ["a"]
+    with pytest.raises(velocity.UnavailableError, match="migrated during the write") as raised:
+        write.result()
+    assert raised.value.outcome == "unknown" and len(stored_collections(db)) == 1
 
 
 def test_writes_wait_and_reads_continue(db, url, monkeypatch):

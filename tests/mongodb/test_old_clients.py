@@ -1,4 +1,4 @@
-"""Native types with a real build of release 0.2.0 as a client. `make upgrade` runs it."""
+"""A real build of release 0.2.0 as a client. `make upgrade` runs it."""
 
 from __future__ import annotations
 
@@ -10,8 +10,11 @@ from pathlib import Path
 import pymongo
 import pytest
 
+import velocity
+from support.interleaving import after
 from support.mongodb import TIMEOUT
 from support.waiting import DEADLINE
+from velocity.py.mongodb.jobs.job import MongoJob
 
 OLD = os.environ.get("VELOCITY_0_2_PYTHON")
 pytestmark = pytest.mark.skipif(not OLD, reason="run it with `make upgrade`")
@@ -46,3 +49,35 @@ def test_an_old_client_rejects_only_native_collections(db, url, types):
     assert write == lookup and count == "1"
     assert "'orders': unknown format version 2, written by a newer version" in lookup
     assert [str(each["net"]) for each in db["orders"].scan()] == ["1.50"]
+
+
+def run_old(url, code):
+    start = (
+        f"import os, sys, velocity; sys.path.append({str(Path(pymongo.__file__).parents[1])!r});"
+        f"users = velocity.connect({url!r}, timeout={TIMEOUT})['users'];"
+    )
+    subprocess.run([OLD, "-I", "-c", start + code], check=True, timeout=DEADLINE)
+
+
+def test_an_old_client_writes_and_changes_the_definition_during_a_job(db, url):
+    users = db.create_collection("users")
+    users.put("a", {"n": 1})
+    with after(MongoJob, "_build", lambda: run_old(url, "users.put('b', dict(n=1))")):
+        with pytest.raises(velocity.UniqueError):
+            users.create_index("n", unique=True)
+    code = "users.create_index('m'); users.put('b', dict(n=2))"
+    users.delete("b")
+    with after(MongoJob, "_build", lambda: run_old(url, code)):
+        users.create_index("n", unique=True)
+    assert [each.name for each in users.indexes] == ["m_1", "n_1"]
+    with pytest.raises(velocity.UniqueError):
+        users.put("c", {"n": 2})
+
+
+def test_a_build_that_an_old_client_has_left_is_reported_and_discarded(db, url):
+    db.create_collection("users").put("a", {"n": 1})
+    die = "users.backend.prepare_definition = lambda *_: os._exit(0);"
+    run_old(url, die + "users.create_index('n', unique=True)")
+    assert "'users' was abandoned" in db.health().checks["definitions"]
+    db.compact()
+    assert db.health().checks["definitions"] == "ok"

@@ -23,6 +23,8 @@ DURATION = 10.0  # without a renewal, after which the lease may be taken over
 OBSERVATION = 3.0  # without a renewal, before a client trusts its clock about a lease's age
 POLL_FIRST, POLL_MAX = 0.01, 0.5
 
+_INSTANCE = secrets.token_hex(8)  # containers can share a host name and a process id
+
 
 class State(TypedDict):
     """A stored lease.
@@ -97,7 +99,7 @@ class Lease:
     def __init__(self, store: Store, call: str) -> None:
         self._store, self._call, self._token = store, call, secrets.token_hex(8)
         self._process = f"process {os.getpid()} on {os.uname().nodename!r}"
-        self._thread = str(threading.get_ident())
+        self._thread = f"{_INSTANCE} {threading.get_ident()}"
         self._renewer = threading.Thread(target=self._keep, name="velocity-lease", daemon=True)
         self._ended, self._renewed = threading.Event(), 0.0
         self._may_own = self.is_unfinished = False

@@ -8,12 +8,14 @@ clients can finish the work of one that died.
 from __future__ import annotations
 
 import time
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from dataclasses import replace
 
 from pymongo.client_session import ClientSession
 
 from velocity._core.errors import (
+    DatabaseClosedError,
+    NotFoundError,
     PermissionDeniedError,
     UnavailableError,
     collection_dropped_error,
@@ -348,6 +350,21 @@ class Catalog:
             raise collection_dropped_error(name)
         return definition
 
+    def may_be_replaced(self, number: int) -> bool:
+        """A migration drops a collection only after it has blocked it for CACHE_MAX."""
+        read_at = self._read_at.get(number)  # an unfinished replacement has none
+        return read_at is not None and (
+            abs(time.time() - read_at) >= CACHE_MAX or bool(self._cache[number].replacement)
+        )
+
+    def is_replaced(self, number: int) -> bool:
+        """Whether a migration has put a copy in the place of a collection."""
+        with suppress(NotFoundError):
+            self.current(number)
+            return False
+        with self._connection.call():
+            return self._entries.find_one({"_id": number, "replacement": {"$gt": 0}}) is not None
+
     def keep(self, replacement: Definition) -> None:
         """Keep `sweep` from removing a collection that is being filled."""
         self._set(replacement.number, {"state": "creating"}, {"since": time.time()})
@@ -442,6 +459,19 @@ class Use:
             self._check_exists(error)
         elif self._is_migrating:  # between its drop and its tombstone, it reads as empty
             self._catalog.current(self._number)
+        elif self._call is not None and self._catalog.may_be_replaced(self._number):
+            self._check_not_replaced(self._call._writes)
+
+    def _check_not_replaced(self, writes: bool) -> None:
+        """A command that was delayed across a migration can recreate the dropped collection."""
+        with finishing("The write may have been applied") if writes else nullcontext():
+            with suppress(DatabaseClosedError):
+                if self._catalog.is_replaced(self._number):
+                    name = self._catalog._cache[self._number].name
+                    if not writes:
+                        raise collection_dropped_error(name)
+                    problem = f"collection {name!r} was migrated during the write"
+                    raise UnavailableError(problem, "unknown")
 
     def _check_exists(self, error: BaseException) -> None:
         is_named = self._number in self._catalog._cache  # unlike an unfinished replacement
