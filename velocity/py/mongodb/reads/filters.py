@@ -61,20 +61,28 @@ class Translation(NamedTuple):
     exact: bool
 
 
+# Translates the argument of $expr for a collection with or without native types.
+Condition = Callable[[Any, bool], tuple[Stored, bool]]
+
+
 class _Scope(NamedTuple):
     """Whether the collection has native types, and the level of operators around a condition."""
 
     native_types: bool
     depth: int = 0
+    condition: Condition | None = None
 
     def inner(self) -> _Scope:
-        return _Scope(self.native_types, self.depth + 1)
+        return self._replace(depth=self.depth + 1)
 
 
-def translate_filter(filter: Mapping[str, Any], native_types: bool = False) -> Translation:
-    """Translate a filter that our engine has accepted."""
+def translate_filter(
+    filter: Mapping[str, Any], native_types: bool = False, *, condition: Condition | None = None
+) -> Translation:
+    """Translate a filter that our engine has accepted, and with `condition` also its $expr."""
+    scope = _Scope(native_types, condition=condition)
     parts, room = [], SIZE_MAX
-    for part in _conditions(plain(filter, None, native_types), _Scope(native_types), False):
+    for part in _conditions(plain(filter, None, native_types), scope, False):
         size = len(bson.encode(part.query))
         if size <= room:
             room -= size
@@ -128,6 +136,8 @@ def _conditions(filter: Mapping[str, Any], scope: _Scope, in_element: bool) -> l
             parts.append(_any_of(branches) if name == "$or" else _none_of(branches))
         elif not name.startswith("$"):
             parts += _field(name, condition, scope, in_element)
+        elif name == "$expr" and scope.condition and not in_element:
+            parts.append(Translation(*scope.condition(condition, scope.native_types)))
         elif name != "$comment":
             parts.append(_untranslated())
     return parts
