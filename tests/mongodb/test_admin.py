@@ -113,7 +113,7 @@ def test_calls_on_a_closed_database_raise(db, call):
 def test_health_names_a_shard_and_a_router_that_are_down(capsys):
     with new_servers() as servers:
         url = f"mongodb://{servers.sharded_cluster()}/shop"
-        _, shard, router = servers.processes
+        _, shard, router, *_ = servers.processes
         with velocity.connect(url, timeout=TIMEOUT) as db:
             db.create_collection("users").put("a", {})
             assert db.health().ok

@@ -27,7 +27,7 @@ def state(db):
         name: (
             db[name].schema,
             db[name].consistency,
-            db[name]._sharded,
+            db[name].shard,
             [(each.name, each.fields, each.unique, each.where) for each in db[name].indexes],
             [(each.id, each.version, each._times, repr(each.fields)) for each in db[name].scan()],
         )
@@ -61,7 +61,7 @@ def test_a_backup_keeps_definitions_versions_and_times(db, tmp_path):
     assert [path.name for path in tmp_path.iterdir()] == ["full.vdb"]
     with restored(tmp_path / "full.vdb") as copy:
         assert state(copy) == state(db)
-        assert (copy["users"]._sharded, copy["odd"]._sharded) == (True, False)
+        assert (copy["users"].shard, copy["odd"].shard) == (True, False)
         with pytest.raises(velocity.UniqueError):
             copy["users"].put("other", {"email": "new"})
 
@@ -204,7 +204,7 @@ def test_a_backup_outlasts_the_snapshot_window(is_sharded, tmp_path, monkeypatch
 def test_a_replay_completes_a_transaction_that_one_shard_logs_late():
     with new_servers("enableTestCommands=1") as servers, ThreadPoolExecutor() as pool:
         url = f"mongodb://{servers.sharded_cluster()}/shop"
-        config, shard, _ = servers.processes
+        config, shard = servers.shards.values()
         with (
             velocity.connect(url, timeout=TIMEOUT) as db,
             servers.client(config) as early,

@@ -19,7 +19,7 @@ def test_a_round_trip(embedded, db, url, tmp_path):
     fill(embedded)
     velocity.copy(embedded, url, unsharded=["users"])
     assert contents(db) == contents(embedded)
-    assert db["things"]._sharded and not db["users"]._sharded
+    assert db["things"].shard and not db["users"].shard
     with pytest.raises(velocity.UniqueError):
         db["users"].put("other", {"seat": 1})
     velocity.copy(url, tmp_path)
@@ -81,7 +81,7 @@ def test_a_cut_over_keeps_a_collection_unsharded(db):
 
     with new_database() as url, velocity.connect(url, timeout=TIMEOUT) as target:
         assert follow(db, target, change).documents is None
-        assert contents(target) == contents(db) and not target["jobs"]._sharded
+        assert contents(target) == contents(db) and not target["jobs"].shard
 
 
 @pytest.mark.slow

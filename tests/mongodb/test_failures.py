@@ -32,7 +32,7 @@ class Deployment:
         self.servers = servers
         if is_sharded:
             self.address = servers.sharded_cluster()
-            *self.shards, _ = servers.processes
+            self.shards = list(servers.shards.values())
         else:
             self.shards = servers.replica_set("rs")
             self.address = f"127.0.0.1:{self.shards[0]}"

@@ -83,6 +83,7 @@ def is_round_trip(way, name):
     """
     fetched = [
         "schema",
+        "shard",
         "change_count",
         "owner",
         "cancelled",

@@ -442,6 +442,7 @@ GENERATORS = {
     "put_arrow": put_arrow,
     "name": lambda d: given(),
     "schema": lambda d: given(),
+    "shard": lambda d: given(),
     "indexes": lambda d: given().then(lambda indexes, _: unordered(map(comparable, indexes))),
     "evolve": lambda d: given(d.one(None, schema(), schema(d.unique()))),
     "create_index": lambda d: given(

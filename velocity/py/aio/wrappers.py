@@ -111,6 +111,15 @@ class AsyncCollectionBase(AsyncWrapper[C], PymongoRemedies):
         """Return `schema` without blocking the event loop."""
         return await self._runner.wait(lambda: self._sync.schema)
 
+    @property
+    def shard(self) -> bool:
+        """False if the collection belongs on one shard of a sharded MongoDB."""
+        return self._sync.shard
+
+    async def fetch_shard(self) -> bool:
+        """Return `shard` without blocking the event loop."""
+        return await self._runner.wait(lambda: self._sync.shard)
+
     async def indexes(self) -> list[IndexInfo]:
         """Return the collection's indexes, in the order in which they were created."""
         return await self._runner.wait(lambda: self._sync.indexes)

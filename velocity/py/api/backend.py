@@ -424,6 +424,21 @@ class Backend(Protocol):
         """
         return self.create_collection(name, schema, level)
 
+    def is_unsharded(self, collection: Collection) -> bool:
+        """Return whether a collection's definition has `shard=False`. By default, return False.
+
+        Args:
+            collection: A handle that this backend returned from `collection`.
+        """
+        return False
+
+    def mark_unsharded(self, collection: Collection) -> None:  # noqa: B027
+        """Add `shard=False` to an existing collection's definition. By default, do nothing.
+
+        Args:
+            collection: A handle that this backend returned from `collection`.
+        """
+
     def create_native_collection(
         self, name: str, schema: Schema | None, level: Consistency | None, shard: bool
     ) -> bool:

@@ -222,6 +222,12 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
 
     @property
     @intercepted
+    def shard(self) -> bool:
+        """False if the collection belongs on one shard of a sharded MongoDB."""
+        return not self._backend.is_unsharded(self)
+
+    @property
+    @intercepted
     def indexes(self) -> list[IndexInfo]:
         """The collection's indexes, in the order in which they were created."""
         return self._backend.indexes(self)

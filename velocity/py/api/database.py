@@ -10,7 +10,7 @@ import dataclasses
 import os
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from datetime import timedelta
 from functools import partial
 from typing import TYPE_CHECKING, Any, Concatenate, NoReturn, ParamSpec, TypeVar, cast, overload
@@ -22,8 +22,10 @@ from velocity._core.errors import (
     ConsistencyError,
     DuplicateKeyError,
     NotFoundError,
+    PermissionDeniedError,
     QueryError,
     SchemaError,
+    StorageError,
     VelocityError,
 )
 from velocity._core.foreign import Fields, TimeToLive
@@ -246,7 +248,8 @@ class VelocityDB:
                 selects the database's `default_consistency`.
             if_not_exists: Return the collection if it already exists, instead of raising an error.
             shard: On a sharded MongoDB, spread the documents over all shards. False keeps them on
-                one, which suits queues. It cannot be changed later, and other backends ignore it.
+                one, which suits queues. Other backends record False for `velocity.copy`, also in
+                an existing collection. One that is already spread stays so, with a warning.
             native_types: Store `Decimal`, `date` and naive `datetime` values as such. None selects
                 the `native_types` of `open` or `connect`, and accepts any existing collection.
             type: Return a `TypedCollection` of this class, as `collection` does. The class is not
@@ -297,6 +300,11 @@ class VelocityDB:
                 f"collection {name!r} already exists with a different schema. "
                 "Use evolve() to change it"
             )
+        if not shard:
+            # The collection is usable without the record, which a later call can add.
+            with suppress(PermissionDeniedError, StorageError):
+                if (handle := self._handle(name)).shard:
+                    handle._backend.mark_unsharded(handle)
         return typed(self.collection(name))
 
     def _create(

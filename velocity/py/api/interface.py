@@ -65,11 +65,6 @@ class Handle(PymongoRemedies, ABC):
         return False
 
     @property
-    def _sharded(self) -> bool:
-        """False if the collection was kept on one shard of a sharded database."""
-        return True
-
-    @property
     def _evicts(self) -> bool:
         """Whether documents are deleted when the cache is full."""
         return False

@@ -236,6 +236,7 @@ _TABLE = (
     _collection("native_types", _READ, wire=None, is_property=True),
     _collection("change_count", _READ, is_property=True),
     _collection("schema", _READ, is_property=True),
+    _collection("shard", _READ, is_property=True),
     _collection("indexes", _READ, is_property=True),
     _collection("evolve", _WRITE, **_DDL),
     _collection("migrate_types", _WRITE, **_DDL),

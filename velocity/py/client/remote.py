@@ -54,6 +54,7 @@ from velocity.py.wire.features import (
     FIRST_MATCH,
     LIMITS,
     PAGE_LEVELS,
+    PLACEMENT,
     QUEUE_RULES,
     REVALIDATION,
     REVISIONS,
@@ -144,6 +145,8 @@ class RemoteBackend(RpcBackend):
             payload = partial(_with_feature, BATCHES, _NoBatchesError, payload)
         elif "native_types" in kwargs or method.name == "migrate_types":
             payload = partial(_with_feature, TYPES, _no_native_types, payload)
+        elif "shard" in kwargs or method.name == "shard":
+            payload = partial(_with_feature, PLACEMENT, _NoPlacementError, payload)
         operation = operation_of(method, args)
         reads = operation.only_reads([*args, *kwargs.values()])
         try:
@@ -210,14 +213,27 @@ class RemoteBackend(RpcBackend):
         schema: Schema | None,
         level: Consistency | None,
         native_types: bool = False,
+        shard: bool = True,
     ) -> bool:
-        created = super().create_collection(name, schema, level, native_types)
+        try:
+            created = super().create_collection(name, schema, level, native_types, shard)
+        except _NoPlacementError:
+            created = super().create_collection(name, schema, level, native_types)
         server = self.pool._cluster.known
         if created and level is None and server is not None and server.is_node:
             with suppress(VelocityError):  # the collection was created nevertheless
                 if self.collection(name).consistency is Consistency.LOCAL:
                     warn_of_local_default(name)
         return created
+
+    def is_unsharded(self, collection: Collection) -> bool:
+        with suppress(_NoPlacementError):
+            return super().is_unsharded(collection)
+        return False
+
+    def mark_unsharded(self, collection: Collection) -> None:
+        with suppress(_NoPlacementError):
+            super().mark_unsharded(collection)
 
     def migrate_types(self, collection: Collection, types: Mapping[str, str]) -> None:
         super().migrate_types(collection, types)
@@ -275,6 +291,10 @@ class _NoRevalidationError(Exception):
 
 class _NoBatchesError(Exception):
     """The server has an earlier release, so the client must send each batch."""
+
+
+class _NoPlacementError(Exception):
+    """The server has an earlier release, which does not record `shard=False`."""
 
 
 class _NoFirstMatchError(Exception):

@@ -270,6 +270,7 @@ class NodeBackend(EmbeddedBackend):
         schema: Schema | None,
         level: Consistency | None,
         native_types: bool = False,
+        shard: bool = True,
     ) -> bool:
         level = level or self._default_level()
         if native_types:  # also for a local one: a downgraded node could not open it
@@ -279,13 +280,17 @@ class NodeBackend(EmbeddedBackend):
                 return False
             with self._names.changing(new=name):
                 return self.part_of(name) is None and super().create_collection(
-                    name, schema, level, native_types
+                    name, schema, level, native_types, shard
                 )
         if level is Consistency.EVENTUAL:
             reject_unique(name, schema)
             reject_reserved(name)
+        if not shard:  # earlier releases would not record it, so the replicas would differ
+            is_new = self.part_of(name) is None
+            proposer = self.replicated.writer.proposer
+            shard = not (proposer.await_upgrade(3) if is_new else proposer.supports(3))
         return not self._names.exists(name) and self.replicated.create_collection(
-            name, schema, level, native_types
+            name, schema, level, native_types, shard
         )
 
     def migrate_types(self, collection: Collection, types: Mapping[str, str]) -> None:

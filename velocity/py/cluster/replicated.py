@@ -225,6 +225,10 @@ class ReplicatedBackend(RpcBackend):
         local = handle_of(self.node.replica.db, collection.name, collection._number)
         return local.watch(filter, since)
 
+    def mark_unsharded(self, collection: Collection) -> None:
+        if self.writer.proposer.supports(3):
+            super().mark_unsharded(collection)
+
     def conversation(self) -> NodeConversation:
         return NodeConversation(self)
 

@@ -23,13 +23,14 @@ def with_metadata(document: Document) -> dict[str, Any]:
 
 
 def describe_collection(collection: Collection) -> dict[str, Any]:
-    """Return a collection's name, size, consistency level, types, indexes and schema."""
+    """Return a collection's name, size, consistency level, types, placement, indexes and schema."""
     schema = collection.schema
     return {
         "name": collection.name,
         "documents": collection._estimated_count(),
         "consistency": collection.consistency.value,
         "native_types": collection.native_types,
+        "shard": collection.shard,
         "indexes": [
             {"name": index.name, "fields": list(index.fields), "unique": index.unique}
             for index in collection.indexes

@@ -9,6 +9,7 @@ from velocity._core.errors import SchemaError, UniqueError
 from velocity.py.api.collection import Collection
 from velocity.py.api.queue.documents import INDEXES, SETTINGS
 from velocity.py.copying.options import Options
+from velocity.py.copying.placement import belongs_on_one_shard
 from velocity.py.embedded.evolve import first_metadata
 from velocity.py.embedded.metadata import pack
 from velocity.py.records.enums import Consistency
@@ -42,14 +43,16 @@ class Definition(NamedTuple):
         }
         is_queue = INDEXES.keys() <= {each.name for each in indexes}
         has_queue_rules = is_queue and collection.get(SETTINGS) is not None
-        level, sharded = collection.consistency, collection._sharded
+        level, sharded = collection.consistency, collection.shard
         return cls(level, sharded, schema, indexes, has_queue_rules, collection.native_types)
 
     @classmethod
     def for_copy(cls, source: Collection, options: Options) -> Definition:
         """Return the definition that the copy of a collection must have."""
         own = cls.of(source)
-        sharded = own.sharded and source.name not in options.unsharded
+        name, indexes = source.name, {each.name for each in own.indexes}
+        is_single = name in options.unsharded or belongs_on_one_shard(name, own.schema, indexes)
+        sharded = own.sharded and not is_single
         return own._replace(level=options.consistency or own.level, sharded=sharded)
 
     @property
@@ -75,6 +78,8 @@ def redefine(target: Collection, desired: Definition) -> None:
     without the obsolete ones, so that it accepts all documents of the source.
     """
     current = Definition.of(target)
+    if current.sharded and not desired.sharded:
+        target._backend.mark_unsharded(target)
     for index in current.indexes.keys() - desired.indexes.keys():
         target.drop_index(index.name)
     if current.schema != desired.schema:

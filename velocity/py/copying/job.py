@@ -20,6 +20,7 @@ from velocity.py.copying.endpoints import TIMEOUT, location, same_database
 from velocity.py.copying.marker import Marker
 from velocity.py.copying.mirror import Mirror
 from velocity.py.copying.options import Options
+from velocity.py.copying.placement import is_spread
 from velocity.py.records.copying import MARKER, CopyProgress, CopyReport
 
 logger = logging.getLogger("velocity")
@@ -121,7 +122,11 @@ class Job:
         if mirror is None or mirror.source._number != source._number:
             return False
         current = mirror.definition
-        return current.has_rules_of(desired) and current.has_queue_rules == desired.has_queue_rules
+        return (
+            current.has_rules_of(desired)
+            and current.has_queue_rules == desired.has_queue_rules
+            and current.sharded == desired.sharded
+        )
 
     def _claim(self, sources: dict[str, Collection], desired: dict[str, Definition]) -> None:
         """Check that the collections can be copied, and only then record them in the target."""
@@ -144,7 +149,11 @@ class Job:
     def _mirror(self, source: Collection, desired: Definition) -> None:
         name = source.name
         mirror = self.mirrors.get(name)
-        if mirror is None or mirror.source._number != source._number:
+        if (
+            mirror is None
+            or mirror.source._number != source._number
+            or (not desired.sharded and is_spread(mirror.target))
+        ):
             self.discard(name)
             keeps_modified = checks.keeps_modified(self.target, desired)
             target = self._created(name, desired)
@@ -157,12 +166,11 @@ class Job:
         """Return the target's collection. Replace one with another level, sharding or types."""
         if name in self.target:
             existing = self.target._handle(name)
-            is_spread = existing._sharded and self.marker.can_shard
             same = (existing.consistency, existing.native_types) == (
                 desired.level,
                 desired.native_types,
             )
-            if same and (desired.sharded or not is_spread):
+            if same and (desired.sharded or not is_spread(existing)):
                 return existing
             self.target.drop_collection(name)
         self.target.create_collection(

@@ -39,11 +39,6 @@ class Marker:
         """Return the source of each collection that has an unfinished copy."""
         return {name: fields["source"] for name, fields in _entries(self._target).items()}
 
-    @property
-    def can_shard(self) -> bool:
-        """Whether the target distinguishes unsharded collections, such as the marker."""
-        return not self._target._handle(MARKER)._sharded
-
     def claim(self, names: list[str]) -> None:
         """Durably record that this run writes to these collections."""
         level = "strong" if is_node(self._target) else None  # a run may resume on another node

@@ -30,7 +30,7 @@ from velocity.py.embedded import evolve, indexes
 from velocity.py.embedded.collection import EmbeddedCollection, direct
 from velocity.py.embedded.copies import reject_copy_name
 from velocity.py.embedded.follower import refresh
-from velocity.py.embedded.metadata import pack_definition, read_metadata
+from velocity.py.embedded.metadata import SHARD, mark_unsharded, pack_definition, read_metadata
 from velocity.py.embedded.opening import close_handle, open_handle
 from velocity.py.monitoring.status import Monitoring
 from velocity.py.records.enums import Consistency
@@ -162,16 +162,28 @@ class EmbeddedBackend(Backend):
         schema: Schema | None,
         level: Consistency | None,
         native_types: bool = False,
+        shard: bool = True,
     ) -> bool:
         reject_copy_name(name)
         level = level or self._config.default_consistency
-        metadata = pack_definition(evolve.first_metadata(schema, native_types))
+        metadata = pack_definition(evolve.first_metadata(schema, native_types, shard))
         return self.engine.create_collection(name, level.level, metadata)
+
+    def create_unsharded_collection(
+        self, name: str, schema: Schema | None, level: Consistency | None
+    ) -> bool:
+        return self.create_collection(name, schema, level, shard=False)
 
     def create_native_collection(
         self, name: str, schema: Schema | None, level: Consistency | None, shard: bool
     ) -> bool:
-        return self.create_collection(name, schema, level, native_types=True)
+        return self.create_collection(name, schema, level, native_types=True, shard=shard)
+
+    def is_unsharded(self, collection: Collection) -> bool:
+        return SHARD in read_metadata(direct(collection))
+
+    def mark_unsharded(self, collection: Collection) -> None:
+        mark_unsharded(direct(collection))
 
     def drop_collection(self, name: str) -> None:
         from velocity.py.embedded.search.index import drop_index as drop_search_index

@@ -19,7 +19,6 @@ from velocity.py.api.collection import Collection, Filter, Level
 from velocity.py.api.interface import SearchFields
 from velocity.py.api.usage import check_operands
 from velocity.py.embedded import filtered_writes
-from velocity.py.embedded.metadata import read_metadata
 from velocity.py.embedded.queries import EmbeddedQueries
 from velocity.py.language.id_field import ID
 from velocity.py.language.projections import Project
@@ -80,10 +79,6 @@ class EmbeddedCollection(MatchWriter, EmbeddedQueries, Collection):  # type: ign
         self, since: int | None, position: int | None, filter: Any, make: MakeEvent
     ) -> Any:
         return self._backend.change_reader(self, since, position, filter, make)
-
-    @property
-    def _sharded(self) -> bool:
-        return bool(read_metadata(self).get("shard", True))
 
     def _pipeline_resolver(self, pipeline: list[Any]) -> Any:
         return update_pipelines.pipeline_resolver(self, pipeline)

@@ -14,7 +14,13 @@ from typing import TYPE_CHECKING
 from velocity._core.engine import CollectionBase, evolve_schema, fill_documents, set_schema
 from velocity._core.errors import MemoryLimitError, ReadOnlyError, SchemaError, UniqueError
 from velocity.py.embedded import indexes
-from velocity.py.embedded.metadata import NATIVE_TYPES, Metadata, change_metadata, read_metadata
+from velocity.py.embedded.metadata import (
+    NATIVE_TYPES,
+    SHARD,
+    Metadata,
+    change_metadata,
+    read_metadata,
+)
 from velocity.py.runtime.threads import native_lock
 from velocity.py.runtime.uninterrupted import uninterrupted
 
@@ -38,9 +44,13 @@ _TYPES = {
 _schema_lock = native_lock()  # serializes schema installations and changes
 
 
-def first_metadata(schema: Schema | None, native_types: bool = False) -> Metadata:
+def first_metadata(
+    schema: Schema | None, native_types: bool = False, shard: bool = True
+) -> Metadata:
     """Return the metadata of a new collection with this schema."""
     metadata: Metadata = {NATIVE_TYPES: True} if native_types else {}
+    if not shard:
+        metadata[SHARD] = False
     if schema is not None:
         metadata["schema"] = schema.to_dict()
         if indexes := list(_indexes(schema).values()):

@@ -5,8 +5,8 @@ dictionary, and a document body (docs/internals/formats.md), so it can hold any 
 
     {"schema": {...}, "indexes": [{"name", "fields": [[path, 1 or -1], ...], "unique", "where"}]}
 
-A missing key means that there is no schema or index. Unknown keys are preserved. In a backup of a
-sharded database, and after its restore, a collection from a single shard has `"shard": False`.
+A missing key means that there is no schema or index. Unknown keys are preserved. A collection that
+belongs on one shard has `"shard": False`.
 
 Version 2 differs only in `"queue_rules": True`. Release 0.2.0 rejects it, because it would ignore
 the rules of that queue.
@@ -26,7 +26,7 @@ from velocity._core.errors import CorruptionError
 from velocity.py.runtime.threads import native_lock
 
 FORMAT, FORMAT_WITH_RULES, FORMAT_WITH_TYPES = 1, 2, 3
-QUEUE_RULES, NATIVE_TYPES = "queue_rules", "native_types"
+QUEUE_RULES, NATIVE_TYPES, SHARD = "queue_rules", "native_types", "shard"
 _HEAD = 5  # bytes before the name dictionary
 
 Metadata = dict[str, Any]
@@ -99,3 +99,7 @@ def change_metadata(collection: CollectionBase, change: Callable[[Metadata], obj
         metadata = read_metadata(collection)
         change(metadata)
         collection._engine.set_metadata(collection, pack_definition(metadata))
+
+
+def mark_unsharded(collection: CollectionBase) -> None:
+    change_metadata(collection, lambda metadata: metadata.update({SHARD: False}))

@@ -9,7 +9,12 @@ from typing import Any, cast
 
 from velocity._core.document import Document
 from velocity._core.engine import make_documents
-from velocity._core.errors import NotFoundError, PermissionDeniedError, collection_dropped_error
+from velocity._core.errors import (
+    NotFoundError,
+    PerformanceWarning,
+    PermissionDeniedError,
+    collection_dropped_error,
+)
 from velocity.py.api.backend import SEARCH_CONDITIONS, Capabilities, Op, unsupported
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import Call
@@ -31,6 +36,7 @@ from velocity.py.mongodb.writes import commit, holders
 from velocity.py.mongodb.writes.rules import RulesCache
 from velocity.py.records.change_event import ChangeEvent
 from velocity.py.records.enums import Consistency
+from velocity.py.runtime.call_sites import call_site
 from velocity.py.schema.definition import Schema
 from velocity.py.storage import reads, writes
 from velocity.py.storage.backend import StorageBackend
@@ -117,12 +123,27 @@ class MongoBackend(StorageBackend):
     def create_unsharded_collection(
         self, name: str, schema: Schema | None, level: Consistency | None
     ) -> bool:
-        return self.definitions.create(name, *self._new_entry(name, schema, level), sharded=False)
+        entry = self._new_entry(name, schema, level, shard=False)
+        return self.definitions.create(name, *entry, sharded=False)
+
+    def is_unsharded(self, collection: Collection) -> bool:
+        if self.connection.is_sharded:
+            return not self.source_of(collection).definition.sharded
+        return super().is_unsharded(collection)
+
+    def mark_unsharded(self, collection: Collection) -> None:
+        if not self.connection.is_sharded:
+            return super().mark_unsharded(collection)
+        message = (
+            f"collection {collection.name!r} is already spread over the shards, so shard=False has "
+            "no effect. Copy its documents to a new collection with shard=False"
+        )
+        call_site().warn(PerformanceWarning(message))
 
     def create_native_collection(
         self, name: str, schema: Schema | None, level: Consistency | None, shard: bool
     ) -> bool:
-        entry = self._new_entry(name, schema, level, native_types=True)
+        entry = self._new_entry(name, schema, level, native_types=True, shard=shard)
         return self.definitions.create(name, *entry, sharded=shard)
 
     def migrate_types(self, collection: Collection, types: Mapping[str, str]) -> None:

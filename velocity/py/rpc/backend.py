@@ -159,18 +159,36 @@ class RpcBackend(Backend):
         schema: Schema | None,
         level: Consistency | None,
         native_types: bool = False,
+        shard: bool = True,
     ) -> bool:
         option = {"native_types": True} if native_types else {}  # earlier releases lack it
+        if not shard:
+            option["shard"] = False
         try:
             self.call("create_collection", None, name, schema, consistency=level, **option)
         except DuplicateKeyError:
             return False
         return True
 
+    def create_unsharded_collection(
+        self, name: str, schema: Schema | None, level: Consistency | None
+    ) -> bool:
+        return self.create_collection(name, schema, level, shard=False)
+
     def create_native_collection(
         self, name: str, schema: Schema | None, level: Consistency | None, shard: bool
     ) -> bool:
-        return self.create_collection(name, schema, level, native_types=True)
+        return self.create_collection(name, schema, level, native_types=True, shard=shard)
+
+    def is_unsharded(self, collection: Collection) -> bool:
+        return not self.call("shard", collection)
+
+    def mark_unsharded(self, collection: Collection) -> None:
+        """It sends the whole definition, in case the collection has just been dropped."""
+        options = {"consistency": collection.consistency, "if_not_exists": True, "shard": False}
+        if collection.native_types:
+            options["native_types"] = True
+        self.call("create_collection", None, collection.name, collection.schema, **options)
 
     def rename_collection(self, name: str, new_name: str) -> bool:
         try:

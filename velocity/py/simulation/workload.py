@@ -46,7 +46,7 @@ OF_A_NODE = (
 _WITHOUT_ARGUMENTS = (
     *OF_A_NODE, "__iter__", "__len__", "capabilities", "change_count", "clear", "closed", "config",
     "consistency", "indexes", "items", "keys", "level", "list_collections", "name", "popitem",
-    "list_queues", "native_types", "schema", "values",
+    "list_queues", "native_types", "schema", "shard", "values",
 )  # fmt: skip
 
 Given = tuple[tuple[Any, ...], dict[str, Any]]

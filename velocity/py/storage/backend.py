@@ -23,10 +23,11 @@ from velocity.py.api.attempts import Attempts
 from velocity.py.api.backend import Admin, Backend, Capabilities, DocumentScan, Op, unsupported
 from velocity.py.api.collection import Collection
 from velocity.py.api.dry_run import validate_ops
+from velocity.py.api.outcomes import finishing
 from velocity.py.api.registry import ConnectOptions
 from velocity.py.config.settings import Config
 from velocity.py.embedded import evolve, indexes
-from velocity.py.embedded.metadata import pack_definition
+from velocity.py.embedded.metadata import SHARD, mark_unsharded, pack_definition
 from velocity.py.language.arguments import sort_of
 from velocity.py.records.enums import Consistency
 from velocity.py.records.index_info import IndexDefinition, IndexInfo, signed_fields
@@ -237,6 +238,37 @@ class StorageBackend(Storage, Backend):
         """
         return self.add_entry(name, *self._new_entry(name, schema, level))
 
+    def create_unsharded_collection(
+        self, name: str, schema: Schema | None, level: Consistency | None
+    ) -> bool:
+        """Call `create_collection`, which a subclass may override, and then `mark_unsharded`.
+
+        Args:
+            name: The collection's name.
+            schema: Its schema, or `None`.
+            level: Its consistency level, or `None` for the default.
+        """
+        if created := self.create_collection(name, schema, level):
+            with finishing("The collection was created"):
+                self.mark_unsharded(self.collection(name))
+        return created
+
+    def is_unsharded(self, collection: Collection) -> bool:
+        """Return whether a collection's definition has `shard=False`.
+
+        Args:
+            collection: The collection's handle.
+        """
+        return SHARD in metadata_of(self.entry_of(collection))
+
+    def mark_unsharded(self, collection: Collection) -> None:
+        """Add `shard=False` to a collection's definition.
+
+        Args:
+            collection: The collection's handle.
+        """
+        definitions.alter(self, collection, "create_collection", mark_unsharded, check=False)
+
     def create_native_collection(
         self, name: str, schema: Schema | None, level: Consistency | None, shard: bool
     ) -> bool:
@@ -246,12 +278,12 @@ class StorageBackend(Storage, Backend):
             name: The collection's name.
             schema: Its schema, or `None`.
             level: Its consistency level, or `None` for the default.
-            shard: Ignored.
+            shard: False is recorded in the collection's definition.
 
         Raises:
             ConfigError: The backend lacks the capability `native_types`.
         """
-        return self.add_entry(name, *self._new_entry(name, schema, level, native_types=True))
+        return self.add_entry(name, *self._new_entry(name, schema, level, True, shard))
 
     def _new_entry(
         self,
@@ -259,10 +291,11 @@ class StorageBackend(Storage, Backend):
         schema: Schema | None,
         level: Consistency | None,
         native_types: bool = False,
+        shard: bool = True,
     ) -> tuple[int, bytes]:
         """Validate the arguments of `create_collection`, and return the level and the metadata."""
         self.check_open()
-        metadata = evolve.first_metadata(schema, native_types)
+        metadata = evolve.first_metadata(schema, native_types, shard)
         definitions.check_supported(self, metadata)
         with self._stages.stage() as stage:
             stage.collection(name, pack_definition(metadata))  # validates both

@@ -44,7 +44,7 @@ def schema_line(collection: Collection, binary: bool) -> dict[str, Any]:
             }
             for each in collection.indexes
         ],
-        **({} if collection._sharded else {"shard": False}),
+        **({} if collection.shard else {"shard": False}),
         **(flag_line(collection) if collection.native_types else {}),
     }
 

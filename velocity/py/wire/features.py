@@ -18,6 +18,7 @@ FIRST_MATCH = "first_match"  # the call `_first_match`
 LIMITS = "limits"  # the argument `timeout`, and the settings for the limits of queries
 MAILBOX_CALLS = "mailbox_calls"  # a mailbox accepts the CALL of a query
 PAGE_LEVELS = "page_levels"  # the argument `consistency` of `_page`
+PLACEMENT = "placement"  # the call `shard`, and that argument of `_create_collection`
 QUEUE_EVENTS = "queue_events"  # the calls `_queue_take`, `_queue_apply` and `_queue_enable`
 QUEUE_RULES = "queue_rules"  # the rules of queues, and the operation "done" in a commit
 RENAMES = "renames"  # a READ or an APPLY may have the tag of the collection's name
@@ -37,6 +38,7 @@ OFFERED: tuple[str, ...] = (
     FIRST_MATCH,
     LIMITS,
     PAGE_LEVELS,
+    PLACEMENT,
     QUEUE_EVENTS,
     RENAMES,
     REVALIDATION,

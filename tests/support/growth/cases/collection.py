@@ -202,6 +202,7 @@ DEFINITION = {
     "consistency": Case(lambda d: d.users.consistency is not None),
     "change_count": Case(lambda d: d.users.change_count >= 0, needs=("change_count",)),
     "schema": Case(lambda d: d.users.schema is None),
+    "shard": Case(lambda d: d.users.shard),
     "indexes": Case(lambda d: d.users.indexes),
     "evolve": Case(
         lambda d: d.users.evolve({"fields": {"n": "int"}}) is None,

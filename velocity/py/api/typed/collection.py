@@ -188,6 +188,11 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         return self.untyped.schema
 
     @property
+    def shard(self) -> bool:
+        """False if the collection belongs on one shard of a sharded MongoDB."""
+        return self.untyped.shard
+
+    @property
     def indexes(self) -> list[IndexInfo]:
         """The collection's indexes, in the order in which they were created."""
         return self.untyped.indexes

@@ -90,6 +90,10 @@ def run_collections(options: argparse.Namespace) -> int:
             headings.insert(-1, "native types")
             for row, each in zip(rows, descriptions):
                 row.insert(-1, "yes" if each["native_types"] else "no")
+        if not all(each["shard"] for each in descriptions):
+            headings.insert(-1, "unsharded")
+            for row, each in zip(rows, descriptions):
+                row.insert(-1, "no" if each["shard"] else "yes")
         print_table(headings, rows)
     else:
         print("no collections")

@@ -36,7 +36,14 @@ from velocity.py.embedded import indexes
 from velocity.py.embedded.backend import EmbeddedBackend
 from velocity.py.embedded.collection import EmbeddedCollection, direct
 from velocity.py.embedded.evolve import stored_schema
-from velocity.py.embedded.metadata import Metadata, change_metadata, read_metadata, unpack
+from velocity.py.embedded.metadata import (
+    SHARD,
+    Metadata,
+    change_metadata,
+    mark_unsharded,
+    read_metadata,
+    unpack,
+)
 from velocity.py.records.enums import Consistency
 from velocity.py.records.index_info import IndexDefinition, signed_fields
 from velocity.py.schema.definition import Schema
@@ -172,6 +179,10 @@ class EventualBackend(EmbeddedBackend):
     def drop_index(self, collection: Collection, name: str) -> None:
         self.shadow(collection.name).drop_index(name)
 
+    def mark_unsharded(self, collection: Collection) -> None:
+        shadow = self.shadow(collection.name)
+        shadow._backend.mark_unsharded(shadow)
+
     def migrate_types(self, collection: Collection, types: Mapping[str, str]) -> None:
         raise ConsistencyError(
             f"cannot migrate eventual collection {collection.name!r}, because nodes may hold "
@@ -283,6 +294,8 @@ class EventualDatabase(VelocityDB):
     def _define(self, collection: EmbeddedCollection, wanted: Metadata) -> None:
         """Set the schema and the indexes, even if documents violate them."""
         there = read_metadata(collection)
+        if SHARD in wanted and SHARD not in there:
+            mark_unsharded(collection)
         if there.get("schema") != wanted.get("schema"):
             schema = stored_schema(wanted)
             change_metadata(collection, lambda m: _replace(m, "schema", wanted.get("schema")))

@@ -55,10 +55,11 @@ class ReplicaBackend(EmbeddedBackend):
         schema: Schema | None,
         level: Consistency | None,
         native_types: bool = False,
+        shard: bool = True,
     ) -> bool:
         if name != REPLICA_META:
             self._check_new_name(name)
-        return super().create_collection(name, schema, level, native_types)
+        return super().create_collection(name, schema, level, native_types, shard)
 
     def _check_new_name(self, name: str) -> None:
         try:

@@ -59,6 +59,7 @@ export class Data {
       heading(label(name),
         shown && badge(counted(shown.documents, "document")),
         shown && badge(`${shown.consistency} consistency`),
+        shown?.shard === false && badge("unsharded"),
         shown?.native_types && badge("native types")),
       choices("Collection", Object.entries(TABS).map(([each, text]) =>
         [text, link("data", {...parameters, tab: each !== "documents" && each}), each === tab]),
