@@ -27,7 +27,7 @@ STRINGS = [
     "\uffff",
     "$a",
 ]
-STRINGS += ["a.b", "a|b", "K", "\u212a", "7"]
+STRINGS += ["a.b", "a|b", "K", "\u212a", "7", "É", "\u0130", "\u0131", "a b"]
 TIMES = [_TIME, _TIME + timedelta(microseconds=1), datetime.min.replace(tzinfo=timezone.utc)]
 TIMES += [(_TIME + timedelta(days=1)).astimezone(timezone(timedelta(hours=2)))]
 SCALARS = [*NUMBERS, *EXTREMES, *STRINGS, *TIMES, None, None, None, True, False, b"", b"b", b"aa"]
@@ -36,8 +36,10 @@ NAIVE_TIMES = [_TIME.replace(tzinfo=None), _TIME.date(), datetime(2024, 2, 29), 
 NAIVE_TIMES += [datetime.max]
 NAMES = ["a", "a", "a", "b", "b", "c", "_v", "_id", "$x", "~", "0", "é\0", "a.b", ""]
 PATHS = ["a", "a", "a", "b", "b", "c", "a.a", "a.b", "b.a", "a.b.a", "a.0", "a.0.b", "0", "_v"]
+PATHS += ["a.1", "a.00", "a.b.0"]
 PATHS += ["_v.v", "a._id", "a.$x", "~", "é\0", "_id", "number", "text", "time", "tags"]
 TYPES = ["null", "bool", "int", "double", "number", "date", "bytes", "string", "array", "object", 9]
+BIT_TESTS = ["$bitsAllSet", "$bitsAnySet", "$bitsAllClear", "$bitsAnyClear"]
 PATTERN_PARTS = [
     "a",
     "b",
@@ -57,6 +59,7 @@ PATTERN_PARTS = [
 ]
 PATTERN_PARTS += ["|", "a?", "é?", "a{0,1}", ".*", "b+", "[ab]", "[^a]", "[a-é]", "(a|b)", "(?:a)"]
 PATTERN_PARTS += [r"\w", r"\d", "(a)*", "(?i)", ".{2}", " ", "[^\r]"]
+PATTERN_PARTS += [r"\b", r"\S+", r"[^\W\d]", r"\Z", "(?!a)", "(ab)?", ".+?", "i", "É", "[h-k]"]
 
 
 class RandomQueries:
@@ -119,6 +122,7 @@ class RandomQueries:
             "$type": lambda: self.some(lambda: self.choice(self.types), 1, 2),
             "$size": lambda: self.choice([0, 1, 2.0, 2**40]),
             "$mod": lambda: [self.choice([1, 2, -1, -3, 2.5, 2**62]), self.choice([0, 1, -1])],
+            self.choice(BIT_TESTS): lambda: self.choice([0, 3, [1, 70], b"b"]),
             "$regex": self.pattern,
         }
         if depth < 3:

@@ -23,7 +23,7 @@ EXEMPT = {
     "cli/common/groups.py": "commands",
     "mongodb/client/connection.py": "MongoDB's commands and privileges",
     "mongodb/maintenance/replay.py": "MongoDB's change events",
-    "mongodb/streams/changes.py": "MongoDB's change events",
+    "mongodb/streams/selection.py": "MongoDB's change events",
     "cluster/writes/validation.py": "a check for each call in closed.py, without a default",
 }
 

@@ -25,11 +25,19 @@ from typing import Any
 from bson import Decimal128, Int64, Timestamp
 
 from velocity._core.errors import CorruptionError, SchemaError
+from velocity._core.filter_arguments import type_bits
 from velocity.py.storage.primitives import Record
 from velocity.py.values.decimals import is_storable
 
 Stored = dict[str, Any]
 Zones = dict[str, list[int] | None]
+
+STORED_TYPES = {
+    "null": ["null"], "bool": ["bool"], "int": ["int", "long"], "float": ["double"],
+    "time": ["timestamp"], "bytes": ["binData"], "string": ["string"], "array": ["array"],
+    "object": ["object"], "decimal": ["decimal"], "naive_date": ["timestamp"],
+    "naive_time": ["timestamp"],
+}  # fmt: skip
 
 _MICROSECOND = timedelta(microseconds=1)
 _YEAR_ONE = datetime(1, 1, 1, tzinfo=timezone.utc)
@@ -61,8 +69,14 @@ def encode_path(path: str) -> str:
 
 
 def has_position(path: str) -> bool:
-    """Whether a path may index a list. MongoDB resolves such paths differently."""
+    """Whether a path may index a list. MongoDB's sorts and expressions then differ from ours."""
     return any(part.isdigit() for part in path.split("."))
+
+
+def stored_types(bits: int) -> list[str]:
+    """Return MongoDB's names of the types in the `type_bits` of a $type."""
+    selected = (its for ours, its in STORED_TYPES.items() if type_bits(ours) & bits)
+    return sorted({each for its in selected for each in its})
 
 
 def encode_value(value: Any, offsets: list[int] | None = None) -> Any:

@@ -47,7 +47,7 @@ def create_indexes(
     specifications = {
         index.name: {"name": index.name, "key": index.keys}
         | ({"partialFilterExpression": index.partial} if index.partial else {})
-        for index in filter(None, map(stored_index, indexes))
+        for index in map(stored_index, indexes)
     }
     if not specifications:
         return
@@ -82,10 +82,21 @@ def index_names(connection: Connection, stored_name: str) -> set[str]:
 
 def drop_unused_indexes(connection: Connection, definition: Definition, names: set[str]) -> None:
     """Drop those of the indexes that a definition does not need, or abort their builds."""
-    needed = {index.name for index in filter(None, map(stored_index, definition.indexes))}
+    needed = {index.name for index in map(stored_index, definition.indexes)}
+    needed |= _substitutes(connection, definition, names)
     for name in names - needed:
         command = {"dropIndexes": definition.stored_name, "index": name}
         _run(connection, command, tolerated=INDEX_NOT_FOUND)
+
+
+def _substitutes(connection: Connection, definition: Definition, names: set[str]) -> set[str]:
+    """Return the indexes that an earlier version may have built in place of missing ones."""
+    paths = {next(iter(its.keys)) for _, its in definition.stored_indexes if its.name not in names}
+    if not paths:
+        return set()
+    with connection.call():
+        built = connection.collection(definition.stored_name).list_indexes()
+        return {index["name"] for index in built if next(iter(index["key"])) in paths}
 
 
 def delete_keys(connection: Connection, stored_name: str, tokens: list[int]) -> None:

@@ -9,7 +9,8 @@ from functools import cached_property
 
 from velocity.py.embedded.indexes import definition_of
 from velocity.py.embedded.metadata import Metadata, has_native_types, pack_definition, unpack
-from velocity.py.mongodb.definitions.indexes import identity, stored_index
+from velocity.py.mongodb.definitions.indexes import StoredIndex, identity, stored_index
+from velocity.py.mongodb.definitions.partial_filters import paths_in
 from velocity.py.records.enums import Consistency
 from velocity.py.records.index_info import IndexDefinition
 from velocity.py.storage.pending import PENDING, metadata_of
@@ -88,10 +89,15 @@ class Definition:
         return {self.key_tokens[identity(index)]: index for index in unique}
 
     @cached_property
+    def stored_indexes(self) -> list[tuple[IndexDefinition, StoredIndex]]:
+        """The indexes that are not pending, each with the MongoDB index that serves it."""
+        return [(index, stored_index(index)) for index in indexes_of(self.unpacked)]
+
+    @cached_property
     def partial_paths(self) -> set[str]:
         """The stored paths that the filters of the collection's MongoDB indexes use."""
-        stored = filter(None, map(stored_index, self.indexes))
-        return {path for index in stored for path in index.partial}
+        stored = map(stored_index, self.indexes)
+        return {path for index in stored for path in paths_in(index.partial)}
 
     def is_pending(self, index: IndexDefinition) -> bool:
         """Whether only pending definitions have this unique index."""

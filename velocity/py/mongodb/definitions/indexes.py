@@ -3,12 +3,17 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Mapping
-from itertools import takewhile
-from typing import Any, NamedTuple
+from typing import NamedTuple
+
+import bson
 
 from velocity.py.embedded.metadata import Metadata, pack
-from velocity.py.mongodb.layout import Stored, encode_path, has_position
+from velocity.py.mongodb.definitions.partial_filters import allowed_values as allowed_values
+from velocity.py.mongodb.definitions.partial_filters import (
+    clauses_of,
+    conjunction,
+)
+from velocity.py.mongodb.layout import Stored, encode_path
 from velocity.py.records.index_info import IndexDefinition
 
 INDEX_PREFIX = "velocity_"
@@ -23,7 +28,9 @@ class StoredIndex(NamedTuple):
 
     @property
     def name(self) -> str:
-        return INDEX_PREFIX + _digest(self._asdict())
+        # Only BSON can encode all the operands of other conditions than equalities.
+        partial = bson.encode(self.partial) if "$and" in self.partial else self.partial
+        return INDEX_PREFIX + _digest({"keys": self.keys, "partial": partial})
 
 
 def identity(index: IndexDefinition) -> str:
@@ -31,34 +38,26 @@ def identity(index: IndexDefinition) -> str:
     return _digest({"fields": index.fields, "where": index.where})
 
 
-def stored_index(index: IndexDefinition) -> StoredIndex | None:
-    """Return the MongoDB index for one of ours, or None if no query could use it.
+def stored_index(index: IndexDefinition) -> StoredIndex:
+    """Return the MongoDB index for one of ours.
 
-    It may cover more documents, because MongoDB supports fewer conditions in partial indexes.
+    If MongoDB cannot express the filter, its index covers more documents. It then has only the
+    first field, or it would reject those with lists in two.
     """
-    fields = takewhile(lambda field: not has_position(field[0]), index.fields)
+    translated = list(clauses_of(index.where or {}))
+    fields = index.fields if all(translated) else index.fields[:1]
     keys = {encode_path(path): direction for path, direction in fields}
-    if 0 < len(keys) < KEYS_MAX:
+    clauses = [each for each in translated if each and not _is_range_of(keys, each)]
+    if len(keys) < KEYS_MAX:
         keys["_id"] = 1  # gives ties the same order on all shards
-    partial = {
-        encode_path(path): values[0] if len(values) == 1 else {"$in": values}
-        for path, condition in sorted((index.where or {}).items())
-        if not path.startswith("$") and not has_position(path)
-        if (values := allowed_values(condition))
-    }
-    return StoredIndex(keys, partial) if keys else None
+    return StoredIndex(keys, conjunction(clauses))
 
 
-def allowed_values(condition: Any) -> list[Any]:
-    """Return the values of a simple equality or `$in`, or none for any other condition.
-
-    They are normalized, because MongoDB rejects a second index with an equivalent filter.
-    """
-    is_list = isinstance(condition, Mapping) and list(condition) == ["$in"]
-    values = condition["$in"] if is_list else [condition]
-    if not all(type(value) in (str, int, bool) for value in values):
-        return []
-    return sorted({repr(value): value for value in values}.values(), key=repr)
+def _is_range_of(keys: Stored, clause: Stored) -> bool:
+    """Whether a clause only bounds the sole key, which the scan of a full index does as well."""
+    [condition] = clause.values()
+    is_range = isinstance(condition, dict) and condition.keys().isdisjoint(("$in", "$exists"))
+    return is_range and keys.keys() == clause.keys()
 
 
 def _digest(fields: Metadata) -> str:

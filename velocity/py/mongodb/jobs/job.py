@@ -47,7 +47,10 @@ class MongoJob(Job):
         return super().acquire(has_work)
 
     def repair(self) -> None:
-        self._create_indexes(self._missing_indexes())
+        if missing := self._missing_indexes():
+            self._create_indexes(missing)
+            current = self._source().definition
+            self.backend.definitions.redefine(current, current.metadata)  # drops their substitutes
 
     def settle(self) -> None:
         catalog, definition = self.backend.definitions, self._source().definition
@@ -98,7 +101,7 @@ class MongoJob(Job):
         with source.catalog.using(source.definition):
             built = ddl.index_names(source.connection, source.definition.stored_name)
         declared = indexes_of(source.definition.unpacked)
-        return [each for each in declared if (its := stored_index(each)) and its.name not in built]
+        return [each for each in declared if stored_index(each).name not in built]
 
     def _create_indexes(self, indexes: list[IndexDefinition]) -> None:
         source = self.backend.source_of(self.collection)

@@ -13,6 +13,7 @@ from velocity._core.errors import (
     UnavailableError,
 )
 from velocity.py.mongodb.client.connection import Connection
+from velocity.py.mongodb.definitions import ddl
 from velocity.py.mongodb.definitions.catalog import Catalog
 from velocity.py.mongodb.layout import Stored
 from velocity.py.mongodb.maintenance.statistics import storage_by_shard
@@ -55,7 +56,26 @@ def checks(connection: Connection, catalog: Catalog) -> dict[str, str]:
         return found | {"storage": f"cannot read the catalog: {error}"}
     copy = _UNFINISHED if any(entry.name == MARKER for entry, _ in collections) else "ok"
     found |= {"storage": "ok", "definitions": changes, "copy": copy}
+    found["indexes"] = _indexes(connection, catalog, seconds)
     return found | {"settings": _settings(connection, seconds)}
+
+
+def _indexes(connection: Connection, catalog: Catalog, seconds: float) -> str:
+    missing = []
+    try:
+        with connection.call(seconds):
+            for each in catalog.all():
+                built = ddl.index_names(connection, each.stored_name) if each.indexes else set()
+                absent = (index for index, its in each.stored_indexes if its.name not in built)
+                missing += [f"{index.name!r} of {each.name!r}" for index in absent]
+    except (*_FAILURES, CorruptionError) as error:
+        return f"warning: cannot list the indexes: {error}"
+    if not missing:
+        return "ok"
+    return (
+        f"warning: these indexes are not built as declared: {', '.join(missing)}. "
+        "Call create_index for them again"
+    )
 
 
 def _disks(shards: Mapping[str, Stored]) -> str:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 import re
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import date, datetime
 from decimal import Decimal
 from itertools import permutations, product
@@ -19,6 +19,7 @@ from bson import Regex
 
 from velocity._core.engine import make_documents
 from velocity._core.filter_arguments import (
+    bits_argument,
     mod_argument,
     operators_in,
     pattern_in,
@@ -35,7 +36,9 @@ from velocity.py.mongodb.layout import (
     encode_path,
     encode_value,
     has_position,
+    stored_types,
 )
+from velocity.py.mongodb.reads import narrowing
 from velocity.py.mongodb.reads.patterns import translate_pattern
 
 # Conditions beyond these limits are left to our engine, whose own limits are higher than MongoDB's.
@@ -45,12 +48,6 @@ CLAMPED_PARTS_MAX = 4  # of the path of a time range, whose query doubles with e
 SPELLINGS_MAX = 24  # orders of the fields in a value
 
 _SCALARS = frozenset({type(None), bool, int, float, str, bytes, datetime, date, Decimal})
-_STORED_TYPES = {
-    "null": ["null"], "bool": ["bool"], "int": ["int", "long"], "float": ["double"],
-    "time": ["timestamp"], "bytes": ["binData"], "string": ["string"], "array": ["array"],
-    "object": ["object"], "decimal": ["decimal"], "naive_date": ["timestamp"],
-    "naive_time": ["timestamp"],
-}  # fmt: skip
 _TIME_TYPES = "time", "naive_date", "naive_time"
 
 
@@ -164,17 +161,52 @@ def _none_of(branches: Sequence[Translation]) -> Translation:
 
 
 def _field(path: str, condition: Any, scope: _Scope, in_element: bool) -> list[Translation]:
-    if has_position(path if in_element else path.partition(".")[2]):
+    first, _, rest = path.partition(".")
+    if in_element and has_position(first):
         return [_untranslated()]
     stored = ".".join(map(encode_name, path.split("."))) if in_element else encode_path(path)
     ranges = {}
-    if isinstance(condition, Mapping) and path.count(".") < CLAMPED_PARTS_MAX:
+    if (
+        isinstance(condition, Mapping)
+        and path.count(".") < CLAMPED_PARTS_MAX
+        and not has_position(rest)
+    ):
         ranges = {op: each for op in condition if (each := _clamped(op, condition[op], scope))}
     parts = [Translation(each, True) for op in ranges for each in _in_range(stored, ranges[op])]
     if ranges and not (condition := {op: condition[op] for op in condition if op not in ranges}):
         return parts
     operators, exact = _operators(condition, scope)
-    return [Translation({stored: operators} if operators else {}, exact), *parts]
+    query = {stored: operators} if operators else {}
+    if has_position(rest) and _tests_null(operators):
+        exact = False
+        if not operators.keys() <= {"$ne", "$nin", "$exists"}:
+            query = narrowing.with_null_at_position(stored, operators)
+    if not exact and not has_position(rest):
+        parts += [Translation(each, False) for each in _narrowings(stored, condition)]
+    return [Translation(query, exact), *parts]
+
+
+def _tests_null(operand: Any) -> bool:
+    if isinstance(operand, dict):
+        operand = list(operand.values())
+    return any(map(_tests_null, operand)) if isinstance(operand, list) else operand is None
+
+
+def _narrowings(path: str, condition: Any) -> Iterator[Stored]:
+    """Yield queries that follow from those operators of a condition that have no translation."""
+    if not isinstance(condition, Mapping) or not operators_in(condition):
+        condition = {"$eq": condition}
+    bounds = {name: each for name, each in condition.items() if type(each) is bytes}
+    low, high = bounds.get("$gt", bounds.get("$gte")), bounds.get("$lt", bounds.get("$lte"))
+    if low is not None or high is not None:
+        yield narrowing.bytes_between(path, low, high)
+    values = [condition["$eq"]] if "$eq" in condition else list(condition.get("$in", ()))
+    if "$eq" not in condition and any(map(pattern_in, values)):
+        return
+    if any(isinstance(each, (Mapping, list, tuple)) and not _spellings(each) for each in values):
+        branches = [narrowing.equal_to(path, each) for each in values]
+        if all(branches):
+            yield {"$or": branches}
 
 
 # --- ranges of times ---
@@ -299,7 +331,7 @@ def _regex(pattern: Any, options: Any) -> Translation:
 
 def _type(name: str, argument: Any, scope: _Scope) -> Translation:
     bits = type_bits(argument)
-    types = [each for ours, its in _STORED_TYPES.items() if type_bits(ours) & bits for each in its]
+    types = stored_types(bits)
     if scope.native_types:
         exact = bits & type_bits(_TIME_TYPES) in (0, type_bits(_TIME_TYPES))
     else:
@@ -308,9 +340,11 @@ def _type(name: str, argument: Any, scope: _Scope) -> Translation:
 
 
 def _mod(name: str, argument: Any, scope: _Scope) -> Translation:
-    if scope.native_types:  # arithmetic on decimals is left to our engine
-        return _untranslated()
     return Translation({name: list(mod_argument(argument))}, True)
+
+
+def _bits(name: str, argument: Any, scope: _Scope) -> Translation:
+    return Translation({name: bits_argument(argument)}, True)
 
 
 def _size(name: str, argument: Any, scope: _Scope) -> Translation:
@@ -329,6 +363,7 @@ _OPERATORS: dict[str, Callable[[str, Any, _Scope], Translation]] = {
     "$size": _size,
     "$exists": lambda name, argument, _: Translation({name: bool(argument)}, True),
     "$mod": _mod,
+    **dict.fromkeys(("$bitsAllSet", "$bitsAnySet", "$bitsAllClear", "$bitsAnyClear"), _bits),
 }
 
 

@@ -1,35 +1,43 @@
 """Translates regular expressions to PCRE, as far as both libraries are known to agree.
 
 A pattern is rebuilt from its tokens, so nothing reaches PCRE that this module has not understood.
-Anchors and the dot are spelled out, because their meaning depends on how PCRE was built. Classes
-such as `\\w` are not translated, because they depend on the Unicode version.
+Anchors, classes and the cases of letters are spelled out, because their meaning depends on how PCRE
+was built and on its Unicode version. Of a pattern that is too complex, one part is kept.
 """
 
 from __future__ import annotations
 
 import re
+import sys
+from array import array
+from collections import deque
+from functools import cache, lru_cache
+from importlib import import_module
 from typing import NamedTuple
 
 from velocity.py.language.conditions import conditions_of
 
-LENGTH_MAX = 256  # characters; PCRE limits the size of a compiled pattern
-# PCRE gives up after a number of backtracking steps. So a pattern may have this many alternatives
-# and optional characters, or else a single repetition.
-CHOICES_MAX = 12
+LENGTH_MAX = 1000  # characters of a pattern
+SIZE_MAX = 8000  # bytes of its translation; PCRE limits the size of a compiled pattern
+SETS_MAX = GROUPS_MAX = 100
+RANGES_MAX = 100  # of a set; a larger one, such as \w, admits all characters outside ASCII
+# PCRE gives up after a number of backtracking steps. So a pattern may have this many ways to match
+# at one position, in which a repetition counts as REPETITION.
+WAYS_MAX = REPETITION = 4096
 
 _ESCAPE = r"\\[ -/:-@\[-`{-~nrt]"
-_MEMBER = rf"(?:{_ESCAPE}|[^\\\[\]^&|~-])"
+_CLASS = r"\\[dDsSwWfv]|\\x[0-9a-fA-F]{2}|\\u[0-9a-fA-F]{4}|\\[pP]\{\w+\}"
 _TOKEN = re.compile(
     rf"(?:(?P<literal>{_ESCAPE}|[^\\.^$*+?{{}}\[\]|()])"
-    rf"|\[(?P<negated>\^?)(?P<members>(?:{_MEMBER}(?:-{_MEMBER})?)+-?)\]"
-    r"|\.)(?P<repeat>[*+?]|\{[0-9]{1,3}(?:,[0-9]{0,3})?\})?"
-    r"|(?P<structure>\(\?:|[()|^$])"
+    rf"|(?P<set>\.|{_CLASS}|\[(?!\^\])(?:{_ESCAPE}|{_CLASS}|[^\\\[\]])+\])"
+    r"|(?P<close>\)))(?:(?P<repeat>[*+?]|\{[0-9]{1,3}(?:,[0-9]{0,3})?\})\??)?"
+    r"|(?P<look>\(\?<?[=!])|(?P<open>\(\?:|\(\?P<\w+>|\()|(?P<anchor>[$^]|\\[AZbB])|\|"
 )
-_MEMBER_OR_DASH = re.compile(rf"{_MEMBER}|-")
+_INLINE_FLAGS = re.compile(r"\(\?([aims]+)\)")
 _CONTROLS = {r"\n": "\n", r"\r": "\r", r"\t": "\t"}
-_OTHER_CASES = {"i": "\u0130\u0131", "k": "\u212a", "s": "\u017f"}  # outside ASCII
 _LINE_ANCHORS = {"^": r"(?<![^\n])", "$": r"(?![^\n])"}
-_TEXT_ANCHORS = {"$": r"(?=\n?\z)"}
+_TEXT_ANCHORS = {"^": "^", "$": r"(?=\n?\z)", r"\A": "^", r"\Z": r"\z"}
+_NOT_WITHIN_WORD = "(?!(?<=[0-9A-Z_a-z])[0-9A-Z_a-z])"
 
 
 class Pattern(NamedTuple):
@@ -39,16 +47,25 @@ class Pattern(NamedTuple):
     exact: bool
 
 
+class _Part(NamedTuple):
+    """A translated part of a pattern. `weight` estimates how selective it is."""
+
+    text: str
+    exact: bool = True
+    ways: int = 1
+    weight: int = 0
+    is_optional: bool = False
+
+
+_GAP = _Part("", False, WAYS_MAX + 1)  # cannot be translated
+
+
 def translate_pattern(pattern: str, flags: int) -> Pattern | None:
     """Translate a valid pattern, or else its literal prefix. Return None if it has neither."""
     if any("\ud800" <= character <= "\udfff" for character in pattern):
         return None
-    text = _rebuilt(pattern, flags) if len(pattern) <= LENGTH_MAX and not flags & re.X else None
-    if text is not None:
-        # With another newline convention, a search would not start between CR and LF. An anchored
-        # pattern does not search, and MongoDB uses an index only if the anchor comes first.
-        anchored = text.startswith("^") and "|" not in text
-        return Pattern(text if anchored else f"(*LF){text}", not flags & re.I)
+    if len(pattern) <= LENGTH_MAX and not flags & re.X and (found := _rebuilt(pattern, flags)):
+        return found
     if flags & (re.I | re.M | re.X):
         return None
     prefix = conditions_of({"text": {"$regex": pattern}}).paths["text"].low
@@ -57,45 +74,119 @@ def translate_pattern(pattern: str, flags: int) -> Pattern | None:
     return Pattern("^" + "".join(map(_escaped, prefix.value[:LENGTH_MAX])), False)
 
 
-def _rebuilt(pattern: str, flags: int) -> str | None:
-    parts, choices, at = [], 0, 0
-    anchors = _LINE_ANCHORS if flags & re.M else _TEXT_ANCHORS
-    while at < len(pattern):
-        token = _TOKEN.match(pattern, at)
-        if token is None:
-            return None
-        at, structure, repeat = token.end(), token["structure"], token["repeat"] or ""
-        part = anchors.get(structure, structure) if structure else _atom(token, flags)
-        if part is None:
-            return None
-        parts.append(part + repeat)
-        if structure == "|" or repeat == "?":
-            choices += 1
-        elif repeat in ("*", "+") or "," in repeat:
-            choices += CHOICES_MAX
-    return "".join(parts) if choices <= CHOICES_MAX and pattern.count("(") <= CHOICES_MAX else None
-
-
-def _atom(token: re.Match[str], flags: int) -> str | None:
-    """Translate a token that matches one character."""
-    if token["members"]:
-        members = _MEMBER_OR_DASH.findall(token["members"])
-        inner = "".join(each if each == "-" else _escaped(_character(each)) for each in members)
-        return None if flags & re.I else f"[{token['negated']}{inner}]"
-    if not token["literal"]:
-        return r"[\s\S]" if flags & re.S else r"[^\n]"
-    character = _character(token["literal"])
-    if flags & re.I and not character.isascii():
+@lru_cache(maxsize=256)
+def _rebuilt(pattern: str, flags: int) -> Pattern | None:
+    if inline := _INLINE_FLAGS.match(pattern):
+        flags |= sum(re.RegexFlag[letter.upper()] for letter in set(inline[1]))
+        pattern = pattern[inline.end() :]
+    tokens = deque(_TOKEN.finditer(pattern))
+    sets = {each["set"] or (flags & re.I and each["literal"]) for each in tokens}
+    is_understood = sum(len(each[0]) for each in tokens) == len(pattern)
+    if not is_understood or len(sets) > SETS_MAX or pattern.count("(") > GROUPS_MAX:
         return None
-    if flags & re.I and character.isalpha():
-        lower = character.lower()
-        return f"[{lower}{lower.upper()}{_OTHER_CASES.get(lower, '')}]"
+    whole = _either([_best_run(each) for each in _alternatives(tokens, flags)])
+    if len(whole.text.encode()) > SIZE_MAX or not (whole.exact or whole.weight):
+        return None
+    # With another newline convention, a search would not start between CR and LF. An anchored
+    # pattern does not search, and MongoDB uses an index only if the anchor comes first.
+    anchored = whole.text.startswith("^") and "|" not in whole.text
+    return Pattern(whole.text if anchored else f"(*LF){whole.text}", whole.exact)
+
+
+def _alternatives(tokens: deque[re.Match[str]], flags: int) -> list[list[_Part]]:
+    """Consume the tokens up to the end of their group."""
+    found: list[list[_Part]] = [[]]
+    while tokens and not tokens[0]["close"]:
+        token = tokens.popleft()
+        if token[0] == "|":
+            found.append([])
+        elif token["anchor"]:
+            found[-1].append(_anchor(token[0], flags))
+        elif token["open"] or token["look"]:
+            inner = _either([_joined(each) for each in _alternatives(tokens, flags)])
+            group, repeat = inner._replace(text=f"(?:{inner.text})"), tokens.popleft()["repeat"]
+            if token["look"]:
+                found[-1].append(_Part("", False))
+            else:
+                found[-1].append(_repeated(group, repeat) if repeat in (None, "?") else _GAP)
+        else:
+            found[-1].append(_repeated(_atom(token, flags), token["repeat"]))
+    return found
+
+
+def _best_run(parts: list[_Part]) -> _Part:
+    """Return the most selective consecutive parts that PCRE can always evaluate."""
+    required = [at for at, part in enumerate(parts) if not part.is_optional]
+    runs = [_Part("")]
+    for part in parts[required[0] : required[-1] + 1] if required else ():
+        if runs[-1].ways * part.ways > WAYS_MAX:
+            runs.append(_Part(""))
+        if part.ways <= WAYS_MAX:
+            runs[-1] = _joined([runs[-1], part])
+    best = max(runs, key=lambda run: run.weight)
+    return best._replace(exact=best.exact and len(runs) == 1)
+
+
+def _joined(parts: list[_Part]) -> _Part:
+    text, exact, ways, weight = "", True, 1, 0
+    for part in parts:
+        text, exact = text + part.text, exact and part.exact
+        ways, weight = ways * part.ways, weight + part.weight
+    return _Part(text, exact, ways, weight)
+
+
+def _either(parts: list[_Part]) -> _Part:
+    texts, exact, ways, weights, _ = zip(*parts)
+    return _Part("|".join(texts), all(exact), sum(ways), min(weights))
+
+
+def _repeated(part: _Part, repeat: str | None) -> _Part:
+    if repeat is None:
+        return part
+    varies = repeat in "*+" or "," in repeat
+    ways = part.ways + 1 if repeat == "?" else REPETITION if varies else 1
+    is_optional = repeat in "*?"
+    weight = 0 if is_optional else part.weight
+    return _Part(part.text + repeat, part.exact, ways, weight, is_optional)
+
+
+def _anchor(anchor: str, flags: int) -> _Part:
+    if anchor not in _TEXT_ANCHORS:
+        return _Part(_NOT_WITHIN_WORD if anchor == r"\b" else "", False)
+    return _Part((_TEXT_ANCHORS | _LINE_ANCHORS if flags & re.M else _TEXT_ANCHORS)[anchor])
+
+
+def _atom(token: re.Match[str], flags: int) -> _Part:
+    """Translate a token that matches one character."""
+    literal = token["literal"]
+    if token["set"] == ".":
+        return _Part(r"[\s\S]" if flags & re.S else r"[^\n]")
+    if not literal:
+        return _set(token["set"], flags & (re.I | re.A))
+    character = _CONTROLS.get(literal, literal[-1])
+    if flags & re.I and (character.isalpha() or not character.isascii()):
+        return _set(literal, flags & (re.I | re.A))._replace(weight=4)
     # MongoDB would take a repeated literal for a part of the prefix that bounds an index scan.
-    return f"[{_escaped(character)}]" if token["repeat"] else _escaped(character)
+    return _Part(f"[{_escaped(character)}]" if token["repeat"] else _escaped(character), weight=4)
 
 
-def _character(literal: str) -> str:
-    return _CONTROLS.get(literal, literal[-1])
+@lru_cache(maxsize=4096)
+def _set(atom: str, flags: int) -> _Part:
+    """List the characters that an atom matches in our engine's library."""
+    regex, characters = import_module("regex"), _all_characters()
+    its_flags = (regex.I if flags & re.I else 0) | (regex.A if flags & re.A else 0)
+    runs = regex.finditer(f"{atom}+", characters, its_flags)
+    ranges = [(characters[run.start()], characters[run.end() - 1]) for run in runs]
+    if not (exact := len(ranges) <= RANGES_MAX):
+        ranges = [*(each for each in ranges if each[0].isascii()), ("\x80", characters[-1])]
+    members = "".join("-".join(map(_escaped, dict.fromkeys(each))) for each in ranges)
+    return _Part(f"[{members}]" if members else r"[^\s\S]", exact, weight=1)
+
+
+@cache
+def _all_characters() -> str:
+    points = array("I", range(0xD800)) + array("I", range(0xE000, sys.maxunicode + 1))
+    return points.tobytes().decode("utf-32")
 
 
 def _escaped(character: str) -> str:

@@ -13,7 +13,7 @@ from typing import Any
 
 from velocity.py.language.arguments import Sort
 from velocity.py.language.id_field import ID
-from velocity.py.mongodb.layout import Stored, encode_path, encode_value
+from velocity.py.mongodb.layout import Stored, encode_path, encode_value, has_position
 from velocity.py.mongodb.reads.sorts import outer_lists, value_of
 from velocity.py.storage.primitives import Record
 from velocity.py.values.ordering import order_key
@@ -59,7 +59,9 @@ def ranges_after(
         # No index has bounds for the other classes, and most fields have only one.
         if (last := last_of(ties)) is None or _class_of(value_of(last, path)) != rank:
             passed = _CLASSES[: rank + 1] if direction > 0 else _CLASSES[rank:]
-            yield [*ties, {"$nor": [{stored: each} for each in passed]}]
+            others = {"$nor": [{stored: each} for each in passed]}
+            # A position also matches null if another element of its list is an object.
+            yield ties if has_position(path) else [*ties, others]
 
     return within([])
 

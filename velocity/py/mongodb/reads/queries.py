@@ -6,6 +6,7 @@ import time
 from collections import deque
 from collections.abc import Callable, Generator, Iterable, Iterator, Mapping
 from contextlib import closing, suppress
+from decimal import Decimal
 from functools import partial
 from itertools import islice
 from typing import Any, NamedTuple
@@ -18,9 +19,10 @@ from velocity.py.language.expressions.sort import sorted_first
 from velocity.py.language.id_field import ID, names_id
 from velocity.py.mongodb.client import transfer
 from velocity.py.mongodb.client.errors import AbortedError, RejectedError
-from velocity.py.mongodb.layout import Stored, has_position, unexpired
+from velocity.py.mongodb.layout import Stored, encode_path, has_position, unexpired
 from velocity.py.mongodb.reads.cursors import BATCH, reading, repeating, results
 from velocity.py.mongodb.reads.filters import sortable_prefix, translate_filter
+from velocity.py.mongodb.reads.partial_indexes import translate_for_indexes
 from velocity.py.mongodb.reads.plans import has_flat_index
 from velocity.py.mongodb.reads.projections import Projection, filter_paths, path_of
 from velocity.py.mongodb.reads.sorts import (
@@ -28,6 +30,7 @@ from velocity.py.mongodb.reads.sorts import (
     key_of,
     sorted_differently,
     stored_order,
+    value_of,
     with_tie_breakers,
 )
 from velocity.py.mongodb.reads.source import Source
@@ -37,7 +40,9 @@ from velocity.py.storage.stage import check_sort
 _COUNT_MAX = 1 << 61  # of skip and limit, whose sum must fit in 64 bits
 _SKIPPED_MAX = 100  # documents that the client skips rather than ask for a plan
 _LISTED_MAX = 10_000  # documents of a sorted stream that are kept rather than check all matches
-PARALLEL_LISTS = "parallel arrays"  # in the error for a sort by two lists of one document
+_AMBIGUOUS_POSITION = 16746  # the error for a number that is both a position and a key in one list
+_BELOW_LISTS = int, float, Decimal, str
+_PARALLEL_LISTS = "parallel arrays"  # in the error for a sort by two lists of one document
 
 # The sorts that MongoDB has rejected lately, with their collections. A rejection aborts a
 # transaction, so a commit that repeats a query must not send such a sort again.
@@ -94,7 +99,7 @@ class Query:
         self.source, self.filter, self.order = source, filter, order
         self.skip = min(skip, _COUNT_MAX)
         self.limit = None if limit is None else min(limit, _COUNT_MAX)
-        self.translation = translate_filter(filter, native_types)
+        self.translation = translate_for_indexes(source.definition, filter, order)
         self.request, self.received, self.sorts = Request(), 0, False
         self.select(projection or Projection())
 
@@ -148,7 +153,7 @@ class Query:
         if self.limit == 0:
             return []
         order, leading = self._total_order(), sortable_prefix(self.order)
-        if leading == self.order or has_flat_index(self.source, self.stored_filter, order):
+        if self.is_sortable(self.order) or has_flat_index(self.source, self.stored_filter, order):
             with suppress(MisorderedError):
                 return self._sorted_by_server(order)
         elif leading and self.limit is not None:
@@ -199,6 +204,29 @@ class Query:
             return ()
         return with_tie_breakers(self.order, self.translation.query, self.source.definition)
 
+    def is_sortable(self, order: Sort) -> bool:
+        """Whether MongoDB puts no match later in an order than our engine does."""
+        if sortable_prefix(order) == order:
+            return True
+        paths = [path for path, _ in order]
+        if len({path.partition(".")[0] for path in paths}) < len(paths):
+            return False
+        numbered = (path for path in paths if "." in path and path.rpartition(".")[2].isdigit())
+        return not any(map(self._has_list_at, numbered))
+
+    def _has_list_at(self, path: str) -> bool:
+        """MongoDB sorts a list at a position as a whole, and we by one of its elements.
+
+        Lists follow numbers and strings, so the last key, which an index provides, often tells.
+        """
+        order = ((path, -1),)
+        if self.translation.exact:
+            with suppress(MisorderedError):
+                last = list(self.keys(order)._in_order(Request(order, 0, 1), order))
+                if all(type(value_of(each, path)) in _BELOW_LISTS for each in last):
+                    return False
+        return self._has_match({encode_path(path): {"$type": "array"}})
+
     def lacks_lists(self, order: Sort) -> bool:
         """Whether the sort keys of all matches are known to be outside lists."""
         if any(has_position(path) for path, _ in order):
@@ -213,9 +241,12 @@ class Query:
             return True
         if any(has_position(path) for path, _ in order):
             return False
-        source, query = self.source, {"$and": [self.stored_filter, sorted_differently(order)]}
+        return not self._has_match(sorted_differently(order))
+
+    def _has_match(self, condition: Stored) -> bool:
+        source, query = self.source, {"$and": [self.stored_filter, condition]}
         with reading(source, query) as (documents, options), source.query():
-            return documents.find_one(query, {ID: 1}, session=source.session, **options) is None
+            return documents.find_one(query, {ID: 1}, session=source.session, **options) is not None
 
     def _sorted_by_server(self, order: Sort) -> list[Record]:
         if not self.translation.exact:
@@ -283,7 +314,7 @@ class Query:
                         raise MisorderedError
                     yield record
         except RejectedError as error:
-            if PARALLEL_LISTS not in str(error):
+            if not is_unsortable(error):
                 raise
             _rejected_sorts.append(sort)
             if self.source.session is not None:
@@ -328,6 +359,11 @@ class Query:
                 self.received += 1
                 if matches(record):
                     yield record
+
+
+def is_unsortable(error: RejectedError) -> bool:
+    """Whether MongoDB cannot compute the sort key of a document."""
+    return error.code == _AMBIGUOUS_POSITION or _PARALLEL_LISTS in str(error)
 
 
 def _listed(names: Iterable[str]) -> str:

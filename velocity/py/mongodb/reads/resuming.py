@@ -18,12 +18,11 @@ from velocity.py.language.id_field import ID
 from velocity.py.mongodb.client.errors import RejectedError
 from velocity.py.mongodb.layout import Stored
 from velocity.py.mongodb.reads import cursors
-from velocity.py.mongodb.reads.filters import sortable_prefix
 from velocity.py.mongodb.reads.id_table import IdTable, id_table
 from velocity.py.mongodb.reads.outages import Patience
 from velocity.py.mongodb.reads.positions import ranges_after
 from velocity.py.mongodb.reads.projections import Projection, WidenedError, path_of
-from velocity.py.mongodb.reads.queries import PARALLEL_LISTS, MisorderedError, Query, Request
+from velocity.py.mongodb.reads.queries import MisorderedError, Query, Request, is_unsortable
 from velocity.py.mongodb.reads.sorts import (
     is_sorted_alike,
     key_of,
@@ -44,7 +43,7 @@ def stream(query: Query, batch: int) -> Records:
         yield from query.find()
         return
     order = with_tie_breakers(query.order, query.translation.query, query.source.definition)
-    if not query.order and sortable_prefix(order) != order:
+    if not query.order and not query.is_sortable(order):
         order = _BY_ID
     with closing(_Result(query, order, batch).records()) as records:
         yield from islice(records, query.limit)
@@ -73,7 +72,7 @@ class _Result:
             yield from self._selected(walk.matches(), None)
             return
         with id_table() as table:
-            if order[-1][0] == ID and (sortable_prefix(order) == order or query.lacks_lists(order)):
+            if order[-1][0] == ID and (query.is_sortable(order) or query.lacks_lists(order)):
                 with suppress(MisorderedError):
                     yield from self._selected(walk.matches(), table)
                     return
@@ -176,7 +175,7 @@ class _Walk:
             with closing(cursors.drained(source, start)) as found:
                 yield from map(projection.decode, found)
         except RejectedError as error:
-            if PARALLEL_LISTS in str(error):
+            if is_unsortable(error):
                 raise MisorderedError from error
             raise
 

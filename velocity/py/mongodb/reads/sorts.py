@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from itertools import accumulate
 from typing import Any
@@ -10,9 +11,11 @@ from velocity.py.language.arguments import Sort
 from velocity.py.language.expressions.sort import sort_key
 from velocity.py.language.id_field import ID
 from velocity.py.mongodb.definitions.definition import Definition
-from velocity.py.mongodb.definitions.indexes import KEYS_MAX, StoredIndex, stored_index
+from velocity.py.mongodb.definitions.indexes import KEYS_MAX, StoredIndex
 from velocity.py.mongodb.layout import Stored, decode_name, encode_path
 from velocity.py.storage.primitives import Record
+
+_POSITION = re.compile("0|[1-9][0-9]{0,8}")
 
 
 def stored_order(order: Sort) -> Sort:
@@ -27,7 +30,7 @@ def with_tie_breakers(order: Sort, query: Stored, definition: Definition) -> Sor
     """
     if any(path == ID for path, _ in order):
         return order
-    indexes = () if ID in query else filter(None, map(stored_index, definition.indexes))
+    indexes = () if ID in query else [stored for _, stored in definition.stored_indexes]
     choices = [each for index in indexes for each in _remaining(index, stored_order(order), query)]
     keys = max(choices)[-1] if choices else ((ID, 1),)
     rest = ((".".join(map(decode_name, path.split("."))), direction) for path, direction in keys)
@@ -36,7 +39,8 @@ def with_tie_breakers(order: Sort, query: Stored, definition: Definition) -> Sor
 
 def _remaining(index: StoredIndex, order: Sort, query: Stored) -> Iterator[tuple[int, int, Sort]]:
     """If an index provides an order, yield its rank among others and its keys after that order."""
-    if not index.partial.keys() <= query.keys():
+    repeats_filter = all(each in query.get("$and", ()) for each in index.partial.get("$and", ()))
+    if not (repeats_filter and index.partial.keys() <= query.keys()):
         return
     keys = list(index.keys.items())
     first = order[0][0] if order else None
@@ -65,13 +69,25 @@ def is_sorted_alike(record: Record, order: Sort) -> bool:
     for path, _ in order:
         value: Any = record.id if path == ID else record.fields
         for name in path.split("."):
-            if type(value) is list:
+            if type(value) is list and not _selects_by_position(value, name):
                 return False
-            value = value.get(name) if type(value) is dict else None
+            value = _member(value, name)
         for key in value if type(value) is list else (value,):
             if type(key) in (bytes, dict, list):
                 return False
     return True
+
+
+def _selects_by_position(items: list[Any], name: str) -> bool:
+    """Whether a name selects at most one element of a list, which is not a list itself."""
+    is_key = any(type(each) is dict and name in each for each in items)
+    return bool(_POSITION.fullmatch(name)) and not is_key and type(_member(items, name)) is not list
+
+
+def _member(value: Any, name: str) -> Any:
+    if type(value) is list and _POSITION.fullmatch(name) and int(name) < len(value):
+        return value[int(name)]
+    return value.get(name) if type(value) is dict else None
 
 
 def key_of(record: Record, order: Sort) -> bytes:
@@ -79,11 +95,11 @@ def key_of(record: Record, order: Sort) -> bytes:
 
 
 def value_of(record: Record, path: str) -> Any:
-    """Return the value at a path that crosses no list, or None if it is missing."""
+    """Return the value at a path that crosses lists only by position, or None if it is missing."""
     first, *rest = path.split(".")
     value: Any = record.id if first == ID else record.fields.get(first)
     for name in rest:
-        value = value.get(name) if type(value) is dict else None
+        value = _member(value, name)
     return value
 
 
