@@ -56,6 +56,7 @@ _NO_LIMIT = nullcontext()
 _inherited: list[Driver] = []  # a parent's; freeing one would warn that it is not closed
 
 WIRE_VERSION_MIN = 21  # MongoDB 7.0
+_ALWAYS_MAJORITY = "addShardToZone", "updateZoneKeyRange"  # they reject a write concern
 
 
 # The actions that a command or the first stage of a pipeline requires, unless that is only `find`.
@@ -176,7 +177,9 @@ class Connection:
         """Run a command that changes definitions, and wait until a majority has applied it."""
         with self.call(seconds, writes=True):
             database = self.client.admin if admin else self.database
-            reply = database.command({**command, "writeConcern": MAJORITY.document})
+            if next(iter(command)) not in _ALWAYS_MAJORITY:
+                command = {**command, "writeConcern": MAJORITY.document}
+            reply = database.command(command)
             errors.check_write_concern(reply)
             return reply
 

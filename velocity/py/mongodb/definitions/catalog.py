@@ -227,7 +227,7 @@ class Catalog:
         entry = {"_id": definition.number, "format": FORMAT, "stored_name": stored_name}
         with connection.call(writes=True):
             self._entries.insert_one(entry | state_fields("creating"))
-        ddl.create_documents(connection, definition)
+        ddl.create_documents(connection, self._entries, definition)
         ddl.create_indexes(connection, stored_name, definition.indexes)
         if definition.key_tokens:
             ddl.create_keys(connection, definition)

@@ -2,23 +2,31 @@
 
 from __future__ import annotations
 
+import logging
 import math
 import time
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
+from functools import partial
 from typing import Any
 
-from velocity._core.errors import ConfigError, UnavailableError
-from velocity.py.mongodb.client.connection import Connection
+from bson import MaxKey, MinKey
+
+from velocity._core.errors import ConfigError, PermissionDeniedError, UnavailableError
+from velocity.py.mongodb.client.connection import Connection, StoredCollection
 from velocity.py.mongodb.client.errors import (
     CANNOT_CREATE_INDEX,
     INDEX_NOT_FOUND,
     NAMESPACE_EXISTS,
     RejectedError,
 )
+from velocity.py.mongodb.definitions import placement
 from velocity.py.mongodb.definitions.definition import Definition, keys_name
 from velocity.py.mongodb.definitions.indexes import INDEX_PREFIX, stored_index
+from velocity.py.mongodb.definitions.placement import Zone
 from velocity.py.mongodb.layout import Stored
 from velocity.py.records.index_info import IndexDefinition
+
+logger = logging.getLogger("velocity")
 
 TIMEOUT_MIN = 120.0  # seconds; a command waits for all shards and for their open transactions
 TOMBSTONE_ATTEMPTS = 100
@@ -29,15 +37,20 @@ CONFLICTING_OPERATION = 117  # another client is altering the collection
 UUID_MISMATCH = 361
 
 
-def create_documents(connection: Connection, definition: Definition) -> None:
+def create_documents(
+    connection: Connection, entries: StoredCollection, definition: Definition
+) -> None:
+    """`entries` is the catalog."""
     options = {"changeStreamPreAndPostImages": {"enabled": True}, **_validator(definition)}
     _run(connection, {"create": definition.stored_name, **options})
-    _prepare(connection, definition.stored_name, "_v.x", definition.sharded)
+    zone = partial(placement.choose, connection, entries, definition)
+    _prepare(connection, definition.stored_name, "_v.x", definition.sharded, zone)
 
 
 def create_keys(connection: Connection, definition: Definition) -> None:
     """Create the collection for the keys of unique indexes, unless it exists."""
-    _prepare(connection, keys_name(definition.stored_name), "x", definition.sharded)
+    zone = partial(placement.zone_of, connection, definition.stored_name)
+    _prepare(connection, keys_name(definition.stored_name), "x", definition.sharded, zone)
 
 
 def create_indexes(
@@ -141,12 +154,37 @@ def _validator(definition: Definition) -> Stored:
     return {"validator": {"_v.g": {"$gte": definition.generation + bool(definition.replacement)}}}
 
 
-def _prepare(connection: Connection, name: str, expiry_path: str, sharded: bool) -> None:
+def _prepare(
+    connection: Connection,
+    name: str,
+    expiry_path: str,
+    sharded: bool,
+    find_zone: Callable[[], Zone | None],
+) -> None:
     index = {"name": "expiry", "key": {expiry_path: 1}, "expireAfterSeconds": 0, "sparse": True}
     _run(connection, {"createIndexes": name, "indexes": [index]})
+    namespace = f"{connection.database.name}.{name}"
     if sharded:
-        namespace = f"{connection.database.name}.{name}"
         _run(connection, {"shardCollection": namespace, "key": {"_id": "hashed"}}, admin=True)
+    elif connection.is_sharded:
+        try:
+            if zone := find_zone():
+                _place(connection, namespace, zone)
+        except PermissionDeniedError:
+            logger.info("%s stays on the primary shard: the user may not manage zones", namespace)
+
+
+def _place(connection: Connection, namespace: str, zone: Zone) -> None:
+    """An empty collection gets its only chunk in the zone at once, without a migration."""
+    if zone.new_shard is not None:
+        _run(connection, {"addShardToZone": zone.new_shard, "zone": zone.name}, admin=True)
+    ids = {"updateZoneKeyRange": namespace, "min": {"_id": MinKey()}, "max": {"_id": MaxKey()}}
+    _run(connection, {**ids, "zone": zone.name}, admin=True)
+    try:
+        _run(connection, {"shardCollection": namespace, "key": {"_id": 1}}, admin=True)
+    except PermissionDeniedError:
+        _run(connection, {**ids, "zone": None}, admin=True)
+        raise
 
 
 def _run(
