@@ -19,6 +19,7 @@ from velocity import ConflictError
 from velocity.py.mongodb.definitions.catalog import Catalog
 from velocity.py.mongodb.reads import searches
 from velocity.py.mongodb.writes import commit
+from velocity.py.mongodb.writes.key_locks import KeyLocks
 
 
 @pytest.fixture(scope="module")
@@ -56,6 +57,7 @@ def do_not_repeat_searches(patch):
 
 def do_not_lock_collections(patch):
     patch.setattr(Catalog, "lock", lambda *_: True)
+    patch.setattr(KeyLocks, "acquire", lambda *_: True)
 
 
 def exempt_readers(patch):

@@ -15,6 +15,7 @@ from velocity import Schema, UniqueError
 from velocity.py.mongodb.definitions.catalog import Catalog
 from velocity.py.mongodb.jobs.job import MongoJob
 from velocity.py.mongodb.reads.source import Source
+from velocity.py.mongodb.writes.key_locks import KeyLocks
 
 RACERS = 4
 
@@ -184,9 +185,10 @@ def test_racing_upserts_insert_one_document(db, other, upsert, name, field):
 def test_an_upsert_finds_what_another_inserts_during_its_commit(
     db, other, upsert, locks, monkeypatch
 ):
-    """Without the lock on the collection, which is the control, both insert."""
+    """Without the locks, which is the control, both insert."""
     if not locks:
         monkeypatch.setattr(Catalog, "lock", lambda *_: True)
+        monkeypatch.setattr(KeyLocks, "acquire", lambda *_: True)
     with after_snapshot(lambda: UPSERTS[upsert](other["plain"], {"mail": "x"})):
         UPSERTS[upsert](db["plain"], {"mail": "x"})
     assert [each["n"] for each in db["plain"].scan()] == ([2] if locks else [1, 1])

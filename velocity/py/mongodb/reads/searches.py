@@ -39,7 +39,8 @@ class Find:
         result: Sequence[Record],
         seconds: float,
     ) -> None:
-        self._arguments = copied(filter), order, skip, limit
+        self.filter = copied(filter)
+        self._arguments = self.filter, order, skip, limit
         self._order, self.seconds = order, seconds
         self._stamps, self._keys = _stamps(result), self._sort_keys(result)
 

@@ -2,7 +2,7 @@
 
 MongoDB transactions have snapshot isolation, which detects only conflicts between writes. So a
 commit also writes each document that it has only read, repeats its searches, and, if there are any,
-writes the catalog entries of its collections.
+locks each of its collections, or only keys in it (key_locks.py).
 
 A validator rejects writes under an outdated name or definition, but MongoDB does not validate
 deletions. So each deletion shares a transaction with a write that it does validate.
@@ -17,12 +17,14 @@ from pymongo import DeleteOne, ReplaceOne, UpdateMany, UpdateOne
 from pymongo.client_session import ClientSession
 
 from velocity._core.errors import ConflictError
+from velocity.py.api.attempts import OPTIMISTIC_MAX
 from velocity.py.mongodb.client import transactions
 from velocity.py.mongodb.client.errors import DUPLICATE_KEY, VALIDATION_FAILED, RejectedError
 from velocity.py.mongodb.definitions.definition import without_pending
 from velocity.py.mongodb.layout import Stored, encode_record
 from velocity.py.mongodb.reads.searches import Searches
 from velocity.py.mongodb.reads.source import IDS_MAX, Source
+from velocity.py.mongodb.writes.key_locks import KeyLocks
 from velocity.py.mongodb.writes.unique import UniqueKeys, release
 from velocity.py.storage.primitives import Change
 from velocity.py.storage.stage import StagePool
@@ -69,6 +71,38 @@ class _Part:
         return metadata
 
 
+class _Validation:
+    """Repeats the searches of a commit, under locks."""
+
+    def __init__(
+        self, changes: Sequence[tuple[Source, Change]], searches: Mapping[int, Searches]
+    ) -> None:
+        self._searches, self._attempts = searches, 0
+        self._locks = [
+            (source, KeyLocks(source, change, searches.get(change.number, [])))
+            for source, change in changes
+        ]
+        for _, keys in self._locks:
+            keys.prepare()
+
+    def run(self, session: ClientSession) -> bool:
+        """Raise ConflictError unless the searches hold. Return False after a drop or a rename."""
+        self._attempts += 1
+        for _, keys in self._locks:
+            if self._attempts > OPTIMISTIC_MAX and not keys.suffice:
+                keys.suspend({})
+        whole = [source for source, keys in self._locks if not keys.acquire(session)]
+        if whole and not whole[0].catalog.lock([source.definition for source in whole], session):
+            return False
+        for source, _ in self._locks:
+            definition, inside = source.definition, source._replace(session=session)
+            if not all(each.holds(inside) for each in self._searches.get(definition.number, ())):
+                raise ConflictError(
+                    f"collection {definition.name!r} was changed by a concurrent write"
+                )
+        return True
+
+
 def commit(
     stages: StagePool, changes: Sequence[tuple[Source, Change]], searches: Mapping[int, Searches]
 ) -> bool:
@@ -80,11 +114,12 @@ def commit(
     documents = sum(len(part.change.stamps) for part in parts)
     if documents <= 1 and not searches and not any(part.needs_transaction for part in parts):
         return all(write_documents(part.source, part.change, []) for part in parts)
+    validation = _Validation(changes, searches) if searches else None
 
     def work(session: ClientSession) -> bool:
         if any(part.is_outdated for part in parts):
             return False  # the rejection of a bulk that the driver has split looks like a conflict
-        if searches and not validate_searches([part.source for part in parts], searches, session):
+        if validation and not validation.run(session):
             return False
         return all(part.write(session) for part in parts)
 
@@ -127,21 +162,6 @@ def lock_for_deletion(source: Source, query: Stored) -> bool:
     lock = [{"$project": {"_v": 1}}, {"$set": {"_v.l": 0, "_v.g": source.definition.generation}}]
     with source.call(writes=True):
         return bool(source.documents.update_one(query, lock, session=source.session).matched_count)
-
-
-def validate_searches(
-    sources: Sequence[Source], searches: Mapping[int, Searches], session: ClientSession
-) -> bool:
-    """Raise ConflictError unless the searches hold. Return False after a drop or a rename."""
-    if not sources[0].catalog.lock([source.definition for source in sources], session):
-        return False
-    for source in sources:
-        inside = source._replace(session=session)
-        if not all(each.holds(inside) for each in searches.get(source.definition.number, ())):
-            raise ConflictError(
-                f"collection {source.definition.name!r} was changed by a concurrent write"
-            )
-    return True
 
 
 def only_read(change: Change) -> list[str]:
