@@ -16,9 +16,10 @@ from velocity.py.mongodb.client import transactions
 from velocity.py.mongodb.writes import commit
 
 WAITING = {"state": "waiting"}
+IN_CLIENT = {**WAITING, "n": {"$not": {"$gt": b""}}}  # MongoDB orders bytes differently
 CALLS = {
-    "update_where": lambda jobs: jobs.update_where(WAITING, {"state": "done"}),
-    "delete_where": lambda jobs: jobs.delete_where(WAITING),
+    "update_where": lambda jobs: jobs.update_where(IN_CLIENT, {"state": "done"}),
+    "delete_where": lambda jobs: jobs.delete_where(IN_CLIENT),
 }
 
 
@@ -52,9 +53,9 @@ def test_conflicts_end_at_the_timeout(jobs, other, monkeypatch, call):
 
 
 @contextlib.contextmanager
-def after_each_search(jobs, *actions):
+def after_each_search(*actions):
     """Call the next action after each search. The last one is repeated."""
-    find, searches = jobs._backend.find, []
+    find, searches = matches._search, []
 
     def interrupted(*args, **kwargs):
         found = find(*args, **kwargs)
@@ -63,7 +64,7 @@ def after_each_search(jobs, *actions):
         return found
 
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(jobs._backend, "find", interrupted)
+        patch.setattr(matches, "_search", interrupted)
         yield
 
 
@@ -76,8 +77,8 @@ def numbers(jobs):
 
 
 def test_an_update_succeeds_though_a_match_changes_after_every_search(jobs, other):
-    with jobs.watch() as watch, after_each_search(jobs, increment(other)):
-        assert jobs.update_where(WAITING, {"$inc": {"n": 10}}) == 4
+    with jobs.watch() as watch, after_each_search(increment(other)):
+        assert jobs.update_where(IN_CLIENT, {"$inc": {"n": 10}}) == 4
         jobs.put("end", {"n": 0})
         events = [watch.next(TIMEOUT).id for _ in range(7)]
     assert sorted(events) == [*"aaabcd", "end"]
@@ -91,7 +92,7 @@ def test_documents_that_have_stopped_matching_are_skipped(jobs, other, call):
         other["jobs"].update("a", {"state": "running"})
         other["jobs"].delete("b")
 
-    with after_each_search(jobs, increment(other), remove):
+    with after_each_search(increment(other), remove):
         assert CALLS[call](jobs) == 2
     done = {"c": "done", "d": "done"} if call == "update_where" else {}
     assert {each.id: each["state"] for each in jobs.scan()} == {"a": "running", **done}
@@ -101,8 +102,8 @@ def test_other_matches_replace_them_up_to_the_limit(jobs, other):
     def remove():
         other["jobs"].update("a", {"state": "running"})
 
-    with after_each_search(jobs, increment(other), remove):
-        assert jobs.delete_where(WAITING, limit=2) == 2
+    with after_each_search(increment(other), remove):
+        assert jobs.delete_where(IN_CLIENT, limit=2) == 2
     assert list(numbers(jobs)) == ["a", "d"]
 
 
@@ -115,8 +116,8 @@ def test_the_matches_are_locked_before_they_are_read(jobs, other):
                 documents.delete_one({"_id": "d"}, session=session)
             session.abort_transaction()
 
-    with after_each_search(jobs, increment(other)), after(commit, "lock_documents", write):
-        assert jobs.delete_where(WAITING) == 4
+    with after_each_search(increment(other)), after(commit, "lock_documents", write):
+        assert jobs.delete_where(IN_CLIENT) == 4
 
 
 def test_a_locked_write_obeys_a_new_unique_index(jobs, other):
@@ -130,12 +131,12 @@ def test_a_locked_write_obeys_a_new_unique_index(jobs, other):
         stack.enter_context(new_index)
 
     with contextlib.ExitStack() as stack:
-        with after_each_search(jobs, increment(other), second, lambda: None):
+        with after_each_search(increment(other), second, lambda: None):
             with pytest.raises(velocity.UniqueError):
-                jobs.update_where(WAITING, {"$inc": {"n": 100}})
+                jobs.update_where(IN_CLIENT, {"$inc": {"n": 100}})
     assert numbers(jobs) == {"a": 1, "b": 10, "c": 20, "d": 30, "z": 101}
-    with after_each_search(jobs, increment(other)):
-        assert jobs.update_where(WAITING, {"$inc": {"n": 200}}) == 4
+    with after_each_search(increment(other)):
+        assert jobs.update_where(IN_CLIENT, {"$inc": {"n": 200}}) == 4
     jobs.insert("free", {"n": 10})
     with pytest.raises(velocity.UniqueError):
         jobs.insert("taken", {"n": 210})

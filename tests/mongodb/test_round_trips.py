@@ -98,6 +98,7 @@ CALLS = {
     "replace": (lambda c: c.replace("a", {"n": 2}), 2),
     "update": (lambda c: c.update("a", {"n": 2, "at": AT}, ttl=3600), 2),
     "$set and $inc": (lambda c: c.update("a", {"$inc": {"n": 2}, "$set": {"s": "y"}}), 2),
+    "$push": (lambda c: c.update("a", {"$push": {"a.b": 1}, "$currentDate": {"at": True}}), 2),
     "swap by fields": (lambda c: swap(c, "a", {"n": 1}, {"n": 2}), (True, 2)),
     "swap by version": (lambda c: swap(c, "a", None, {"n": 2}, 1), (True, 2)),
     "swap that replaces": (lambda c: swap(c, "a", {"n": 1}, {"n": 2}, replace=True), (True, 2)),
@@ -122,9 +123,9 @@ def test_a_deletion_takes_three_round_trips(users):
     assert commands == ["update", "delete", "commitTransaction"]
 
 
-def test_other_operators_take_two_round_trips(users):
+def test_an_update_pipeline_takes_two_round_trips(users):
     with RECORDER.recording() as commands:
-        assert users.update("a", {"$push": {"tags": "x"}}) == 2
+        assert users.update("a", [{"$set": {"twice": ["$n", "$n"]}}]) == 2
     assert commands == ["find", "update"]
 
 

@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import contextlib
+from types import SimpleNamespace
 from unittest import mock
+
+import bson
 
 from velocity.py.mongodb.client.commands import Commands
 
@@ -21,3 +24,27 @@ def received():
 
     with mock.patch.object(Commands, "succeeded", observed):
         yield documents
+
+
+@contextlib.contextmanager
+def exchanged():
+    """Yield the `names` of all threads' commands, and the `sizes` of those and of their replies.
+
+    Reads of the catalog are left out, because some are periodic.
+    """
+    seen = SimpleNamespace(names=[], sizes=[])
+    started, succeeded = Commands.started, Commands.succeeded
+
+    def sent(self, event):
+        if not event.command.get("find", "").endswith("catalog"):
+            seen.names.append(event.command_name)
+            seen.sizes.append(len(bson.encode(event.command)))
+        started(self, event)
+
+    def replied(self, event):
+        if not event.reply.get("cursor", {}).get("ns", "").endswith("catalog"):
+            seen.sizes.append(len(bson.encode(event.reply)))
+        succeeded(self, event)
+
+    with mock.patch.multiple(Commands, started=sent, succeeded=replied):
+        yield seen

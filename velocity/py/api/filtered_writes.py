@@ -78,6 +78,7 @@ class CompiledUpdate:
             else:
                 update = checked_update(update, default, native_types)
                 array_filters = plain(array_filters, default, native_types)
+            self.given = update, filter, array_filters  # `default` may have consumed an iterator
             self._change = read_update(update, filter, array_filters, native_types)
         return self._change
 

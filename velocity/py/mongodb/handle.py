@@ -10,12 +10,14 @@ from velocity._core.engine import CASResult
 from velocity._core.errors import NotFoundError, SchemaError
 from velocity._core.foreign import Fields, TimeToLive
 from velocity.py.api import filtered_writes
-from velocity.py.api.backend import OpKind
-from velocity.py.api.collection import Collection, Level
+from velocity.py.api.backend import Op, OpKind
+from velocity.py.api.collection import Collection, Level, Timeout
 from velocity.py.api.methods import intercepted
 from velocity.py.api.queue.store import JobStore
 from velocity.py.api.swap import Swap
 from velocity.py.language.arguments import sort_of
+from velocity.py.language.id_field import ID
+from velocity.py.language.upsert import equalities
 from velocity.py.mongodb import matches
 from velocity.py.mongodb.client.errors import (
     BAD_VALUE,
@@ -25,8 +27,9 @@ from velocity.py.mongodb.client.errors import (
 )
 from velocity.py.mongodb.querying import QueryingCollection
 from velocity.py.mongodb.queue import MongoJobStore
-from velocity.py.mongodb.writes import claims
-from velocity.py.mongodb.writes.edits import Unsuitable
+from velocity.py.mongodb.writes import claims, clearing
+from velocity.py.mongodb.writes.edits import CONVERSION_FAILED, Unsuitable
+from velocity.py.mongodb.writes.filtered import ShardWrite
 from velocity.py.mongodb.writes.single import SingleWrites
 from velocity.py.records.results import CASRequest
 
@@ -77,7 +80,7 @@ class MongoCollection(QueryingCollection):
         except (Unsuitable, SchemaError, NotFoundError):
             pass  # the cached definition may be outdated
         except RejectedError as error:
-            if error.code not in (BAD_VALUE, DUPLICATE_KEY, VALIDATION_FAILED):
+            if error.code not in (BAD_VALUE, CONVERSION_FAILED, DUPLICATE_KEY, VALIDATION_FAILED):
                 raise
         finally:
             self._backend.invalidate_scans(self._number, None if id is None else [id])
@@ -101,7 +104,12 @@ class MongoCollection(QueryingCollection):
 
         if array_filters is not None:
             return general()
+        operators = self._reusable(operators)
         return self._either(lambda writes: writes.apply_operators(id, operators, ttl), general, id)
+
+    def _reusable(self, update: Any) -> Any:
+        """Apply `default` once for both paths, because it may consume an iterator."""
+        return update if self._backend.default is None else self._plain(update)
 
     def _rewrite(
         self,
@@ -168,13 +176,15 @@ class MongoCollection(QueryingCollection):
         array_filters: Any = None,
     ) -> Document | None:
         def direct(writes: SingleWrites) -> Document | None:
-            if not return_new or array_filters is not None:
+            if array_filters is not None:
                 raise Unsuitable
+            writes = SingleWrites(writes.source, writes.rules, returns_old=not return_new)
             claimed = claims.claim(writes, self._plain_filter(filter), sort_of(sort), changes, ttl)
             if claimed is None and upsert:
                 raise Unsuitable
             return claimed
 
+        changes = self._reusable(changes)
         arguments = filter, changes, sort, upsert, return_new, ttl, array_filters
         return self._either(direct, lambda: filtered_writes.claim(self, *arguments))
 
@@ -184,5 +194,23 @@ class MongoCollection(QueryingCollection):
             lambda: filtered_writes.take(self, filter, sort),
         )
 
+    def _insert_unless_found(self, filter: Mapping[str, Any], insert: Op, strict: bool) -> bool:
+        kind, _, id, fields, ttl, _ = insert
+        if id is None or equalities(filter).get(ID) != id:
+            return super()._insert_unless_found(filter, insert, strict)
+        return bool(self._write_one(kind, id, fields, ttl, None))  # the id excludes a second match
+
+    # --- writes of many documents ---
+
     def _write_matches(self, write: filtered_writes.FilteredWrite) -> int:
-        return matches.write(self, write)
+        self._backend.current_source(self)  # an outdated definition would leave it to the client
+        return self._either(
+            lambda writes: ShardWrite(self._backend._stages, writes, write).run(),
+            lambda: matches.write(self, write),
+        )
+
+    @intercepted
+    def clear(self, *, timeout: Timeout = None) -> None:
+        """See `Collection.clear`."""
+        source = self._backend.current_source(self)
+        clearing.clear(source, lambda filter: filtered_writes.delete_where(self, filter, None))

@@ -1,4 +1,4 @@
-"""Writes the matches of `update_where` and `delete_where` while others write them, too.
+"""`update_where` and `delete_where` in the client, for the calls that the shards cannot run.
 
 The first attempt is an ordinary batch. Any write to a match before its commit fails it, so a large
 one would never succeed on a busy collection. Later attempts lock the matches first, and then read
@@ -20,7 +20,7 @@ from velocity._core.filter import Filter
 from velocity.py.api.backend import Op
 from velocity.py.api.filtered_writes import FilteredWrite
 from velocity.py.language.id_field import ID, names_id
-from velocity.py.mongodb.client import transactions
+from velocity.py.mongodb.client import transactions, transfer
 from velocity.py.mongodb.querying import QueryingCollection
 from velocity.py.mongodb.reads.source import Source
 from velocity.py.mongodb.writes import commit, holders
@@ -31,9 +31,18 @@ from velocity.py.storage.reads import live
 
 def write(collection: QueryingCollection, call: FilteredWrite) -> int:
     """Return the number of documents written."""
-    backend = collection._backend
-    count = call.attempt(backend.find(collection, call.filter, limit=call.limit), backend.apply)
+    if call.update is not None:
+        transfer.note(
+            "the client computes the update",
+            "Use operators on fixed paths outside unique indexes, or select fewer documents",
+        )
+    count = call.attempt(_search(collection, call), collection._backend.apply)
     return _LockedWrite(collection, call).run() if count is None else count
+
+
+def _search(collection: QueryingCollection, call: FilteredWrite) -> list[Document]:
+    fields = [ID] if call.update is None else None
+    return collection._matching(call.filter, (), 0, call.limit, fields)
 
 
 class _LockedWrite:
@@ -46,7 +55,7 @@ class _LockedWrite:
     def run(self) -> int:
         backend, call, connection = self._backend, self._call, self._backend.connection
         # A search can be slow, so it runs without locks.
-        while found := backend.find(self._collection, call.filter, limit=call.limit):
+        while found := _search(self._collection, call):
             work = partial(self._work, backend.current_source(self._collection).writable(), found)
             now = time.monotonic()
             self._deadline = self._deadline or now + connection.timeout

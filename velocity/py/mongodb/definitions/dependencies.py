@@ -1,8 +1,9 @@
-"""The top-level fields on which the entries of an index depend."""
+"""The fields on which the entries of an index depend."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from itertools import takewhile
 from typing import Any
 
 from velocity.py.language.arguments import BRANCHES
@@ -10,12 +11,23 @@ from velocity.py.mongodb.layout import Stored, encode_name
 from velocity.py.records.index_info import IndexDefinition
 
 
-def names_of(index: IndexDefinition) -> set[str] | None:
-    """Return the fields of an index and of its filter, or None if they may be any."""
+def paths_of(index: IndexDefinition) -> list[list[str]] | None:
+    """Return the paths of an index and of its filter, or None if they may be any."""
     paths = [*(path for path, _ in index.fields), *_paths(index.where or {})]
     if any(path.startswith("$") for path in paths):
         return None
-    return {path.partition(".")[0] for path in paths}
+    return [before_position(path.split(".")) for path in paths]
+
+
+def before_position(parts: list[str]) -> list[str]:
+    """Return the components of a path before the first that may index a list."""
+    return [parts[0], *takewhile(lambda part: not part.isdigit(), parts[1:])]
+
+
+def names_of(index: IndexDefinition) -> set[str] | None:
+    """Like `paths_of`, but return the top-level fields."""
+    paths = paths_of(index)
+    return None if paths is None else {parts[0] for parts in paths}
 
 
 def depends_on(index: IndexDefinition, names: Iterable[str]) -> bool:

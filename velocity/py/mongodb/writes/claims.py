@@ -12,6 +12,7 @@ index of ids, or repeats those conditions in its update.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import partial
 from typing import Any
 
 from velocity._core.document import Document
@@ -24,6 +25,7 @@ from velocity.py.mongodb.definitions.indexes import allowed_values
 from velocity.py.mongodb.layout import Stored, decode_record, encode_path
 from velocity.py.mongodb.reads import queries
 from velocity.py.mongodb.reads.filters import translate_filter, translate_sort
+from velocity.py.mongodb.reads.projections import Projection
 from velocity.py.mongodb.writes import edits
 from velocity.py.mongodb.writes.edits import Unsuitable
 from velocity.py.mongodb.writes.rules import top_level
@@ -108,7 +110,8 @@ def _claim_candidate(
     """A candidate that no longer matches is skipped. One that has changed but still matches may
     have any place in the order, so the search is repeated."""
     limit, attempts = 1, Attempts("find_one_and_update")
-    while attempts.begin() and (found := queries.find(writes.source, filter, order, 0, limit)):
+    search = partial(queries.Query, writes.source, filter, order, 0)
+    while attempts.begin() and (found := search(limit, Projection(())).find()):
         for record in found:
             edit = edits.operators(writes.rules, record.id, update, ttl)  # with the current time
             if order:

@@ -7,32 +7,34 @@ from __future__ import annotations
 
 import random
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from datetime import timedelta
+from functools import reduce
 from typing import Any, NamedTuple
 
-import bson
-
-from velocity._core.document import Document
-from velocity._core.engine import simple_update_fields
 from velocity.py.language.arguments import has_operators
-from velocity.py.mongodb.layout import Stored, encode_expiry, encode_fields, encode_name
+from velocity.py.mongodb.definitions.dependencies import before_position
+from velocity.py.mongodb.layout import (
+    Stored,
+    encode_expiry,
+    encode_fields,
+    encode_name,
+    has_position,
+)
+from velocity.py.mongodb.writes.conditions import CONTAINERS, member
+from velocity.py.mongodb.writes.conditions import Unsuitable as Unsuitable
+from velocity.py.mongodb.writes.conditions import has_type as has_type
 from velocity.py.mongodb.writes.rules import Rules, top_level
+from velocity.py.mongodb.writes.updates import Translation
 from velocity.py.records.index_info import IndexDefinition
 from velocity.py.runtime.forks import reset_on_fork
 from velocity.py.values.clock import commit_time
 
 TTL_MAX = 1e9  # seconds; the engine decides on longer ones
-EXACT_MAX = 2**52  # sums of numbers below it are equal in MongoDB, as integers and as floats
 KEY_FIELDS_MAX = 500  # bytes of BSON that certainly make an index key within the engine's limit
+CONVERSION_FAILED = 241  # the server's error code
 
-_BOUNDS = {"$min": "$lt", "$max": "$gt"}
-_EMPTY = Document("-", {})
 _random = reset_on_fork(random.Random(), random.Random.seed)  # no system call for each token
-
-
-class Unsuitable(Exception):
-    """The write must take the general path, which also reports its errors."""
 
 
 class Edit(NamedTuple):
@@ -60,11 +62,18 @@ class Edit(NamedTuple):
         """Return the update. If it has guards, also return the `_v.t` that it leaves if applied."""
         token = _random.getrandbits(62) if self.guards else None
         own = self.metadata if token is None else {**self.metadata, "t": token}
+        return self._pipeline(own, "$$ROOT"), token
+
+    def strict_pipeline(self) -> list[Stored]:
+        """Return an update that fails with CONVERSION_FAILED unless the guards hold."""
+        return self._pipeline(self.metadata, {"$toInt": {"$type": "$_id"}})
+
+    def _pipeline(self, own: Stored, otherwise: Any) -> list[Stored]:
         metadata = {"$mergeObjects": ["$_v", own]} if self.keeps_metadata else own
         new: Stored = {"$mergeObjects": [*self.parts, {"_v": metadata}]}
         if self.guards:
-            new = {"$cond": [{"$and": self.guards}, new, "$$ROOT"]}
-        return [{"$replaceWith": new}], token
+            new = {"$cond": [{"$and": self.guards}, new, otherwise]}
+        return [{"$replaceWith": new}]
 
 
 def expiry(ttl: Any, now: int) -> int:
@@ -92,28 +101,18 @@ def replacement(rules: Rules, id: str, fields: Any, ttl: Any, upsert: bool) -> E
     return Edit([{"_id": "$_id"}, {"$literal": stored}], metadata, False, [], now)
 
 
-def merge(rules: Rules, id: str, fields: Any, ttl: Any, increments: Sequence[str] = ()) -> Edit:
-    """Merge fields into a document. Those in `increments` are added to the existing numbers."""
+def merge(rules: Rules, id: str, fields: Any, ttl: Any) -> Edit:
+    """Merge fields into a document."""
     now = time.time_ns()
     changes = rules.part(id, fields)
-    indexes = rules.indexes_on(changes)
-    if rules.definition.unique_indexes and (
-        ttl is not None or any(index.unique for index in indexes)
-    ):
-        raise Unsuitable
     stored, zones = encode_fields(changes)
     values: Stored = {name: {"$literal": value} for name, value in stored.items()}
-    guards = [guard for index in indexes for guard in _indexable(index, stored)]
-    for name in increments:
-        amount = changes[name]
-        if type(amount) not in (int, float) or not 0 < abs(amount) < EXACT_MAX:
-            raise Unsuitable
-        old = field(name)
-        values[encode_name(name)] = {"$ifNull": [{"$add": [old, amount]}, amount]}
-        is_small = {"$and": [{"$gt": [old, -EXACT_MAX]}, {"$lt": [old, EXACT_MAX]}]}
-        guards.append({"$or": [has_type(old, ["missing"]), is_small]})
-        if rules.definition.native_types:  # MongoDB would round a sum of decimals
-            guards.append({"$not": [has_type(old, ["decimal"])]})
+    guards = [
+        _indexable(index, values)
+        for index in _changed_indexes(rules, ([name] for name in changes), ttl)
+        # Otherwise Rules.part has checked the whole key.
+        if index.where or any(top_level(path) not in changes for path, _ in index.fields)
+    ]
     metadata = _next_metadata(rules, now, ttl)
     if zones:
         metadata["z"] = {"$mergeObjects": ["$_v.z", {"$literal": zones}]}
@@ -121,40 +120,33 @@ def merge(rules: Rules, id: str, fields: Any, ttl: Any, increments: Sequence[str
 
 
 def operators(rules: Rules, id: str, update: Any, ttl: Any) -> Edit:
-    """Apply `$set`, `$inc`, `$min` and `$max` on top-level fields, or merge such fields."""
-    edit = merge(rules, id, operands(update), ttl, list(update.get("$inc", ())))
-    values = edit.parts[-1]
-    for operator, better in _BOUNDS.items():
-        for name, bound in update.get(operator, {}).items():
-            if type(bound) not in (int, float) or bound != bound:
-                raise Unsuitable
-            old, new = field(name), values[encode_name(name)]
-            replaces = {"$or": [has_type(old, ["missing"]), {better: [new, old]}]}
-            values[encode_name(name)] = {"$cond": [replaces, new, old]}
-            edit.guards.append(has_type(old, ["missing", "null", "int", "long", "double"]))
-    return edit
-
-
-def operands(update: Any) -> dict[str, Any]:
-    """Return the operand for each field of an update that `operators` accepts."""
+    """Apply an update with operators, or merge fields."""
     if type(update) is not dict:
         raise Unsuitable
-    changes: dict[str, Any] = {}
-    for operator, fields in (update if has_operators(update) else {"$set": update}).items():
-        some = simple_update_fields(_EMPTY, {"$set" if operator in _BOUNDS else operator: fields})
-        if some is None or some.keys() & changes.keys():
-            raise Unsuitable
-        changes |= some
-    return changes
+    if not has_operators(update):
+        return merge(rules, id, update, ttl)
+    now, translation = time.time_ns(), Translation(rules, id, update)
+    values, guards, zones = translation.fields.changes(), translation.guards, translation.zones
+    if indexes := _changed_indexes(rules, translation.paths, ttl):
+        are_indexable = {"$and": [_indexable(index, values) for index in indexes]}
+        guards = [{"$cond": [{"$and": guards}, are_indexable, False]}]
+    metadata = _next_metadata(rules, now, ttl)
+    if (offsets := zones.changes()) or zones.removed:
+        metadata["z"] = {"$mergeObjects": [zones.kept(), offsets]}
+    return Edit([translation.fields.kept(), values], metadata, True, guards, now)
+
+
+def operands(update: dict[str, Any]) -> set[str]:
+    """Return the top-level fields of an update that `operators` has accepted."""
+    if not has_operators(update):
+        return set(update)
+    paths = [path for each in update.values() for path in each]
+    return set(map(top_level, [*paths, *update.get("$rename", {}).values()]))
 
 
 def field(name: str) -> str:
     """Return the expression for a top-level field."""
     return "$" + encode_name(name)
-
-
-def has_type(expression: Any, types: list[str]) -> Stored:
-    return {"$in": [{"$type": expression}, types]}
 
 
 def _next_metadata(rules: Rules, now: int, ttl: Any) -> Stored:
@@ -166,19 +158,34 @@ def _next_metadata(rules: Rules, now: int, ttl: Any) -> Stored:
     return metadata if ttl is None else metadata | encode_expiry(expiry(ttl, now))
 
 
-def _indexable(index: IndexDefinition, changes: Mapping[str, Any]) -> list[Any]:
-    """Return guards that suffice for the merged document to have a valid key in an index.
+def _changed_indexes(rules: Rules, paths: Iterable[list[str]], ttl: Any) -> list[IndexDefinition]:
+    """Raises Unsuitable if a unique key or its expiry may change, which takes a transaction."""
+    indexes = rules.indexes_on(paths)
+    if rules.definition.unique_indexes and (
+        ttl is not None or any(index.unique for index in indexes)
+    ):
+        raise Unsuitable
+    return indexes
 
-    The key must not be too long, and at most one of its fields may be a list.
+
+def _indexable(index: IndexDefinition, changes: Stored) -> Stored:
+    """Return a guard that suffices for the changed document to have valid keys in an index.
+
+    No key may be too long, and at most one of its fields may be a list.
     """
-    names = {encode_name(top_level(path)) for path, _ in index.fields}
-    changed = {name: changes[name] for name in names if name in changes}
-    others = {name: f"${name}" for name in names if name not in changes}
-    if not others and index.where is None:
-        return []  # Rules.part has checked the whole key
-    lists = sum(isinstance(value, (list, dict)) for value in changed.values())
-    others_lists = [{"$toInt": has_type(each, ["array", "object"])} for each in others.values()]
-    return [
-        {"$lte": [{"$bsonSize": others}, KEY_FIELDS_MAX - len(bson.encode(changed))]},
-        {"$lte": [{"$add": [lists, *others_lists]}, 1]},
+    values = []
+    for path, _ in index.fields:
+        name, *rest = before_position(path.split("."))
+        value: Any = field(name)
+        if encode_name(name) in changes:
+            value = {"$ifNull": [changes[encode_name(name)], value]}
+        values.append(reduce(member, rest, value))
+    is_cut = any(has_position(path) for path, _ in index.fields)
+    is_list = has_type("$$this", CONTAINERS if is_cut else ["array"])
+    keys = {"$cond": [{"$isArray": "$$this"}, "$$this", ["$$this"]]}
+    longest = {"$max": {"$map": {"input": keys, "in": {"$bsonSize": {"k": "$$this"}}}}}
+    tests = [
+        {"$lte": [{"$sum": {"$map": {"input": "$$values", "in": longest}}}, KEY_FIELDS_MAX]},
+        {"$lte": [{"$size": {"$filter": {"input": "$$values", "cond": is_list}}}, 1]},
     ]
+    return {"$let": {"vars": {"values": values}, "in": {"$and": tests}}}

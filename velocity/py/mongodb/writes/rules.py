@@ -11,7 +11,7 @@ from velocity._core.errors import SchemaError
 from velocity._core.foreign import Default
 from velocity.py.embedded.metadata import empty_definition
 from velocity.py.mongodb.definitions.definition import Definition
-from velocity.py.mongodb.definitions.dependencies import names_of
+from velocity.py.mongodb.definitions.dependencies import before_position, paths_of
 from velocity.py.records.index_info import IndexDefinition
 from velocity.py.runtime.forks import reset_on_fork
 from velocity.py.runtime.threads import released_on_fork
@@ -26,9 +26,11 @@ class Rules:
         self.definition = definition
         metadata, prefix = definition.unpacked, definition.number
         self.is_pending = bool(metadata.get(PENDING))
-        self._indexes = [(index, names_of(index)) for index in definition.indexes]
+        self._indexes = [(index, paths_of(index)) for index in definition.indexes]
         fields = metadata.get("schema", {}).get("fields", {})
-        self._required = [name for name, field in fields.items() if field.get("required")]
+        self.required = [name for name, field in fields.items() if field.get("required")]
+        self.types: dict[str, str] = {name: field["type"] for name, field in fields.items()}
+        self._is_strict = bool(metadata.get("schema", {}).get("strict"))
         optional = {name: {"type": field["type"]} for name, field in fields.items()}
         loose = {"schema": {**metadata["schema"], "fields": optional}} if fields else {}
         self._engine = stage.engine
@@ -43,20 +45,34 @@ class Rules:
     def part(self, id: str, fields: Any) -> dict[str, Any]:
         """Return the fields of a merge as they would be stored. Raises SchemaError."""
         stored = self._validated(self._part, id, fields, False)
-        if any(name in stored and stored[name] is None for name in self._required):
+        if any(name in stored and stored[name] is None for name in self.required):
             raise SchemaError("a required field is None")
         return stored
+
+    def field(self, id: str, name: str, value: Any) -> Any:
+        """Return a plain value as the schema would store it in a field. Raises SchemaError."""
+        if value is None and name in self.required:
+            raise SchemaError("a required field is None")
+        return validated_fields(self._part, id, {name: value}, False)[name]
+
+    def accepts(self, name: str, kind: str | None) -> bool:
+        """Whether a field can hold every value of a schema's type or, for None, of any type."""
+        return self.types[name] == kind if name in self.types else not self._is_strict
 
     def plain(self, id: str, fields: Any) -> dict[str, Any]:
         """Return fields as they would be stored without a schema. Raises SchemaError."""
         return dict(validated_fields(self._any, id, fields, False))
 
-    def indexes_on(self, names: Iterable[str]) -> list[IndexDefinition]:
-        """Return the indexes whose entries may change with these top-level fields."""
+    def indexes_on(self, paths: Iterable[list[str]]) -> list[IndexDefinition]:
+        """Return the indexes whose entries may change with the values at these paths."""
         if not self._indexes:
             return []
-        changed = set(names)
-        return [index for index, its in self._indexes if its is None or its & changed]
+        changed = list(map(before_position, paths))
+        return [
+            index
+            for index, its in self._indexes
+            if its is None or any(a[: len(b)] == b[: len(a)] for a in its for b in changed)
+        ]
 
     def _validated(
         self, collection: CollectionBase, id: str, fields: Any, defaults: bool

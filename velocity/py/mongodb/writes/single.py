@@ -10,7 +10,6 @@ import time
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
-from pymongo import ReturnDocument
 from pymongo.client_session import ClientSession
 
 from velocity._core.document import Document, revision_parts
@@ -33,22 +32,25 @@ from velocity.py.storage.primitives import Change, Record
 from velocity.py.values.clock import commit_time
 from velocity.py.values.equality import values_equal
 
-_ONLY_OUTCOME = {"_id": 0, "_v.v": 1, "_v.t": 1}
+ONLY_OUTCOME = {"_id": 0, "_v.v": 1, "_v.t": 1}
 _MISSING = object()
 
 
 class Modified(NamedTuple):
-    """A document after an edit, and whether the edit's guards held."""
+    """A document after or before an edit, and whether the edit's guards held."""
 
     stored: Stored
     applied: bool
 
 
 class SingleWrites:
-    """The methods raise Unsuitable, SchemaError or RejectedError only if nothing was written."""
+    """The methods raise Unsuitable, SchemaError or RejectedError only if nothing was written.
 
-    def __init__(self, source: Source, rules: Rules) -> None:
-        self.source, self.rules = source, rules
+    With `returns_old`, `modify` returns the document as it was before the edit.
+    """
+
+    def __init__(self, source: Source, rules: Rules, returns_old: bool = False) -> None:
+        self.source, self.rules, self._returns_old = source, rules, returns_old
 
     def write(self, kind: str, id: str, fields: Any, ttl: Any) -> int:
         """Apply an operation of `Backend.apply` that has no condition, and return its result."""
@@ -93,7 +95,7 @@ class SingleWrites:
         new, before = self.rules.document(old.id, fields, defaults=False), old.to_dict()
         if self.rules.definition.unique_indexes:
             changed = (
-                name
+                [name]
                 for name in before.keys() | new.keys()
                 if not values_equal(before.get(name, _MISSING), new.get(name, _MISSING))
             )
@@ -141,16 +143,22 @@ class SingleWrites:
         pipeline, token = edit.pipeline()
         if not options.get("upsert"):
             query = {**query, **unexpired(edit.now)}
+        if self._returns_old:
+            options["projection"] = {"_id": 0, "old": "$$ROOT", "applied": {"$and": edit.guards}}
         with self.source.call(writes=True):
             stored = self.source.documents.find_one_and_update(
-                query, pipeline, return_document=ReturnDocument.AFTER, **options
+                query, pipeline, return_document=not self._returns_old, **options
             )
         if stored is None:
             return None
+        if self._returns_old:
+            if "_v" in stored:  # the reply to a retry of an applied write has no projection
+                return Modified(stored, True)
+            return Modified(stored["old"], stored["applied"])
         return Modified(stored, token is None or stored["_v"].get("t") == token)
 
     def _edit(self, id: str, edit: Edit, upsert: bool = False) -> int:
-        modified = self.modify({"_id": id}, edit, projection=_ONLY_OUTCOME, upsert=upsert)
+        modified = self.modify({"_id": id}, edit, projection=ONLY_OUTCOME, upsert=upsert)
         if modified is None or not modified.applied:
             raise Unsuitable
         return int(modified.stored["_v"]["v"])
