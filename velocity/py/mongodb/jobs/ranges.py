@@ -37,9 +37,10 @@ class Range(NamedTuple):
     def find(
         self, query: Stored, projection: Stored | None, limit: int, skip: int = 0
     ) -> list[Stored]:
+        """A router also fetches the documents that it skips in batches of the given size."""
         with self.source.query():
             found = self.source.documents.find(  # a negative limit ends the cursor after one batch
-                query, projection, skip, -limit, sort=BY_ID, hint=BY_ID, batch_size=limit
+                query, projection, skip, -limit, sort=BY_ID, hint=BY_ID, batch_size=skip + limit
             )
             return list(found)
 
