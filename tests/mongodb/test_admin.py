@@ -87,7 +87,7 @@ def test_calls_are_counted_once_by_kind(db):
 def test_slow_queries_lists_what_mongodb_cannot_evaluate(db):
     users = db.create_collection("users")
     users.find({"n": 1})
-    users.find({"$expr": {"$gt": [{"$add": ["$a", "$b"]}, 1]}})
+    users.find({"$expr": {"$gt": [{"$pow": ["$a", "$b"]}, 1]}})
     assert [(each["collection"], each["call"]) for each in db.slow_queries()] == [("users", "find")]
 
 

@@ -14,7 +14,7 @@ from velocity import ConfigError, QueryError, Schema
 
 SIZE = 3000
 START = datetime(2026, 1, 1, tzinfo=timezone.utc)
-EVEN = {"$expr": {"$eq": [{"$mod": ["$n", 2]}, 0]}}  # only our engine evaluates it
+EVEN = {"$expr": {"$eq": [{"$bitAnd": ["$n", 1]}, 0]}}  # only our engine evaluates it
 
 
 def fields(n) -> dict:
@@ -98,11 +98,11 @@ SORT, LIMIT = {"$sort": {"n": -1}}, {"$limit": 3}
 @pytest.mark.parametrize(
     ("pipeline", "pushed_down", "returned"),
     [
-        ([MATCH, SORT, LIMIT, {"$project": {"n": 1}}, SORT, LIMIT], 3, 3),
+        ([MATCH, SORT, LIMIT, {"$project": {"n": 1}}, SORT, LIMIT], 6, 3),
         ([MATCH, SORT, {"$skip": 38}, LIMIT], 4, 2),
         ([MATCH, {"$count": "n"}, LIMIT], 2, 40),
-        ([MATCH, {"$group": {"_id": "$state", "n": {"$sum": "$n"}}}, SORT], 2, 40),
-        ([MATCH, {"$group": {"_id": "$state", "n": {"$push": "$n"}}}], 1, 40),
+        ([MATCH, {"$group": {"_id": "$state", "n": {"$sum": "$n"}}}, SORT], 3, 40),
+        ([MATCH, {"$group": {"_id": "$state", "n": {"$stdDevPop": "$n"}}}], 1, 40),
         ([MATCH, {"$group": {"_id": "$_v"}}], 1, 40),  # the keys are objects
         ([MATCH, {"$out": "never"}], 1, 40),
     ],
@@ -205,7 +205,7 @@ def test_lookup_by_an_index_transfers_only_the_matches(jobs):
     assert [[each["n"] for each in row["found"]] for row in joined] == [
         [row["plain"]] for row in joined
     ]
-    assert (len(joined), len(documents)) == (40, 50)
+    assert (len(joined), len(documents)) == (40, 40)
 
 
 @pytest.mark.parametrize("filter", [{"plain": {"$mod": [2, 0]}}, EVEN], ids=["MongoDB's", "ours"])

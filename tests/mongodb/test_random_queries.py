@@ -13,7 +13,7 @@ from support.random_queries import RandomQueries
 from support.seeds import SEED
 from velocity import QueryError, SchemaError
 from velocity.py.language.expressions.sort import sort_key
-from velocity.py.mongodb.reads import groups
+from velocity.py.mongodb.client.transfer import Transfer
 from velocity.py.mongodb.reads.filters import translate_filter
 from velocity.py.values.ordering import order_key
 
@@ -67,7 +67,11 @@ def check_group(ours, theirs, make, tally) -> None:
             for each in collection.aggregate(pipeline)
         )
 
-    assert outcome(lambda: described(theirs)) == outcome(lambda: described(ours)), pipeline
+    transfer = Transfer()
+    found = transfer.measure(lambda: outcome(lambda: described(theirs)))
+    assert found == outcome(lambda: described(ours)), pipeline
+    tally["groups"] += 1
+    tally["grouped by MongoDB"] += not transfer.remedies
 
 
 def check_distinct(ours, theirs, make, tally) -> None:
@@ -88,25 +92,11 @@ def offsets(value) -> list:
     return [value.utcoffset()] if getattr(value, "tzinfo", None) else []
 
 
-@pytest.fixture
-def tally(monkeypatch):
-    """Counts cases. It also observes how many groups MongoDB computes."""
-    tally, group = Counter(), groups.group
-
-    def counted(*arguments):
-        result = group(*arguments)
-        tally["groups"] += 1
-        tally["grouped by MongoDB"] += result is not None
-        return result
-
-    monkeypatch.setattr(groups, "group", counted)
-    return tally
-
-
 @pytest.mark.parametrize("indexes", [[], INDEXES], ids=["unindexed", "indexed"])
 @pytest.mark.parametrize("native_types", [False, True], ids=["legacy", "native"])
 @pytest.mark.filterwarnings("ignore::velocity.UsageWarning")
-def test_results_equal_those_of_the_embedded_engine(db, indexes, native_types, tally):
+def test_results_equal_those_of_the_embedded_engine(db, indexes, native_types):
+    tally = Counter()
     make = RandomQueries(SEED + len(indexes), native_types)
     with velocity.open() as embedded:
         ours, theirs = (
@@ -132,6 +122,4 @@ def test_results_equal_those_of_the_embedded_engine(db, indexes, native_types, t
     assert tally["filters"] > 0.8 * CASES, tally
     assert tally["selective"] > 0.2 * tally["filters"], tally
     assert tally["exact"] > 0.55 * tally["filters"], tally
-    # Across seeds, this share has a mean of 0.45 and a standard deviation of 0.05.
-    share = 0.05 if native_types else 0.25  # groups of dates and sums of decimals are local
-    assert tally["grouped by MongoDB"] > share * tally["groups"] > 0, tally
+    assert tally["grouped by MongoDB"] > 0.1 * tally["groups"] > 0, tally

@@ -16,7 +16,7 @@ from velocity.py.mongodb.reads import cursors, queries
 COUNT, BATCH = 200, 10
 IDS = [f"{n:03}" for n in range(COUNT)]
 ALL = {"at": {"$gte": 0}}
-INEXACT = {**ALL, "$expr": {"$gte": ["$at", 0]}}
+INEXACT = {**ALL, "$expr": {"$gte": [{"$pow": ["$at", 1]}, 0]}}
 
 
 def ids(documents):

@@ -19,7 +19,7 @@ from support.waiting import eventually
 from velocity import QueryError
 
 SMALL, LARGE, DOCUMENT_BYTES = 2000, 20_000, 1500
-EVERY = {"$expr": {"$gte": ["$n", 0]}}  # only our engine evaluates it
+EVERY = {"$expr": {"$gte": [{"$pow": ["$n", 1]}, 0]}}  # only our engine evaluates it
 ALL = {"$match": scan_memory.ALL}
 
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import math
 from datetime import datetime, timedelta, timezone
-from types import SimpleNamespace
 
 import pytest
 from hypothesis import example, given, settings
@@ -13,9 +12,6 @@ from hypothesis import strategies as st
 
 import velocity
 from support.models import naive_aggregate as naive
-from velocity.py.language.aggregate.registry import Context, compile_stages
-from velocity.py.language.aggregate.simple_group import simple_group
-from velocity.py.language.expressions.compiler import Compiler
 
 NAMES = "abcd"
 times = st.sampled_from(
@@ -193,12 +189,6 @@ def test_group_is_the_same_in_the_core_and_in_the_stages(db, contents, match, gr
     staged = by_id(canonical(db["c"].aggregate([{"$skip": 0}, *pipeline])))
     assert close(found, expected)
     assert close(staged, expected)
-
-
-def test_simple_group_is_described_for_a_server():
-    context = Context(Compiler(""), database=SimpleNamespace(has_native=False))
-    [group] = compile_stages(context, [{"$group": {"_id": "$a.b", "n": {"$count": {}}}}])
-    assert simple_group(group) == ("a.b", ["a.b"], [("n", "$count", 0, 0)])
 
 
 @pytest.mark.slow

@@ -258,6 +258,7 @@ def aggregate(collection: Collection, pipeline: Any) -> list[Fields]:
     """Run a pipeline and return its results."""
     compiled = _acquire(collection, pipeline)
     try:
+        compiled.input.is_lazy = False
         if compiled.input.database.has_output:
             return collection._repeatable(compiled.results)
         return collection._between_replacements(collection._repeatable, compiled.results)
@@ -275,6 +276,7 @@ def stream(collection: Collection, pipeline: Any) -> Generator[Fields, None, Non
             raise QueryError("the pipeline of a cursor cannot have $out or $merge. Use aggregate()")
     compiled = _acquire(collection, pipeline, converted=True)
     try:
+        compiled.input.is_lazy = True
         yield from compiled.output()
     finally:
         compiled.release()
@@ -288,7 +290,9 @@ def explain(collection: Collection, pipeline: Any) -> dict[str, Any]:
 
 def _report(collection: Collection, pipeline: Any) -> dict[str, Any]:
     input = _Pipeline(collection, pipeline).input
+    input.is_lazy = False
     _, rest = input.start(collection)
+    input.database.release()
     report = collection._explain(
         input.filter, input.order or None, input.order, input.skip, input.limit
     )
@@ -296,6 +300,9 @@ def _report(collection: Collection, pipeline: Any) -> dict[str, Any]:
     end = len(names) - sum(2 if isinstance(stage, TopSort) else 1 for stage in rest)
     taken = input.stages[: len(input.stages) - len(rest)]
     split = end if taken and isinstance(taken[-1], _SUMMARIES) else end - len(taken)
+    if input.explain is not None:
+        split = end
+        input.explain(report)
     stages = {
         "pushed_down": names[:split],
         "remaining": names[split:],
@@ -314,6 +321,8 @@ class PipelineInput:
         self.order, self._skip, self._limit = _pop_sort_and_slice(self.stages)
         self.filter: Mapping[str, Any] = _ALL
         self.few: list[Document] | None = None  # all documents, if a cached plan found few
+        self.is_lazy = True  # whether the reader of the output may stop early
+        self.explain: Callable[[dict[str, Any]], None] | None = None  # adds a server's stages
 
     def start(self, collection: Collection) -> PushedDown:
         """Let the collection run the stages that it can. A count or a group is computed at once."""
@@ -341,7 +350,7 @@ class PipelineInput:
             self._match.compile()
 
     def release(self) -> None:
-        self.few, self.filter = None, _ALL
+        self.few, self.filter, self.explain = None, _ALL, None
         if self._match is not None:
             self._match.filter.value = _ALL
 

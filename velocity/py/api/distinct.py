@@ -11,7 +11,7 @@ from velocity._core.filter import Filter
 from velocity._core.limits import Meter, checked
 from velocity.py.language.arguments import check_path
 from velocity.py.language.expressions.values import MISSING, leaves
-from velocity.py.language.id_field import ID, names_id
+from velocity.py.language.id_field import ID
 from velocity.py.values.equality import copied
 from velocity.py.values.ordering import order_key
 
@@ -46,7 +46,7 @@ def _parts(field: str) -> list[str]:
 
 def _values(collection: Collection, field: str, filter: Mapping[str, Any]) -> Iterable[Any]:
     """Return the values at a path, possibly with duplicates."""
-    if field.partition(".")[0] != ID and not names_id(filter):
+    if field.partition(".")[0] != ID:
         if (groups := collection._distinct(field, filter)) is not None:
             values = [group[ID] for group in groups]
             if None not in values:

@@ -208,7 +208,7 @@ class EmbeddedQueries(QueryBase):
         return pipelines.push_down(cast("EmbeddedCollection", self), input, stages)
 
     def _distinct(self, path: str, filter: Mapping[str, Any]) -> list[dict[str, Any]] | None:
-        return distinct.distinct_values(self, path, filter)
+        return None if names_id(filter) else distinct.distinct_values(self, path, filter)
 
     def _prefers_scan(self, filter: Mapping[str, Any]) -> bool:
         """Return whether a full scan in the core is the best way to evaluate the filter: it has no

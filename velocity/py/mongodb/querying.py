@@ -12,13 +12,13 @@ from velocity._core.document import Document
 from velocity._core.engine import make_documents
 from velocity.py.api.collection import Filter, Level
 from velocity.py.api.cursor import Batches
-from velocity.py.language.aggregate.group import Group
-from velocity.py.language.aggregate.simple_group import SimpleGroup, simple_group
 from velocity.py.language.arguments import Sort, sort_of
 from velocity.py.language.id_field import ID
+from velocity.py.mongodb.aggregating import AggregatingCollection
 from velocity.py.mongodb.layout import id_range
 from velocity.py.mongodb.maintenance.statistics import estimated_count
-from velocity.py.mongodb.reads import cursors, groups, resuming
+from velocity.py.mongodb.pipelines import summaries
+from velocity.py.mongodb.reads import cursors, resuming
 from velocity.py.mongodb.reads.excess import MeasuredBatches, Subject
 from velocity.py.mongodb.reads.explain import explain
 from velocity.py.mongodb.reads.outages import Patience
@@ -26,28 +26,22 @@ from velocity.py.mongodb.reads.projections import Projection
 from velocity.py.mongodb.reads.queries import Query
 from velocity.py.mongodb.reads.searches import Count, Find, Ids, Searches
 from velocity.py.mongodb.reads.source import METADATA, Source
-from velocity.py.storage.handle import StorageCollection
 from velocity.py.storage.primitives import Record
 from velocity.py.storage.reads import is_id, live
 from velocity.py.values.equality import copied
 
 if TYPE_CHECKING:
-    from velocity.py.api.aggregation import PipelineInput, PushedDown
     from velocity.py.api.columns import ColumnSource
-    from velocity.py.language.aggregate.registry import Stage
-    from velocity.py.mongodb.backend import MongoBackend
 
 T = TypeVar("T")
 
 _ENCODED_AT_ONCE = 20  # documents of a stream, which then share their field names
 
 
-class QueryingCollection(StorageCollection):
+class QueryingCollection(AggregatingCollection):
     """The reading half of `MongoCollection`."""
 
-    _backend: MongoBackend
     _searches: Searches | None = None  # on a transaction's handle, its searches so far
-    _join_batch = 500
 
     @property
     def _source(self) -> Source:
@@ -67,7 +61,8 @@ class QueryingCollection(StorageCollection):
 
     def _count(self, filter: Mapping[str, Any]) -> int:
         began, query = time.monotonic(), Query(self._source, filter)
-        total = self._backend.admin.excess.measure(Subject(self.name, "count", filter), query.count)
+        subject = Subject(self.name, "count", filter)
+        total = self._backend.admin.excess.measure(subject, lambda: summaries.count(query))
         if self._searches is not None:
             self._searches.append(Count(copied(filter), total, time.monotonic() - began))
         return total
@@ -151,16 +146,6 @@ class QueryingCollection(StorageCollection):
 
     def _repeatable(self, read: Callable[[], T]) -> T:
         return cursors.repeating(read)
-
-    def _push_down(self, input: PipelineInput, stages: list[Stage]) -> PushedDown | None:
-        if input.is_sliced or not stages or not isinstance(stages[0], Group):
-            return None
-        simple = simple_group(stages[0])
-        rows = None if simple is None else groups.group(Query(self._source, input.filter), simple)
-        return None if rows is None else (rows, stages[1:])
-
-    def _distinct(self, path: str, filter: Mapping[str, Any]) -> list[dict[str, Any]] | None:
-        return groups.group(Query(self._source, filter), SimpleGroup(path, [path], []))
 
     def _explain(
         self, filter: Mapping[str, Any], sort: Any, order: Sort, skip: int, limit: int | None

@@ -155,9 +155,15 @@ def compile_stages(context: Context, stages: Any) -> list[Stage]:
         _check_name(inner, name)
         _check_position(inner.at(name), name, position, len(stages))
         made = STAGES[name].compile(inner.at(name), argument)
+        vars(made)["source"] = [(name, argument)]
         filter = argument if name == "$match" else None
         compiled[-2:] = fuse(compiled[-2:], made)
     return compiled
+
+
+def source_of(stage: Stage) -> list[tuple[str, Any]]:
+    """Return the name and the argument of each stage that was compiled into this one."""
+    return list(vars(stage)["source"])
 
 
 def _check_name(context: Context, name: Any) -> None:

@@ -8,7 +8,7 @@ from typing import Any
 
 from velocity._core.errors import QueryError
 from velocity._core.filter import Filter
-from velocity.py.language.aggregate.registry import Context, Stage, stage
+from velocity.py.language.aggregate.registry import Context, Stage, source_of, stage
 from velocity.py.language.expressions.registry import Expression, Scope
 from velocity.py.language.expressions.sort import Sort, sorted_first
 from velocity.py.language.expressions.values import (
@@ -118,6 +118,7 @@ class TopSort:
     def __init__(self, sort: SortStage, limit: Limit) -> None:
         self.sort = sort
         self.count = limit.count
+        self.source = source_of(sort) + source_of(limit)
 
     def __call__(self, documents: Iterable[Fields]) -> list[Fields]:
         return self.sort(documents, self.count.value)

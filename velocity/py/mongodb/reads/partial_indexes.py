@@ -17,15 +17,19 @@ from velocity.py.language.arguments import Sort
 from velocity.py.language.conditions import conditions_of
 from velocity.py.language.id_field import ID
 from velocity.py.mongodb.definitions.definition import Definition
-from velocity.py.mongodb.reads.filters import Translation, translate_filter
+from velocity.py.mongodb.expressions.conditions import translate_condition
+from velocity.py.mongodb.reads.filters import Condition, Translation, translate_filter
 
 
 def translate_for_indexes(
-    definition: Definition, filter: Mapping[str, Any], order: Sort
+    definition: Definition,
+    filter: Mapping[str, Any],
+    order: Sort,
+    condition: Condition = translate_condition,
 ) -> Translation:
     """Like `translate_filter`, for a collection's indexes."""
     native_types = definition.native_types
-    query, exact = translation = translate_filter(filter, native_types)
+    query, exact = translation = translate_filter(filter, native_types, condition=condition)
     if not definition.partial_paths or type(filter.get(ID)) is str:
         return translation
     conditions = conditions_of(plain(filter, None, native_types))

@@ -21,7 +21,7 @@ from velocity.py.mongodb.client import transfer
 from velocity.py.mongodb.client.errors import AbortedError, RejectedError
 from velocity.py.mongodb.layout import Stored, encode_path, has_position, unexpired
 from velocity.py.mongodb.reads.cursors import BATCH, reading, repeating, results
-from velocity.py.mongodb.reads.filters import sortable_prefix, translate_filter
+from velocity.py.mongodb.reads.filters import sortable_prefix
 from velocity.py.mongodb.reads.partial_indexes import translate_for_indexes
 from velocity.py.mongodb.reads.plans import has_flat_index
 from velocity.py.mongodb.reads.projections import Projection, filter_paths, path_of
@@ -123,11 +123,10 @@ class Query:
         """The paths and operators at the top of the filter that our engine must evaluate."""
         if self.translation.exact:
             return []
-        native_types = self.source.definition.native_types
         return [
             str(name)
             for name, each in self.filter.items()
-            if not translate_filter({name: each}, native_types).exact
+            if not translate_for_indexes(self.source.definition, {name: each}, ()).exact
         ] or list(map(str, self.filter))
 
     def count(self) -> int:

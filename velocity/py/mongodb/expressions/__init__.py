@@ -1,0 +1,1 @@
+"""Translates expressions, so that MongoDB computes our engine's result or fails."""

@@ -1,0 +1,242 @@
+"""Date operators. MongoDB's take a BSON date, which is computed from a time's microseconds."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from datetime import datetime, timezone
+from typing import Any
+
+from bson import DatetimeMS
+
+from velocity._core.errors import QueryError
+from velocity.py.language.expressions.date_text import FORMAT
+from velocity.py.language.expressions.date_units import UNITS, WEEKDAYS
+from velocity.py.language.expressions.time_zones import UTC, zone_of
+from velocity.py.mongodb.expressions.code import Code, has_type, is_below, is_null, op
+from velocity.py.mongodb.expressions.terms import (
+    INTEGER,
+    INTEGERS,
+    STRING,
+    TIMES,
+    Shape,
+    Term,
+    UntranslatableError,
+    shape_of,
+)
+from velocity.py.mongodb.expressions.translator import Operator, Translator
+from velocity.py.mongodb.layout import BETWEEN_TIMES, Stored, encode_value
+
+_WORD = 1 << 32
+_NAIVE = BETWEEN_TIMES.time * _WORD
+_LENGTHS = {"millisecond": 10**3, "second": 10**6, "minute": 60 * 10**6, "hour": 3600 * 10**6}
+_COMPUTED = shape_of("date")
+_FORMAT = re.compile(r"(?:[^%\0]|%[YmbBdHMSLjwuUGV%]){1,200}")
+_TIME_ZONE = re.compile(r"UTC|[+-]\d\d(:?[0-5]\d)?|[A-Z]\w+/.+", re.ASCII)
+_PARTS = (
+    "$year", "$month", "$dayOfMonth", "$dayOfWeek", "$dayOfYear", "$week", "$isoWeekYear",
+    "$isoWeek", "$isoDayOfWeek", "$hour", "$minute", "$second", "$millisecond",
+)  # fmt: skip
+
+
+def _count_of(moment: datetime) -> int:
+    stored = encode_value(moment)
+    return int(stored.time * _WORD + stored.inc)
+
+
+def _new_year(year: int) -> int:
+    return _count_of(datetime(year, 1, 1, tzinfo=timezone.utc))
+
+
+_EPOCH = _new_year(1970)
+_ALL_YEARS = _new_year(2), _new_year(9999)
+_ZONED_YEARS = _new_year(1973), _new_year(2100)  # databases of time zones differ for earlier ones
+
+
+# --- conversions ---
+
+
+def _count(translator: Translator, time: Term) -> Code:
+    """Return the 64 bits of a time as an integer."""
+    if "date" in time.types:
+        return op("toLong", time.code)
+    return translator.let(
+        lambda t: op("add", op("multiply", op("tsSecond", t), _WORD), op("tsIncrement", t)),
+        time.code,
+    )
+
+
+def as_computed(translator: Translator, term: Term) -> Term:
+    """Convert a value, if it is a stored time, for a comparison with a computed one."""
+    if "timestamp" not in term.types:
+        return term
+    converted = op("toDate", _count(translator, term))
+    code = op("cond", has_type(term.code, "timestamp"), converted, term.code)
+    return Term(code, Shape(term.types - TIMES | {"date"}))
+
+
+def _is_naive(time: Term) -> Code:
+    return op("gt", time.code, DatetimeMS(_NAIVE) if "date" in time.types else BETWEEN_TIMES)
+
+
+def _between(translator: Translator, code: Code, low: int, high: int) -> Code:
+    middle, radius = (low + high) // 2, (high - low) // 2
+    return translator.checked(code, lambda v: is_below(op("subtract", v, middle), radius))
+
+
+def _clock(translator: Translator, time: Term, options: Stored) -> Code:
+    """Return a time's microseconds without the mark of naive times, which accept no time zone."""
+    count = _count(translator, time)
+    if "timezone" in options:
+        years = _ZONED_YEARS if "/" in options["timezone"] else _ALL_YEARS
+        return _between(translator, count, *years)
+    count = op("mod", count, _NAIVE) if translator.native_types else count
+    return _between(translator, count, *_ALL_YEARS)
+
+
+def _date(translator: Translator, time: Term, options: Stored) -> Code:
+    """MongoDB divides only floats. Their error is far below 1 ms, to which $add rounds."""
+    whole = translator.let(lambda c: _floored(c, 1000), _clock(translator, time, options))
+    return op("add", DatetimeMS(-_EPOCH // 1000), op("divide", whole, 1000))
+
+
+def _floored(count: Code, length: int) -> Code:
+    return op("subtract", count, op("mod", count, length))
+
+
+def _microseconds(date: Code) -> Code:
+    return op("add", op("multiply", op("toLong", date), 1000), _EPOCH)
+
+
+def _like(translator: Translator, time: Term, unit: str, clock: Code) -> Term:
+    """Make a time of the class of another. Units below a day make a date a datetime."""
+    if not translator.native_types:
+        return Term(op("toDate", clock), _COMPUTED)
+    count = op("add", clock, op("cond", _is_naive(time), _NAIVE, 0))
+    zone = None if unit in _LENGTHS else op("cond", _is_naive(time), time.zone, None)
+    return Term(op("toDate", count), _COMPUTED, zone)
+
+
+# --- arguments ---
+
+
+def _time(translator: Translator, spec: Any) -> Term:
+    return translator.typed(translator.term(spec), TIMES)
+
+
+def _options(translator: Translator, argument: Mapping[str, Any]) -> Stored:
+    """Return the options that are names. Our engine reports the invalid ones."""
+    names = ("unit", "startOfWeek", "timezone")
+    options = {name: translator.option(argument[name], str) for name in names if name in argument}
+    day, zone = options.get("startOfWeek", "sun").lower(), options.get("timezone", UTC)
+    is_day = any(day in (each, each[:3]) for each in WEEKDAYS)
+    if options.get("unit", "day") not in UNITS or not is_day or not _TIME_ZONE.fullmatch(zone):
+        raise UntranslatableError("this unit, weekday or time zone")
+    try:
+        zone_of("", zone)
+    except QueryError:
+        raise UntranslatableError("an unknown time zone") from None
+    return options
+
+
+def _same_class(translator: Translator, start: Term, end: Term, code: Code) -> Code:
+    if not translator.native_types:
+        return code
+    are_alike = op("eq", _is_naive(start), _is_naive(end))
+    return translator.guard(op("or", are_alike, is_null(start.code), is_null(end.code)), code)
+
+
+# --- operators ---
+
+
+def elapsed(translator: Translator, start: Term, end: Term) -> Code:
+    """Return the milliseconds between two times. The guard also rejects different classes."""
+    counts = [_count(translator, translator.typed(each, TIMES)) for each in (end, start)]
+    difference = translator.checked(op("subtract", *counts), lambda v: is_below(v, 2**52))
+    return op("toLong", op("floor", op("divide", difference, 1000)))
+
+
+def _part(translator: Translator, name: str, argument: Any) -> Term:
+    if not isinstance(argument, Mapping) or "date" not in argument:
+        argument = {"date": argument[0] if isinstance(argument, (list, tuple)) else argument}
+    options = _options(translator, argument)
+    date = _date(translator, _time(translator, argument["date"]), options)
+    return Term({f"${name}": {"date": date, **options}}, INTEGER)
+
+
+def _to_string(translator: Translator, name: str, argument: Any) -> Term:
+    options = _options(translator, argument)
+    if "format" in argument:
+        format = translator.option(argument["format"], str)
+    else:  # the default depends on the time zone and on the class of the time
+        format, options = "" if options else f"{FORMAT}Z", {"timezone": UTC}
+    if not _FORMAT.fullmatch(format):
+        raise UntranslatableError("this format of $dateToString")
+    date = _date(translator, _time(translator, argument["date"]), options)
+    if argument.get("onNull") is not None:
+        options["onNull"] = {"$literal": translator.option(argument["onNull"], str)}
+    return Term({f"${name}": {"date": date, "format": {"$literal": format}, **options}}, STRING)
+
+
+def _trunc(translator: Translator, name: str, argument: Any) -> Term:
+    time, options = _time(translator, argument["date"]), _options(translator, argument)
+    unit, size = options["unit"], translator.option(argument.get("binSize", 1), int)
+    if not 0 < size <= 1000:
+        raise UntranslatableError("this binSize")
+    if unit in _LENGTHS:
+        origin = datetime(2000, 1, 1, tzinfo=zone_of("", options.get("timezone", UTC)))
+        length = _LENGTHS[unit] * size
+        shift = -_count_of(origin) % length
+        clock = translator.let(
+            lambda c: op("subtract", c, op("mod", op("add", c, shift), length)),
+            _clock(translator, time, options),
+        )
+    else:
+        date = _date(translator, time, options)
+        clock = _microseconds({f"${name}": {"date": date, "binSize": size, **options}})
+        clock = clock if size == 1 else _between(translator, clock, *_ALL_YEARS)
+    return _like(translator, time, unit, clock)
+
+
+def _diff(translator: Translator, name: str, argument: Any) -> Term:
+    start, end = (_time(translator, argument[each]) for each in ("startDate", "endDate"))
+    options = _options(translator, argument)
+    length = _LENGTHS.get(options["unit"])
+    if length is None:
+        first, last = (_date(translator, each, options) for each in (start, end))
+        code = {f"${name}": {"startDate": first, "endDate": last, **options}}
+    elif "timezone" in options:
+        raise UntranslatableError("$dateDiff with a time zone and a unit below a day")
+    elif options["unit"] == "millisecond":
+        code = elapsed(translator, start, end)
+    else:
+        difference = translator.let(
+            lambda a, b: op("subtract", _floored(b, length), _floored(a, length)),
+            *(_clock(translator, each, options) for each in (start, end)),
+        )
+        code = op("toLong", op("divide", difference, length))
+    return Term(_same_class(translator, start, end, code), INTEGER)
+
+
+def _shift(translator: Translator, name: str, argument: Any) -> Term:
+    time, options = _time(translator, argument["startDate"]), _options(translator, argument)
+    if "timezone" in options:
+        raise UntranslatableError(f"${name} with a time zone")
+    unit, amount = options["unit"], translator.term(argument["amount"])
+    count = translator.typed(amount, INTEGERS, is_coerced=True).code
+    most = 10**9 if unit in _LENGTHS else 10**4
+    if isinstance(amount.constant, int) and abs(amount.constant) >= most:
+        raise UntranslatableError("so large an amount")
+    count = translator.checked(count, lambda v: is_below(op("toDouble", v), most))
+    date = {f"${name}": {"startDate": _date(translator, time, {}), "unit": unit, "amount": count}}
+    clock = op("add", _microseconds(date), op("mod", _clock(translator, time, {}), 1000))
+    return _like(translator, time, unit, _between(translator, clock, *_ALL_YEARS))
+
+
+OPERATORS: dict[str, Operator] = {
+    **dict.fromkeys(_PARTS, _part),
+    **dict.fromkeys(("$dateAdd", "$dateSubtract"), _shift),
+    "$dateToString": _to_string,
+    "$dateTrunc": _trunc,
+    "$dateDiff": _diff,
+}

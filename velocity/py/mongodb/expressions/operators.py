@@ -1,0 +1,9 @@
+"""All operators that can be translated."""
+
+from __future__ import annotations
+
+from velocity.py.mongodb.expressions import arithmetic, dates, lists, logic, strings
+
+OPERATORS = (
+    arithmetic.OPERATORS | dates.OPERATORS | lists.OPERATORS | logic.OPERATORS | strings.OPERATORS
+)

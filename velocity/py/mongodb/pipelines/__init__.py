@@ -1,0 +1,1 @@
+"""Runs the longest possible prefix of a pipeline in MongoDB."""

@@ -1,0 +1,115 @@
+"""Accumulation: the accumulators of one $group, for rows that arrive in any order.
+
+An *entry* has a row's keys of the order, and the `value` and `zone` of a term.
+
+A set has its values in the order of their first rows. So that its memory does not grow with the
+rows, they are first grouped by the key and the value, and a second $group combines those parts.
+"""
+
+from __future__ import annotations
+
+from velocity.py.language.expressions.values import MISSING
+from velocity.py.language.id_field import ID
+from velocity.py.mongodb.expressions.code import Code, mapped, member, object_of, op
+from velocity.py.mongodb.expressions.terms import Term
+from velocity.py.mongodb.layout import Stored
+from velocity.py.mongodb.pipelines.flow import Flow
+
+
+class Accumulation:
+    """Each method adds accumulators, and returns an expression on the result of the $group."""
+
+    def __init__(self, flow: Flow) -> None:
+        self._flow = flow
+        order = flow.order or {ID: 1}  # there is at most one row
+        self._keys = {f"key{at}": f"${path}" for at, path in enumerate(order)}
+        self._order, self._entry_order = order, dict(zip(self._keys, order.values()))
+        self._shared: Stored = {}
+        self._accumulators: dict[str, tuple[str, Code]] = {}
+        self._sets: dict[str, Code] = {}  # the values, by the name of the accumulator
+
+    def shared(self, term: Term) -> Term:
+        """Evaluate a term exactly once for each row."""
+        if isinstance(term.code, str) or term.constant is not MISSING:
+            return term
+        name = f"~{self._flow.translator.new_name()}"  # no escaped name starts like this
+        self._shared[name] = term.code
+        return term._replace(code=f"${name}")
+
+    def add(self, operator: str, code: Code) -> str:
+        for name, known in self._accumulators.items():
+            if name not in self._sets and repr(known) == repr((operator, code)):
+                return f"${name}"
+        return f"${self._add_new(operator, code)}"
+
+    def first_keys(self) -> list[Code]:
+        if len(self._order) == 1:
+            [(path, direction)] = self._order.items()
+            return [self.add("$min" if direction > 0 else "$max", f"${path}")]
+        entry = self.add(*self._end(True, self._keys))
+        return [member(entry, name) for name in self._keys]
+
+    def end(self, is_first: bool, term: Term) -> Code:
+        """Return the first or the last entry."""
+        return self.add(*self._end(is_first, self._entry(term)))
+
+    def entries(self, term: Term) -> Code:
+        return self._sorted(self.add("$push", self._entry(term)))
+
+    def distinct_entries(self, term: Term) -> Code:
+        """Return the first entry of each value."""
+        name = self._add_new(*self._end(True, self._entry(term)))
+        self._sets[name] = term.code
+        return self._sorted(f"${name}")
+
+    def group_by(self, key: Code) -> None:
+        stages = self._flow.stages
+        if self._shared:
+            stages.append({"$set": self._shared})
+        fields = {name: {kind: code} for name, (kind, code) in self._accumulators.items()}
+        if not self._sets:
+            stages.append({"$group": {ID: key, **fields}})
+            return
+        parts = object_of({"key": op("ifNull", key, None), **self._sets})
+        stages.append({"$group": {ID: parts, **fields}})
+        stages.append({"$group": {ID: "$_id.key", **{n: self._combined(n) for n in fields}}})
+        lists = {name: _flattened(f"${name}") for name in fields if "$push" in fields[name]}
+        if len(self._sets) > 1:
+            lists |= {name: self._deduplicated(name) for name in self._sets}
+        if lists:
+            stages.append({"$set": lists})
+
+    def _add_new(self, operator: str, code: Code) -> str:
+        self._accumulators[name := self._flow.translator.new_name()] = operator, code
+        return name
+
+    def _entry(self, term: Term) -> Stored:
+        return {**self._keys, "value": term.code, "zone": term.zone}
+
+    def _end(self, is_first: bool, entry: Stored) -> tuple[str, Code]:
+        if -1 not in self._order.values():
+            return "$min" if is_first else "$max", entry
+        return "$top" if is_first else "$bottom", {"sortBy": self._order, "output": entry}
+
+    def _sorted(self, entries: Code) -> Code:
+        return {"$sortArray": {"input": entries, "sortBy": self._entry_order}}
+
+    def _combined(self, name: str) -> Stored:
+        operator = "$push" if name in self._sets else self._accumulators[name][0]
+        if operator not in ("$top", "$bottom"):
+            return {operator: f"${name}"}
+        order = {f"{name}.{key}": direction for key, direction in self._entry_order.items()}
+        return {operator: {"sortBy": order, "output": f"${name}"}}
+
+    def _deduplicated(self, name: str) -> Code:
+        def firsts(entries: Code, values: Code) -> Code:
+            first = op("arrayElemAt", entries, op("indexOfArray", values, "$$this"))
+            return mapped(op("setUnion", values), first)
+
+        entries = self._sorted(f"${name}")
+        return self._flow.translator.let(firsts, entries, mapped(entries, {"is": "$$this.value"}))
+
+
+def _flattened(lists: Code) -> Code:
+    joined = op("concatArrays", "$$value", "$$this")
+    return {"$reduce": {"input": lists, "initialValue": [], "in": joined}}

@@ -1,0 +1,65 @@
+"""The equality $lookup."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Mapping
+from typing import Any
+
+from velocity.py.language.id_field import ID
+from velocity.py.mongodb.expressions.code import Code, filtered, guarded, mapped, op, renamed
+from velocity.py.mongodb.expressions.logic import is_equatable
+from velocity.py.mongodb.expressions.terms import (
+    ANY,
+    DOCUMENT,
+    Term,
+    UntranslatableError,
+    list_shape,
+)
+from velocity.py.mongodb.layout import encode_name, encode_path, has_position
+from velocity.py.mongodb.pipelines.flow import Flow, assignments
+from velocity.py.mongodb.reads.source import Source
+
+# Without an index, MongoDB scans the other collection for each row, and the client reads it once.
+_SCANS_MAX = 100
+_SCANNED_MAX = 1000  # documents of a collection that may be scanned for any number of rows
+
+
+def lookup(flow: Flow, spec: Mapping[str, Any]) -> None:
+    if "pipeline" in spec:
+        raise UntranslatableError("a join with a pipeline")
+    local, foreign, name = spec["localField"], spec["foreignField"], spec["as"]
+    value, other = flow.translator.path(local), flow.find(spec["from"])
+    if has_position(f"{local}.{foreign}") or "." in name or value.shape.has_computed_times:
+        raise UntranslatableError("a join with these paths")
+    if other is None:
+        raise UntranslatableError("a join with a missing collection")
+    if not _is_cheap(flow, other, encode_path(foreign)):
+        raise UntranslatableError("a join without an index on foreignField")
+    flow.joined.append(other)
+    flow.release(name)
+    key, found = flow.new_path(), encode_path(name)
+    keys = op("cond", op("eq", value.code, []), None, op("ifNull", value.code, None))
+    flow.compute({key: guarded(is_equatable(value.code, ANY), keys)})
+    paths = {"localField": key, "foreignField": encode_path(foreign), "as": found}
+    flow.stages.append({"$lookup": {"from": other.definition.stored_name, **paths}})
+    flow.stages.append({"$set": {found: _live(f"${found}")}})
+    documents = mapped(f"${found}", renamed("$$this", ID, encode_name(ID)))
+    joined = {name: Term(documents, list_shape(DOCUMENT), mapped(f"${found}", "$$this._v.z"))}
+    flow.stages.append({"$set": assignments(joined)})
+    flow.reshape(joined)
+
+
+def _live(documents: Code) -> Code:
+    is_live = op("gt", op("ifNull", "$$this._v.e", float("inf")), time.time_ns())
+    return {"$sortArray": {"input": filtered(documents, is_live), "sortBy": {ID: 1}}}
+
+
+def _is_cheap(flow: Flow, other: Source, path: str) -> bool:
+    indexes = [stored for _, stored in other.definition.stored_indexes]
+    if path == ID or any(next(iter(each.keys)) == path and not each.partial for each in indexes):
+        return True
+    if flow.rows_max is not None and flow.rows_max <= _SCANS_MAX:
+        return True
+    with other.query():
+        return other.documents.count_documents({}, limit=_SCANNED_MAX + 1) <= _SCANNED_MAX
