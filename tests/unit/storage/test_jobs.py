@@ -238,3 +238,22 @@ def test_a_lease_expires_only_without_renewals_whatever_the_clocks(skew, monkeyp
         assert not observer.is_expired(state)
     Clock.now += leases.DURATION
     assert observer.is_expired(state)
+
+
+def test_documents_that_await_a_required_default_accept_updates(db, items, stopped):
+    schema = Schema().add_field("plan", "string", required=True, default="free")
+    stopped(f"evolve({schema.to_dict()})", "fill").kill()
+    push = {"$push": {"tags": 1}}
+    items.update("200", push)
+    items.update_where({"n": 201}, push)
+    items.find_one_and_update({"n": 202}, push)
+    assert items.compare_and_swap("203", {"n": 203}, {"tags": [1]})
+    items.update("204", {"tags": [1]})
+    with db.transaction() as tx:
+        tx.update("items", "205", push)
+    with pytest.raises(SchemaError, match="required"):
+        items.update("000", {"$unset": {"plan": ""}})
+    with pytest.raises(SchemaError, match="required"), db.transaction() as tx:
+        tx.update("items", "000", {"$unset": {"plan": ""}})
+    items.evolve(schema)
+    assert items.count({"tags": 1, "plan": "free"}) == 6

@@ -38,7 +38,14 @@ from velocity.py.storage import abandoned, definitions, loading, migration, read
 from velocity.py.storage.handle import StorageCollection
 from velocity.py.storage.jobs import Job
 from velocity.py.storage.leases import State
-from velocity.py.storage.pending import LEASE, definition_of, is_entry_of, metadata_of
+from velocity.py.storage.pending import (
+    LEASE,
+    awaited_defaults,
+    definition_of,
+    is_entry_of,
+    metadata_of,
+    with_defaults,
+)
 from velocity.py.storage.primitives import CatalogEntry, Record, Storage
 from velocity.py.storage.recent_writes import RecentWrites
 from velocity.py.storage.stage import StagePool
@@ -510,8 +517,12 @@ class StorageBackend(Storage, Backend):
             SchemaError: The document cannot be stored or violates the schema.
         """
         kind, collection, id, fields, ttl, _ = op
+        entry = self.entry_of(collection)
+        if kind == "rewrite" and id is not None and (defaults := awaited_defaults(entry)):
+            old = reads.records_by_id(self, entry.number, [id]).get(id)
+            fields = with_defaults(fields, old, defaults)
         with self._stages.stage() as stage:
-            staged = stage.collection(collection.name, definition_of(self.entry_of(collection)))
+            staged = stage.collection(collection.name, definition_of(entry))
             stored = validated_fields(staged, id, fields, kind != "rewrite")
             validate_ops(stage.engine, (kind, staged, id, stored, ttl, None))
         return stored

@@ -12,7 +12,8 @@ It also has `"leased": True`, unless its owner is of release 0.2.0, which takes 
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from typing import Any
 
 from velocity._core.errors import SchemaError, UniqueError
 from velocity.py.api.collection import Collection
@@ -61,6 +62,23 @@ def definition_of(entry: CatalogEntry) -> bytes:
 
 def has_same_schema(one: Metadata, other: Metadata) -> bool:
     return pack(one.get("schema", {})) == pack(other.get("schema", {}))
+
+
+def awaited_defaults(entry: CatalogEntry) -> dict[str, Any]:
+    """Return the defaults that an unfinished `evolve` may not have added to all documents."""
+    if FILLING.encode() not in entry.metadata:  # cheaper than decoding it
+        return {}
+    metadata = metadata_of(entry)
+    fields = metadata["schema"]["fields"] if metadata.get(FILLING) else {}
+    return {name: each["default"] for name, each in fields.items() if "default" in each}
+
+
+def with_defaults(fields: Any, old: Record | None, defaults: Mapping[str, Any]) -> Any:
+    """Complete the rewrite of a record that still lacks defaults, which may be required."""
+    if old is None:
+        return fields
+    present = {*fields, *old.fields}
+    return {**fields, **{name: each for name, each in defaults.items() if name not in present}}
 
 
 def violation(name: str, definition: bytes, records: Sequence[Record]) -> str | None:

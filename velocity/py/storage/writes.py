@@ -19,7 +19,12 @@ from velocity.py.api.backend import SEARCH_CONDITIONS, Op
 from velocity.py.api.collection import Collection
 from velocity.py.api.dry_run import validate_ops
 from velocity.py.embedded.metadata import empty_definition
-from velocity.py.storage.pending import definition_of, with_violations
+from velocity.py.storage.pending import (
+    awaited_defaults,
+    definition_of,
+    with_defaults,
+    with_violations,
+)
 from velocity.py.storage.primitives import CatalogEntry, Change, Record
 from velocity.py.storage.stage import Stage
 from velocity.py.values.clock import commit_time, fixed_time
@@ -144,6 +149,7 @@ class _Part:
     def __init__(self, entry: CatalogEntry, ids: list[str], stored: dict[str, Record]) -> None:
         self.entry, self._ids, self._stored = entry, ids, stored
         self._max_change_count: int | None = None
+        self._defaults = awaited_defaults(entry)
 
     def load(self, stage: Stage, now: int) -> None:
         self._now = now
@@ -161,6 +167,8 @@ class _Part:
         elif expected:
             holds = id in self._live and self._live[id].stamp == expected
             expected = self._now - 1 if holds else self._now
+        if self._defaults and id is not None and kind in ("rewrite", "rewrite_if_present"):
+            fields = with_defaults(fields, self._live.get(id), self._defaults)
         return kind, self._staged, id, fields, ttl, expected
 
     def change(self) -> Change:

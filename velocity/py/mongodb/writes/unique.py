@@ -23,7 +23,7 @@ from velocity.py.embedded.metadata import empty_definition
 from velocity.py.mongodb.client import transactions
 from velocity.py.mongodb.definitions.definition import Definition
 from velocity.py.mongodb.definitions.dependencies import projection_for
-from velocity.py.mongodb.layout import decode_record, encode_expiry
+from velocity.py.mongodb.layout import encode_expiry
 from velocity.py.mongodb.reads.source import IDS_MAX, Source
 from velocity.py.records.index_info import IndexDefinition
 from velocity.py.storage.primitives import Change, Record
@@ -135,15 +135,11 @@ class UniqueKeys:
 
     def record(self, source: Source, ids: list[str]) -> None:
         """Record the keys of existing documents for new indexes. Raises UniqueError."""
-        query, fields = {"_id": {"$in": ids}}, projection_for(self._indexes.values())
+        fields = projection_for(self._indexes.values())
 
         def work(session: ClientSession) -> bool:
             inside = source._replace(session=session)
-            with inside.call():
-                found = inside.documents.find(
-                    query, fields, batch_size=len(ids) + 1, session=session
-                )
-                records = live(map(decode_record, found))
+            records = live(inside.read(ids, fields))
             if duplicate := self.acquire(inside, self.of(records), records):
                 duplicate.raise_for_build(source.definition)
             return True
