@@ -14,7 +14,7 @@ from support.mongodb_traffic import received
 from velocity.py.mongodb.definitions.indexes import stored_index
 from velocity.py.records.index_info import IndexDefinition
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::velocity.UsageWarning")]
 
 SIZE, FEW = 600, 30
 START = datetime(2026, 1, 1, tzinfo=timezone.utc)
@@ -62,7 +62,8 @@ def check(pair, filter, sort=None, limit=None):
     """Return the number of documents that MongoDB examines for a small, correct result."""
     with received() as documents:
         expected, found = ({each.id for each in its.find(filter, sort, limit)} for its in pair)
-    assert found == expected and 0 < len(found) <= len(documents) <= FEW
+    assert found == expected
+    assert 0 < len(found) <= len(documents) <= FEW
     return pair[1].explain(filter, sort, limit)["documents_examined"]
 
 
@@ -159,6 +160,15 @@ def test_a_partial_index_covers_only_its_documents(posts, where, inside, outside
     assert check(posts, where) <= FEW
     if inside[0] is not MISSING and posts[0].explain({"a": 1, "x": inside[0]})["index"]:
         assert check(posts, {"a": 1, "x": inside[0]}) <= FEW
+
+
+def test_an_index_with_a_negation_provides_the_order(databases):
+    pair, where = [each.create_collection("tasks") for each in databases], {"done": {"$ne": True}}
+    for tasks in pair:
+        tasks.put_many((str(n), {"a": 1, "n": n, "done": n < 100}) for n in range(300))
+        tasks.create_index(["a", "n"], where=where)
+    assert check(pair, {"a": 1, **where}, "n", 5) <= FEW
+    assert check(pair, where, ["-a", "-n"], 5) <= FEW
 
 
 def test_a_filter_that_mongodb_cannot_express_rejects_no_other_document(databases):

@@ -9,6 +9,7 @@ import math
 from collections.abc import Iterator, Mapping
 from datetime import date
 from decimal import Context, Decimal
+from itertools import pairwise
 from typing import Any
 
 from velocity._core.filter_arguments import operators_in, type_bits
@@ -22,10 +23,11 @@ from velocity.py.mongodb.layout import (
     has_position,
     stored_types,
 )
+from velocity.py.values.ordering import order_key
 
 EXCLUDED_MAX = 16  # values of a $nin
 _NUMBERS = "int", "long", "double", "decimal"
-_CLASSES = {str: ("string",), bool: ("bool",), bytes: ("binData",), type(None): ("null",)}
+_CLASSES = {str: ("string",), bool: ("bool",), type(None): ("null",)}
 _DIGITS = Context(prec=34)
 
 
@@ -109,7 +111,7 @@ def _clauses(path: str, operator: str, argument: Any) -> list[Stored | None]:
     if operator == "$all" and values:
         return [_one_of(path, [each]) for each in values]
     if operator in ("$ne", "$nin") and len(values) <= EXCLUDED_MAX:
-        return [_other_than(path, each) for each in values]
+        return [_none_of(path, values)]
     if operator not in ("$gt", "$gte", "$lt", "$lte") or isinstance(argument, bytes):
         return [None]
     bounds = {operator: _operand(argument)}
@@ -123,16 +125,22 @@ def _one_of(path: str, values: list[Any]) -> Stored:
     return {path: operands[0] if len(operands) == 1 else {"$in": operands}}
 
 
-def _other_than(path: str, value: Any) -> Stored | None:
-    """List what else a path can hold. That includes all lists, even those that have the value."""
-    if value != value:
+def _none_of(path: str, values: list[Any]) -> Stored | None:
+    """List what else a path can hold. That includes all lists, even those that have a value."""
+    if any(each != each or isinstance(each, bytes) for each in values):
         return None
-    own = ("timestamp",) if isinstance(value, date) else _CLASSES.get(type(value), _NUMBERS)
-    types = {each for its in STORED_TYPES.values() for each in its}.difference(own)
-    branches: list[Stored] = [{path: {"$type": sorted(types)}}]
-    if value is not None:
-        branches += [{path: {name: _operand(value)}} for name in ("$lt", "$gt")]
-        branches.append(_one_of(path, [None, math.nan] if own == _NUMBERS else [None]))
+    classes: dict[tuple[str, ...], list[Any]] = {}
+    for value in sorted(values, key=order_key):
+        types = ("timestamp",) if isinstance(value, date) else _CLASSES.get(type(value), _NUMBERS)
+        classes.setdefault(types, []).append(_operand(value))
+    others = {each for its in STORED_TYPES.values() for each in its}.difference(*classes)
+    branches: list[Stored] = [{path: {"$type": sorted(others)}}]
+    unordered: list[Any] = [] if classes.pop(("null",), None) else [None]
+    if unordered := unordered + [math.nan] * (_NUMBERS in classes):
+        branches.append(_one_of(path, unordered))
+    for operands in classes.values():
+        branches += [{path: {"$lt": operands[0]}}, {path: {"$gt": operands[-1]}}]
+        branches += [{path: {"$gt": low, "$lt": high}} for low, high in pairwise(operands)]
     while "." in path:
         path = path.rpartition(".")[0]
         branches.append({path: {"$type": ["array"]}})

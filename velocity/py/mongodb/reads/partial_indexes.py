@@ -6,9 +6,12 @@ index that it implies, which changes no result.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import math
+from collections.abc import Iterator, Mapping
+from itertools import product
 from typing import Any
 
+import bson
 from bson import MinKey
 
 from velocity._core.foreign import plain
@@ -17,8 +20,13 @@ from velocity.py.language.arguments import Sort
 from velocity.py.language.conditions import conditions_of
 from velocity.py.language.id_field import ID
 from velocity.py.mongodb.definitions.definition import Definition
+from velocity.py.mongodb.definitions.indexes import StoredIndex
 from velocity.py.mongodb.expressions.conditions import translate_condition
+from velocity.py.mongodb.layout import Stored
 from velocity.py.mongodb.reads.filters import Condition, Translation, translate_filter
+
+BRANCHES_MAX = 64
+REPEATED_MAX = 1 << 18  # bytes of conditions that the branches repeat
 
 
 def translate_for_indexes(
@@ -42,8 +50,25 @@ def translate_for_indexes(
     has_access = ID in used or any(index.fields[0][0] in used for index, _ in usable)
     for _, stored in usable:
         if clauses := stored.partial.get("$and"):
-            query["$and"] = [*query.get("$and", ()), *clauses]
-        # MongoDB scans an index only for a condition on its first key. This one always holds.
-        if stored.partial and not has_access and "." not in (first := next(iter(stored.keys))):
-            query.setdefault(first, {"$gte": MinKey()})
+            query["$and"] = [*query.get("$and", ()), *clauses, *_by_branch(query, stored)]
+        if stored.partial and not has_access:
+            query = _any_key(stored) | query
     return Translation(query, exact)
+
+
+def _any_key(index: StoredIndex) -> Stored:
+    """MongoDB scans an index only for a condition on its first key. This one always holds."""
+    first = next(iter(index.keys))
+    return {} if "." in first else {first: {"$gte": MinKey()}}
+
+
+def _by_branch(query: Stored, index: StoredIndex) -> Iterator[Stored]:
+    """MongoDB 7.0 uses an index with alternatives only for a branch that implies one of them.
+
+    These branches have equal conditions on the keys, so it merges them into one scan.
+    """
+    choices = [each.get("$or", [each]) for each in index.partial["$and"]]
+    keys = _any_key(index) | {path: query[path] for path in index.keys if path in query}
+    count = math.prod(map(len, choices))
+    if 1 < count <= BRANCHES_MAX and count * len(bson.encode(keys)) <= REPEATED_MAX:
+        yield {"$or": [index.partial | {"$and": [keys, *each]} for each in product(*choices)]}

@@ -20,6 +20,7 @@ from velocity._core.errors import PermissionDeniedError, UnavailableError
 from velocity.py.mongodb.client.connection import MAJORITY, Connection
 from velocity.py.mongodb.client.errors import RejectedError
 from velocity.py.mongodb.definitions.catalog import CATALOG
+from velocity.py.mongodb.reads.source import Source
 from velocity.py.mongodb.streams.sequences import before, tick_of, time_of
 from velocity.py.runtime.forks import reset_on_fork
 
@@ -38,7 +39,7 @@ def current_sequence(connection: Connection) -> int:
 
 
 class SharedClock:
-    """Lets the threads that ask for `current_sequence` at the same time share one reading."""
+    """Lets the threads that open watches of a collection at the same time share one reading."""
 
     def __init__(self) -> None:
         self._reset()
@@ -48,14 +49,17 @@ class SharedClock:
         self._lock = threading.RLock()
         self._reading: tuple[float, int | UnavailableError] = -math.inf, 0  # with its start
 
-    def current_sequence(self, connection: Connection) -> int:
+    def current_sequence(self, source: Source) -> int:
+        """Raises NotFoundError if the collection was dropped before that sequence number."""
         detect_fork()
         asked = time.monotonic()
         with self._lock:
             if self._reading[0] <= asked:
                 began = time.monotonic()
                 try:
-                    self._reading = began, current_sequence(connection)
+                    sequence = current_sequence(source.connection)
+                    source.catalog.current(source.definition.number)
+                    self._reading = began, sequence
                 except UnavailableError as error:
                     self._reading = time.monotonic(), copy(error)  # for all that are waiting
                     raise

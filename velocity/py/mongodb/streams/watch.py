@@ -7,6 +7,7 @@ a waiting watch holds no connection, and an interrupt cannot disturb the driver.
 from __future__ import annotations
 
 import time
+from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from copy import copy
 from operator import length_hint
@@ -33,12 +34,14 @@ from velocity.py.records.change_event import ChangeEvent
 
 class Watches:
     def __init__(self) -> None:
-        self._feeds, self._clock = Feeds(), SharedClock()
+        self._feeds = Feeds()
+        self._clocks: dict[int, SharedClock] = defaultdict(SharedClock)  # by collection
 
     def open(
         self, source: Source, filter: Mapping[str, Any] | None, since: int | ChangeEvent | None
     ) -> Watch:
-        return MongoWatch(_Watched(self._feeds, self._clock, source, filter), since)
+        clock = self._clocks[source.definition.number]
+        return MongoWatch(_Watched(self._feeds, clock, source, filter), since)
 
     def close(self) -> None:
         self._feeds.close()
@@ -94,8 +97,7 @@ class _Watched(NamedTuple):
         compiled = None if filter is None else Filter(filter, native_types=self._native_types)
         whole = self.filter or {}
         selection = Selection(whole, removal_filter(whole), self._native_types)
-        now = self.clock.current_sequence(source.connection)
-        source.catalog.current(source.definition.number)  # a later drop is in the stream
+        now = self.clock.current_sequence(source)  # a later drop is in the stream
         if since is not None and since > now:
             raise HistoryLostError(
                 f"since={since} is beyond the end of the log (sequence {now}): it came from "
