@@ -19,7 +19,7 @@ from velocity._core.engine import make_documents
 from velocity._core.errors import BackupError, NotFoundError, UnavailableError
 from velocity.py.backup.create import BackupReport, Progress, Summary, make_backup
 from velocity.py.backup.staging import Staging, staging
-from velocity.py.embedded.metadata import empty_definition, pack_definition, unpack
+from velocity.py.embedded.metadata import SHARD, empty_definition, pack_definition, unpack
 from velocity.py.mongodb.client.connection import Connection
 from velocity.py.mongodb.client.errors import RejectedError
 from velocity.py.mongodb.definitions.catalog import Catalog
@@ -31,7 +31,7 @@ from velocity.py.storage.pending import FILLING, packed_definition
 BATCH = 1000  # documents per reply, and per call of `progress`
 CHECKPOINT_ATTEMPTS = 100
 # The server's error codes: SnapshotTooOld, SnapshotUnavailable and StaleChunkHistory.
-_SNAPSHOT_LOST = {239, 246, 272}
+_SNAPSHOT_LOST = {239, 246, 250, 272}
 
 
 class _Checkpoint(NamedTuple):
@@ -188,7 +188,7 @@ def _metadata(definition: Definition, connection: Connection) -> bytes:
     """If `evolve` was applying defaults, the restored database finishes that when it opens."""
     metadata = unpack(packed_definition(definition.unpacked))
     if connection.is_sharded and not definition.sharded:
-        metadata["shard"] = False
+        metadata[SHARD] = False
     if definition.unpacked.get(FILLING):
         metadata["filling"] = True
     return pack_definition(metadata)
