@@ -15,8 +15,10 @@ import velocity
 from examples.sharded.servers import Servers
 from support.certificates import Authority
 from support.mongodb import TIMEOUT, everything_in
+from support.mongodb_placement import shards_of
 from support.waiting import DEADLINE
 from velocity import BatchOperation, ConfigError, PermissionDeniedError, UnavailableError
+from velocity.py.mongodb.definitions import placement
 
 SECRET = "zq9x"
 PASSWORD = f"{SECRET} @:/?%+é"
@@ -227,9 +229,21 @@ def test_errors_name_the_least_roles_on_a_replica_set(secure, tmp_path):
     assert granted_on_advice(secure, "roles", tmp_path) == ROLES
 
 
+def shards_used(servers, names):
+    with velocity.connect(servers.url("new:new@", "roles"), timeout=TIMEOUT) as db:
+        for name in names:
+            db.create_collection(name, shard=False, if_not_exists=True).create_index("n", True)
+        return len({shard for name in names for shard in shards_of(db, name)})
+
+
 @pytest.mark.slow
-def test_errors_name_the_least_roles_on_a_sharded_cluster(tmp_path):
+def test_errors_name_the_least_roles_on_a_sharded_cluster(tmp_path, monkeypatch):
+    monkeypatch.setattr(placement, "CREATION_MAX", 0.0)  # a denied creation stays unfinished
     with SecureServers(tmp_path) as servers:
         servers.sharded_cluster()
         granted = granted_on_advice(servers, "roles", tmp_path)
+        assert shards_used(servers, "ab") == 1
+        manager = {"role": "clusterManager", "db": "admin"}
+        servers.administer("roles", "grantRolesToUser", "new", roles=[manager])
+        assert shards_used(servers, "ac") == 2
     assert granted == ROLES | {"create": ("enableSharding", "enableSharding")}

@@ -271,7 +271,7 @@ class UsageWarning(UserWarning):
 
 
 class PerformanceWarning(UserWarning):
-    """A call has transferred far more data than it returned. The message has the remedy."""
+    """A call has transferred far more data than it returned, or `shard=False` had no effect."""
 
 
 # The errors that several backends raise.

@@ -17,6 +17,7 @@ from velocity._core.errors import (
 )
 from velocity.py.mongodb.client.connection import Connection
 from velocity.py.mongodb.client.errors import RejectedError
+from velocity.py.mongodb.definitions.catalog import CATALOG
 from velocity.py.mongodb.layout import Stored, decode_record
 from velocity.py.mongodb.reads.filters import SIZE_MAX
 from velocity.py.mongodb.streams.clock import latest_tick
@@ -151,6 +152,8 @@ class Stream:
             return None
         stored_name = event["ns"]["coll"]
         place = place or self._numberings[stored_name].place(self.tick, transaction_of(event))
+        if event["operationType"] == "drop" and self._was_moved(stored_name):
+            return None
         outcome = _outcome(event, self._names[stored_name], place)
         if outcome is None:
             return None
@@ -168,6 +171,17 @@ class Stream:
         with self._call(math.inf):  # a tick can have any number of events
             places = iter(self._ranking.places(list(filter(self._is_filtered, events))))
         self._received += ((e, next(places) if self._is_filtered(e) else None) for e in events)
+
+    def _was_moved(self, stored_name: str) -> bool:
+        """On MongoDB 7.0, `movePrimary` reports the drop of the copy on the former primary shard.
+
+        The catalog is not proof enough, because `dropDatabase` may drop it last.
+        """
+        connection, live = self._connection, {"stored_name": stored_name, "state": "live"}
+        with connection.call():
+            if connection.collection(CATALOG).find_one(live, {"_id": 1}) is None:
+                return False
+            return bool(connection.database.list_collection_names(filter={"name": stored_name}))
 
     def _is_filtered(self, event: Stored) -> bool:
         return event.get("ns", {}).get("coll") in self._filters
