@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import sys
+
 import pytest
 
 import velocity
+from support.capped import check_constant, peak_of, two_sources
 from support.copying import check_kills, check_live_move, contents, fill, follow, interrupt
 from support.mongodb import TIMEOUT, new_database
 
@@ -111,3 +114,16 @@ def test_a_queue_is_rejected_until_its_rules_are_removed(embedded, db, url):
     velocity.copy(embedded, url)
     with db.queue("jobs").claim() as job:
         assert job.body == "plain"
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(sys.platform != "linux", reason="needs Linux")
+@pytest.mark.parametrize(("count", "size"), [(4000, 1000), (100, 100_000)])
+def test_memory_does_not_grow_with_the_data(tmp_path, count, size):
+    def peaks(path):
+        with new_database() as url, velocity.open() as last:
+            with velocity.serve(last, "127.0.0.1:0") as server:
+                return peak_of("copy", path, url), peak_of("copy", url, *server.addresses)
+
+    for pair in zip(*map(peaks, two_sources(tmp_path, count, size))):
+        check_constant(pair)

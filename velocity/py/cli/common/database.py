@@ -50,20 +50,22 @@ TIMEOUT = 10.0  # seconds to wait for the owner of a directory
 
 
 def open_database(
-    options: argparse.Namespace, create: bool = False, read_only: bool = False
+    options: argparse.Namespace, create: bool = False, read_only: bool = False, **defaults: Any
 ) -> VelocityDB:
     """Open the data directory, or connect to its owner or to the address in --connect.
 
     With `create`, create the database if it does not exist. With `read_only`, write no files, so
-    that another user's directory gets none that belong to this user.
+    that another user's directory gets none that belong to this user. `defaults` are settings of a
+    directory.
     """
     if address_of_server(options) is not None:
-        return connect_to(options, create, read_only)
+        return connect_to(options, create, read_only, **defaults)
     path = data_dir(options)
     if not create:
         check_exists(path)
     try:
-        return VelocityDB(Settings(options).config(storage_mode=DEFAULT_MODE, read_only=read_only))
+        defaults |= {"storage_mode": DEFAULT_MODE, "read_only": read_only}
+        return VelocityDB(Settings(options).config(**defaults))
     except DatabaseLockedError:
         db = through_owner(path, token_of(options))
         if db is None:
@@ -109,9 +111,9 @@ def through_node(admin: OfflineAdmin) -> VelocityDB:
 
 
 def connect_to(
-    options: argparse.Namespace, create: bool = False, read_only: bool = False
+    options: argparse.Namespace, create: bool = False, read_only: bool = False, **defaults: Any
 ) -> VelocityDB:
-    """Open the address in --connect. `create` and `read_only` apply to the URL of a directory."""
+    """Open the address in --connect. The other arguments apply to the URL of a directory."""
     address = address_of_server(options)
     if address is None:
         raise InputError("no address given. Use --connect HOST:PORT")
@@ -120,7 +122,10 @@ def connect_to(
     timeout = {} if options.timeout is None else {"timeout": options.timeout}
     if _DIRECTORY_URL.match(address):
         mode = {"read_only": True, "share": False} if read_only else {}
-        return from_url(address, **timeout, **mode, **({} if create else {"create": False}))
+        unset = {name: each for name, each in defaults.items() if f"{name}=" not in address}
+        return from_url(
+            address, **timeout, **mode, **unset, **({} if create else {"create": False})
+        )
     if _URL_WITH_PARAMETERS.match(address):
         return from_url(address, **timeout, **_credentials_for(address, options))
     return connect_with(address, options, CONNECT_TIMEOUT)

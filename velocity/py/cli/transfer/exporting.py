@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 from typing import Any
 
+from velocity.py.api.database import VelocityDB
 from velocity.py.cli.common.arguments import one_of
 from velocity.py.cli.common.console import Progress, print_notice
 from velocity.py.cli.common.database import collection_of, open_database
@@ -12,6 +13,7 @@ from velocity.py.cli.common.options import add_command, add_database
 from velocity.py.cli.common.skipping import SkipReport, add_skip_entry
 from velocity.py.cli.common.values import unwrapped
 from velocity.py.cluster.offline import with_complete_log
+from velocity.py.embedded.opening import OtherSettingsError
 from velocity.py.formats.json_arguments import load_object
 from velocity.py.formats.readers import FORMATS
 from velocity.py.language.id_field import ID
@@ -19,6 +21,8 @@ from velocity.py.transfer.exporting import export
 
 # These can link to a file that the shell has opened for appending, which must not be replaced.
 _STANDARD_OUTPUT = "/dev/stdout", "/dev/fd/1", "/proc/self/fd/1"
+
+CACHE_SIZE = 2  # MiB; an export reads each document once
 
 
 def add_commands(commands: Any) -> None:
@@ -71,10 +75,17 @@ def add_commands(commands: Any) -> None:
     add_skip_entry(parser)
 
 
+def _open(options: argparse.Namespace) -> VelocityDB:
+    try:
+        return open_database(options, read_only=True, cache_size=CACHE_SIZE)
+    except OtherSettingsError:  # this process has it open, and shares its memory
+        return open_database(options, read_only=True)
+
+
 def run(options: argparse.Namespace) -> int:
     filter = load_object(options.filter, "the filter")
     with (
-        open_database(options, read_only=True) as opened,
+        _open(options) as opened,
         with_complete_log(SkipReport(options).attach(opened)) as db,
     ):
         names = list(dict.fromkeys(options.collection)) or db.list_collections()
