@@ -107,7 +107,7 @@ def test_a_live_move_survives_a_failover_and_a_kill(tmp_path):
                 wait_until("resumed and caught up", copy, lambda: "caught up" in copy.log)
                 writers.close()
                 copy.send_signal(signal.SIGINT)
-                assert copy.wait() == 0, copy.log
+                assert copy.wait(DEADLINE) == 0, copy.log
                 assert copy.peak < CAP
                 report = json.loads(copy.stdout.read())
             assert report["written"] <= DOCUMENTS - enough + 2 * len(live)

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import velocity
 from support.processes.programs import Program
+from support.waiting import DEADLINE
 
 CAP = 512_000_000  # bytes
 
@@ -39,7 +40,7 @@ class Capped(Program):
 
 def peak_of(*arguments) -> int:
     with Capped(*arguments) as program:
-        assert program.wait() == 0, program.log
+        assert program.wait(DEADLINE) == 0, program.log
         return program.peak
 
 
