@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import random
 import signal
+import subprocess
 import sys
 from contextlib import contextmanager, suppress
 from datetime import date, datetime, timedelta, timezone
@@ -19,7 +20,7 @@ from support.mongodb import TIMEOUT, new_database, new_servers
 from support.mongodb_traffic import received
 from support.processes.programs import Program
 from support.threads import run_threads
-from support.waiting import DEADLINE, eventually
+from support.waiting import DEADLINE, eventually, waitpid
 from velocity import Schema, SchemaError, UniqueError
 from velocity.py.mongodb.definitions import ddl
 from velocity.py.mongodb.jobs import ranges
@@ -84,7 +85,7 @@ def items(db):
 def stopped_owner(url, items, monkeypatch):
     monkeypatch.setattr(leases, "DURATION", 0.0)
     with Program([sys.executable, "-c", OWNER, url, items.name]) as owner:
-        eventually(lambda: os.WIFSTOPPED(os.waitpid(owner.pid, os.WUNTRACED | os.WNOHANG)[1]))
+        assert os.WIFSTOPPED(waitpid(owner.pid, os.WUNTRACED)[1])
         yield owner
 
 
@@ -177,6 +178,8 @@ def test_a_killed_build_is_reported_and_resumed(url, db, items, monkeypatch):
     with stopped_owner(url, items, monkeypatch) as owner:
         owner.kill()
     assert f"warning: create_index 'n_1' of collection {items.name!r} was abandoned" in report(db)
+    status = [sys.executable, "-m", "velocity", "status", "--connect", url]
+    assert "create_index 'n_1'" in subprocess.check_output(status, text=True, timeout=DEADLINE)
     items.update("000", {"n": -1})
     with received() as documents:
         items.create_index("n", unique=True)
@@ -193,7 +196,7 @@ def test_a_writer_withdraws_a_build_and_its_owner_starts_again(url, db, items, m
         assert PENDING not in items._source.definition.unpacked and not stored_indexes(items)
         items.put("000", {"n": 1})
         owner.send_signal(signal.SIGCONT)
-        assert owner.wait() == 3
+        assert owner.wait(DEADLINE) == 3
     assert (items.indexes, items._source.keys.count_documents({}), report(db)) == ([], 0, "ok")
 
 

@@ -166,7 +166,7 @@ def test_a_write_that_is_delayed_across_the_copy_is_not_acknowledged(db, other, 
         wait_until_set(arrived)
         assert list(orders.migrate_types(TYPES)) == ["a"]
     with pytest.raises(velocity.UnavailableError, match="migrated during the write") as raised:
-        write.result()
+        write.result(DEADLINE)
     assert raised.value.outcome == "unknown" and len(stored_collections(db)) == 1
 
 

@@ -18,7 +18,7 @@ import velocity
 from examples.sqlite_backend.velocity_sqlite import SQLiteBackend
 from support.processes.programs import Program
 from support.threads import run_threads
-from support.waiting import DEADLINE, eventually, wait_until_set
+from support.waiting import DEADLINE, wait_until_set, waitpid
 from velocity import QueryTimeoutError, Schema, SchemaError
 from velocity._core.limits import Limits
 from velocity.backend import Change, ConnectOptions
@@ -90,7 +90,7 @@ def stopped(items, tmp_path, monkeypatch):
             command = [sys.executable, "-c", OWNER, f"sqlite://{tmp_path}/db", call, phase]
             owner = stack.enter_context(Program(command, stderr=subprocess.PIPE, text=True))
             stack.callback(owner.kill)
-            eventually(lambda: os.WIFSTOPPED(os.waitpid(owner.pid, os.WUNTRACED | os.WNOHANG)[1]))
+            assert os.WIFSTOPPED(waitpid(owner.pid, os.WUNTRACED)[1])
             return owner
 
         yield stopped
@@ -184,7 +184,7 @@ def test_an_owner_that_wakes_does_not_undo_its_successor(db, items, stopped):
     before = [(each["plan"], each.version) for each in items.scan()]
     assert before == [("free", 2)] * COUNT  # as if the two calls had run in turn
     owner.send_signal(signal.SIGCONT)
-    assert owner.wait() == 0
+    assert owner.wait(DEADLINE) == 0
     assert [(each["plan"], each.version) for each in items.scan()] == before
     assert (items.schema, report(db)) == (PAID, "ok")
 
