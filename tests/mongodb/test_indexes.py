@@ -60,6 +60,7 @@ def shops(databases):
 
 def check(pair, filter, sort=None, limit=None):
     """Return the number of documents that MongoDB examines for a small, correct result."""
+    pair[1].find_one(filter)  # the first query of a time samples the field's types
     with received() as documents:
         expected, found = ({each.id for each in its.find(filter, sort, limit)} for its in pair)
     assert found == expected
@@ -79,6 +80,9 @@ def check(pair, filter, sort=None, limit=None):
         {"scores.1": {"$gte": 300, "$lt": 307}},
         {"$or": [{"n": {"$in": [1, 2]}}, {"sales.2026": 7}]},
         {"name": {"$regex": r"^user77\d*@\w+\.example$"}},
+        {"name": {"$regex": r"^user77(@)+É"}},
+        {"$expr": {"$eq": ["$n", 7]}},
+        {"$expr": {"$gt": [1, "$price"]}},
         {"null": None},
         {"group": 1, "n": {"$lt": 9}},
         {"tags": {"$all": [7, "all"]}},
@@ -116,6 +120,11 @@ def test_other_filters_transfer_few_documents(shops, filter):
     check(shops, filter)
 
 
+def test_an_ambiguous_position_cannot_be_indexed(shops):
+    with pytest.raises(velocity.SchemaError, match="both a position in a list and a key"):
+        shops[1].put("ambiguous", {"scores": [{"1": 0}, 1]})
+
+
 # --- partial indexes ---
 
 MISSING = object()
@@ -134,7 +143,7 @@ def post(value, **others):
     ("where", "inside", "outside"),
     [
         ({"x": {"$gt": 0}}, [1, [0, 2.5]], 0),
-        ({"x": {"$gte": START}}, [START], date(2030, 1, 1)),
+        ({"x": {"$gte": START}}, [START], START - timedelta(1)),
         ({"x": {"$in": [Decimal("0.10"), None]}}, [Decimal("0.1"), MISSING], 1),
         ({"x": {"$type": "string"}}, ["a"], 1),
         ({"x": {"$exists": True}}, [1, None], MISSING),

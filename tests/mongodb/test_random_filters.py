@@ -58,6 +58,10 @@ class Cases(RandomQueries):
         names = self.some(lambda: self.choice(["$gt", "$gte", "$lt", "$lte"]), 1, 3)
         return {"bytes": {name: self.bytes() for name in names}}
 
+    def expressions(self):
+        sides = ["$" + self.choice(["a", "a.b", "text", "flat.1"]), self.choice([1, "a", True])]
+        return {"$expr": {self.choice(["$eq", "$gt", "$lte"]): self.random.sample(sides, 2)}}
+
     def objects(self):
         other = self.choice([self.wide(), 1, re.compile("a")])
         return {"wide": self.choice([self.wide(), {"$in": [self.wide(), other]}])}
@@ -78,7 +82,7 @@ def pair(request):
         yield pair
 
 
-@pytest.mark.parametrize("kind", ["positions", "patterns", "ranges", "objects"])
+@pytest.mark.parametrize("kind", ["positions", "patterns", "ranges", "objects", "expressions"])
 def test_filters_match_the_same_documents(pair, kind):
     make, selective = Cases(SEED + len(pair[0])), 0
     count = CASES if kind in ("positions", "patterns") else CASES // 5
@@ -100,3 +104,5 @@ def test_sorts_by_positions_agree(pair, path, direction):
             found = (its.find(filter, sort, limit, 1) for its in pair)
             ours, theirs = ([sort_key(each.fields, sort) for each in page] for page in found)
             assert theirs == ours, (filter, limit)
+        with pair[1].cursor(filter, sort, offset=1) as cursor:
+            assert [sort_key(each.fields, sort) for each in cursor] == ours, filter

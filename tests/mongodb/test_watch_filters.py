@@ -48,6 +48,7 @@ def events_in(documents):
         {"_id": {"$gte": "m"}, "topic": "ours"},
         {"topic": {"$ne": "theirs"}},
         {"$or": [{"_id": "absent"}, {"n": {"$lt": 0}}]},
+        {"$expr": {"$lt": [{"$add": ["$n", 1]}, 1]}},
     ],
     ids=str,
 )

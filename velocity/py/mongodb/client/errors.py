@@ -42,6 +42,7 @@ NO_SUCH_TRANSACTION = 251
 LIFETIME_EXCEEDED = 290
 DUPLICATE_KEY = 11000
 INTERRUPTED = 11601
+AMBIGUOUS_POSITION = 16746  # in the path of an index or a sort
 _NO_PLAN = 291
 _ATLAS = 8000  # any error of the proxy before a Free or Flex cluster
 _DIFFERENT_CASE = 13297
@@ -130,6 +131,11 @@ def translated(
         )
     if code in _UNSTORABLE | _TOO_LARGE:
         return _unstorable(_SIZE if code in _TOO_LARGE else text)
+    if code == AMBIGUOUS_POSITION:
+        return _unstorable(
+            "a number in an indexed path is both a position in a list and a key of one of its "
+            "objects. Rename the key"
+        )
     if code == _DIFFERENT_CASE:
         return ConfigError(
             f"the names of MongoDB databases must differ in more than case ({text}). Correct the "

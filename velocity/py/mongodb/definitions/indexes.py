@@ -8,7 +8,6 @@ from typing import NamedTuple
 import bson
 
 from velocity.py.embedded.metadata import Metadata, pack
-from velocity.py.mongodb.definitions.partial_filters import allowed_values as allowed_values
 from velocity.py.mongodb.definitions.partial_filters import (
     clauses_of,
     conjunction,

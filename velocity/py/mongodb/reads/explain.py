@@ -95,7 +95,7 @@ def _plan(query: Query, kinds: list[str], uses_index: bool) -> str:
 def _index_names(definition: Definition) -> dict[str, str]:
     """Return the names of our indexes by those of MongoDB's."""
     pairs = ((stored_index(index), index.name) for index in reversed(definition.indexes))
-    return {stored.name: name for stored, name in pairs if stored is not None}
+    return {stored.name: name for stored, name in pairs}
 
 
 def _checks_only_expiry(stage: Stored) -> bool:

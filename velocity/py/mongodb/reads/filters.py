@@ -183,7 +183,22 @@ def _field(path: str, condition: Any, scope: _Scope, in_element: bool) -> list[T
             query = narrowing.with_null_at_position(stored, operators)
     if not exact and not has_position(rest):
         parts += [Translation(each, False) for each in _narrowings(stored, condition)]
+    parts += [Translation({stored: {"$regex": each}}, True) for each in _implied(condition)]
     return [Translation(query, exact), *parts]
+
+
+def _implied(condition: Any) -> tuple[str, ...]:
+    """Return further patterns that hold if the pattern of a condition does."""
+    if isinstance(condition, re.Pattern):
+        condition = {"$regex": condition}
+    if (
+        not isinstance(condition, Mapping)
+        or "$regex" not in condition
+        or not operators_in(condition)
+    ):
+        return ()
+    found = translate_pattern(*pattern_parts(condition["$regex"], condition.get("$options")))
+    return found.implied if found else ()
 
 
 def _tests_null(operand: Any) -> bool:

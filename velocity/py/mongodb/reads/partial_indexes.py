@@ -1,13 +1,15 @@
-"""Lets MongoDB use a partial index for the queries for which our engine would.
+"""Lets MongoDB use an index for the queries for which our engine would.
 
 MongoDB's planner recognizes fewer implications than ours. So a query repeats the filter of each
-index that it implies, which changes no result.
+partial index that it implies, and the comparisons in its $expr. Neither changes the result.
 """
 
 from __future__ import annotations
 
 import math
 from collections.abc import Iterator, Mapping
+from datetime import date, datetime
+from decimal import Decimal
 from itertools import product
 from typing import Any
 
@@ -17,14 +19,15 @@ from bson import MinKey
 from velocity._core.foreign import plain
 from velocity.py.embedded.planner.implication import proof_of
 from velocity.py.language.arguments import Sort
-from velocity.py.language.conditions import conditions_of
+from velocity.py.language.conditions import conditions_of, has_position
 from velocity.py.language.id_field import ID
 from velocity.py.mongodb.definitions.definition import Definition
 from velocity.py.mongodb.definitions.indexes import StoredIndex
 from velocity.py.mongodb.expressions.conditions import translate_condition
-from velocity.py.mongodb.layout import Stored
+from velocity.py.mongodb.layout import Stored, encode_path, encode_value
 from velocity.py.mongodb.reads.filters import Condition, Translation, translate_filter
 
+_ORDERED_ALIKE = int, float, Decimal, str, datetime, date
 BRANCHES_MAX = 64
 REPEATED_MAX = 1 << 18  # bytes of conditions that the branches repeat
 
@@ -38,6 +41,8 @@ def translate_for_indexes(
     """Like `translate_filter`, for a collection's indexes."""
     native_types = definition.native_types
     query, exact = translation = translate_filter(filter, native_types, condition=condition)
+    if definition.indexes and (comparisons := list(_comparisons(filter, native_types))):
+        query["$and"] = [*query.get("$and", ()), *comparisons]
     if not definition.partial_paths or type(filter.get(ID)) is str:
         return translation
     conditions = conditions_of(plain(filter, None, native_types))
@@ -54,6 +59,22 @@ def translate_for_indexes(
         if stored.partial and not has_access:
             query = _any_key(stored) | query
     return Translation(query, exact)
+
+
+def _comparisons(filter: Mapping[str, Any], native_types: bool) -> Iterator[Stored]:
+    """Yield the comparisons with constants that a $expr requires, in a form that has bounds."""
+    for each in filter.get("$and", ()):
+        yield from _comparisons(each, native_types)
+    if "$expr" not in filter:
+        return
+    expression = plain({"$expr": filter["$expr"]}, None, native_types)
+    for path, limits in conditions_of(expression).paths.items():
+        if limits.equal:
+            yield translate_filter({path: limits.equal[0]}, native_types).query
+        for name, bound in (("$gte", limits.low), ("$lte", limits.high)):
+            if bound and type(bound.value) in _ORDERED_ALIKE and not has_position(path):
+                operand = {"$literal": encode_value(bound.value)}
+                yield {"$expr": {name: [f"${encode_path(path)}", operand]}}
 
 
 def _any_key(index: StoredIndex) -> Stored:

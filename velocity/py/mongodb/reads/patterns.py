@@ -2,7 +2,7 @@
 
 A pattern is rebuilt from its tokens, so nothing reaches PCRE that this module has not understood.
 Anchors, classes and the cases of letters are spelled out, because their meaning depends on how PCRE
-was built and on its Unicode version. Of a pattern that is too complex, one part is kept.
+was built and on its Unicode version. Of a pattern that is too complex, the parts are kept.
 """
 
 from __future__ import annotations
@@ -41,10 +41,14 @@ _NOT_WITHIN_WORD = "(?!(?<=[0-9A-Z_a-z])[0-9A-Z_a-z])"
 
 
 class Pattern(NamedTuple):
-    """A PCRE pattern that matches at least what ours does, and whether it matches no more."""
+    """A PCRE pattern that matches at least what ours does, and whether it matches no more.
+
+    The same strings also match each pattern of `implied`, which may be more selective.
+    """
 
     text: str
     exact: bool
+    implied: tuple[str, ...] = ()
 
 
 class _Part(NamedTuple):
@@ -64,14 +68,20 @@ def translate_pattern(pattern: str, flags: int) -> Pattern | None:
     """Translate a valid pattern, or else its literal prefix. Return None if it has neither."""
     if any("\ud800" <= character <= "\udfff" for character in pattern):
         return None
-    if len(pattern) <= LENGTH_MAX and not flags & re.X and (found := _rebuilt(pattern, flags)):
+    found = _rebuilt(pattern, flags) if len(pattern) <= LENGTH_MAX and not flags & re.X else None
+    if (found and found.text.startswith("^")) or not (prefix := _prefix(pattern, flags)):
         return found
+    return found._replace(implied=(prefix, *found.implied)) if found else Pattern(prefix, False)
+
+
+def _prefix(pattern: str, flags: int) -> str | None:
+    """Return a pattern for the literal prefix, for which MongoDB can use an index."""
     if flags & (re.I | re.M | re.X):
         return None
     prefix = conditions_of({"text": {"$regex": pattern}}).paths["text"].low
     if prefix is None:
         return None
-    return Pattern("^" + "".join(map(_escaped, prefix.value[:LENGTH_MAX])), False)
+    return "^" + "".join(map(_escaped, prefix.value[:LENGTH_MAX]))
 
 
 @lru_cache(maxsize=256)
@@ -84,13 +94,21 @@ def _rebuilt(pattern: str, flags: int) -> Pattern | None:
     is_understood = sum(len(each[0]) for each in tokens) == len(pattern)
     if not is_understood or len(sets) > SETS_MAX or pattern.count("(") > GROUPS_MAX:
         return None
-    whole = _either([_best_run(each) for each in _alternatives(tokens, flags)])
-    if len(whole.text.encode()) > SIZE_MAX or not (whole.exact or whole.weight):
+    alternatives = [_runs(each) for each in _alternatives(tokens, flags)]
+    whole = _either([runs[0] for runs in alternatives])
+    others = [run for run in alternatives[0][1:] if run.weight and len(alternatives) == 1]
+    text, *implied = (_search(each.text) for each in (whole, *others))
+    if len("".join([text, *implied]).encode()) > SIZE_MAX or not (whole.exact or whole.weight):
         return None
-    # With another newline convention, a search would not start between CR and LF. An anchored
-    # pattern does not search, and MongoDB uses an index only if the anchor comes first.
-    anchored = whole.text.startswith("^") and "|" not in whole.text
-    return Pattern(whole.text if anchored else f"(*LF){whole.text}", whole.exact)
+    return Pattern(text, whole.exact, tuple(implied))
+
+
+def _search(text: str) -> str:
+    """With another newline convention, a search would not start between CR and LF.
+
+    An anchored pattern does not search, and MongoDB uses an index only if the anchor comes first.
+    """
+    return text if text.startswith("^") and "|" not in text else f"(*LF){text}"
 
 
 def _alternatives(tokens: deque[re.Match[str]], flags: int) -> list[list[_Part]]:
@@ -114,8 +132,8 @@ def _alternatives(tokens: deque[re.Match[str]], flags: int) -> list[list[_Part]]
     return found
 
 
-def _best_run(parts: list[_Part]) -> _Part:
-    """Return the most selective consecutive parts that PCRE can always evaluate."""
+def _runs(parts: list[_Part]) -> list[_Part]:
+    """Join parts into runs that PCRE can always evaluate. The most selective one is first."""
     required = [at for at, part in enumerate(parts) if not part.is_optional]
     runs = [_Part("")]
     for part in parts[required[0] : required[-1] + 1] if required else ():
@@ -123,8 +141,8 @@ def _best_run(parts: list[_Part]) -> _Part:
             runs.append(_Part(""))
         if part.ways <= WAYS_MAX:
             runs[-1] = _joined([runs[-1], part])
-    best = max(runs, key=lambda run: run.weight)
-    return best._replace(exact=best.exact and len(runs) == 1)
+    runs.sort(key=lambda run: -run.weight)
+    return [run._replace(exact=run.exact and len(runs) == 1) for run in runs]
 
 
 def _joined(parts: list[_Part]) -> _Part:

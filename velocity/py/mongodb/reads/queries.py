@@ -11,6 +11,7 @@ from functools import partial
 from itertools import islice
 from typing import Any, NamedTuple
 
+from velocity._core.errors import SchemaError
 from velocity._core.filter import Filter
 from velocity.py.api.batched_writes import restricted
 from velocity.py.language import document_operators  # noqa: F401  # declares $expr and others
@@ -18,7 +19,7 @@ from velocity.py.language.arguments import Sort
 from velocity.py.language.expressions.sort import sorted_first
 from velocity.py.language.id_field import ID, names_id
 from velocity.py.mongodb.client import transfer
-from velocity.py.mongodb.client.errors import AbortedError, RejectedError
+from velocity.py.mongodb.client.errors import AMBIGUOUS_POSITION, AbortedError, RejectedError
 from velocity.py.mongodb.layout import Stored, encode_path, has_position, unexpired
 from velocity.py.mongodb.reads.cursors import BATCH, reading, repeating, results
 from velocity.py.mongodb.reads.filters import sortable_prefix
@@ -40,7 +41,6 @@ from velocity.py.storage.stage import check_sort
 _COUNT_MAX = 1 << 61  # of skip and limit, whose sum must fit in 64 bits
 _SKIPPED_MAX = 100  # documents that the client skips rather than ask for a plan
 _LISTED_MAX = 10_000  # documents of a sorted stream that are kept rather than check all matches
-_AMBIGUOUS_POSITION = 16746  # the error for a number that is both a position and a key in one list
 _BELOW_LISTS = int, float, Decimal, str
 _PARALLEL_LISTS = "parallel arrays"  # in the error for a sort by two lists of one document
 
@@ -312,7 +312,7 @@ class Query:
                     if not is_sorted_alike(record, order):
                         raise MisorderedError
                     yield record
-        except RejectedError as error:
+        except (RejectedError, SchemaError) as error:
             if not is_unsortable(error):
                 raise
             _rejected_sorts.append(sort)
@@ -360,9 +360,10 @@ class Query:
                     yield record
 
 
-def is_unsortable(error: RejectedError) -> bool:
+def is_unsortable(error: Exception) -> bool:
     """Whether MongoDB cannot compute the sort key of a document."""
-    return error.code == _AMBIGUOUS_POSITION or _PARALLEL_LISTS in str(error)
+    code = getattr(error.__cause__, "code", None)
+    return code == AMBIGUOUS_POSITION or _PARALLEL_LISTS in str(error)
 
 
 def _listed(names: Iterable[str]) -> str:

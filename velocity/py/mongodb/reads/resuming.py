@@ -13,6 +13,7 @@ from contextlib import closing, suppress
 from functools import cached_property, partial
 from itertools import islice
 
+from velocity._core.errors import SchemaError
 from velocity.py.language.arguments import Sort
 from velocity.py.language.id_field import ID
 from velocity.py.mongodb.client.errors import RejectedError
@@ -174,7 +175,7 @@ class _Walk:
         try:
             with closing(cursors.drained(source, start)) as found:
                 yield from map(projection.decode, found)
-        except RejectedError as error:
+        except (RejectedError, SchemaError) as error:
             if is_unsortable(error):
                 raise MisorderedError from error
             raise

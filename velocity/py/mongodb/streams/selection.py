@@ -11,6 +11,7 @@ from velocity._core.errors import QueryError
 from velocity._core.filter import Filter
 from velocity.py.language.arguments import BRANCHES
 from velocity.py.language.id_field import ID
+from velocity.py.mongodb.expressions.conditions import translate_condition
 from velocity.py.mongodb.layout import Stored
 from velocity.py.mongodb.reads.filters import translate_filter
 from velocity.py.records.change_event import ChangeEvent
@@ -33,7 +34,7 @@ class Selection:
     ) -> None:
         self._documents = Filter(documents, native_types)
         self._removals = Filter(removals, native_types)
-        translated, self._is_exact = translate_filter(documents, native_types)
+        translated, self._is_exact = translate_filter(documents, native_types, condition=_condition)
         written = _within("fullDocument", translated)
         removed = _within("documentKey", translate_filter(removals, native_types).query)
         # MongoDB checks this in the oplog, before it looks up a document.
@@ -67,18 +68,21 @@ def union(selections: Iterable[Selection], size_max: int) -> dict[bytes, Stored]
     return queries if all(queries.values()) and sum(map(len, queries)) <= size_max else None
 
 
-def _within(field: str, query: Stored, is_negated: bool = False) -> Stored:
-    """Apply a query to a field of an event.
+def _condition(spec: Any, native_types: bool) -> tuple[Stored, bool]:
+    """Translate a $expr for the document of an event. $$ROOT and $$NOW would have other values."""
+    query, exact = translate_condition(spec, native_types)
+    if not query or "$$" in repr(spec) or "$$ROOT" in repr(query):
+        return {}, False
+    bound = {"$let": {"vars": {"CURRENT": "$fullDocument"}, "in": query["$expr"]}}
+    return {"$expr": {"$cond": ["$fullDocument._v.v", bound, False]}}, exact
 
-    An expression is left to the client, because its failure would end a stream that others share.
-    """
+
+def _within(field: str, query: Stored) -> Stored:
+    """Apply the paths of a query to a field of an event."""
     moved: Stored = {}
     for name, condition in query.items():
         if name in BRANCHES:
-            negates = is_negated != (name == "$nor")
-            moved[name] = [_within(field, each, negates) for each in condition]
-        elif not name.startswith("$"):
-            moved[f"{field}.{name}"] = condition
-        elif is_negated:
-            return {"operationType": {"$in": []}}
+            moved[name] = [_within(field, each) for each in condition]
+        else:
+            moved[name if name == "$expr" else f"{field}.{name}"] = condition
     return moved

@@ -21,7 +21,7 @@ from velocity._core.filter import Filter
 from velocity.py.api.attempts import Attempts
 from velocity.py.language.arguments import Sort
 from velocity.py.mongodb.definitions.definition import Definition
-from velocity.py.mongodb.definitions.indexes import allowed_values
+from velocity.py.mongodb.definitions.partial_filters import allowed_values
 from velocity.py.mongodb.layout import Stored, decode_record, encode_path
 from velocity.py.mongodb.reads import queries
 from velocity.py.mongodb.reads.filters import translate_filter, translate_sort
