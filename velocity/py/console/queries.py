@@ -87,8 +87,11 @@ def _planned(
                 return plan
         return None
 
-    # MongoDB's shards return equal keys in any order.
-    if (filter or sort) and request.subject.access is not Access.STORAGE:
+    if (filter or sort) and request.subject.access is Access.STORAGE:
+        plan = explain(sort, limit, offset)
+        if plan is not None and "mongodb" in plan:  # it breaks ties in the order of an index
+            return sort, plan
+    elif filter or sort:
         probe = explain(sort, 0, 0)  # reads no documents
         if probe is not None and _follows_index(probe):
             plan = explain(sort, limit, offset)

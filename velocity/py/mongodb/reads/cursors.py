@@ -23,7 +23,7 @@ from pymongo.cursor import Cursor
 from velocity._core.errors import UnavailableError
 from velocity.py.api.cursor import Batch, LocalBatches
 from velocity.py.language.id_field import ID
-from velocity.py.mongodb.client.connection import StoredCollection
+from velocity.py.mongodb.client.connection import POLL, StoredCollection
 from velocity.py.mongodb.client.errors import RejectedError
 from velocity.py.mongodb.layout import Stored
 from velocity.py.mongodb.reads.projections import WidenedError
@@ -56,19 +56,34 @@ def results(source: Source, paths: Iterable[str], start: Start) -> Generator[Sto
         yield from drained(source, partial(start, documents, options))
 
 
-def drained(source: Source, start: Callable[[], Opened]) -> Generator[Stored, None, None]:
-    """Open a cursor, and yield its documents."""
+def drained(
+    source: Source, start: Callable[[], Opened], resumable: bool = False
+) -> Generator[Stored, None, None]:
+    """Open a cursor, and yield its documents.
+
+    The driver waits for the cursor's server, even if another has taken over. A `resumable` read
+    raises UnavailableError instead.
+    """
     with source.query():
         cursor = start()
     try:
         while cursor.alive:
+            if resumable and _is_down(source, cursor):
+                raise UnavailableError("the MongoDB server of the cursor is down", "not-applied")
             with source.query():
                 some = list(islice(cursor, AT_ONCE))
             yield from some
     finally:
         if cursor.alive:
-            with pymongo.timeout(source.connection.timeout):
+            with pymongo.timeout(POLL if _is_down(source, cursor) else source.connection.timeout):
                 cursor.close()
+
+
+def _is_down(source: Source, cursor: Opened) -> bool:
+    if source.connection.closed or cursor.address is None:
+        return False
+    server = source.connection.client.topology_description.server_descriptions().get(cursor.address)
+    return server is None or not server.is_server_type_known
 
 
 class _Untimed(OrderedDict[str, Any]):

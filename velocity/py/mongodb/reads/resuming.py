@@ -173,7 +173,7 @@ class _Walk:
         }
         start = partial(cursors.open_cursor, self._documents, command, self._batch)
         try:
-            with closing(cursors.drained(source, start)) as found:
+            with closing(cursors.drained(source, start, resumable=True)) as found:
                 yield from map(projection.decode, found)
         except (RejectedError, SchemaError) as error:
             if is_unsortable(error):
