@@ -67,7 +67,7 @@ def load(backend: MongoBackend, collection: Collection, documents: Sequence[Docu
             if error.code != VALIDATION_FAILED or newest.generation == definition.generation:
                 raise
         finally:
-            backend.invalidate_scans()
+            backend.invalidate_scans(collection._number)
 
 
 def _commit(backend: MongoBackend, collection: Collection, records: Sequence[Record]) -> None:

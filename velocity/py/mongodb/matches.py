@@ -64,7 +64,7 @@ class _LockedWrite:
                 if transactions.run(connection, work, seconds):
                     return self._count
             finally:
-                backend.invalidate_scans()
+                backend.invalidate_scans(self._collection._number, [each.id for each in found])
         return 0
 
     def _work(self, source: Source, found: Sequence[Document], session: ClientSession) -> bool:

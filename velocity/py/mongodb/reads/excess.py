@@ -11,7 +11,7 @@ from velocity._core.document import Document
 from velocity._core.engine import QueryResult, decoded_size
 from velocity._core.errors import PerformanceWarning, QueryTimeoutError
 from velocity.py.api.cursor import Batch, Batches
-from velocity.py.api.methods import Call
+from velocity.py.api.methods import METHODS, Call
 from velocity.py.api.usage import QUERIES, query_of
 from velocity.py.mongodb.client.transfer import Transfer, is_measuring
 from velocity.py.monitoring.call_stats import SLOW_KEPT, report_slow_query
@@ -25,8 +25,6 @@ BYTES_MIN = 4 << 20
 RATIO = 10
 
 _WARNINGS_MAX = 1000  # of one client
-_STREAMS = frozenset({"cursor", "aggregate_cursor", "export_file", "watch"})
-_WRITES = frozenset({"update_where", "delete_where"})
 _UNFILTERED = "full collection scan (MongoDB can evaluate no part of the filter)"
 _OTHER_CAUSE = {"the client computes the result": "Select fewer documents with a filter"}
 
@@ -54,11 +52,12 @@ class ExcessLog:
     def run(self, call: Call) -> Any:
         """Run a public call, and measure it if it has a filter or a pipeline."""
         name, args, kwargs = call.method.name, call.args, call.kwargs
-        if name not in QUERIES or name in _STREAMS:
+        if name not in QUERIES or not call.method.bounded:  # the others read in batches
             return call.run()
         if name == "explain":
             return _explained(call.run)
-        sort = args[1] if name in ("find", "find_one") and len(args) > 1 else kwargs.get("sort")
+        parameters = call.function.__code__.co_varnames[1:] if args else ()
+        sort = dict(zip(parameters, args), **kwargs).get("sort")
         subject = Subject(call.handle.name, name, query_of(name, args, kwargs), sort)
         return self.measure(subject, call.run)
 
@@ -155,8 +154,8 @@ def _excess(transfer: Transfer, count: int | None, size: int | None = None) -> s
 
 def _count(subject: Subject, transfer: Transfer, result: Any) -> int:
     """Return the number of results. A write that MongoDB evaluates may read each match's id."""
-    if subject.call in _WRITES and not transfer.remedies:
-        return int(result)
+    if isinstance(result, int) and METHODS[subject.call].writes_documents and not transfer.remedies:
+        return result
     if isinstance(result, Sized) and not isinstance(result, Document):
         return len(result)
     return int(result is not None)

@@ -167,7 +167,8 @@ class _Walk:
             "projection": projection.stored or {},
             "sort": dict(stored_order(request.order)),
             "skip": request.skip,
-            "batchSize": self._batch,
+            # A router also fetches the skipped documents in batches of this size.
+            "batchSize": cursors.BATCH if request.skip > cursors.BATCH else self._batch,
             "allowDiskUse": True,
             **({"limit": request.limit} if request.limit else {}),
         }
