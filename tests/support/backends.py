@@ -150,7 +150,7 @@ BACKENDS = {
 }
 EMBEDDED = BACKENDS["embedded"]
 MONGODB = ("mongodb", "mongodb-unsharded")  # the second keeps each collection on one shard
-MONGODB_TRAITS = {"direct_writes", "live_scans", "no_outbox"}
+MONGODB_TRAITS = {"direct_writes", "live_scans", "no_outbox", "queue_rules"}
 NAMES = (*BACKENDS, "sqlite", *MONGODB)
 
 

@@ -84,7 +84,7 @@ def supports_queue_rules(db: VelocityDB) -> bool:
     if isinstance(backend, RemoteBackend):
         backend.pool.keep(connection := backend.pool.take())
         return QUEUE_RULES in connection.server_info.features
-    return isinstance(backend, EmbeddedBackend) and backend.has_queue_rules
+    return bool(getattr(backend, "has_queue_rules", False))
 
 
 def _cluster_id(db: VelocityDB) -> int:

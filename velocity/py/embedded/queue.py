@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from velocity._core.engine import (
+    CollectionBase,
     JobWaiter,
     QueueCalls,
     Renewer,
@@ -63,7 +64,7 @@ class EngineJobStore(JobStore):
         return outcome
 
 
-def mark_rules(jobs: EmbeddedCollection) -> None:
+def mark_rules(jobs: CollectionBase) -> None:
     """Keep the releases that would ignore the rules of a queue from opening it."""
     if not read_metadata(jobs).get(QUEUE_RULES):
         change_metadata(jobs, lambda metadata: metadata.update({QUEUE_RULES: True}))

@@ -26,7 +26,7 @@ from velocity.py.mongodb.client.errors import (
     RejectedError,
 )
 from velocity.py.mongodb.querying import QueryingCollection
-from velocity.py.mongodb.queue import MongoJobStore
+from velocity.py.mongodb.queue.store import MongoJobStore
 from velocity.py.mongodb.writes import claims, clearing
 from velocity.py.mongodb.writes.edits import CONVERSION_FAILED, Unsuitable
 from velocity.py.mongodb.writes.filtered import ShardWrite
@@ -59,7 +59,7 @@ class MongoCollection(QueryingCollection):
         return None
 
     def _job_store(self) -> JobStore:
-        return MongoJobStore(self, self._backend.connection)
+        return MongoJobStore(self)
 
     # --- writes of one document ---
 

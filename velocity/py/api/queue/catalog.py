@@ -97,6 +97,8 @@ def _state(
                 raise _not_found(name)
             _create_indexes(db, jobs)
         state = QueueState(db, jobs)
+        if create:
+            state.store.prepare()
         if create and name != LOCKS:
             _adopt_rules(state)
         db._entries.add_queue(entry, state)

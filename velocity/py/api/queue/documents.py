@@ -13,6 +13,7 @@ SETTINGS = f"{RESERVED}settings"
 PAUSED = f"{RESERVED}paused/"
 SCHEDULE = f"{RESERVED}schedule/"
 BLOCKED = 9 * 10**18  # the `due` of a job that waits for its key
+LEASE_ERRORS = "the lease expired", "the time limit was exceeded"
 
 TIMED = {"state": {"$in": ["delayed", "held"]}}
 ORDER = ["-priority", "due", "sequence"]
@@ -63,7 +64,7 @@ def when_due(job: Document) -> dict[str, Any] | None:
     if job.get("cancelled"):
         return None
     is_late = 0 < (job.get("deadline") or 0) <= job["due"]
-    error = "the time limit was exceeded" if is_late else "the lease expired"
+    error = LEASE_ERRORS[is_late]
     if 0 < job.get("max_attempts", 0) <= job.get("attempts", 0):
         return {"state": "dead", "error": error, "traceback": None}
     return {"state": "ready", "due": position_of(job), "error": error, "traceback": None}

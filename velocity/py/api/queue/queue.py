@@ -435,7 +435,10 @@ class Queue(Generic[Body]):
             if value is not UNCHANGED
         }
         self._state.require_rules("configure()")
-        settings.store_settings(self._state.jobs, changes)
+        if changed := settings.store_settings(self._state.jobs, changes):
+            self._state.store.publish_rules()
+        if "key_limit" in changed:
+            self._state.store.review_keys()
 
     def settings(self) -> dict[str, float | None]:
         """Return the settings that `configure` has stored, with durations in seconds."""
@@ -451,6 +454,7 @@ class Queue(Generic[Body]):
         topic = _optional(topic)
         self._state.require_rules("pause()")
         settings.pause(self._state.jobs, topic)
+        self._state.store.publish_rules()
 
     def resume(self, topic: str | None = None) -> None:
         """End a pause.
@@ -466,7 +470,8 @@ class Queue(Generic[Body]):
                 f"cannot resume topic {topic!r}, because all of queue {self.name!r} is paused. "
                 "Resume it without a topic"
             )
-        settings.resume(self._state.jobs, topic)
+        if settings.resume(self._state.jobs, topic):
+            self._state.store.publish_rules()
 
     def paused(self, topic: str | None = None) -> bool:
         """Return whether the entire queue is paused, or a topic.

@@ -1,4 +1,4 @@
-"""RuledJobStore: the part in Python of a queue whose calls run in the core."""
+"""RuledJobStore: what the queues with rules have in common."""
 
 from __future__ import annotations
 

@@ -171,6 +171,7 @@ def _enqueue(store: JobStore, stored: Document, now: int) -> None:
         store._apply(advance, ("insert", store.jobs, id, store.new_job(job, now, 0, 0), None, None))
     except DuplicateKeyError:
         store._apply(advance)
+    store.after_writes([job])
 
 
 def _postpone(store: JobStore, stored: Document, now: int, error: str) -> None:

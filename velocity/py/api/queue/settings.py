@@ -23,6 +23,7 @@ _SETTINGS: dict[str, tuple[Callable[..., int], float, int | None]] = {
     "keep_dead": (duration, 0, FOREVER),
     "key_limit": (integer, 1, None),
 }
+NAMES = list(_SETTINGS)
 _PAUSES = {"state": "paused"}
 
 
@@ -37,7 +38,10 @@ def checked_setting(name: str, value: Any) -> int:
 
 
 def stored_settings(jobs: Collection) -> dict[str, int]:
-    stored: Mapping[str, Any] = jobs.get(SETTINGS) or {}
+    return settings_in(jobs.get(SETTINGS) or {})
+
+
+def settings_in(stored: Mapping[str, Any]) -> dict[str, int]:
     return {name: stored[name] for name in _SETTINGS if stored.get(name, UNSET) != UNSET}
 
 
@@ -48,19 +52,25 @@ def public_setting(name: str, stored: int) -> float | None:
     return stored / SECOND if check is duration else stored
 
 
-def store_settings(jobs: Collection, settings: Mapping[str, int]) -> None:
-    """Write nothing if nothing changes, so that a process can also start on a full database."""
+def store_settings(jobs: Collection, settings: Mapping[str, int]) -> set[str]:
+    """Return the names of those that have changed.
+
+    Writes nothing if nothing changes, so that a process can also start on a full database.
+    """
     stored = jobs.get(SETTINGS)
-    if stored is None or not settings.items() <= stored.to_dict().items():
+    changed = {name for name in settings if stored is None or stored.get(name) != settings[name]}
+    if stored is None or changed:
         jobs.update(SETTINGS, {"$set": {"state": "settings", **settings}}, upsert=True)
+    return changed
 
 
 def pause(jobs: Collection, topic: str | None) -> None:
     jobs.put(PAUSED + (topic or ""), {**_PAUSES, "topic": topic} if topic else _PAUSES)
 
 
-def resume(jobs: Collection, topic: str | None) -> None:
-    jobs.delete_where({**_PAUSES, "topic": topic} if topic else _PAUSES)
+def resume(jobs: Collection, topic: str | None) -> bool:
+    """Return whether a pause has ended."""
+    return jobs.delete_where({**_PAUSES, "topic": topic} if topic else _PAUSES) > 0
 
 
 def is_paused(jobs: Collection, topic: str | None) -> bool:

@@ -1,7 +1,7 @@
 """JobStore: the atomic operations of a queue, on the methods of any collection.
 
-Subclasses run them in the core or send them to a server, with the same arguments: these are the
-calls of the wire protocol. Only the core has the rules: stored settings, keys, replacements, pauses
+Subclasses run them in the core, on a server or in MongoDB, with the same arguments: these are the
+calls of the wire protocol. Only they have the rules: stored settings, keys, replacements, pauses
 and schedules. Times and durations are in ns, and an empty list of topics stands for all.
 """
 
@@ -10,7 +10,7 @@ from __future__ import annotations
 import math
 import sys
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from typing import TYPE_CHECKING, Any
 
@@ -67,6 +67,7 @@ class JobStore:
 
     wait_slice = 30.0  # the longest single wait, in seconds
     has_rules = False  # a client learns only from each call whether its server has them
+    commits_in_client = False  # whether it has rules, but its backend does not know them
 
     def __init__(self, jobs: Collection) -> None:
         self.jobs = jobs
@@ -78,9 +79,25 @@ class JobStore:
     def enable(self, feature: str, keys: bool) -> None:
         """Prepare the queue for rules, and for `keys`. Idempotent."""
         raise ConfigError(
-            f"{feature} requires VelocityDB's own engine, of a release after 0.2.0. MongoDB and "
-            "other storage backends do not support it"
+            f"{feature} requires VelocityDB's own engine, of a release after 0.2.0, or MongoDB. "
+            "Other storage backends do not support it"
         )
+
+    # --- for a store whose clients enforce the rules ---
+
+    def prepare(self) -> None:
+        """Create what claims need besides the queue's own indexes."""
+
+    def publish_rules(self) -> None:
+        """Return once all clients follow the settings and pauses that are stored."""
+
+    def after_writes(self, jobs: Iterable[Mapping[str, Any]]) -> None:
+        """Give the next turns in the keys of these jobs. It does not raise."""
+
+    def review_keys(self) -> None:
+        """Give the next turns in all keys."""
+
+    # --- jobs ---
 
     def put(
         self, jobs: Sequence[Sequence[Any]], delay: int, at: int, ttl: int, replace: bool = False
@@ -104,13 +121,9 @@ class JobStore:
     ) -> dict[str, Any]:
         """Return the document of a new job, which is at this offset in its batch."""
         fields = self.jobs._converted(fields)
-        if (size := len(encoded(dict(fields)))) > JOB_SIZE_MAX:
-            raise SchemaError(
-                f"a job must be at most {JOB_SIZE_MAX:,} bytes, got {size:,}. Store the data "
-                "elsewhere, and put a reference to it"
-            )
+        check_size(fields)
         position = max(now + delay, at)
-        due = BLOCKED if fields.get("key") else position  # the core unblocks it
+        due = BLOCKED if fields.get("key") else position  # until its turn
         times = {"due": due, "sequence": now + offset, "position": position}
         return {**fields, "state": "delayed" if due > now else "ready", **times}
 
@@ -197,7 +210,7 @@ class JobStore:
     def _promote(self) -> None:
         """After a conflict another claim is promoting the same jobs, or a lease was renewed."""
         now, conflicts = self.time(), 0
-        while conflicts < ATTEMPTS_MAX and (found := self._due(now, {})):
+        while conflicts < ATTEMPTS_MAX and (found := self._due(now)):
             is_promoted = self._apply(*map(self._promotion, found))
             conflicts = 0 if is_promoted else conflicts + 1
 
@@ -205,9 +218,9 @@ class JobStore:
         changes = when_due(job)
         return self._removal(job) if changes is None else self._update(job, changes)
 
-    def _due(self, now: int, filter: Mapping[str, Any]) -> list[Document]:
-        """Return the next jobs that are due and match a filter, with the fields of `when_due`."""
-        due = {**TIMED, "due": {"$lte": now}, **filter}
+    def _due(self, now: int) -> list[Document]:
+        """Return the next jobs that are due, with the fields of `when_due`."""
+        due = {**TIMED, "due": {"$lte": now}}
         return self.jobs.find(due, "due", PROMOTIONS, fields=DUE_FIELDS).documents
 
     def apply(self, event: int, jobs: events.Targets, duration: int, backoff: int) -> list[bool]:
@@ -232,7 +245,7 @@ class JobStore:
             return self.change(id, token, *completion(fields, duration))
         job = self.jobs.get(id)
         return job is not None and self.change(
-            id, token, *_return_of(job, event, fields or {}, duration, backoff)
+            id, token, *return_of(job, event, fields or {}, duration, backoff)
         )
 
     def _control(self, event: int, id: str) -> bool:
@@ -360,12 +373,20 @@ class JobStore:
         """Release what the renewals use."""
 
 
+def check_size(job: Mapping[str, Any]) -> None:
+    if (size := len(encoded(dict(job)))) > JOB_SIZE_MAX:
+        raise SchemaError(
+            f"a job must be at most {JOB_SIZE_MAX:,} bytes, got {size:,}. Store the data "
+            "elsewhere, and put a reference to it"
+        )
+
+
 def completion(fields: Mapping[str, Any] | None, keep: int) -> Change:
     done = {**(fields or {}), "state": "done"} if keep else None
     return done, 0, 0 if keep == FOREVER else keep
 
 
-def _return_of(
+def return_of(
     job: Document, event: int, fields: Mapping[str, Any], delay: int, backoff: int
 ) -> Change:
     """Return the change that ends an attempt without completing the job."""

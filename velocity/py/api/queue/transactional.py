@@ -6,16 +6,24 @@ import contextlib
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.engine import new_job_id
-from velocity._core.errors import ConflictError, QueryError, VelocityError, lease_lost
+from velocity._core.errors import (
+    ConflictError,
+    QueryError,
+    VelocityError,
+    collection_dropped_error,
+    lease_lost,
+)
 from velocity.py.api.attempts import Attempts
 from velocity.py.api.backend import UNSUPPORTED
 from velocity.py.api.queue.arguments import SECOND, job_fields, own_id, timing
 from velocity.py.api.queue.job import Job, is_still_held
 from velocity.py.api.queue.queue import Queue
-from velocity.py.api.queue.store import completion
+from velocity.py.api.queue.store import JobStore, completion
 
 if TYPE_CHECKING:
     from velocity.py.api.backend import Op
+    from velocity.py.api.collection import Collection
+    from velocity.py.api.queue.state import QueueState
     from velocity.py.api.transaction import Transaction
 
 
@@ -97,7 +105,10 @@ def is_committed(job: Job) -> bool:
 def commit(tx: Transaction, ops: list[Op], results: dict[Job, Any]) -> list[int]:
     """Apply the operations together with the completions and the deferred jobs."""
     versions = None
-    if all(job._state.store.has_rules for job in results):
+    stores = [job._state.store for job in results] or [
+        _store_of(tx, op[1]) for op in tx._enqueued.values()
+    ]
+    if all(store.has_rules and not store.commits_in_client for store in stores):
         done = [_done_op(tx, job, result) for job, result in results.items()]
         try:
             versions = tx._apply_validated([*ops, *done, *tx._enqueued.values()])
@@ -129,23 +140,50 @@ def _done_op(tx: Transaction, job: Job, result: Any) -> Any:
 
 def _commit_conditionally(tx: Transaction, ops: list[Op], results: dict[Job, Any]) -> list[int]:
     """The jobs are read only now, and again after a conflict, because each renewal changes them."""
-    completions = _completions(tx, results)
-    puts: list[Op] = [
-        ("put", jobs, id, fields, ttl / SECOND or None, None)
-        for _, jobs, id, fields, (_, ttl), _ in tx._enqueued.values()
-    ]
+    completions, written = _completions(tx, results)
     with Attempts("the commit", lambda: [op[1] for op in ops + completions]) as attempts:
         while attempts.begin():
             try:
-                return tx._apply_validated(ops + completions + puts)
+                versions = tx._apply_validated(ops + completions + _puts(tx, completions))
+                break
             except ConflictError:
-                before, completions = completions, _completions(tx, results)
+                before, (completions, written) = completions, _completions(tx, results)
                 if [op[-1] for op in before] == [op[-1] for op in completions]:
                     raise
+    for _, jobs, _, fields, *_ in tx._enqueued.values():
+        written.setdefault(_store_of(tx, jobs), []).append(fields)
+    for store, documents in written.items():
+        store.after_writes(documents)
+    return versions
 
 
-def _completions(tx: Transaction, results: dict[Job, Any]) -> list[Op]:
-    """Read the jobs of a queue in one call, so that the commit can fit between two renewals."""
+def _store_of(tx: Transaction, jobs: Collection) -> JobStore:
+    states: list[QueueState] = tx._db._entries.of(jobs).queues
+    if not states:
+        raise collection_dropped_error(jobs.name)
+    return states[0].store
+
+
+def _puts(tx: Transaction, completions: list[Op]) -> list[Op]:
+    """Give the deferred jobs their places. A replacement wins over a job's own successor."""
+    replaced = {(jobs.name, id) for kind, jobs, id, *_ in completions if kind == "put"}
+    puts: list[Op] = []
+    for _, jobs, id, fields, (at, ttl), _ in tx._enqueued.values():
+        if (jobs.name, id) not in replaced:
+            store = _store_of(tx, jobs)
+            job = store.new_job(fields, store.time(), 0, at, len(puts))
+            puts.append(("put", jobs, id, job, ttl / SECOND or None, None))
+    return puts
+
+
+def _completions(
+    tx: Transaction, results: dict[Job, Any]
+) -> tuple[list[Op], dict[JobStore, list[Any]]]:
+    """Return the writes, and the jobs as they are now.
+
+    The jobs of a queue are read in one call, so that the commit can fit between two renewals.
+    """
+    read: dict[JobStore, list[Any]] = {}
     by_queue: dict[Queue, list[Job]] = {}
     for job in results:
         by_queue.setdefault(job._queue, []).append(job)
@@ -153,9 +191,10 @@ def _completions(tx: Transaction, results: dict[Job, Any]) -> list[Op]:
     for queue, jobs in by_queue.items():
         store = queue._state.store
         documents, now = store.jobs.get_many([job.id for job in jobs]), store.time()
+        read.setdefault(store, []).extend(documents)
         for job, document in zip(jobs, documents):
             change = completion(job._result_fields(results[job]), job._keep)
             if (op := store.change_op(document, now, job._token, *change)) is None:
                 raise lease_lost(queue.name, job.id)
             ops.append((op[0], tx._handle(queue.name), *op[2:]))
-    return ops
+    return ops, read

@@ -1,0 +1,1 @@
+"""Job queues and locks in MongoDB. See docs/internals/queue.md."""

@@ -1,0 +1,153 @@
+"""Claims the first job that is ready or due. On one shard, that is one findAndModify.
+
+A delayed job is claimed where it is, so it needs no promotion.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence, Set
+from contextlib import suppress
+from typing import Any, NamedTuple
+
+from pymongo import ReturnDocument
+
+from velocity._core.document import Document
+from velocity._core.engine import make_documents
+from velocity.py.api.attempts import Attempts
+from velocity.py.api.queue.store import JobStore
+from velocity.py.mongodb.layout import Stored, decode_record
+from velocity.py.mongodb.queue.table import ORDER, UNFINISHED, JobTable, document, live
+from velocity.py.mongodb.writes import edits
+from velocity.py.mongodb.writes.claims import CANDIDATES
+from velocity.py.mongodb.writes.edits import Edit, Unsuitable
+from velocity.py.mongodb.writes.rules import Rules
+from velocity.py.mongodb.writes.single import SingleWrites
+
+TOPICS_MAX = 64  # in one query. Each has three index ranges, and MongoDB merges up to 200
+_COUNTERS = "attempts", "claims"
+
+
+class Terms(NamedTuple):
+    lease: int
+    time_limit: int
+    max_attempts: int
+    token: int
+    worker: str | None
+
+    def fields(self, now: int) -> dict[str, Any]:
+        return {
+            "state": "held",
+            "due": now + min(self.lease, self.time_limit or self.lease),
+            "deadline": now + self.time_limit if self.time_limit else None,
+            "max_attempts": self.max_attempts,
+            "token": self.token,
+            "worker": self.worker,
+        }
+
+
+class LeaseEnded(Exception):
+    """The first job is held, and its lease has ended. The argument is its id."""
+
+
+class Search:
+    """The jobs that one call may claim. `paused` has None if the whole queue is.
+
+    Attributes:
+        timed: The states in which a job is found once it is due.
+    """
+
+    def __init__(
+        self, store: JobStore, table: JobTable, topics: Sequence[str], paused: Set[str | None]
+    ) -> None:
+        self._store, self._table, self.timed = store, table, ["delayed", "held"]
+        self._index = "queue_topics" if topics or paused else "queue_claims"
+        self._groups: list[Stored] = [] if topics or paused else [{}]
+        if not self._groups and None not in paused:
+            names = sorted(set(topics or self._all_topics()) - paused)
+            starts = range(0, len(names), TOPICS_MAX)
+            self._groups = [{"topic": {"$in": names[at : at + TOPICS_MAX]}} for at in starts]
+
+    def _all_topics(self) -> list[str]:
+        """Excluding the paused topics in the query would read all their jobs."""
+        source = self._table.source
+        with source.call():
+            documents = source.connection.collection(source.definition.stored_name)
+            return documents.distinct("topic", UNFINISHED)
+
+    def _query(self, group: Stored) -> Stored:
+        due = {"state": {"$in": self.timed}, "due": {"$lte": self._store.time()}}
+        return {"$or": [{"state": "ready", **group}, {**due, **group}]}
+
+    def first(self, limit: int) -> list[Stored]:
+        """Return the first jobs, without their bodies."""
+        find, fields = self._table.find, ["state", *ORDER]
+        queries = map(self._query, self._groups)
+        found = [job for each in queries for job in find(self._index, each, ORDER, limit, fields)]
+        return sorted(found, key=lambda job: (-job["priority"], job["due"], job["sequence"]))[
+            :limit
+        ]
+
+    def claim(self, terms: Terms) -> Document | None:
+        """Raises LeaseEnded. Across shards, it writes candidates by id, like writes/claims.py."""
+        if len(self._groups) == 1 and not self._table.source.definition.sharded:
+            with suppress(Unsuitable):
+                query = self._query(self._groups[0])
+                return self._modify(self._index, query, terms, sort=list(ORDER.items()))
+        attempts = Attempts("claim")
+        while attempts.begin() and (found := self.first(CANDIDATES)):
+            for each in found:
+                if (job := self._claim_candidate(each, terms)) is not None:
+                    return job
+        return None
+
+    def _claim_candidate(self, candidate: Stored, terms: Terms) -> Document | None:
+        id, stamp, store = candidate["_id"], candidate["_v"]["m"], self._store
+        if candidate["state"] == "held":
+            raise LeaseEnded(id)
+        with suppress(Unsuitable):
+            return self._modify("_id_", {"_id": id, "_v.m": stamp}, terms)
+        if (job := store.jobs.get(id)) is None or job._stamp != stamp:
+            return None
+        now = store.time()
+        changes = terms.fields(now) | {
+            name: job.get(name, 0) + 1 for name in _COUNTERS
+        }
+        changes.update(claimed=max(now, job.get("claimed", 0)), position=job["due"])
+        if not store._apply(store._without_expiry(job, **changes)):
+            return None
+        return make_documents([decode_record(candidate)._replace(fields=job.to_dict() | changes)])[
+            0
+        ]
+
+    def _modify(self, index: str, query: Stored, terms: Terms, **options: Any) -> Document | None:
+        def modify(writes: SingleWrites) -> Document | None:
+            pipeline, mark = _holding(writes.rules, terms, self._store.time()).pipeline()
+            with writes.source.call(writes=True):
+                stored = writes.source.documents.find_one_and_update(
+                    live(query),
+                    pipeline,
+                    hint=self._table.hint(index),
+                    return_document=ReturnDocument.AFTER,
+                    **options,
+                )
+            if stored is not None and stored["_v"].get("t") != mark:
+                raise LeaseEnded(stored["_id"]) if stored["state"] == "held" else Unsuitable
+            return None if stored is None else document(stored)
+
+        return self._table.write(modify)
+
+
+def _holding(rules: Rules, terms: Terms, now: int) -> Edit:
+    """Return the write of a claim, which also removes the job's expiry."""
+    computed: Stored = {name: {"$add": [{"$ifNull": [f"${name}", 0]}, 1]} for name in _COUNTERS}
+    computed.update(claimed={"$max": ["$claimed", now]}, position="$due")
+    # Any integer serves to check those against the schema and the indexes.
+    edit = edits.merge(rules, "-", terms.fields(now) | dict.fromkeys(computed, now), None)
+    edit = edit.guarded([{"$in": ["$state", ["delayed", "ready"]]}])
+    if rules.definition.unique_indexes:  # whose keys have the same expiry
+        edit = edit.guarded([{"$not": ["$_v.e"]}])
+    return edit._replace(
+        parts=[*edit.parts, computed],
+        metadata={"c": "$_v.c", "z": "$_v.z", **edit.metadata},
+        keeps_metadata=False,
+    )

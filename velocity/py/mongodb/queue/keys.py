@@ -1,0 +1,124 @@
+"""Keys: gives the jobs of each key their turns.
+
+A job with a key begins blocked, and a claim takes any job that is not. Only `advance` unblocks one,
+in a transaction that locks the key, so the unblocked jobs never exceed the limit. It follows each
+write that may change whose turn it is. The sweep finds the keys for which it did not.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Sequence
+from contextlib import suppress
+from itertools import groupby
+from typing import Any
+
+from pymongo.client_session import ClientSession
+
+from velocity._core.errors import UnavailableError, VelocityError
+from velocity.py.api.backend import Op
+from velocity.py.api.queue.documents import BLOCKED, RESERVED, SETTINGS
+from velocity.py.api.queue.store import JobStore
+from velocity.py.mongodb.client import transactions
+from velocity.py.mongodb.layout import Stored
+from velocity.py.mongodb.queue.table import KEY_ORDER, UNFINISHED, JobTable
+from velocity.py.mongodb.reads.source import Source
+from velocity.py.mongodb.writes import commit
+from velocity.py.storage import writes
+
+logger = logging.getLogger("velocity")
+
+LOCK = f"{RESERVED}key/"  # with a key, an id that is always absent
+SWEPT = 64  # jobs that one step of the sweep reads
+_FIELDS = [*KEY_ORDER, "attempts", "position"]
+
+
+class Keys:
+    def __init__(self, store: JobStore, table: JobTable) -> None:
+        self._store, self._table = store, table
+
+    def advance(self, key: str, limit: int) -> bool:
+        """Return whether a job has changed. After an error, the key is left to the sweep."""
+        table, backend = self._table, self._table.jobs._backend
+
+        def work(session: ClientSession) -> bool:
+            source = table.source._replace(session=session)
+            lock = {"_id": LOCK + key, "_v": {"g": source.definition.generation}}
+            with source.call():
+                source.documents.insert_one(lock, session=session)
+                source.documents.delete_one({"_id": lock["_id"]}, session=session)
+            if not (ops := self._changes(self._front(key, session), limit)):
+                return False
+            stored = {each.id: each for each in source.read([str(op[2]) for op in ops])}
+            done = writes.evaluate_on(backend, source.definition.entry, stored, ops)
+            return done is not None and commit.write_in(
+                backend._stages, source, done[1][0], session
+            )
+
+        try:
+            if not self._changes(self._front(key), limit):
+                return False
+            # A router's snapshot could precede the commit of the lock's previous holder.
+            table.run(lambda _: transactions.run(backend.connection, work, table.patience, "local"))
+        except VelocityError as error:
+            logger.info("cannot unblock a job in %r yet: %s", table.jobs.name, error)
+            return False
+        backend.invalidate_scans(table.jobs._number)
+        return True
+
+    def _front(self, key: str, session: ClientSession | None = None) -> list[Stored]:
+        """Return the jobs of a key that are not blocked, and the first of the others."""
+        limit = 4
+        while len(jobs := self._read(key, limit, session)) == limit and jobs[-1]["due"] != BLOCKED:
+            limit *= 8
+        return jobs
+
+    def _read(self, keys: Any, limit: int, session: ClientSession | None = None) -> list[Stored]:
+        query = {"key": keys, **UNFINISHED}
+        return self._table.find("queue_turns", query, KEY_ORDER, limit, _FIELDS, session)
+
+    def _changes(self, jobs: Sequence[Stored], limit: int) -> list[Op]:
+        """Of the jobs without attempts, only the first is unblocked, and only below the limit."""
+        line = sorted((job for job in jobs if not job["attempts"]), key=lambda job: job["sequence"])
+        ops: list[Op] = []
+        for job in line:
+            has_turn = job is line[0] and len(jobs) - len(line) < limit
+            if has_turn and job["due"] == BLOCKED:
+                due = int(job.get("position") or job["sequence"])
+                fields = {"state": "delayed" if due > self._store.time() else "ready", "due": due}
+            elif not has_turn and job["due"] != BLOCKED:
+                fields = {"state": "delayed", "due": BLOCKED, "position": int(job["due"])}
+            else:
+                continue
+            ops.append(("update", self._table.jobs, job["_id"], fields, None, int(job["_v"]["m"])))
+        return ops
+
+    def _sweep(self, after: str, limit: int) -> tuple[str, bool]:
+        """Examine the next keys. Return the last, or "" at the end, and whether a job changed."""
+        jobs = self._read({"$gt": after}, SWEPT)
+        last = jobs[-1]["key"] if len(jobs) == SWEPT else ""  # whose jobs may be incomplete
+        changed = [
+            self.advance(key, limit)
+            for key, its in groupby(jobs, lambda job: job["key"])
+            if key == last or self._changes(list(its), limit)
+        ]
+        return last, any(changed)
+
+    def sweep_step(self, after: str, limit: int) -> bool:
+        """Return whether a job has changed. All clients share the position, in the settings."""
+        last, has_changed = self._sweep(after, limit)
+
+        def store_position(source: Source) -> None:
+            position = {"_v.k": last, "_v.g": source.definition.generation}
+            with source.call(self._table.patience, writes=True):
+                source.documents.update_one({"_id": SETTINGS}, {"$set": position})
+
+        if last != after:
+            with suppress(UnavailableError):
+                self._table.run(store_position)
+        return has_changed
+
+    def sweep_all(self, limit: int) -> None:
+        after = ""
+        while after := self._sweep(after, limit)[0]:
+            pass

@@ -1,0 +1,241 @@
+"""MongoJobStore: a queue in MongoDB."""
+
+from __future__ import annotations
+
+import sys
+import time
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
+from typing import Any
+
+from velocity._core.document import Document
+from velocity._core.errors import PermissionDeniedError, VelocityError
+from velocity.py.api.attempts import Attempts
+from velocity.py.api.backend import Op
+from velocity.py.api.queue import events
+from velocity.py.api.queue.arguments import SECOND, UNSET
+from velocity.py.api.queue.documents import (
+    KEY_INDEX,
+    SETTINGS,
+)
+from velocity.py.api.queue.schedules import enqueue_due
+from velocity.py.api.queue.settings import store_settings
+from velocity.py.api.queue.store import (
+    CLAIM_BYTES,
+    Taken,
+    check_size,
+    claimed_of,
+)
+from velocity.py.config.values import QUEUE_ATTEMPTS, QUEUE_LEASE
+from velocity.py.embedded.queue import mark_rules
+from velocity.py.mongodb.querying import QueryingCollection
+from velocity.py.mongodb.queue.claims import LeaseEnded, Search, Terms
+from velocity.py.mongodb.queue.clock import ServerClock
+from velocity.py.mongodb.queue.keys import Keys
+from velocity.py.mongodb.queue.states import JobStates
+from velocity.py.mongodb.queue.survey import JOB_FIELDS, LIFETIME
+from velocity.py.mongodb.queue.table import JobTable, document
+from velocity.py.mongodb.queue.upkeep import Upkeep
+from velocity.py.mongodb.queue.waiting import Waiting
+from velocity.py.mongodb.writes.edits import Unsuitable
+from velocity.py.storage import definitions
+
+BATCH = 256  # jobs that are settled or renewed together
+RECOVERIES_MAX = 3  # ended leases that one claim stops for
+
+
+class MongoJobStore(JobStates):
+    jobs: QueryingCollection
+    commits_in_client = True
+
+    def __init__(self, jobs: QueryingCollection) -> None:
+        super().__init__(jobs)
+        self._clock = ServerClock(jobs._backend.connection)
+        self.table = JobTable(jobs)
+        self.keys, self.upkeep, self._waiting = Keys(self, self.table), Upkeep(self), Waiting(self)
+
+    def time(self) -> int:
+        return self._clock.time()
+
+    def prepare(self) -> None:
+        self.time()
+        with suppress(PermissionDeniedError):
+            self.table.create_indexes()
+
+    def wait(self, topics: Sequence[str], duration: int) -> int:
+        return self._waiting.wait(topics, duration)
+
+    # --- rules ---
+
+    def enable(self, feature: str, keys: bool) -> None:
+        if not self.table.has_rules:
+            definitions.alter(self.jobs._backend, self.jobs, "queue rules", mark_rules, check=False)
+        store_settings(self.jobs, {})
+        if keys and not self.table.has_keys:
+            self.jobs.create_index(**KEY_INDEX)
+        self.table.refresh()
+
+    def _settings(self) -> Mapping[str, int]:
+        return self.upkeep.rules().settings
+
+    def publish_rules(self) -> None:
+        self.jobs.update(SETTINGS, {"$set": {"state": "settings"}}, upsert=True)  # ends waits
+        time.sleep(LIFETIME)
+
+    def review_keys(self) -> None:
+        self.table.refresh()
+        if self.table.has_keys:
+            self.keys.sweep_all(self.upkeep.rules().key_limit)
+
+    def after_writes(self, jobs: Iterable[Mapping[str, Any]]) -> None:
+        keys = {each.get("key") for job in jobs for each in (job, job.get("next") or {})}
+        with suppress(VelocityError):  # the caller's write has succeeded
+            for key in filter(None, keys):
+                self.keys.advance(key, self.upkeep.rules().key_limit)
+
+    # --- puts ---
+
+    def put(
+        self, jobs: Sequence[Sequence[Any]], delay: int, at: int, ttl: int, replace: bool = False
+    ) -> bool:
+        if replace:
+            [(id, fields)] = jobs
+            self._replace(id, fields, delay, at, ttl)
+        elif not super().put(jobs, delay, at, ttl):
+            return False
+        self.after_writes(fields for _, fields in jobs)
+        return True
+
+    def _replace(self, id: str, fields: Mapping[str, Any], delay: int, at: int, ttl: int) -> None:
+        attempts = Attempts("the replacement of a job")
+        while attempts.begin():
+            old, now = self.jobs.get(id), self.time()
+            new = self.new_job(fields, now, delay, at)
+            op: Op = "put", self.jobs, id, new, ttl / SECOND or None, old._stamp if old else 0
+            if old and old["state"] == "held" and old["due"] > now:
+                check_size({**old.to_dict(), "next": new})
+                op = self._update(old, {"next": new, "next_expiry": ttl and now + ttl})
+            if self._apply(op):
+                return self.after_writes([old] if old else [])
+
+    # --- claims ---
+
+    def take(
+        self,
+        topics: Sequence[str],
+        count: int,
+        lease: int,
+        max_attempts: int,
+        token: int,
+        resent: bool,
+        worker: str,
+        checks_schedules: bool,
+    ) -> Taken | None:
+        if resent and (taken := self._taken_with(token, lease, worker)):
+            return taken
+        began, stored = time.monotonic(), self.upkeep.run_if_due().settings
+        if self._is_schedule_due():
+            enqueue_due(self)
+        if lease == UNSET:
+            lease = stored.get("lease", QUEUE_LEASE * SECOND)
+        if max_attempts == UNSET:
+            max_attempts = stored.get("max_attempts", int(QUEUE_ATTEMPTS))
+        terms = Terms(lease, stored.get("time_limit", 0), max_attempts, token, worker)
+        claimed: list[list[Any]] = []
+        size = 0
+        try:
+            while len(claimed) < count and size <= CLAIM_BYTES:
+                if (job := self._claim_first(topics, terms)) is not None:
+                    claimed.append([*claimed_of(job), job.get("key")])
+                    size += sys.getsizeof(job)
+                elif not self._catch_up(began):
+                    break
+        except VelocityError:
+            if not claimed:  # otherwise the caller gets those, and the error on its next claim
+                raise
+        self._waiting.after_claim(bool(claimed))
+        return [lease, terms.time_limit, stored.get("keep", 0), *claimed]
+
+    def _is_schedule_due(self) -> bool:
+        return self.upkeep.survey.schedule_due <= self.time()
+
+    def _claim_first(self, topics: Sequence[str], terms: Terms) -> Document | None:
+        survey, recoveries = self.upkeep.survey, 0
+        search = Search(self, self.table, topics, survey.paused)
+        while True:
+            try:
+                job = search.claim(terms)
+                break
+            except LeaseEnded as ended:
+                if not recoveries:
+                    self.upkeep.run()
+                self.upkeep.recover(list(self.heads(ended.args).values()))
+                if (recoveries := recoveries + 1) == RECOVERIES_MAX:
+                    search.timed = ["delayed"]
+        if job is not None:
+            self.upkeep.expect(job["due"])
+            if survey.key_limit > 1:
+                self.after_writes([job])
+        return job
+
+    def _catch_up(self, began: float) -> bool:
+        """Return whether the rules yield a job after all. It does so once for each call."""
+        self.table.refresh()
+        if not self.table.has_rules or self.upkeep.survey.began >= began:
+            return False
+        return self.upkeep.run() | (self._is_schedule_due() and enqueue_due(self))
+
+    # --- events ---
+
+    def heads(self, ids: Sequence[str], *fields: str) -> dict[str, Document]:
+        """Read jobs without their bodies."""
+        query = {"_id": {"$in": list(ids)}}
+        found = self.table.find("_id_", query, {}, len(ids), [*JOB_FIELDS, *fields])
+        if len(found) < len(ids):
+            self.table.refresh()
+        return {each["_id"]: document(each) for each in found}
+
+    def apply(self, event: int, jobs: events.Targets, duration: int, backoff: int) -> list[bool]:
+        if event >= events.CANCEL:
+            Document(jobs[0][0], {})  # raises SchemaError for an invalid id
+        batches = (jobs[at : at + BATCH] for at in range(0, len(jobs), BATCH))
+        return [each for some in batches for each in self._apply_to(event, some, duration, backoff)]
+
+    def _apply_to(
+        self, event: int, jobs: events.Targets, duration: int, backoff: int
+    ) -> list[bool]:
+        """After a conflict each job is written alone, so that renewals cannot starve a batch."""
+        attempts, began = Attempts("the change of a job"), self.time()
+        while attempts.begin():
+            stored = self.heads([job[0] for job in jobs], *["error"] * (event == events.UNCLAIM))
+            ops = [
+                self._event_op(event, stored[id], *rest, duration, backoff)
+                if id in stored
+                else None
+                for id, *rest in jobs
+            ]
+            writes = list(filter(None, ops))
+            if not writes or (self._renew if event == events.RENEW else self._apply)(*writes):
+                if event == events.EXTEND:
+                    self.upkeep.expect(began + duration)
+                elif event != events.RENEW:
+                    self.after_writes(stored.values())
+                return [op is not None for op in ops]
+            if len(jobs) > 1:
+                return [self._apply_to(event, [job], duration, backoff)[0] for job in jobs]
+
+    def _renew(self, *ops: Op) -> bool:
+        """Like `_apply`, but not atomic, because a renewal can be repeated."""
+        with suppress(Unsuitable):
+            return self.table.update_each(ops) == len(ops)
+        return super()._apply(*ops)
+
+    def _apply(self, *ops: Op) -> bool:
+        kind, _, id, *_ = ops[0]
+        stamp: Any = ops[0][-1]
+        with suppress(Unsuitable):
+            if len(ops) == 1 and kind == "update":
+                return bool(self.table.update_each(ops))
+            if len(ops) == 1 and kind == "delete":
+                return bool(self.table.write(lambda writes: writes.delete(str(id), stamp)))
+        return super()._apply(*ops)

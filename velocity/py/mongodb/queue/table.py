@@ -1,0 +1,178 @@
+"""JobTable: the commands on a queue's MongoDB collection. Each query names its index."""
+
+from __future__ import annotations
+
+import math
+import time
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any, TypeVar
+
+from pymongo import UpdateOne
+from pymongo.client_session import ClientSession
+
+from velocity._core.document import Document
+from velocity._core.engine import make_documents
+from velocity._core.errors import ConfigError, NotFoundError, SchemaError
+from velocity.py.api.attempts import Attempts
+from velocity.py.api.backend import Op
+from velocity.py.api.queue.documents import KEY_INDEX
+from velocity.py.embedded.metadata import QUEUE_RULES
+from velocity.py.mongodb.client.errors import BAD_VALUE, VALIDATION_FAILED, RejectedError
+from velocity.py.mongodb.definitions.indexes import stored_index
+from velocity.py.mongodb.layout import Stored, decode_record, unexpired
+from velocity.py.mongodb.querying import QueryingCollection
+from velocity.py.mongodb.reads.source import Source
+from velocity.py.mongodb.writes import edits
+from velocity.py.mongodb.writes.edits import Unsuitable
+from velocity.py.mongodb.writes.single import SingleWrites
+
+T = TypeVar("T")
+
+BLOCKED_SHARE = 0.1  # of the timeout, after which a write counts as blocked
+
+ORDER = {"priority": -1, "due": 1, "sequence": 1}
+KEY_ORDER = {"key": 1, "due": 1, "sequence": 1}
+UNFINISHED = {"state": {"$in": ["delayed", "held", "ready"]}}
+SURVEYED = {"state": {"$in": ["held", "lease", "paused", "schedule", "settings"]}}
+# These exist only in MongoDB. That of claims must not be partial: see writes/claims.py.
+INDEXES: dict[str, Stored] = {
+    "queue_claims": {"key": {"state": 1, **ORDER}},
+    "queue_survey": {"key": {"due": 1, "state": 1}, "partialFilterExpression": SURVEYED},
+    "queue_turns": {
+        "key": KEY_ORDER,
+        "partialFilterExpression": {"key": {"$gte": ""}, **UNFINISHED},
+    },
+}
+
+
+class JobTable:
+    """Its definition may be of any age, because the server rejects writes under an outdated one."""
+
+    def __init__(self, jobs: QueryingCollection) -> None:
+        self.jobs, self.source = jobs, jobs._source
+
+    def refresh(self) -> None:
+        """Raises NotFoundError if the queue is gone, which a query alone does not reveal."""
+        self.source = self.jobs._source
+
+    @property
+    def has_rules(self) -> bool:
+        return QUEUE_RULES in self.source.definition.unpacked
+
+    @property
+    def has_keys(self) -> bool:
+        return any(index.name == KEY_INDEX["name"] for index in self.source.definition.indexes)
+
+    def create_indexes(self) -> None:
+        self.refresh()
+        connection, definition = self.source.connection, self.source.definition
+        indexes = [{"name": name, **index} for name, index in INDEXES.items()]
+        with self.source.catalog.using(definition):
+            command = {"createIndexes": definition.stored_name, "indexes": indexes}
+            connection.command(command, math.inf)
+
+    def hint(self, name: str) -> str:
+        """Return MongoDB's name for an index of the queue."""
+        if name in INDEXES or name == "_id_":
+            return name
+        for index in self.source.definition.indexes:
+            if index.name == name and (stored := stored_index(index)):
+                return stored.name
+        raise ConfigError(
+            f"queue {self.jobs.name!r} has lost its index {name!r}. Connect again, and open the "
+            "queue, which rebuilds it"
+        )
+
+    def run(self, command: Callable[[Source], T]) -> T:
+        """Repeat a command that is rejected for an outdated definition or a missing index."""
+        attempts, is_indexed = Attempts("the call", cause="changes of the definition"), False
+        while attempts.begin():
+            try:
+                return command(self.source)
+            except RejectedError as error:
+                if error.code != VALIDATION_FAILED and (error.code != BAD_VALUE or is_indexed):
+                    raise
+                self.source = self.jobs._backend.current_source(self.jobs).writable()
+                if error.code == BAD_VALUE:  # a queue from a copy, a restore or an older release
+                    self.create_indexes()
+                    is_indexed = True
+
+    @property
+    def patience(self) -> float:
+        """The seconds for a write that can be skipped. A client that died within a commit blocks
+        the writes of its documents, until MongoDB aborts that transaction."""
+        return self.source.connection.timeout * BLOCKED_SHARE
+
+    def find(
+        self,
+        index: str,
+        query: Stored,
+        order: Mapping[str, int],
+        limit: int,
+        fields: Sequence[str],
+        session: ClientSession | None = None,
+    ) -> list[Stored]:
+        """Return these fields of the first live matches."""
+
+        def find(source: Source) -> list[Stored]:
+            with source.call():
+                found = source.documents.find(
+                    live(query),
+                    [*fields, "_v"],
+                    sort=list(order.items()) or None,
+                    hint=self.hint(index),
+                    limit=limit,
+                    batch_size=limit + 1,
+                    session=session,
+                )
+                return list(found)
+
+        return self.run(find) if session is None else find(self.source)
+
+    def write(self, direct: Callable[[SingleWrites], T]) -> T:
+        """Like `run`. Raises Unsuitable if the write must take the general path."""
+        backend = self.jobs._backend
+
+        def write(source: Source) -> T:
+            rules = backend.rules.get(source.definition)
+            if rules.is_pending:
+                raise Unsuitable
+            return direct(SingleWrites(source, rules))
+
+        try:
+            return self.run(write)
+        except (Unsuitable, SchemaError, NotFoundError):
+            self.refresh()
+            raise Unsuitable from None
+        finally:
+            backend.invalidate_scans(self.jobs._number)
+
+    def update_each(self, ops: Sequence[Op]) -> int:
+        """Apply conditional updates in one command, independently. Return how many have applied.
+
+        Raises Unsuitable, possibly after some of several have applied.
+        """
+
+        def update(writes: SingleWrites) -> int:
+            bulk = []
+            for _, _, id, fields, ttl, stamp in ops:
+                edit = edits.merge(writes.rules, str(id), fields, ttl)
+                bulk.append(UpdateOne(live({"_id": id, "_v.m": stamp}), edit.pipeline()[0]))
+            with writes.source.call(writes=True):
+                result = writes.source.documents.bulk_write(bulk, ordered=False)
+            if result.modified_count < result.matched_count:  # a guard has failed
+                raise Unsuitable
+            return result.modified_count
+
+        return self.write(update) if ops else 0
+
+
+def live(query: Stored) -> Stored:
+    """MongoDB merges the ranges of an `$or` in order only if that is the whole query."""
+    if "$or" in query:
+        return {"$or": list(map(live, query["$or"]))}
+    return {**query, **unexpired(time.time_ns())}
+
+
+def document(stored: Mapping[str, Any]) -> Document:
+    return make_documents([decode_record(stored)])[0]
