@@ -81,3 +81,29 @@ def test_a_build_that_an_old_client_has_left_is_reported_and_discarded(db, url):
     assert "'users' was abandoned" in db.health().checks["definitions"]
     db.compact()
     assert db.health().checks["definitions"] == "ok"
+
+
+WORKER = f"""
+import sys, velocity
+sys.path.append({str(Path(pymongo.__file__).parents[1])!r})
+with velocity.connect(sys.argv[1], timeout={TIMEOUT}) as db:
+    try:
+        queue = db.queue("jobs")
+        queue.put_many("ab")
+        print(queue.claim().retry(0.01))
+    except velocity.CorruptionError as error:
+        print(error, db.list_collections(), bool(db.queue("other").put(1)))
+"""
+
+
+def test_an_old_client_shares_a_queue_until_it_has_rules(db, url):
+    def old():
+        return subprocess.check_output([OLD, "-I", "-c", WORKER, url], text=True, timeout=DEADLINE)
+
+    for _ in range(2):
+        assert old() == "True\n"
+        queue = db.queue("jobs", create=False)
+        jobs = [queue.claim(wait=DEADLINE) for _ in range(2)]
+        assert [(job.body, job.attempts) for job in jobs if job.done()] == [("b", 1), ("a", 2)]
+    queue.pause()
+    assert old().endswith("newer version of VelocityDB ['jobs'] True\n")

@@ -27,22 +27,22 @@ def received():
 
 
 @contextlib.contextmanager
-def exchanged():
+def exchanged(catalog=False):
     """Yield the `names` of all threads' commands, and the `sizes` of those and of their replies.
 
-    Reads of the catalog are left out, because some are periodic.
+    Without `catalog`, its reads are left out, because some are periodic.
     """
     seen = SimpleNamespace(names=[], sizes=[])
     started, succeeded = Commands.started, Commands.succeeded
 
     def sent(self, event):
-        if not event.command.get("find", "").endswith("catalog"):
+        if catalog or not event.command.get("find", "").endswith("catalog"):
             seen.names.append(event.command_name)
             seen.sizes.append(len(bson.encode(event.command)))
         started(self, event)
 
     def replied(self, event):
-        if not event.reply.get("cursor", {}).get("ns", "").endswith("catalog"):
+        if catalog or not event.reply.get("cursor", {}).get("ns", "").endswith("catalog"):
             seen.sizes.append(len(bson.encode(event.reply)))
         succeeded(self, event)
 

@@ -55,6 +55,7 @@ class MongoBackend(StorageBackend):
         change_count=False, long_batches=False, search=False, native_types=True
     )
     collection_type = MongoCollection
+    has_queue_rules = True
     _scan_type = MongoScan
     _job_type = MongoJob
     admin: MongoAdmin

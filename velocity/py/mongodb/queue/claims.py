@@ -109,9 +109,7 @@ class Search:
         if (job := store.jobs.get(id)) is None or job._stamp != stamp:
             return None
         now = store.time()
-        changes = terms.fields(now) | {
-            name: job.get(name, 0) + 1 for name in _COUNTERS
-        }
+        changes = terms.fields(now) | {name: job.get(name, 0) + 1 for name in _COUNTERS}
         changes.update(claimed=max(now, job.get("claimed", 0)), position=job["due"])
         if not store._apply(store._without_expiry(job, **changes)):
             return None

@@ -1,0 +1,99 @@
+"""What the calls of a queue cost with many workers and many jobs."""
+
+from __future__ import annotations
+
+import time
+from contextlib import ExitStack, closing
+
+import pytest
+
+import velocity
+from support.growth.mongodb_profile import Profile
+from support.mongodb import TIMEOUT, new_database
+from support.mongodb_traffic import exchanged
+from support.queues import BRIEF, HOUR, LARGE
+from support.threads import run_threads
+from support.waiting import eventually
+from velocity.py.api.queue import events
+from velocity.py.mongodb.queue.survey import TIMERS_MAX
+
+WORKERS = 12
+
+
+@pytest.fixture(scope="module")
+def url():
+    with new_database() as url:
+        yield url
+
+
+@pytest.fixture(scope="module")
+def clients(url):
+    with ExitStack() as stack:
+        yield [stack.enter_context(velocity.connect(url, timeout=TIMEOUT)) for _ in range(WORKERS)]
+
+
+@pytest.mark.parametrize(("topics", "rules"), [(None, False), (["a", "b"], False), (None, True)])
+def test_a_claim_is_one_command_with_twelve_workers(clients, request, topics, rules):
+    queue = clients[0].queue(f"jobs-{request.node.callspec.id}", lease=HOUR)
+    ids = [queue.put(n, topic="a", key=str(n) if rules else None) for n in range(12)]
+    assert all(job.retry(BRIEF) for job in queue.claim_many(6))
+    for n in range(6):
+        times = {"delay": BRIEF} if n % 2 else {"ttl": HOUR}
+        ids += queue.put_many(range(40), topic="ab"[n // 3], priority=n % 3, **times)
+    queue.put_many(range(20), topic="a", priority=9, delay=HOUR)
+    eventually(lambda: queue.counts()["ready"] == len(ids))
+    order = {job.id: n for n, job in enumerate(queue.list("ready", limit=len(ids)))}
+    queues = [db.queue(queue.name, lease=HOUR) for db in clients]
+
+    def work(n):
+        return [order[queues[n].claim(topics, renew=False).id] for _ in ids[::WORKERS]]
+
+    began = time.monotonic()
+    with exchanged(catalog=True) as seen:
+        claimed = run_threads(work, WORKERS)
+    assert sorted(sum(claimed, [])) == list(range(len(ids)))
+    assert all(its == sorted(its) for its in claimed)
+    assert seen.names.count("findAndModify") == len(ids)
+    # Each second has a survey and a step of the sweep, and every tenth reads the clock.
+    seconds = time.monotonic() - began
+    assert len(seen.names) - len(ids) <= WORKERS * ((1 + rules) * (seconds + 1) + seconds // 10 + 1)
+    assert rules or len(seen.names) <= 2 * len(ids)
+
+
+def test_a_claim_examines_no_backlog(db, url):
+    queue = db.queue("backlog", lease=HOUR)
+    queue.put_many(range(300), topic="later", priority=2, delay=HOUR)
+    queue.put_many(range(300), topic="due", priority=1, delay=BRIEF)
+    queue.put_many(range(300), topic="ready")
+    eventually(lambda: queue.counts()["ready"] == 600)
+    with closing(Profile(url.rpartition("/")[2])) as profile:
+
+        def claim(topics, most=30):
+            before, job = profile.examined(), queue.claim(topics, renew=False)
+            assert 0 < profile.examined() - before < most
+            return job.topic, job.body
+
+        assert claim(None) == ("due", 0) and claim(["later", "ready"]) == ("ready", 0)
+        assert claim(["due", "ready", *map(str, range(100))], 280) == ("due", 1)
+        queue.pause("due")
+        assert claim(None) == ("ready", 1)
+
+
+def test_a_claim_recovers_a_bounded_number_of_leases(db, other):
+    queue = db.queue("abandoned", lease=HOUR)
+    queue.put_many(range(3 * TIMERS_MAX))
+    queue.put("own", topic="rare")
+    queue.jobs.update_where({}, {"$set": {"state": "held", "attempts": 1, "token": 1}})
+    assert other.queue("abandoned").claim(renew=False).body == 0
+    assert queue.jobs.count({"state": "ready"}) == TIMERS_MAX - 1
+    assert queue.claim("rare", renew=False).body == "own"
+
+
+def test_leases_are_renewed_together_without_their_bodies(db):
+    queue = db.queue("large", lease=HOUR)
+    queue.put_many([LARGE] * 4)
+    leases = [[job.id, job._token, 2 * HOUR * 10**9] for job in queue.claim_many(4, renew=False)]
+    with exchanged() as seen:
+        assert queue._state.store.change_leases(events.RENEW, leases, 0) == [True] * 4
+    assert [name for name in seen.names if name != "hello"] == ["find", "update"]
+    assert max(seen.sizes) < len(LARGE)
