@@ -89,7 +89,7 @@ sys.path.append({str(Path(pymongo.__file__).parents[1])!r})
 with velocity.connect(sys.argv[1], timeout={TIMEOUT}) as db:
     try:
         queue = db.queue("jobs")
-        queue.put_many("ab")
+        queue.put_many(["a", "b"])
         print(queue.claim().retry(0.01))
     except velocity.CorruptionError as error:
         print(error, db.list_collections(), bool(db.queue("other").put(1)))

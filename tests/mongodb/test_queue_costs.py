@@ -54,9 +54,9 @@ def test_a_claim_is_one_command_with_twelve_workers(clients, request, topics, ru
     assert sorted(sum(claimed, [])) == list(range(len(ids)))
     assert all(its == sorted(its) for its in claimed)
     assert seen.names.count("findAndModify") == len(ids)
-    # Each second has a survey and a step of the sweep, and every tenth reads the clock.
+    # With keys, each second has a survey and a step of the sweep. Every tenth reads the clock.
     seconds = time.monotonic() - began
-    assert len(seen.names) - len(ids) <= WORKERS * ((1 + rules) * (seconds + 1) + seconds // 10 + 1)
+    assert len(seen.names) - len(ids) <= WORKERS * 2 * (rules * (seconds + 1) + seconds // 10 + 1)
     assert rules or len(seen.names) <= 2 * len(ids)
 
 

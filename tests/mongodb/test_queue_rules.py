@@ -37,7 +37,7 @@ def test_concurrent_puts_and_claims_keep_the_limit_of_a_key(db, other, shard):
         return done
 
     assert sorted(sum(run_threads(work, 4), [])) == list(range(12))
-    queues[0].put_many("abc", delay=BRIEF)
+    queues[0].put_many(list("abc"), delay=BRIEF)
     assert abandon(queues[0]).body == "a" and bodies(queues[0]) == list("abc")
 
 

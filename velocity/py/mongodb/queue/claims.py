@@ -5,7 +5,7 @@ A delayed job is claimed where it is, so it needs no promotion.
 
 from __future__ import annotations
 
-from collections.abc import Sequence, Set
+from collections.abc import Sequence
 from contextlib import suppress
 from typing import Any, NamedTuple
 
@@ -16,7 +16,9 @@ from velocity._core.engine import make_documents
 from velocity.py.api.attempts import Attempts
 from velocity.py.api.queue.store import JobStore
 from velocity.py.mongodb.layout import Stored, decode_record
-from velocity.py.mongodb.queue.table import ORDER, UNFINISHED, JobTable, document, live
+from velocity.py.mongodb.queue.survey import Survey
+from velocity.py.mongodb.queue.table import ORDER, UNFINISHED, JobTable, document, has_rules, live
+from velocity.py.mongodb.reads.source import Source
 from velocity.py.mongodb.writes import edits
 from velocity.py.mongodb.writes.claims import CANDIDATES
 from velocity.py.mongodb.writes.edits import Edit, Unsuitable
@@ -49,17 +51,22 @@ class LeaseEnded(Exception):
     """The first job is held, and its lease has ended. The argument is its id."""
 
 
+class RulesAdded(Exception):
+    """The queue has got its first rules since the survey."""
+
+
 class Search:
-    """The jobs that one call may claim. `paused` has None if the whole queue is.
+    """The jobs that one call may claim.
 
     Attributes:
         timed: The states in which a job is found once it is due.
     """
 
     def __init__(
-        self, store: JobStore, table: JobTable, topics: Sequence[str], paused: Set[str | None]
+        self, store: JobStore, table: JobTable, topics: Sequence[str], survey: Survey
     ) -> None:
         self._store, self._table, self.timed = store, table, ["delayed", "held"]
+        self._has_rules, paused = survey.has_rules, survey.paused
         self._index = "queue_topics" if topics or paused else "queue_claims"
         self._groups: list[Stored] = [] if topics or paused else [{}]
         if not self._groups and None not in paused:
@@ -88,7 +95,7 @@ class Search:
         ]
 
     def claim(self, terms: Terms) -> Document | None:
-        """Raises LeaseEnded. Across shards, it writes candidates by id, like writes/claims.py."""
+        """Raises LeaseEnded or RulesAdded. Across shards, it writes candidates by id."""
         if len(self._groups) == 1 and not self._table.source.definition.sharded:
             with suppress(Unsuitable):
                 query = self._query(self._groups[0])
@@ -106,6 +113,7 @@ class Search:
             raise LeaseEnded(id)
         with suppress(Unsuitable):
             return self._modify("_id_", {"_id": id, "_v.m": stamp}, terms)
+        self._check_rules(self._table.source)
         if (job := store.jobs.get(id)) is None or job._stamp != stamp:
             return None
         now = store.time()
@@ -117,8 +125,13 @@ class Search:
             0
         ]
 
+    def _check_rules(self, source: Source) -> None:
+        if has_rules(source) and not self._has_rules:
+            raise RulesAdded
+
     def _modify(self, index: str, query: Stored, terms: Terms, **options: Any) -> Document | None:
         def modify(writes: SingleWrites) -> Document | None:
+            self._check_rules(writes.source)
             pipeline, mark = _holding(writes.rules, terms, self._store.time()).pipeline()
             with writes.source.call(writes=True):
                 stored = writes.source.documents.find_one_and_update(

@@ -29,7 +29,7 @@ from velocity.py.api.queue.store import (
 from velocity.py.config.values import QUEUE_ATTEMPTS, QUEUE_LEASE
 from velocity.py.embedded.queue import mark_rules
 from velocity.py.mongodb.querying import QueryingCollection
-from velocity.py.mongodb.queue.claims import LeaseEnded, Search, Terms
+from velocity.py.mongodb.queue.claims import LeaseEnded, RulesAdded, Search, Terms
 from velocity.py.mongodb.queue.clock import ServerClock
 from velocity.py.mongodb.queue.keys import Keys
 from velocity.py.mongodb.queue.states import JobStates
@@ -133,7 +133,21 @@ class MongoJobStore(JobStates):
     ) -> Taken | None:
         if resent and (taken := self._taken_with(token, lease, worker)):
             return taken
-        began, stored = time.monotonic(), self.upkeep.run_if_due().settings
+        attempts = Attempts("claim", cause="changes of the definition")
+        while attempts.begin():
+            with suppress(RulesAdded):
+                return self._take(topics, count, lease, max_attempts, token, worker)
+
+    def _take(
+        self,
+        topics: Sequence[str],
+        count: int,
+        lease: int,
+        max_attempts: int,
+        token: int,
+        worker: str,
+    ) -> Taken:
+        began, stored = time.monotonic(), self.upkeep.run_if_due(lease).settings
         if self._is_schedule_due():
             enqueue_due(self)
         if lease == UNSET:
@@ -150,7 +164,7 @@ class MongoJobStore(JobStates):
                     size += sys.getsizeof(job)
                 elif not self._catch_up(began):
                     break
-        except VelocityError:
+        except (RulesAdded, VelocityError):
             if not claimed:  # otherwise the caller gets those, and the error on its next claim
                 raise
         self._waiting.after_claim(bool(claimed))
@@ -161,7 +175,7 @@ class MongoJobStore(JobStates):
 
     def _claim_first(self, topics: Sequence[str], terms: Terms) -> Document | None:
         survey, recoveries = self.upkeep.survey, 0
-        search = Search(self, self.table, topics, survey.paused)
+        search = Search(self, self.table, topics, survey)
         while True:
             try:
                 job = search.claim(terms)
@@ -181,6 +195,8 @@ class MongoJobStore(JobStates):
     def _catch_up(self, began: float) -> bool:
         """Return whether the rules yield a job after all. It does so once for each call."""
         self.table.refresh()
+        if self.table.has_rules and not self.upkeep.survey.has_rules:
+            raise RulesAdded
         if not self.table.has_rules or self.upkeep.survey.began >= began:
             return False
         return self.upkeep.run() | (self._is_schedule_due() and enqueue_due(self))

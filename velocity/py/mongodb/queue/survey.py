@@ -13,7 +13,7 @@ from velocity.py.api.queue.documents import DUE_FIELDS
 from velocity.py.api.queue.settings import NAMES, settings_in
 from velocity.py.mongodb.queue.table import SURVEYED, JobTable, document
 
-LIFETIME = 1.0  # seconds for which a client relies on a survey, so a change of the rules waits
+LIFETIME = 1.0  # seconds for which a client relies on the rules, so a change of them waits
 TIMERS_MAX = 64  # leases and schedules in one survey
 JOB_FIELDS = [*DUE_FIELDS, "token", "claims", "key", "next.key"]  # for any change of a held job
 
@@ -21,6 +21,8 @@ JOB_FIELDS = [*DUE_FIELDS, "token", "claims", "key", "next.key"]  # for any chan
 @dataclass
 class Survey:
     began: float = -math.inf  # on the monotonic clock
+    seconds: float = LIFETIME  # that it has looked ahead
+    has_rules: bool = False  # otherwise the server rejects our writes once the queue has any
     settings: dict[str, int] = field(default_factory=dict)
     paused: set[str | None] = field(default_factory=set)  # None stands for the whole queue
     swept: str = ""  # the key after which the sweep continues
@@ -40,7 +42,7 @@ class Survey:
 
 def read(table: JobTable, now: int, skipped: Sequence[str], seconds: float = LIFETIME) -> Survey:
     """Look `seconds` ahead. Settings and pauses have no due time, so they come first."""
-    survey, limit = Survey(time.monotonic()), TIMERS_MAX
+    survey, limit = Survey(time.monotonic(), seconds, table.has_rules), TIMERS_MAX
     soon = {"$not": {"$gt": now + int(seconds * SECOND)}}
     query = {**SURVEYED, "due": soon, "_id": {"$nin": skipped}}
     fields = [*JOB_FIELDS, *NAMES, "topic", "job"]

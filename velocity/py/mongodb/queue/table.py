@@ -57,7 +57,7 @@ class JobTable:
 
     @property
     def has_rules(self) -> bool:
-        return QUEUE_RULES in self.source.definition.unpacked
+        return has_rules(self.source)
 
     @property
     def has_keys(self) -> bool:
@@ -165,6 +165,10 @@ class JobTable:
             return result.modified_count
 
         return self.write(update) if ops else 0
+
+
+def has_rules(source: Source) -> bool:
+    return QUEUE_RULES in source.definition.unpacked
 
 
 def live(query: Stored) -> Stored:

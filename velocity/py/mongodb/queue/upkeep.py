@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+import time
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING
@@ -11,7 +12,8 @@ import pymongo
 
 from velocity._core.document import Document
 from velocity._core.errors import SchemaError, UnavailableError, UniqueError
-from velocity.py.api.queue.arguments import SECOND
+from velocity.py.api.queue.arguments import SECOND, UNSET
+from velocity.py.config.values import QUEUE_LEASE
 from velocity.py.mongodb.queue import survey
 from velocity.py.mongodb.queue.survey import LIFETIME, Survey
 from velocity.py.mongodb.writes.edits import Unsuitable
@@ -42,10 +44,17 @@ class Upkeep:
         """Note a lease that may end before the next survey."""
         self.survey.lease_due = min(self.survey.lease_due, lease_due)
 
-    def run_if_due(self) -> Survey:
-        known = self.survey
-        if not known.is_current or min(known.lease_due, known.schedule_due) <= self._store.time():
-            self.run()
+    def run_if_due(self, lease: int = UNSET) -> Survey:
+        """Without rules, a survey lasts until a lease of this length may have begun and ended."""
+        known, has_rules = self.survey, self._table.has_rules
+        length = QUEUE_LEASE if lease == UNSET else min(lease / SECOND, QUEUE_LEASE)
+        seconds = LIFETIME if has_rules else length
+        if (
+            known.has_rules != has_rules
+            or time.monotonic() - known.began >= min(seconds, known.seconds)
+            or min(known.lease_due, known.schedule_due) <= self._store.time()
+        ):
+            self.run(seconds)
         return self.survey
 
     def run(self, seconds: float = LIFETIME) -> bool:

@@ -41,6 +41,7 @@ class Waiting:
 
     def wait(self, topics: Sequence[str], duration: int) -> int:
         store = self._store
+        store.table.refresh()
         if not duration:
             store.upkeep.run_if_due()
             return self._outcome(topics)
@@ -59,8 +60,7 @@ class Waiting:
 
     def _outcome(self, topics: Sequence[str]) -> int:
         store, survey = self._store, self._store.upkeep.survey
-        store.table.refresh()
-        search = Search(store, store.table, topics, survey.paused)
+        search = Search(store, store.table, topics, survey)
         search.timed = ["delayed"]
         if search.first(1):
             return READY
@@ -69,6 +69,7 @@ class Waiting:
     def _watch(self, changes: Watch, topics: Sequence[str], end: float) -> int:
         store = self._store
         while True:
+            store.table.refresh()
             now = store.time()
             store.upkeep.run(max(LIFETIME, end - time.monotonic()))
             survey = store.upkeep.survey
