@@ -14,6 +14,7 @@ from pymongo import ReturnDocument
 from velocity._core.document import Document
 from velocity._core.engine import make_documents
 from velocity.py.api.attempts import Attempts
+from velocity.py.api.queue.documents import DUE_INDEX, INDEXES, KEY_INDEX
 from velocity.py.api.queue.store import JobStore
 from velocity.py.mongodb.layout import Stored, decode_record
 from velocity.py.mongodb.queue.survey import Survey
@@ -26,6 +27,7 @@ from velocity.py.mongodb.writes.rules import Rules
 from velocity.py.mongodb.writes.single import SingleWrites
 
 TOPICS_MAX = 64  # in one query. Each has three index ranges, and MongoDB merges up to 200
+_OWN_INDEXES = {*INDEXES, KEY_INDEX["name"], DUE_INDEX["name"]}
 _COUNTERS = "attempts", "claims"
 
 
@@ -154,6 +156,8 @@ def _holding(rules: Rules, terms: Terms, now: int) -> Edit:
     computed.update(claimed={"$max": ["$claimed", now]}, position="$due")
     # Any integer serves to check those against the schema and the indexes.
     edit = edits.merge(rules, "-", terms.fields(now) | dict.fromkeys(computed, now), None)
+    if all(index.name in _OWN_INDEXES for index in rules.definition.indexes):
+        edit = edit._replace(guards=[])  # any job fits those, and each conflict parses the guards
     edit = edit.guarded([{"$in": ["$state", ["delayed", "ready"]]}])
     if rules.definition.unique_indexes:  # whose keys have the same expiry
         edit = edit.guarded([{"$not": ["$_v.e"]}])

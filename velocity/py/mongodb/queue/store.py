@@ -167,7 +167,7 @@ class MongoJobStore(JobStates):
         except (RulesAdded, VelocityError):
             if not claimed:  # otherwise the caller gets those, and the error on its next claim
                 raise
-        self._waiting.after_claim(bool(claimed))
+        self._waiting.after_claim(topics, bool(claimed))
         return [lease, terms.time_limit, stored.get("keep", 0), *claimed]
 
     def _is_schedule_due(self) -> bool:

@@ -1,13 +1,14 @@
 """Waiting: follows the change stream until a claim may succeed.
 
-Every waiting worker sees each new job. So each first waits a random time, and stays idle if it sees
-another take the job. That time grows with the races that it loses, and is 0 without competitors.
+A stream wakes every waiting worker for each job. So a worker that was woken in vain leaves it to
+the winner, and polls for a while, at a cost that does not depend on the number of jobs.
 """
 
 from __future__ import annotations
 
 import math
 import random
+import threading
 import time
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
@@ -24,38 +25,44 @@ from velocity.py.mongodb.queue.survey import LIFETIME
 if TYPE_CHECKING:
     from velocity.py.mongodb.queue.store import MongoJobStore
 
-SPREAD_MIN, SPREAD_MAX = SECOND // 20, SECOND // 2
-AHEAD, TRACKED_MAX = 16, 256  # jobs whose due times a wait reads at once, and remembers
+POLLING, POLL_MAX = 10.0, 1.0  # seconds of polls after a lost race, and between two of them
+AHEAD = 16  # due times that a wait reads at once
+REMOVALS_MAX = 8  # events after which a wait excludes them, which reopens the stream
 
 
 class Waiting:
     def __init__(self, store: MongoJobStore) -> None:
         self._store = store
-        self._spread = 0  # the limit of the random time
-        self._has_woken = False
+        self._woken: frozenset[str] | None = None  # the topics of the latest wait that saw a job
+        self._polled: dict[frozenset[str], float] = {}  # until when, on the monotonic clock
 
-    def after_claim(self, has_won: bool) -> None:
-        if self._has_woken:
-            longer = min(max(2 * self._spread, SPREAD_MIN), SPREAD_MAX)
-            self._spread, self._has_woken = self._spread * 3 // 4 if has_won else longer, False
+    def after_claim(self, topics: Sequence[str], has_won: bool) -> None:
+        if (woken := frozenset(topics)) == self._woken:
+            self._woken, now = None, time.monotonic()
+            if not has_won:
+                others = {each: end for each, end in self._polled.copy().items() if end > now}
+                self._polled = {**others, woken: now + POLLING}
 
     def wait(self, topics: Sequence[str], duration: int) -> int:
-        store = self._store
-        store.table.refresh()
         if not duration:
-            store.upkeep.run_if_due()
+            self._store.table.refresh()
+            self._store.upkeep.run_if_due()
             return self._outcome(topics)
-        end = time.monotonic() + duration / SECOND
-        filter = _concerning(topics)
-        with store.jobs.watch(filter) as changes, on_cancel(changes.close):
+        if time.monotonic() < self._polled.get(frozenset(topics), 0):
+            cancelled = threading.Event()
+            with on_cancel(cancelled.set):
+                cancelled.wait(min(random.SystemRandom().uniform(0, POLL_MAX), duration / SECOND))
+            check()
+            return self.wait(topics, 0)
+        end, filter = time.monotonic() + duration / SECOND, _concerning(topics)
+        with self._store.jobs.watch(filter) as changes, on_cancel(changes.close):
             try:
-                if filter:  # without the removals in all topics
-                    changes._narrow([filter])
                 outcome = self._watch(changes, topics, end)
             except HistoryLostError:
                 return READY
         check()
-        self._has_woken |= outcome == READY
+        if outcome == READY:
+            self._woken = frozenset(topics)
         return outcome
 
     def _outcome(self, topics: Sequence[str]) -> int:
@@ -78,11 +85,11 @@ class Waiting:
             later = {**TIMED, "due": {"$gt": now}}
             found = store.table.find("queue_timers", later, {"due": 1}, AHEAD, ["due", "topic"])
             unread = found[-1]["due"] if len(found) == AHEAD else math.inf
-            due = min(survey.lease_due, survey.schedule_due, unread)
-            jobs = {job["_id"]: job["due"] for job in found if self._is_wanted(job, topics)}
+            wanted = (job["due"] for job in found if self._is_wanted(job, topics))
+            due = min(survey.lease_due, survey.schedule_due, unread, *wanted)
             if found and store.table.has_keys:  # a blocked job may depend on the sweep
                 due = min(due, store.time() + LIFETIME * SECOND)
-            if self._follow(changes, topics, jobs, due, end):
+            if self._follow(changes, topics, due, end):
                 return READY
             if changes.closed:
                 return NOTHING
@@ -93,36 +100,29 @@ class Waiting:
         topic, paused = job.get("topic"), self._store.upkeep.survey.paused
         return (not topics or topic in topics) and paused.isdisjoint((None, topic))
 
-    def _follow(
-        self, changes: Watch, topics: Sequence[str], jobs: dict[str, float], due: float, end: float
-    ) -> bool:
-        """Return True if a job has become ready, or False once the queue must be read again.
-
-        That is at `due`. `jobs` has the times at which jobs can be claimed, by id.
-        """
-        store, delay = self._store, random.SystemRandom().uniform(0, self._spread)
-        while not changes.closed and (left := end - time.monotonic()) > 0:
-            first, now = min(jobs.values(), default=math.inf), store.time()
-            if (pause := min(first, due) + delay - now) <= 0:
-                return first <= due
-            if (event := changes.next(min(left, pause / SECOND))) is None:
-                continue
-            jobs.pop(event.id, None)
+    def _follow(self, changes: Watch, topics: Sequence[str], due: float, end: float) -> bool:
+        """Return True if a job has become ready, or False once the queue must be read again."""
+        store, removals = self._store, 0
+        while (left := min(end - time.monotonic(), (due - store.time()) / SECOND)) > 0:
+            if (event := changes.next(left)) is None:
+                break
             if (job := event.document) is None:
+                if (removals := removals + 1) == REMOVALS_MAX:
+                    changes._narrow([_concerning(topics)])
                 continue
-            state, is_wanted, now = job.get("state"), self._is_wanted(job, topics), store.time()
+            state, is_wanted = job.get("state"), self._is_wanted(job, topics)
+            if state == "ready" and is_wanted:
+                return True
             if state == "settings":  # which each change of a rule writes
-                return False
+                break
             if job.get("due") == BLOCKED:
-                due = min(due, now + LIFETIME * SECOND)
-            elif state in ("ready", "delayed", "held") and is_wanted and len(jobs) < TRACKED_MAX:
-                jobs[job.id] = now if state == "ready" else job["due"]
-            elif state in ("held", "schedule") or (is_wanted and state in ("ready", "delayed")):
+                due = min(due, store.time() + LIFETIME * SECOND)
+            elif state in ("held", "schedule") or (state == "delayed" and is_wanted):
                 due = min(due, job["due"])
         return False
 
 
-def _concerning(topics: Sequence[str]) -> dict[str, Any] | None:
-    own = {"$in": list(topics)}
+def _concerning(topics: Sequence[str]) -> dict[str, Any]:
+    own = {"$in": list(topics)} if topics else {"$exists": True}
     rules = {"state": {"$in": ["schedule", "settings"]}}
-    return {"$or": [{"topic": own}, {"next.topic": own}, rules]} if topics else None
+    return {"$or": [{"topic": own}, {"next.topic": own}, rules]}
