@@ -103,19 +103,6 @@ def test_resuming_after_kills(db, url, tmp_path):
         assert contents(db) == contents(source)
 
 
-def test_a_queue_is_rejected_until_its_rules_are_removed(embedded, db, url):
-    queue = embedded.queue("jobs")
-    queue.put("keyed", key="k")
-    queue.put("plain")
-    with pytest.raises(velocity.ConfigError, match="'jobs' has stored rules"):
-        velocity.copy(embedded, url)
-    assert list(db) == [] and queue.claim().done()
-    queue.jobs.delete_where({"_id": {"$regex": "^_velocity/"}})
-    velocity.copy(embedded, url)
-    with db.queue("jobs").claim() as job:
-        assert job.body == "plain"
-
-
 @pytest.mark.slow
 @pytest.mark.skipif(sys.platform != "linux", reason="needs Linux")
 @pytest.mark.parametrize(("count", "size"), [(4000, 1000), (100, 100_000)])

@@ -135,7 +135,7 @@ class Search:
         def modify(writes: SingleWrites) -> Document | None:
             self._check_rules(writes.source)
             pipeline, mark = _holding(writes.rules, terms, self._store.time()).pipeline()
-            with writes.source.call(writes=True):
+            with writes.source.connection.call(writes=True):
                 stored = writes.source.documents.find_one_and_update(
                     live(query),
                     pipeline,

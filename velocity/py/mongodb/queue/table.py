@@ -84,15 +84,18 @@ class JobTable:
         )
 
     def run(self, command: Callable[[Source], T]) -> T:
-        """Repeat a command that is rejected for an outdated definition or a missing index."""
+        """Repeat a command that is rejected for an outdated definition or a missing index.
+
+        Raises NotFoundError for a dropped queue, so only an insertion needs `Source.call`.
+        """
         attempts, is_indexed = Attempts("the call", cause="changes of the definition"), False
         while attempts.begin():
             try:
                 return command(self.source)
             except RejectedError as error:
+                self.source = self.jobs._backend.current_source(self.jobs).writable()
                 if error.code != VALIDATION_FAILED and (error.code != BAD_VALUE or is_indexed):
                     raise
-                self.source = self.jobs._backend.current_source(self.jobs).writable()
                 if error.code == BAD_VALUE:  # a queue from a copy, a restore or an older release
                     self.create_indexes()
                     is_indexed = True
@@ -115,7 +118,7 @@ class JobTable:
         """Return these fields of the first live matches."""
 
         def find(source: Source) -> list[Stored]:
-            with source.call():
+            with source.connection.call():
                 found = source.documents.find(
                     live(query),
                     [*fields, "_v"],
@@ -158,7 +161,7 @@ class JobTable:
             for _, _, id, fields, ttl, stamp in ops:
                 edit = edits.merge(writes.rules, str(id), fields, ttl)
                 bulk.append(UpdateOne(live({"_id": id, "_v.m": stamp}), edit.pipeline()[0]))
-            with writes.source.call(writes=True):
+            with writes.source.connection.call(writes=True):
                 result = writes.source.documents.bulk_write(bulk, ordered=False)
             if result.modified_count < result.matched_count:  # a guard has failed
                 raise Unsuitable
