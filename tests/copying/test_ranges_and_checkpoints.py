@@ -85,11 +85,11 @@ def test_each_pass_reads_each_id_once(target, reads, parallel, alphabet):
 @in_each_pass
 def test_ranges_are_read_at_the_same_time(ends, phase, monkeypatch):
     read, met = pages.Page.read, threading.Event()
-    barrier = threading.Barrier(3, met.set, DEADLINE)
+    barrier = threading.Barrier(3, met.set)
 
     def meeting(*arguments):
         if not met.is_set():
-            barrier.wait()
+            barrier.wait(DEADLINE)
         return read(*arguments)
 
     def progress(state):

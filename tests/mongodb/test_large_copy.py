@@ -23,13 +23,12 @@ import velocity
 from support.capped import CAP, Capped
 from support.copying import MARKER
 from support.mongodb import TIMEOUT, new_servers
-from support.waiting import DEADLINE
+from support.waiting import DEADLINE, eventually
 from velocity.py.copying.checkpoint import Checkpoint
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(sys.platform != "linux", reason="needs Linux")]
 
 DOCUMENTS = int(os.environ.get("VELOCITY_TEST_DOCUMENTS", "100000"))
-PATIENCE = DEADLINE + DOCUMENTS / 2000  # seconds
 
 
 @contextmanager
@@ -55,18 +54,23 @@ def writing(items):
             writer.result(DEADLINE)
 
 
-def wait_until(what, copy, condition):
+def wait_until(what, copy, target, condition):
+    """Each new checkpoint renews the deadline."""
     start = time.monotonic()
     while not condition():
-        assert copy.poll() is None and time.monotonic() < start + PATIENCE, copy.log
-        time.sleep(0.2)
+        last = checkpoint(target)
+        eventually(lambda at=last: checkpoint(target) != at or copy.poll() or condition(), 0.3)
+        assert copy.poll() is None, copy.log
     print(f"{what} after {time.monotonic() - start:.0f} s, peak {copy.peak / 1e6:.0f} MB")
 
 
-def copied(target) -> int:
-    """The number of documents that the checkpoint covers."""
+def checkpoint(target) -> Checkpoint | None:
     entry = target[MARKER].get("items") if MARKER in target else None
-    saved = entry and Checkpoint.decode(entry["checkpoint"])
+    return entry and Checkpoint.decode(entry["checkpoint"])
+
+
+def copied(target) -> int:
+    saved = checkpoint(target)
     return 0 if not saved else DOCUMENTS if saved.is_verifying else saved.documents
 
 
@@ -85,7 +89,7 @@ def check_stored(items, stored) -> None:
         assert [metadata.get(name, 0) for name in "vcme"] == [ours.version, *ours._times]
 
 
-@pytest.mark.timeout(4 * PATIENCE)
+@pytest.mark.timeout(4 * DEADLINE + DOCUMENTS / 1000)
 def test_a_live_move_survives_a_failover_and_a_kill(tmp_path):
     with new_servers() as servers, velocity.open(tmp_path) as source:
         url = f"mongodb://{servers.sharded_cluster(replicas=3)}/shop"
@@ -97,14 +101,14 @@ def test_a_live_move_survives_a_failover_and_a_kill(tmp_path):
         with velocity.connect(url, timeout=TIMEOUT) as target, ExitStack() as writers:
             live = writers.enter_context(writing(items))
             with Capped(*command) as copy:
-                wait_until("started", copy, lambda: copied(target))
+                wait_until("started", copy, target, lambda: copied(target))
                 servers.kill(primary(servers, servers.shards["shard1"]))
                 enough = min(max(copied(target) + 10_000, DOCUMENTS // 2), DOCUMENTS)
-                wait_until("failed over and halfway", copy, lambda: copied(target) >= enough)
+                wait_until("halfway", copy, target, lambda: copied(target) >= enough)
                 assert copy.peak < CAP
                 copy.kill()
             with Capped(*command) as copy:
-                wait_until("resumed and caught up", copy, lambda: "caught up" in copy.log)
+                wait_until("resumed and caught up", copy, target, lambda: "caught up" in copy.log)
                 writers.close()
                 copy.send_signal(signal.SIGINT)
                 assert copy.wait(DEADLINE) == 0, copy.log

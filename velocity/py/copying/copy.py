@@ -78,17 +78,13 @@ def copy(
         raise ConfigError(f"stop must be a threading.Event, got {type(stop).__name__}")
     if progress is not None and not callable(progress):
         raise ConfigError(f"progress must be a function, got {type(progress).__name__}")
-    if type(parallel) is not int or not 1 <= parallel <= PARALLEL_MAX:
-        raise ConfigError(
-            f"parallel must be an integer from 1 to {PARALLEL_MAX}, got {parallel!r:.80}"
-        )
     options = Options(
         None if collections is None else _names("collections", collections),
         _names("unsharded", unsharded),
         None if consistency is None else consistency_setting("consistency", consistency),
         flag_setting("overwrite", overwrite),
         follow,
-        parallel,
+        _parallel(parallel),
         progress or (lambda state: None),
     )
     endpoints.check_paths(source, target)
@@ -101,6 +97,12 @@ def copy(
         else:
             follower.Follower(running, stop).run()
         return running.finish()
+
+
+def _parallel(given: int) -> int:
+    if type(given) is int and 1 <= given <= PARALLEL_MAX:
+        return given
+    raise ConfigError(f"parallel must be an integer from 1 to {PARALLEL_MAX}, got {given!r:.80}")
 
 
 def _names(argument: str, given: Iterable[str]) -> frozenset[str]:
