@@ -215,8 +215,11 @@ def test_a_scan_keeps_its_page_beside_writes_outside_it(db, reverse):
         for each in islice(scan, 5):
             new.put(IDS[15], each.to_dict())
             old.update(each.id, {"$inc": {"n": 1}})
+            old.update_where({"_id": each.id}, {"seen": True})
             old.put_many({each.id: {"written": True}})
-    assert [each["n"] for each in documents] == [1] * 5  # those that put_many has replaced
+    assert [each["n"] for each in documents if "n" in each] == [
+        1
+    ] * 5  # those that put_many has replaced
     old.update(IDS[15], {"n": 7})
     assert sum(each["n"] for each in scan) == 7
 

@@ -28,9 +28,9 @@ from velocity.py.mongodb.definitions.catalog import Catalog
 from velocity.py.mongodb.handle import MongoCollection
 from velocity.py.mongodb.jobs.job import MongoJob
 from velocity.py.mongodb.reads.projections import Projection, filter_paths, path_of
-from velocity.py.mongodb.reads.scans import MongoScan
 from velocity.py.mongodb.reads.searches import Searches
 from velocity.py.mongodb.reads.source import Source
+from velocity.py.mongodb.scans import MongoScan
 from velocity.py.mongodb.streams.watch import Watches
 from velocity.py.mongodb.writes import commit, holders
 from velocity.py.mongodb.writes.rules import RulesCache

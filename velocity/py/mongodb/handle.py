@@ -68,7 +68,7 @@ class MongoCollection(QueryingCollection):
     ) -> T:
         """Try a direct write. If it declines or fails without effect, take the general path.
 
-        `id` is that of the document, if it is known.
+        If `id` is a string, no other document is written.
         """
         source = self._source.writable()
         rules = self._backend.rules.get(source.definition)
@@ -83,7 +83,7 @@ class MongoCollection(QueryingCollection):
             if error.code not in (BAD_VALUE, CONVERSION_FAILED, DUPLICATE_KEY, VALIDATION_FAILED):
                 raise
         finally:
-            self._backend.invalidate_scans(self._number, None if id is None else [id])
+            self._backend.invalidate_scans(self._number, [id] if isinstance(id, str) else None)
         return general()
 
     def _write_one(
@@ -207,6 +207,7 @@ class MongoCollection(QueryingCollection):
         return self._either(
             lambda writes: ShardWrite(self._backend._stages, writes, write).run(),
             lambda: matches.write(self, write),
+            write.filter.get("_id"),
         )
 
     @intercepted
