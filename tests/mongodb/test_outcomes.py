@@ -39,6 +39,8 @@ WRITES = {
     "setdefault": lambda db, c: c.setdefault("new", {"n": 5}).to_dict(),
     "claim": lambda db, c: c.find_one_and_update({"n": {"$lt": 9}}, INC, sort="n").id,
     "upsert": lambda db, c: c.find_one_and_update({"_id": "new"}, INC, upsert=True).to_dict(),
+    "old": lambda db, c: c.find_one_and_update({"_id": "a"}, INC, return_new=False).to_dict(),
+    "update_where": lambda db, c: c.update_where({}, INC),
     "take": lambda db, c: c.find_one_and_delete({}, sort="n").id,
     "batch": lambda db, c: db.batch([BatchOperation("update", c.name, id, INC) for id in "abc"]),
     "transaction": transaction,
