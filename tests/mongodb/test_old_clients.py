@@ -11,7 +11,7 @@ import pymongo
 import pytest
 
 import velocity
-from support.interleaving import after
+from support.interleaving import after, after_snapshot
 from support.mongodb import TIMEOUT
 from support.waiting import DEADLINE
 from velocity.py.mongodb.jobs.job import MongoJob
@@ -107,3 +107,15 @@ def test_an_old_client_shares_a_queue_until_it_has_rules(db, url):
         assert [(job.body, job.attempts) for job in jobs if job.done()] == [("b", 1), ("a", 2)]
     queue.pause()
     assert old().endswith("newer version of VelocityDB ['jobs'] True\n")
+
+
+def test_an_upsert_finds_what_an_old_client_inserts_during_its_commit(db, url):
+    items, arguments = db.create_collection("items"), ({"sku": 1}, {"$inc": {"n": 1}})
+    code = (
+        f"import sys, velocity; sys.path.append({str(Path(pymongo.__file__).parents[1])!r});"
+        f"db = velocity.connect({url!r}, timeout={TIMEOUT});"
+        f"db['items'].update_where(*{arguments}, upsert=True)"
+    )
+    with after_snapshot(lambda: subprocess.check_call([OLD, "-I", "-c", code], timeout=DEADLINE)):
+        items.update_where(*arguments, upsert=True)
+    assert [each["n"] for each in items.scan()] == [2]

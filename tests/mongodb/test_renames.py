@@ -99,7 +99,7 @@ def test_a_rename_waits_for_a_deletion_that_has_passed_the_validator(db, other):
 def test_a_write_by_filter_does_not_follow_the_rename_after_a_conflict(db, other):
     old = db.create_collection("c")
     old.put("a", {"n": 1})
-    find = db._backend.find
+    find = old._matching
     actions = [lambda: other.put("c", "a", {"n": 2}), lambda: other.rename_collection("c", "d")]
 
     def interleaved(*args, **kwargs):
@@ -107,9 +107,9 @@ def test_a_write_by_filter_does_not_follow_the_rename_after_a_conflict(db, other
         actions.pop(0)()
         return found
 
-    db._backend.find = interleaved
+    old._matching = interleaved
     with pytest.raises(NotFoundError):
-        old.update_where({}, {"$inc": {"n": 10}})
+        old.update_where({}, [{"$set": {"n": 10}}])  # a pipeline runs in the client
     assert other["d"]["a"]["n"] == 2
 
 
