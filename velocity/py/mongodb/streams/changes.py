@@ -22,7 +22,7 @@ from velocity.py.mongodb.layout import Stored, decode_record
 from velocity.py.mongodb.reads.filters import SIZE_MAX
 from velocity.py.mongodb.streams.clock import latest_tick
 from velocity.py.mongodb.streams.ranking import Ranking, transaction_of
-from velocity.py.mongodb.streams.selection import WRITES, Selection, union
+from velocity.py.mongodb.streams.selection import NEED_PRE_IMAGE, WRITES, Selection, union
 from velocity.py.mongodb.streams.sequences import (
     Numbering,
     Place,
@@ -228,7 +228,7 @@ def _outcome(event: Stored, name: str, place: Place) -> ChangeEvent | VelocityEr
     if operation not in WRITES:
         return collection_dropped_error(name)
     old, new = event.get("fullDocumentBeforeChange"), event.get("fullDocument")
-    if (old is None and operation in ("update", "delete")) or (not new and operation != "delete"):
+    if (old is None and operation in NEED_PRE_IMAGE) or (not new and operation != "delete"):
         return HistoryLostError(
             f"MongoDB no longer has the document of the next change of collection {name!r} "
             f"(its pre-image). {WATCH_AGAIN}"

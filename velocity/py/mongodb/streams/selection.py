@@ -17,6 +17,7 @@ from velocity.py.mongodb.reads.filters import translate_filter
 from velocity.py.records.change_event import ChangeEvent
 
 WRITES = ["insert", "update", "replace", "delete"]
+NEED_PRE_IMAGE = ["update", "delete"]
 _IMAGE_LOST = {"operationType": "update", "fullDocument": None}  # the watch must raise an error
 
 

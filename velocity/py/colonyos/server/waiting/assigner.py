@@ -13,7 +13,6 @@ from velocity._core.document import Document
 from velocity._core.errors import StorageError
 from velocity.py.colonyos.adapter import ColonyOSAdapter
 from velocity.py.colonyos.scheduling.long_polls import (
-    CLAIMABLE,
     Profile,
     find_claimable,
     is_claimable,
@@ -28,6 +27,7 @@ from velocity.py.colonyos.server.waiting.results import Later, Revocable, hand_o
 from velocity.py.colonyos.server.waiting.returns import Returns
 from velocity.py.colonyos.server.waiting.waits import Wait, Waits
 from velocity.py.colonyos.server.workers import Workers
+from velocity.py.colonyos.storage.collections import CLAIMABLE
 from velocity.py.colonyos.types.process import Process
 from velocity.py.records.change_event import ChangeEvent
 
