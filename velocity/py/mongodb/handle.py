@@ -11,8 +11,8 @@ from velocity._core.errors import NotFoundError, SchemaError
 from velocity._core.foreign import Fields, TimeToLive
 from velocity.py.api import filtered_writes
 from velocity.py.api.backend import Op, OpKind
-from velocity.py.api.collection import Collection, Level, Timeout
-from velocity.py.api.methods import intercepted
+from velocity.py.api.collection import Collection, Level
+from velocity.py.api.methods import Timeout, intercepted
 from velocity.py.api.queue.store import JobStore
 from velocity.py.api.swap import Swap
 from velocity.py.language.arguments import sort_of
