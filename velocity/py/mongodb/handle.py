@@ -46,10 +46,6 @@ class MongoCollection(QueryingCollection):
         self._backend.check_open()
         return not self._backend.definitions.is_leased(self._number, self.name) and super()._stale
 
-    @property
-    def _sharded(self) -> bool:
-        return self._source.definition.sharded or not self._backend.connection.is_sharded
-
     def _observed(self) -> tuple[Collection, Any]:
         handle = MongoCollection(self._backend, self._source.definition.entry)
         handle._searches = []

@@ -100,9 +100,7 @@ def translated(
     """
     if isinstance(error, BSONError):
         return _unstorable(_SIZE if isinstance(error, errors.DocumentTooLarge) else summary(error))
-    code, text = _details(error).get("code"), summary(error)
-    if code == _ATLAS:
-        code = _code_behind_atlas(text)
+    code, text = code_of(error), summary(error)
     if code in _MOVING:
         text = f"data is being moved between shards ({text})"
         if attempts == 1 and is_retryable and _wrote_nothing(error):
@@ -153,7 +151,12 @@ def translated(
     return RejectedError(f"MongoDB rejected the call (error {code}): {text}", code=code)
 
 
-def _code_behind_atlas(text: str) -> int:
+def code_of(error: errors.PyMongoError) -> int | None:
+    """Return the error's code, or the one that a server would send in place of Atlas's proxy."""
+    code: int | None = _details(error).get("code")
+    if code != _ATLAS:
+        return code
+    text = summary(error)
     if re.search("bad auth|authentication failed", text, re.IGNORECASE):
         return AUTHENTICATION_FAILED
     is_denied = re.search("not.allowed|not authorized|unauthorized", text, re.IGNORECASE)

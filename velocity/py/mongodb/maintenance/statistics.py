@@ -13,7 +13,7 @@ from pymongo.read_concern import ReadConcern
 
 from velocity._core.errors import NotFoundError, PermissionDeniedError
 from velocity.py.mongodb.client.connection import Connection, StoredCollection
-from velocity.py.mongodb.client.errors import UNAUTHORIZED
+from velocity.py.mongodb.client.errors import UNAUTHORIZED, code_of
 from velocity.py.mongodb.definitions.catalog import Catalog
 from velocity.py.mongodb.layout import Stored
 from velocity.py.mongodb.reads.sizes import count_live, expired
@@ -104,7 +104,7 @@ def _stored_by_shard(documents: StoredCollection) -> dict[str, int] | None:
     try:
         shards = list(documents.with_options(read_concern=ReadConcern()).aggregate(_SHARD_SIZES))
     except OperationFailure as error:
-        if error.code != UNAUTHORIZED:
+        if code_of(error) != UNAUTHORIZED:
             raise
         return None
     stored = ((each.get("shard", ""), each["storageStats"]) for each in shards)
