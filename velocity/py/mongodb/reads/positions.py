@@ -9,12 +9,12 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Iterator
 from datetime import date
-from typing import Any
+from typing import Any, NamedTuple
 
 from velocity.py.language.arguments import Sort
 from velocity.py.language.id_field import ID
 from velocity.py.mongodb.layout import Stored, encode_path, encode_value, has_position
-from velocity.py.mongodb.reads.sorts import outer_lists, value_of
+from velocity.py.mongodb.reads.sorts import key_of, outer_lists, value_of
 from velocity.py.storage.primitives import Record
 from velocity.py.values.ordering import order_key
 
@@ -26,10 +26,24 @@ _CLASSES: list[Stored] = [
 ]  # fmt: skip
 
 
+class Range(NamedTuple):
+    """Of the matches of `conditions`, those whose key starts with `prefix` and exceeds `after`."""
+
+    conditions: list[Stored]
+    prefix: bytes = b""
+    after: bytes = b""
+
+    def has(self, record: Record, order: Sort) -> bool:
+        if not self.after:
+            return True
+        key = key_of(record, order)
+        return key > self.after and key.startswith(self.prefix)
+
+
 def ranges_after(
     position: Record, order: Sort, last_of: Callable[[list[Stored]], Record | None]
-) -> Iterator[list[Stored]]:
-    """Yield the conditions of each range.
+) -> Iterator[Range]:
+    """Yield the ranges in their order.
 
     Args:
         position: A record for which `is_sorted_alike` holds.
@@ -37,15 +51,16 @@ def ranges_after(
         last_of: Returns the last record with some conditions, or None if that is unknown.
     """
 
-    def within(ties: list[Stored]) -> Iterator[list[Stored]]:
+    def within(ties: list[Stored]) -> Iterator[Range]:
         path, direction = order[len(ties)]
         stored, after = encode_path(path), "$gt" if direction > 0 else "$lt"
         value = value_of(position, path)
+        keys = key_of(position, order[: len(ties)]), key_of(position, order)
         if path == ID:
-            yield [*ties, {ID: {after: value}}]
+            yield Range([*ties, {ID: {after: value}}], *keys)
             return
         if value == []:  # no condition selects what follows it
-            yield ties
+            yield Range(ties, *keys)
             return
         if type(value) is list:
             value = (min if direction > 0 else max)(value, key=order_key)
@@ -55,13 +70,13 @@ def ranges_after(
             equal = {"$or": [equal, *outer_lists(stored)]}
         yield from within([*ties, equal])
         if rank > _NAN:
-            yield [*ties, {stored: {after: operand}}]
+            yield Range([*ties, {stored: {after: operand}}], *keys)
         # No index has bounds for the other classes, and most fields have only one.
         if (last := last_of(ties)) is None or _class_of(value_of(last, path)) != rank:
             passed = _CLASSES[: rank + 1] if direction > 0 else _CLASSES[rank:]
             others = {"$nor": [{stored: each} for each in passed]}
             # A position also matches null if another element of its list is an object.
-            yield ties if has_position(path) else [*ties, others]
+            yield Range(ties if has_position(path) else [*ties, others], *keys)
 
     return within([])
 

@@ -21,7 +21,7 @@ from velocity.py.mongodb.layout import Stored
 from velocity.py.mongodb.reads import cursors
 from velocity.py.mongodb.reads.id_table import IdTable, id_table
 from velocity.py.mongodb.reads.outages import Patience
-from velocity.py.mongodb.reads.positions import ranges_after
+from velocity.py.mongodb.reads.positions import Range, ranges_after
 from velocity.py.mongodb.reads.projections import Projection, WidenedError, path_of
 from velocity.py.mongodb.reads.queries import MisorderedError, Query, Request, is_unsortable
 from velocity.py.mongodb.reads.sorts import (
@@ -136,26 +136,23 @@ class _Walk:
 
     def _rest(self) -> Records:
         if self.position is None:
-            count = yield from self._range([], self._request, b"")
+            count = yield from self._range(Range([]), self._request)
             if count != self._request.limit:  # otherwise duplicates have used up the limit
                 return
         assert self.position is not None
-        after = self.key
-        for conditions in ranges_after(self.position, self._order, self._last_of):
-            yield from self._range(conditions, Request(self._order), after)
+        for each in ranges_after(self.position, self._order, self._last_of):
+            yield from self._range(each, Request(self._order))
 
-    def _range(
-        self, conditions: list[Stored], request: Request, after: bytes
-    ) -> Generator[Record, None, int]:
-        """Yield the documents with a key above `after`, and return how many were received."""
+    def _range(self, range: Range, request: Request) -> Generator[Record, None, int]:
+        """Yield the documents of a range, and return how many were received."""
         count, order = 0, self._order
-        with closing(self._found(conditions, request, self._query.projection)) as records:
+        with closing(self._found(range.conditions, request, self._query.projection)) as records:
             for record in records:
                 count += 1
                 if not is_sorted_alike(record, order):
                     raise MisorderedError
                 is_repeated = self.position is not None and self.position.id == record.id
-                if not is_repeated and (not after or key_of(record, order) > after):
+                if not is_repeated and range.has(record, order):
                     yield record
         return count
 
