@@ -85,7 +85,12 @@ EXPECTED = {
         "| `await get` on the leader, ",
         "| `await get` on a follower, ",
     ],
-    "mongodb": ["| `compare_and_swap` |", "unordered `insert_many`", "A scan peaks at"],
+    "mongodb": [
+        "| `compare_and_swap` |",
+        "| Sum by field |",
+        "unordered `insert_many`",
+        "A scan peaks at",
+    ],
     "backups": ["| Backup under write load |", "of its throughput"],
     "latency": ["while loading 2,000 documents", "| Compactions |"],
     "space": ["| 90% deleted | hybrid |", "| VelocityDB `memory-only` |"],

@@ -63,6 +63,8 @@ def test_pipelines_have_the_results_of_the_embedded_engine(orders):
         pipeline, transfer = make.pipeline(), Transfer()
         wanted = outcome(ours.aggregate, pipeline)
         found = transfer.measure(lambda: outcome(theirs.aggregate, pipeline))  # noqa: B023
+        if type(found) is type(wanted) is str and "$match" in pipeline[0]:
+            continue  # the message depends on the document that the query reads first
         if described(found) != described(wanted):
             pairs = zip(found, wanted) if type(found) is type(wanted) is list else ()
             rows = next((p for p in pairs if described(p[0]) != described(p[1])), (found, wanted))

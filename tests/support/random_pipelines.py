@@ -42,6 +42,7 @@ class RandomPipelines(random.Random):
 
     def moment(self, days: int = 400) -> datetime:
         moment = START + timedelta(days=days) * self.random()
+        moment = moment.replace(microsecond=self.choice([0, 1000, 999_999, moment.microsecond]))
         return moment.astimezone(timezone(timedelta(hours=self.choice([0, 0, 1, -7]))))
 
     def money(self):

@@ -8,6 +8,7 @@ import time
 import tracemalloc
 from collections.abc import Callable
 from dataclasses import asdict
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -24,8 +25,9 @@ from bench.harness.tables import (
     throughput_cell,
 )
 from bench.harness.timing import Case, WrongAnswerError, measure
+from bench.workloads.cluster import mongodb_reports
+from bench.workloads.cluster.mongodb_reports import PYMONGO
 
-PYMONGO = "pymongo"
 DOCUMENTS_MAX = 200_000  # in a copy
 CALLED = 1000  # documents that the single calls use
 CALLS = 50  # in one chunk
@@ -131,6 +133,12 @@ def measure_copy(address: str, client: Any, count: int, rounds: int) -> dict[str
     return rates
 
 
+def measure_reports(address: str, client: Any, count: int, rounds: int) -> dict[str, Any]:
+    with velocity.connect(f"mongodb://{address}/reports", timeout=TIMEOUT) as db:
+        plain = mongodb_reports.load(db, partial(sharded_collection, client), count)
+        return mongodb_reports.measure(db, plain, rounds)
+
+
 def scan_memory(address: str, count: int) -> int:
     """Return the peak of the memory that Python allocates during a scan, in bytes."""
     url = f"mongodb://{address}/scanned{count}"
@@ -164,6 +172,7 @@ def measure_mongodb(count: int, rounds: int, block_s: float, parent: Path | None
             return {
                 "calls": measure_calls(address, client, rounds, block_s),
                 "count": count,
+                "reports": measure_reports(address, client, count, rounds),
                 "copy": measure_copy(address, client, count, max(1, rounds // 3)),
                 "scans": {n: scan_memory(address, n) for n in (scanned, 10 * scanned)},
             }
@@ -185,6 +194,8 @@ def mongodb_tables(results: dict[str, Any]) -> str:
     scans = (f"{format_number(size / 2**20)} MB for {n:,}" for n, size in results["scans"].items())
     return (
         f"**Single calls in µs**\n\n{table(head, rows)}\n\n"
+        f"**Reports on {results['count']:,} documents in ms**\n\n"
+        f"{mongodb_reports.reports_table(results['reports'])}\n\n"
         f"`copy` stores and verifies {results['count']:,} documents at "
         f"{throughput_cell(ours)} per second, and an unordered `insert_many` stores "
         f"{throughput_cell(theirs, ours)}. A scan peaks at {' and '.join(scans)} documents."

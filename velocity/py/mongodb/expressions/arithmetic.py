@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Sequence
 from functools import partial, reduce
 from typing import Any
 
@@ -36,28 +37,33 @@ def is_unrounded(decimal: Code) -> Code:
     return op("lt", op("strLenBytes", op("toString", decimal)), DIGITS_MAX)
 
 
-def _finished(translator: Translator, code: Code, types: frozenset[str]) -> Term:
-    """Our engine converts an integer that overflows later, and has no negative decimal zero."""
+def _finished(
+    translator: Translator, code: Code, types: frozenset[str], floats: Sequence[Code] = ()
+) -> Code:
+    """Guard a result, given the operands that can be floats.
+
+    Our engine converts an integer that overflows later, and has no negative decimal zero. Beside a
+    decimal, it converts the repr of a float, and MongoDB 15 digits.
+    """
 
     def finish(value: Code) -> Code:
-        translator.expect(op("ne", value, INT_MIN))
-        result = value
-        if "decimal" in types:
-            is_zero = op("and", op("not", value), has_type(value, "decimal"))
-            result = op("cond", is_zero, op("add", value, _ZERO), value)
-        return translator.guard(is_below(value, _OVERFLOW), result)
+        other = value
+        if types & INTEGERS:
+            translator.expect(op("ne", value, INT_MIN))
+            other = translator.guard(is_below(value, _OVERFLOW), value)
+        if "decimal" not in types:
+            return other
+        is_decimal = has_type(value, "decimal")
+        decimal = op("cond", value, value, op("add", value, _ZERO))
+        if floats:
+            has_none = op("and", *(op("ne", op("type", each), "double") for each in floats))
+            if len(floats) == 2:  # a shortcut for a price and a quantity
+                has_none = op("or", has_type(floats[1], "int"), has_none)
+            with translator.assuming(is_decimal):
+                decimal = translator.guard(has_none, decimal)
+        return op("cond", is_decimal, decimal, other)
 
-    return Term(code if types == {"double"} else translator.let(finish, code), Shape(types))
-
-
-def _beside(translator: Translator, term: Term, code: Code, other: Term, beside: Code) -> Code:
-    """Beside a decimal, MongoDB converts a float to 15 digits, and we convert its repr."""
-    if "double" not in term.types or "decimal" not in other.types:
-        return code
-    is_decimal = has_type(beside, "decimal")
-    if term.constant is not MISSING and math.isfinite(term.constant):
-        return op("cond", is_decimal, Decimal128(to_decimal(term.constant)), code)
-    return translator.guard(op("not", op("and", has_type(code, "double"), is_decimal)), code)
+    return code if types == {"double"} else translator.let(finish, code)
 
 
 def _binary(translator: Translator, name: str, left: Term, right: Term) -> Term:
@@ -66,13 +72,17 @@ def _binary(translator: Translator, name: str, left: Term, right: Term) -> Term:
         types |= {"double"} if name == "divide" else INTEGERS
 
     def apply(a: Code, b: Code) -> Code:
-        first, second = (
-            _beside(translator, left, a, right, b),
-            _beside(translator, right, b, left, a),
-        )
-        return op(name, first, second)
+        operands, floats = [], []
+        for term, code, other in ((left, a, b), (right, b, a)):
+            if "decimal" in types and type(term.constant) is float and math.isfinite(term.constant):
+                converted = Decimal128(to_decimal(term.constant))
+                code = op("cond", has_type(other, "decimal"), converted, code)
+            elif "double" in term.types:
+                floats.append(code)
+            operands.append(code)
+        return _finished(translator, op(name, *operands), types, floats)
 
-    return _finished(translator, translator.let(apply, left.code, right.code), types)
+    return Term(translator.let(apply, left.code, right.code), Shape(types))
 
 
 def _numbers(translator: Translator, argument: Any) -> list[Term]:
@@ -148,7 +158,8 @@ def _round(translator: Translator, name: str, argument: Any) -> Term:
         raise UntranslatableError(f"${name} with these digits")
     if name == "trunc" and places:  # our engine truncates the repr of a float
         term = translator.typed(term, NUMBERS - {"double"}, is_coerced=True)
-    return _finished(translator, op(name, _small(translator, term).code, places), term.types)
+    code = op(name, _small(translator, term).code, places)
+    return Term(_finished(translator, code, term.types), term.shape)
 
 
 def _to_double(translator: Translator, name: str, argument: Any) -> Term:

@@ -9,6 +9,8 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any
 
+import bson
+
 from velocity.py.language.expressions.values import MISSING
 from velocity.py.mongodb.expressions.code import Code, op
 from velocity.py.mongodb.expressions.operators import OPERATORS
@@ -24,7 +26,8 @@ def translate_condition(spec: Any, native_types: bool) -> tuple[Stored, bool]:
     translator = _Condition(native_types)
     try:
         code = translator.term(spec).code
-    except UntranslatableError:
+        bson.encode({"": code})
+    except (UntranslatableError, UnicodeEncodeError):
         return {}, False
     if translator.guards:
         branches = [{"case": op("not", each), "then": True} for each in translator.guards]

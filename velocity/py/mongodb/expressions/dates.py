@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from datetime import datetime, timezone
 from typing import Any
 
-from bson import DatetimeMS
+from bson import DatetimeMS, Timestamp
 
 from velocity._core.errors import QueryError
 from velocity.py.language.expressions.date_text import FORMAT
@@ -49,7 +49,8 @@ def _new_year(year: int) -> int:
 
 
 _EPOCH = _new_year(1970)
-_ALL_YEARS = _new_year(2), _new_year(9999)
+_ALL_YEARS = _new_year(1), _count_of(datetime.max.replace(tzinfo=timezone.utc))
+_INNER_YEARS = _new_year(2), _new_year(9999)
 _ZONED_YEARS = _new_year(1973), _new_year(2100)  # databases of time zones differ for earlier ones
 
 
@@ -60,10 +61,11 @@ def _count(translator: Translator, time: Term) -> Code:
     """Return the 64 bits of a time as an integer."""
     if "date" in time.types:
         return op("toLong", time.code)
-    return translator.let(
-        lambda t: op("add", op("multiply", op("tsSecond", t), _WORD), op("tsIncrement", t)),
-        time.code,
-    )
+    return translator.let(lambda stored: op("add", *_words(stored)), time.code)
+
+
+def _words(time: Code) -> tuple[Code, Code]:
+    return op("multiply", op("tsSecond", time), _WORD), op("tsIncrement", time)
 
 
 def as_computed(translator: Translator, term: Term) -> Term:
@@ -80,24 +82,44 @@ def _is_naive(time: Term) -> Code:
 
 
 def _between(translator: Translator, code: Code, low: int, high: int) -> Code:
-    middle, radius = (low + high) // 2, (high - low) // 2
-    return translator.checked(code, lambda v: is_below(op("subtract", v, middle), radius))
+    return translator.checked(
+        code, lambda v: op("cond", op("gte", v, low), op("lte", v, high), is_null(v))
+    )
 
 
 def _clock(translator: Translator, time: Term, options: Stored) -> Code:
     """Return a time's microseconds without the mark of naive times, which accept no time zone."""
     count = _count(translator, time)
     if "timezone" in options:
-        years = _ZONED_YEARS if "/" in options["timezone"] else _ALL_YEARS
+        years = _ZONED_YEARS if "/" in options["timezone"] else _INNER_YEARS
         return _between(translator, count, *years)
     count = op("mod", count, _NAIVE) if translator.native_types else count
     return _between(translator, count, *_ALL_YEARS)
 
 
 def _date(translator: Translator, time: Term, options: Stored) -> Code:
-    """MongoDB divides only floats. Their error is far below 1 ms, to which $add rounds."""
-    whole = translator.let(lambda c: _floored(c, 1000), _clock(translator, time, options))
-    return op("add", DatetimeMS(-_EPOCH // 1000), op("divide", whole, 1000))
+    """Round a time down to a BSON date. MongoDB divides only floats, which $add then rounds."""
+
+    def converted(code: Code) -> Code:
+        clock = _clock(translator, time._replace(code=code), options)
+        whole = translator.let(lambda count: _floored(count, 1000), clock)
+        date = op("add", DatetimeMS(-_EPOCH // 1000), op("divide", whole, 1000))
+        if "date" in time.types:
+            return date
+        marks = (_NAIVE, 0) if translator.native_types and "timezone" not in options else (0,)
+        return {"$switch": {"branches": [_recent(code, each) for each in marks], "default": date}}
+
+    return translator.let(converted, time.code)
+
+
+def _recent(time: Code, mark: int) -> Stored:
+    """Return a faster branch for the stored times whose microseconds since 1970 fit a float."""
+    low, high = (Timestamp(*divmod(each + mark, _WORD)) for each in _ZONED_YEARS)
+    count = op("add", *_words(time), -mark - _EPOCH - 500)
+    return {
+        "case": op("and", op("gt", time, low), op("lt", time, high)),
+        "then": op("add", DatetimeMS(0), op("divide", count, 1000)),
+    }
 
 
 def _floored(count: Code, length: int) -> Code:
@@ -105,16 +127,16 @@ def _floored(count: Code, length: int) -> Code:
 
 
 def _microseconds(date: Code) -> Code:
-    return op("add", op("multiply", op("toLong", date), 1000), _EPOCH)
+    return op("multiply", op("subtract", date, DatetimeMS(-_EPOCH // 1000)), 1000)
 
 
 def _like(translator: Translator, time: Term, unit: str, clock: Code) -> Term:
     """Make a time of the class of another. Units below a day make a date a datetime."""
     if not translator.native_types:
-        return Term(op("toDate", clock), _COMPUTED)
-    count = op("add", clock, op("cond", _is_naive(time), _NAIVE, 0))
+        return Term(op("add", DatetimeMS(0), clock), _COMPUTED)
+    mark = op("cond", _is_naive(time), DatetimeMS(_NAIVE), DatetimeMS(0))
     zone = None if unit in _LENGTHS else op("cond", _is_naive(time), time.zone, None)
-    return Term(op("toDate", count), _COMPUTED, zone)
+    return Term(op("add", mark, clock), _COMPUTED, zone)
 
 
 # --- arguments ---
@@ -194,7 +216,8 @@ def _trunc(translator: Translator, name: str, argument: Any) -> Term:
     else:
         date = _date(translator, time, options)
         clock = _microseconds({f"${name}": {"date": date, "binSize": size, **options}})
-        clock = clock if size == 1 else _between(translator, clock, *_ALL_YEARS)
+    if size > 1 or unit == "week":
+        clock = _between(translator, clock, *_ALL_YEARS)
     return _like(translator, time, unit, clock)
 
 

@@ -21,7 +21,7 @@ class Accumulation:
 
     def __init__(self, flow: Flow) -> None:
         self._flow = flow
-        order = flow.order or {ID: 1}  # there is at most one row
+        order = flow.order or {ID: 1}  # any order will do
         self._keys = {f"key{at}": f"${path}" for at, path in enumerate(order)}
         self._order, self._entry_order = order, dict(zip(self._keys, order.values()))
         self._shared: Stored = {}
@@ -32,7 +32,7 @@ class Accumulation:
         """Evaluate a term exactly once for each row."""
         if isinstance(term.code, str) or term.constant is not MISSING:
             return term
-        name = f"~{self._flow.translator.new_name()}"  # no escaped name starts like this
+        name = self._flow.new_field()
         self._shared[name] = term.code
         return term._replace(code=f"${name}")
 
@@ -46,6 +46,9 @@ class Accumulation:
         if len(self._order) == 1:
             [(path, direction)] = self._order.items()
             return [self.add("$min" if direction > 0 else "$max", f"${path}")]
+        if -1 not in self._order.values():  # a list is faster, but must not be the bare operand
+            keys = self.add("$min", op("ifNull", list(self._keys.values()), None))
+            return [op("arrayElemAt", keys, at) for at in range(len(self._keys))]
         entry = self.add(*self._end(True, self._keys))
         return [member(entry, name) for name in self._keys]
 
@@ -64,6 +67,10 @@ class Accumulation:
 
     def group_by(self, key: Code) -> None:
         stages = self._flow.stages
+        if self._flow.is_hashed:
+            # This operator keeps the $group out of the slot-based engine, which scans such a
+            # collection five times as slowly.
+            self.add("$first", op("type", "$_id"))
         if self._shared:
             stages.append({"$set": self._shared})
         fields = {name: {kind: code} for name, (kind, code) in self._accumulators.items()}

@@ -1,4 +1,4 @@
-"""Finds the top-level fields that the stages in the client read."""
+"""Finds what stages need of their input: which top-level fields, and whether its order."""
 
 from __future__ import annotations
 
@@ -14,10 +14,10 @@ from velocity.py.mongodb.pipelines.selection import conditions
 Step = tuple[str, Any]  # the name and the argument of a stage
 
 _ALL = "$"  # in place of a path
+GROUPING = frozenset({"$group", "$sortByCount", "$bucket", "$count"})
+_UNORDERED = frozenset({"$count", "$sum", "$avg", "$min", "$max"})  # accumulators
 # The stages whose output has none of the input's fields, and those that name paths only with `$`.
-_REPLACING = frozenset(
-    {"$group", "$bucket", "$bucketAuto", "$sortByCount", "$count", "$replaceRoot", "$replaceWith"}
-)
+_REPLACING = GROUPING | {"$bucketAuto", "$replaceRoot", "$replaceWith"}
 _PASSING = frozenset(
     {"$skip", "$limit", "$sample", "$unset", "$unwind", "$unionWith", "$graphLookup"}
 )
@@ -34,6 +34,23 @@ def needed_fields(steps: Sequence[Step]) -> set[str] | None:
     except UntranslatableError:
         return None
     return None if _ALL in names else names - {ID}
+
+
+def needs_order(steps: Sequence[Step], is_ordered: bool, has_unique_ids: bool) -> bool:
+    """Whether the input's order affects the output, whose own order matters if `is_ordered`."""
+    for name, spec in steps:
+        if name in ("$group", "$bucket"):
+            fields = spec if name == "$group" else spec.get("output", {})
+            if any(key != ID and _UNORDERED.isdisjoint(each) for key, each in fields.items()):
+                return True
+            if name == "$bucket" or spec[ID] is None:
+                return False
+        elif name in ("$count", "$sample") or (name == "$sort" and has_unique_ids and ID in spec):
+            return False
+        elif name in ("$skip", "$limit", "$facet"):
+            return True
+        has_unique_ids = name in GROUPING
+    return is_ordered
 
 
 def _paths(steps: Sequence[Step]) -> Iterator[str]:

@@ -14,7 +14,7 @@ from velocity.py.language.aggregate.registry import Stage, source_of
 from velocity.py.language.expressions.values import Fields, Parameter
 from velocity.py.mongodb.client import transfer
 from velocity.py.mongodb.pipelines import sampling
-from velocity.py.mongodb.pipelines.dependencies import Step, needed_fields
+from velocity.py.mongodb.pipelines.dependencies import GROUPING, Step, needed_fields
 from velocity.py.mongodb.pipelines.plans import Environment, Plan
 from velocity.py.mongodb.pipelines.rows import InexactError
 from velocity.py.mongodb.reads.cursors import repeating
@@ -24,8 +24,7 @@ from velocity.py.mongodb.reads.source import Source
 if TYPE_CHECKING:
     from velocity.py.api.aggregation import PipelineInput, PushedDown
 
-_GROUPING = frozenset({"$group", "$sortByCount", "$bucket", "$count"})
-_BLOCKING = _GROUPING | {"$sort", "$sample", "$facet"}  # they read all of their input
+_BLOCKING = GROUPING | {"$sort", "$sample", "$facet"}  # they read all of their input
 _FEW = 1000  # rows that may be computed although the caller might not read them
 
 _INEXACT = (
@@ -116,7 +115,7 @@ def _may_stop(names: Sequence[str], is_lazy: bool) -> bool:
 
 
 def _after_first_group(steps: Sequence[Step]) -> int:
-    return next((at + 1 for at, (name, _) in enumerate(steps) if name in _GROUPING), 0)
+    return next((at + 1 for at, (name, _) in enumerate(steps) if name in GROUPING), 0)
 
 
 def _bound(spec: Any) -> Any:

@@ -22,14 +22,20 @@ _FENCE = "_v.fence"
 
 
 class Flow:
-    """Attributes:
-    find: Returns another collection, or None if it does not exist.
-    joined: The other collections that the stages read.
-    order: The keys by which the rows are in our engine's order.
-    is_sorted: Whether they already arrive in that order.
-    source_order: A sort of the source that would make them, and that can use an index.
-    needs_order: Whether the order of the current stage's output matters.
-    rows_max: An upper bound of the number of rows, if one is known.
+    """The stages so far.
+
+    Attributes:
+        find: Returns another collection, or None if it does not exist.
+        is_hashed: Whether the source is sharded by the hash of its ids.
+        joined: The other collections that the stages read.
+        needs_snapshot: Whether one of those must be read at a snapshot.
+        order: The keys by which the rows are in our engine's order.
+        is_sorted: Whether they already arrive in that order.
+        source_order: A sort of the source that would make them, and that can use an index.
+        needs_order: Whether the order of the current stage's output matters.
+        feeds_group: Whether the next stage groups that output, and reads only fields that it names.
+        unwound: The field that the last stage unwinds for such a group, if it changes no other.
+        rows_max: An upper bound of the number of rows, if one is known.
     """
 
     def __init__(self, translator: Translator, find: Callable[[str], Source | None]) -> None:
@@ -39,8 +45,9 @@ class Flow:
         self.order: Order = {ID: 1}
         self.is_sorted, self.needs_order = False, True
         self.source_order: Order | None = None
+        self.unwound: str | None = None
         self.rows_max: int | None = None
-        self._is_fenced = False
+        self.is_hashed = self.needs_snapshot = self.feeds_group = self._is_fenced = False
 
     def branch(self) -> Flow:
         """Return the flow of a nested pipeline on the same rows."""
@@ -50,6 +57,10 @@ class Flow:
 
     def new_path(self) -> str:
         return f"_v.{self.translator.new_name()}"
+
+    def new_field(self) -> str:
+        """Return a name that no escaped one equals. It is faster than a path, but in $$ROOT."""
+        return f"~{self.translator.new_name()}"
 
     def compute(self, fields: Stored, stage: str = "$set") -> None:
         """Add a stage that can fail. MongoDB must not drop rows before it that we drop after it."""

@@ -33,6 +33,7 @@ from velocity.py.mongodb.expressions.terms import (
 from velocity.py.mongodb.layout import Stored
 from velocity.py.mongodb.pipelines import selection
 from velocity.py.mongodb.pipelines.accumulation import Accumulation
+from velocity.py.mongodb.pipelines.dependencies import needed_fields
 from velocity.py.mongodb.pipelines.flow import Flow, assignments
 
 _COUNT = {"$sum": 1}
@@ -49,11 +50,22 @@ def group(flow: Flow, spec: Mapping[str, Any]) -> None:
     keys: Stored = {}
     if flow.needs_order and key.constant is MISSING:
         keys = {flow.new_path(): each for each in rows.first_keys()}
-    rows.group_by(key.code)
+    rows.group_by(_hoisted(flow, spec[ID], key.code))
     flow.compute(assignments(terms) | keys, "$project")
+    flow.unwound = None
     flow.reorder(dict(zip(keys, flow.order.values())))
     flow.translator.root = object_shape({}, is_open=True)
     flow.reshape(terms)
+
+
+def _hoisted(flow: Flow, spec: Any, key: Code) -> Code:
+    """Compute a key before the preceding $unwind, if it is the same for all elements."""
+    if flow.unwound is None or _is_cheap(key):
+        return key
+    if flow.unwound in (needed_fields([("$sortByCount", spec)]) or ()):
+        return key
+    flow.stages.insert(-1, {"$set": {(name := flow.new_field()): key}})
+    return f"${name}"
 
 
 def count(flow: Flow, name: str) -> None:
@@ -95,7 +107,8 @@ def _accumulated(flow: Flow, rows: Accumulation, operator: str, argument: Any) -
         raise UntranslatableError(f"the accumulator {operator}")
     [term] = flow.translator.terms(argument)
     if operator in ("$sum", "$avg"):
-        return totals.of_group(flow.translator, operator[1:], rows.shared(term), rows.add)
+        term = term if _is_cheap(term.code) else rows.shared(term)
+        return totals.of_group(flow.translator, operator[1:], term, rows.add)
     if operator in ("$min", "$max"):
         return _extreme(flow, rows, operator, term)
     if operator in ("$first", "$last"):
@@ -108,6 +121,11 @@ def _accumulated(flow: Flow, rows: Accumulation, operator: str, argument: Any) -
         value = guarded(is_equatable(value, term.shape), value)
     zones = term.zone and mapped(entries, "$$this.zone")
     return Term(mapped(entries, value, "entry"), list_shape(term.shape), zones)
+
+
+def _is_cheap(code: Code) -> bool:
+    """Whether repeating an expression is faster than a stage that stores its value."""
+    return repr(code).count("{") <= 2  # an operator and a literal
 
 
 def _extreme(flow: Flow, rows: Accumulation, operator: str, term: Term) -> Term:

@@ -37,6 +37,7 @@ def lookup(flow: Flow, spec: Mapping[str, Any]) -> None:
     if not _is_cheap(flow, other, encode_path(foreign)):
         raise UntranslatableError("a join without an index on foreignField")
     flow.joined.append(other)
+    flow.needs_snapshot |= foreign != ID or other.definition.is_strong
     flow.release(name)
     key, found = flow.new_path(), encode_path(name)
     keys = op("cond", op("eq", value.code, []), None, op("ifNull", value.code, None))

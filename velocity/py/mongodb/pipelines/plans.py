@@ -111,7 +111,7 @@ class Plan:
 
     def _stored(self) -> Generator[Stored, None, None]:
         query, flow = self._query, self.flow
-        paths = [*query.translation.query, *dict(query.order), *["$lookup"] * bool(flow.joined)]
+        paths = [*query.translation.query, *dict(query.order), *["$lookup"] * flow.needs_snapshot]
         cursor = results(
             query.source,
             paths,
@@ -124,7 +124,7 @@ class Plan:
                 for row in cursor:
                     self.received += 1
                     yield row
-        except (RejectedError, SchemaError):  # a guard, an invalid operand, or a limit of MongoDB
+        except (RejectedError, SchemaError, UnicodeEncodeError):  # a guard, an operand or a limit
             raise InexactError from None
         for other in flow.joined:
             with other.query():  # its exit raises if a migration has replaced the collection

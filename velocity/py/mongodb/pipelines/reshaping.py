@@ -121,14 +121,20 @@ def replace(flow: Flow, spec: Any) -> None:
 def unwind(flow: Flow, spec: Any) -> None:
     options = {"path": spec} if isinstance(spec, str) else spec
     path, index = options["path"][1:], options.get("includeArrayIndex")
-    items, position = flow.translator.path(path), flow.new_path()
+    items = flow.translator.path(path)
+    position = flow.new_field() if flow.feeds_group else flow.new_path()
     if "." in (index or "") or ("." in path and (items.shape != ANY or has_position(path))):
         raise UntranslatableError("$unwind with this nested path")
     flow.release(field_of(path))
-    stage = {"path": items.code, "includeArrayIndex": position}
-    stage["preserveNullAndEmptyArrays"] = options.get("preserveNullAndEmptyArrays", False)
+    preserves = options.get("preserveNullAndEmptyArrays", False)
+    stage = {"path": items.code, "preserveNullAndEmptyArrays": preserves}
+    if flow.needs_order or index or not items.shape.is_flat:
+        stage["includeArrayIndex"] = position
+        flow.order = flow.order | {position: 1}
     flow.stages.append({"$unwind": stage})
-    flow.order, flow.rows_max = flow.order | {position: 1}, None
+    flow.rows_max = None
+    if flow.feeds_group and not index and items.shape.is_flat and field_of(path) != ID:
+        flow.unwound = field_of(path)
     if "." not in path and "array" in items.types:
         if "date" in items.types:
             raise UntranslatableError("$unwind of a computed time")

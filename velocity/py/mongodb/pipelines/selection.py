@@ -7,7 +7,6 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from velocity.py.language.arguments import BRANCHES
-from velocity.py.language.id_field import ID
 from velocity.py.mongodb.expressions.code import Code, guarded, has_type, op
 from velocity.py.mongodb.expressions.logic import sortable
 from velocity.py.mongodb.expressions.terms import UntranslatableError
@@ -27,6 +26,7 @@ from velocity.py.mongodb.reads.sorts import stored_order, with_tie_breakers
 def start(flow: Flow, query: Query) -> None:
     """Select the documents of a query, with the indexes that `find` would use."""
     definition = query.source.definition
+    flow.is_hashed = definition.sharded and query.source.connection.is_sharded
     stored = _exact(translate_for_indexes(definition, query.filter, query.order, _condition(flow)))
     flow.match(stored | unexpired(time.time_ns()))
     _fence_conditions(flow, query.filter)
@@ -107,8 +107,3 @@ def sample(flow: Flow, spec: Mapping[str, Any]) -> None:
     flow.compute({(key := flow.new_path()): {"$rand": {}}})
     flow.reorder({key: 1})
     flow.limit(int(spec["size"]))
-
-
-def is_total(name: str, spec: Any) -> bool:
-    """Whether the output of a stage after a $group is independent of the order of the groups."""
-    return name == "$count" or (name == "$sort" and ID in spec)

@@ -15,7 +15,13 @@ from velocity.py.mongodb.expressions.terms import (
 )
 from velocity.py.mongodb.layout import encode_name
 from velocity.py.mongodb.pipelines import grouping, joins, reshaping, selection
-from velocity.py.mongodb.pipelines.dependencies import Step, steps_of
+from velocity.py.mongodb.pipelines.dependencies import (
+    GROUPING,
+    Step,
+    needed_fields,
+    needs_order,
+    steps_of,
+)
 from velocity.py.mongodb.pipelines.flow import Flow, assignments, zone_path
 
 
@@ -24,9 +30,9 @@ def add_step(flow: Flow, steps: Sequence[Step], at: int, is_ordered: bool = True
     name, spec = steps[at]
     if name not in _STAGES:
         raise UntranslatableError("this stage")
-    flow.needs_order = (
-        is_ordered if at + 1 == len(steps) else not selection.is_total(*steps[at + 1])
-    )
+    rest = steps[at + 1 :]
+    flow.needs_order = needs_order(rest, is_ordered, name == "$group")
+    flow.feeds_group = bool(rest) and rest[0][0] in GROUPING and needed_fields(rest) is not None
     _STAGES[name](flow, spec)
 
 
@@ -47,6 +53,7 @@ def _facet(flow: Flow, spec: Mapping[str, Any]) -> None:
         for at in range(len(steps)):
             add_step(inner, steps, at)
         finish(inner, None)
+        flow.needs_snapshot |= inner.needs_snapshot
         pipelines[stored] = inner.stages
         rows = mapped(f"${stored}", renamed("$$this", ID, encode_name(ID)))
         zones = mapped(f"${stored}", "$$this._v.z")
