@@ -192,6 +192,40 @@ def test_arithmetic_at_the_limits_of_its_types(both, values):
         assert found == wanted
 
 
+@pytest.mark.parametrize(
+    ("zone", "day"),
+    [
+        ("UTC", "1968-12-31"),
+        ("-03:30", "1969-12-31"),
+        ("UTC", "9000-12-31"),
+        ("Europe/Oslo", "2026-03-28"),
+        ("America/Sao_Paulo", "2018-11-03"),  # the next midnight does not exist
+        ("America/Sao_Paulo", "2018-02-17"),
+        ("America/Havana", "2020-10-31"),  # it occurs twice
+        ("Atlantic/Azores", "2021-10-30"),
+        ("Asia/Amman", "2020-10-29"),
+        ("Pacific/Apia", "2011-12-29"),  # the next day does not exist
+    ],
+)
+def test_dates_around_midnight(both, zone, day):
+    start = datetime.fromisoformat(f"{day}T12:00+00:00")
+    times = [start + timedelta(hours=n // 2, microseconds=-(n % 2)) for n in range(60)]
+    for db in both:
+        db["values"].clear()
+        db["values"].put_many((f"{n:02}", {"at": each}) for n, each in enumerate(times))
+    local, fields = {"date": "$at", "timezone": zone}, {}
+    fields["text"] = {"$dateToString": {**local, "format": "%Y %j %H %M %S %L"}}
+    for unit in ("day", "week", "month"):
+        span = {"startDate": start, "endDate": "$at", "unit": unit, "timezone": zone}
+        fields[unit] = {"$dateTrunc": {**local, "unit": unit}}
+        fields[f"{unit}s"] = {"$dateDiff": span}
+        fields[f"next {unit}"] = {"$dateAdd": {"startDate": "$at", "unit": unit, "amount": 2}}
+    wanted, found = (db["values"].aggregate([{"$set": fields}]) for db in both)
+    for ours, theirs in zip(wanted, found, strict=True):
+        assert theirs == ours
+    assert both[1]["values"].explain(pipeline=[{"$set": fields}])["pipeline"]["remaining"] == []
+
+
 # --- cursors and samples ---
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from datetime import datetime, timezone
+from functools import lru_cache
 from typing import Any
 
 from bson import DatetimeMS, Timestamp
@@ -102,8 +103,7 @@ def _date(translator: Translator, time: Term, options: Stored) -> Code:
 
     def converted(code: Code) -> Code:
         clock = _clock(translator, time._replace(code=code), options)
-        whole = translator.let(lambda count: _floored(count, 1000), clock)
-        date = op("add", DatetimeMS(-_EPOCH // 1000), op("divide", whole, 1000))
+        date = _as_date(translator.let(lambda count: _floored(count, 1000), clock))
         if "date" in time.types:
             return date
         marks = (_NAIVE, 0) if translator.native_types and "timezone" not in options else (0,)
@@ -124,6 +124,10 @@ def _recent(time: Code, mark: int) -> Stored:
 
 def _floored(count: Code, length: int) -> Code:
     return op("subtract", count, op("mod", count, length))
+
+
+def _as_date(clock: Code) -> Code:
+    return op("add", DatetimeMS(-_EPOCH // 1000), op("divide", clock, 1000))
 
 
 def _microseconds(date: Code) -> Code:
@@ -216,9 +220,35 @@ def _trunc(translator: Translator, name: str, argument: Any) -> Term:
     else:
         date = _date(translator, time, options)
         clock = _microseconds({f"${name}": {"date": date, "binSize": size, **options}})
+        clock = _first_midnight(translator, clock, options.get("timezone", UTC))
     if size > 1 or unit == "week":
         clock = _between(translator, clock, *_ALL_YEARS)
     return _like(translator, time, unit, clock)
+
+
+def _first_midnight(translator: Translator, clock: Code, zone: str) -> Code:
+    """Of a midnight that occurs twice, MongoDB takes the second, and our engine the first."""
+    if "/" not in zone or not (excess := _repeated_midnights(zone)):
+        return clock
+
+    def corrected(count: Code) -> Code:
+        at = op("indexOfArray", list(excess), count)  # or -1
+        return op("subtract", count, op("arrayElemAt", [*excess.values(), 0], at))
+
+    return translator.let(corrected, clock)
+
+
+@lru_cache(maxsize=64)
+def _repeated_midnights(name: str) -> dict[int, int]:
+    """Return the second occurrence of each, with its microseconds after the first."""
+    zone, found = zone_of("", name), {}
+    for day in range(*(datetime(year, 1, 1).toordinal() for year in (1972, 2100))):
+        first = datetime.fromordinal(day)
+        if zone.utcoffset(first) != zone.utcoffset(first.replace(fold=1)):
+            early, late = (_count_of(first.replace(tzinfo=zone, fold=fold)) for fold in (0, 1))
+            if late > early:
+                found[late] = late - early
+    return found
 
 
 def _diff(translator: Translator, name: str, argument: Any) -> Term:
@@ -251,8 +281,13 @@ def _shift(translator: Translator, name: str, argument: Any) -> Term:
     if isinstance(amount.constant, int) and abs(amount.constant) >= most:
         raise UntranslatableError("so large an amount")
     count = translator.checked(count, lambda v: is_below(op("toDouble", v), most))
-    date = {f"${name}": {"startDate": _date(translator, time, {}), "unit": unit, "amount": count}}
-    clock = op("add", _microseconds(date), op("mod", _clock(translator, time, {}), 1000))
+
+    def shifted(clock: Code) -> Code:  # before 1970, MongoDB 7.0 is right only for whole seconds
+        start = _as_date(_floored(clock, 10**6))
+        date = {f"${name}": {"startDate": start, "unit": unit, "amount": count}}
+        return op("add", _microseconds(date), op("mod", clock, 10**6))
+
+    clock = translator.let(shifted, _clock(translator, time, {}))
     return _like(translator, time, unit, _between(translator, clock, *_ALL_YEARS))
 
 
