@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import threading
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 
 import pytest
@@ -58,6 +59,20 @@ def test_a_client_receives_only_its_own_changes(users, filter):
         users.put("mine", {"topic": "ours", "n": -1})
         assert [event.id for event in drain(watch)] == ["mine"]
     assert len(events_in(documents)) == 2  # the event, and its ranking
+
+
+def test_a_waiting_claim_receives_no_changes_of_other_topics(db, other):
+    ours, theirs = db.queue("jobs"), other.queue("jobs")
+    with ThreadPoolExecutor(1) as pool, received() as documents:
+        claim = pool.submit(ours.claim, "ours", wait=DEADLINE)
+        eventually(lambda: claim.done() or db._backend.watches._feeds.running)
+        for n in range(30):
+            theirs.put(n, topic="theirs")
+            theirs.claim("theirs").done()
+        id = theirs.put(0, topic="ours")
+        with claim.result(DEADLINE) as job:
+            assert job.id == id
+    assert len(events_in(documents)) < 15
 
 
 def test_a_narrowed_watch_skips_removals_and_can_be_widened(users):
