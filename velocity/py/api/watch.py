@@ -52,7 +52,6 @@ class Watch(Iterator[ChangeEvent]):
     """
 
     _ends_with_main_thread = True  # if that thread fails; otherwise the process would hang
-    _can_narrow = False  # whether `_narrow` has an effect
 
     def __init__(
         self,

@@ -50,8 +50,6 @@ class Watches:
 class MongoWatch(Watch):
     """A watch whose changes come from MongoDB."""
 
-    _can_narrow = True
-
     def __init__(self, watched: _Watched, since: int | ChangeEvent | None) -> None:
         super().__init__(watched, watched.filter, since)
         self._native_types = watched._native_types

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import partial
 from http import HTTPStatus
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from velocity._core.document import Document
 from velocity._core.errors import StorageError
@@ -18,7 +18,6 @@ from velocity.py.colonyos.scheduling.long_polls import (
     is_claimable,
     profile_of,
 )
-from velocity.py.colonyos.scheduling.pauses import PAUSED
 from velocity.py.colonyos.server.protocol.errors import RequestError
 from velocity.py.colonyos.server.waiting.feed import Feed, Listener
 from velocity.py.colonyos.server.waiting.matching import Demand, Supply
@@ -27,7 +26,6 @@ from velocity.py.colonyos.server.waiting.results import Later, Revocable, hand_o
 from velocity.py.colonyos.server.waiting.returns import Returns
 from velocity.py.colonyos.server.waiting.waits import Wait, Waits
 from velocity.py.colonyos.server.workers import Workers
-from velocity.py.colonyos.storage.collections import CLAIMABLE
 from velocity.py.colonyos.types.process import Process
 from velocity.py.records.change_event import ChangeEvent
 
@@ -68,14 +66,9 @@ class Assigner:
         self._loop = asyncio.get_running_loop()
         self._pools: dict[PoolKey, Pool] = {}
         self._mark = object()  # replaced whenever a process may have become available
-        self._filters: list[dict[str, Any]] = []  # none until an executor has waited
         is_listening, catch_up = self._is_listening, self._catch_up
-        processes.listeners.append(
-            Listener(is_listening, self._wants, self._offer, catch_up, filters=self._filters.copy)
-        )
-        pauses.listeners.append(
-            Listener(is_listening, lambda _: True, catch_up, catch_up, ids=lambda: [PAUSED])
-        )
+        processes.listeners.append(Listener(is_listening, self._wants, self._offer, catch_up))
+        pauses.listeners.append(Listener(is_listening, lambda _: True, catch_up, catch_up))
 
     def assign(self, poll: Poll) -> Revocable | Later:
         """Claim a process, or prepare to wait for one. Runs in the request's worker thread."""
@@ -150,12 +143,6 @@ class Assigner:
 
     @contextmanager
     def _joined(self, key: PoolKey, waiter: Waiter) -> Iterator[Pool]:
-        if not self._filters:
-            self._filters.append(CLAIMABLE)
-            processes, _ = self._feeds
-            processes.narrow()
-            if processes.is_open:  # it may have skipped a process
-                self._mark = object()
         for feed in self._feeds:
             feed.need()
         if key not in self._pools:

@@ -75,7 +75,6 @@ class Channels:
                 lambda event: event.id in self._open,
                 self._on_change,
                 self._catch_up,
-                ids=lambda: list(self._open),
             )
         )
 
@@ -120,7 +119,6 @@ class Channels:
             channels = self._open[process.id]
         if is_new:  # the feed has ignored the process until now
             self._loop.call_soon_threadsafe(self._feed.need)
-            self._feed.narrow()
             self._check([process.id])
         with self._lock:
             if channels.closed_by is not None:

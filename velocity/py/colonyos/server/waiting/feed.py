@@ -27,21 +27,17 @@ BACKLOG_MAX = 256  # calls that the event loop has not run yet; further changes 
 
 
 class Listener(NamedTuple):
-    """Callbacks. `wants` runs in the watch's thread, `filters` and `ids` in any, and the others on
-    the event loop. Those two describe at least the wanted changes, as in `Watch._narrow`.
-    """
+    """Callbacks. `wants` runs in the watch's thread, and the others on the event loop."""
 
     is_listening: Callable[[], bool]
     wants: Callable[[ChangeEvent], bool]
     on_change: Callable[[ChangeEvent], None]
     on_open: Callable[[], None]  # earlier changes may have been missed
     on_failure: Callable[[], None] = lambda: None  # changes are missed until on_open
-    filters: Callable[[], list[dict[str, Any]]] = list
-    ids: Callable[[], list[str]] = list
 
 
 class Feed:
-    """Used only on the event loop, except for `narrow`."""
+    """Used only on the event loop."""
 
     def __init__(self, open_watch: Callable[[], Watch]) -> None:
         self.listeners: list[Listener] = []
@@ -58,11 +54,6 @@ class Feed:
             self._reader = _Reader(self, self._open_watch)
             self._reader.start()
             self._stop_if_idle()
-
-    def narrow(self) -> None:
-        """Tell the watch what the listeners want. Call this as soon as one wants more."""
-        if reader := self._reader:
-            reader.narrow()
 
     async def close(self) -> None:
         self._is_closed = True
@@ -81,7 +72,6 @@ class Feed:
     def _stop_if_idle(self) -> None:
         if self._was_needed or any(each.is_listening() for each in self.listeners):
             self._was_needed = False
-            self.narrow()
             loop = asyncio.get_running_loop()
             self._timer = loop.call_later(IDLE_CHECK_PERIOD, self._stop_if_idle)
         else:
@@ -105,14 +95,6 @@ class _Reader(threading.Thread):
         self._watch: Watch | None = None
         self._stopping = threading.Event()
         self._room = threading.Semaphore(BACKLOG_MAX)
-        self._narrowing = threading.Lock()
-
-    def narrow(self) -> None:
-        watch, listeners = self._watch, self._feed.listeners
-        if watch is not None and watch._can_narrow:
-            with self._narrowing:
-                filters = [filter for each in listeners for filter in each.filters()]
-                watch._narrow(filters, [id for each in listeners for id in each.ids()])
 
     def stop(self) -> None:
         self._stopping.set()
@@ -125,7 +107,6 @@ class _Reader(threading.Thread):
             try:
                 with self._open_watch() as self._watch:
                     is_failing = False
-                    self.narrow()
                     self._post(self._feed.set_open, True)
                     self._read(self._watch)
             except Exception as error:

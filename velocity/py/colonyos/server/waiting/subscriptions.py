@@ -22,7 +22,6 @@ QUEUED_MAX = 10_000  # processes per subscription
 REMEMBERED_MAX = 50_000  # transitions, to recognize the changes that are none
 
 Topic = tuple[str, str, int]  # a colony's name, an executor type and a state
-_TOPIC_FIELDS = "colonyname", "executortype", "state"
 
 
 class Subscriber:
@@ -90,8 +89,6 @@ class Subscriptions:
                 self._on_change,
                 self._on_open,
                 self._on_failure,
-                filters=lambda: [dict(zip(_TOPIC_FIELDS, each)) for each in list(self._by_topic)],
-                ids=lambda: list(self._by_process),
             )
         )
 
@@ -99,7 +96,6 @@ class Subscriptions:
     def to_process(self, subscriber: ProcessSubscriber) -> Iterator[None]:
         self._feed.need()
         with _registered(self._by_process, subscriber.id, subscriber):
-            self._feed.narrow()
             if self._feed.is_open:
                 subscriber.request_read()
             yield
@@ -108,7 +104,6 @@ class Subscriptions:
     def to_topic(self, topic: Topic, subscriber: Subscriber) -> Iterator[None]:
         self._feed.need()
         with _registered(self._by_topic, topic, subscriber):
-            self._feed.narrow()
             yield
 
     def _on_change(self, event: ChangeEvent) -> None:
