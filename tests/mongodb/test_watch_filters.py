@@ -61,18 +61,22 @@ def test_a_client_receives_only_its_own_changes(users, filter):
     assert len(events_in(documents)) == 2  # the event, and its ranking
 
 
+@pytest.mark.slow
 def test_a_waiting_claim_receives_no_changes_of_other_topics(db, other):
     ours, theirs = db.queue("jobs"), other.queue("jobs")
     with ThreadPoolExecutor(1) as pool, received() as documents:
         claim = pool.submit(ours.claim, "ours", wait=DEADLINE)
         eventually(lambda: claim.done() or db._backend.watches._feeds.running)
-        for n in range(30):
+        for n in range(100):
             theirs.put(n, topic="theirs")
             theirs.claim("theirs").done()
         id = theirs.put(0, topic="ours")
         with claim.result(DEADLINE) as job:
             assert job.id == id
-    assert len(events_in(documents)) < 15
+    events = events_in(documents)
+    assert {each["fullDocument"]["topic"] for each in events if "fullDocument" in each} == {"ours"}
+    # The wait narrows its watch after the first few removals.
+    assert sum(each.get("operationType") == "delete" for each in events) < 60
 
 
 def test_a_narrowed_watch_skips_removals_and_can_be_widened(users):
