@@ -9,6 +9,7 @@ import subprocess
 import pytest
 
 import velocity
+from support.processes.programs import Program
 from support.waiting import DEADLINE
 from velocity.py.cli.program import main
 from velocity.py.colonyos.storage.collections import LAYOUTS
@@ -83,7 +84,7 @@ with velocity.open(sys.argv[1]) as db, db.lock("report"):
 def test_an_old_owner_ignores_the_flag(tmp_path):
     code = "with velocity.open(sys.argv[1], share=True): print(flush=True); sys.stdin.read()"
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
-    with subprocess.Popen(old_program(code, tmp_path), **pipes) as owner:
+    with Program(old_program(code, tmp_path), **pipes) as owner:
         assert owner.stdout.readline()
         with velocity.open(tmp_path, share=True) as db:
             for _ in range(2):

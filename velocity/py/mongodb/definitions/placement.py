@@ -53,7 +53,7 @@ def choose(connection: Connection, entries: StoredCollection, new: Definition) -
             shard = random.choice(list(zones))
         else:
             shard = _least_used(connection, entries, zones, primary)
-    name = f"velocity.{shard}"
+    name = f"velocity-{shard}"
     return None if shard == primary else Zone(name, None if name in zones[shard] else shard)
 
 
