@@ -20,7 +20,7 @@ PAUSE = "hangBeforeCloningData"  # the donor already refuses writes
 CALLS = WRITES | {
     "create_collection": lambda s: s.db.create_collection("new"),
     "queue": lambda s: s.db.queue("new"),
-    "lock": lambda s: s.db.lock("report").acquire(timeout=TIMEOUT),
+    "lock": lambda s: s.db.lock("report").acquire(0),
     "migrate_types": lambda s: s.db["spread"].migrate_types({"n": "decimal"}),
 }
 

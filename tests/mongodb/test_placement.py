@@ -11,6 +11,7 @@ import velocity
 from support.mongodb import TIMEOUT, new_database, new_servers
 from support.mongodb_placement import primary_of, shards_of, stored_name
 from support.mongodb_relay import Fault, Relay, named
+from support.stale_writes import WRITES, Subject, state
 from velocity.py.mongodb.definitions import catalog
 
 pytestmark = pytest.mark.slow
@@ -45,6 +46,18 @@ def test_unique_keys_and_a_migrated_copy_stay_on_the_shard(db):
     assert shards_of(db, "b") == shards_of(db, "b", ".keys") == homes["b"]
     with pytest.raises(velocity.UniqueError):
         users.put("y", {"n": 1})
+
+
+def test_every_write_works_in_a_zone(db):
+    db.create_collection("first", shard=False)
+    subject = Subject(db, "jobs")
+    assert shards_of(db, "jobs") != [primary_of(db)]
+    for name, write in WRITES.items():
+        if not name.endswith("_collection") and name != "evolve":
+            before = state(subject.c)
+            write(subject)
+            assert state(subject.c) != before, name
+            subject.fill()
 
 
 @pytest.mark.parametrize("step", ["updateZoneKeyRange", "shardCollection"])
