@@ -54,6 +54,13 @@ class Servers:
         process.kill()
         process.wait(START_TIMEOUT)
 
+    def restart(self, port: int) -> None:
+        """Kill a server, and start it again without waiting for it."""
+        command = self.processes[port].args
+        self.kill(port)
+        with open(self._log(port), "ab") as log:
+            self.processes[port] = subprocess.Popen(command, stdout=log, stderr=log)
+
     def sharded_cluster(self, replicas: int = 1) -> str:
         """Start a router and two shards, and return the router's address.
 

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import asyncio
 import warnings
 
 import pytest
 
 import velocity
 from support.mongodb import TIMEOUT, new_database
+from support.waiting import run_async
 from velocity import PerformanceWarning
 
 pytestmark = pytest.mark.filterwarnings("error::velocity.PerformanceWarning")
@@ -89,5 +89,5 @@ def test_a_task_is_warned_at_its_await(url):
             await db["items"].count(RARE)
 
     with pytest.warns(PerformanceWarning) as caught:
-        asyncio.run(main())
+        run_async(main())
     assert (caught[0].filename, caught[0].lineno) == (__file__, main.__code__.co_firstlineno + 2)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import math
 import os
-import subprocess
 from contextlib import contextmanager, suppress
 from datetime import date, datetime, timezone
 from decimal import Decimal
@@ -51,11 +50,6 @@ class Cluster:
             database, _, name = each["ns"].partition(".")
             router[database].command("killCursors", name, cursors=[each["cursor"]["cursorId"]])
         return len(idle)
-
-    def restart_router(self):
-        command = self.servers.processes[self.router].args
-        self.servers.kill(self.router)
-        self.servers.processes[self.router] = subprocess.Popen(command, stdout=subprocess.DEVNULL)
 
     @contextmanager
     def examining(self, most):
@@ -233,7 +227,7 @@ def begun(events):
 @pytest.mark.slow
 def test_reads_outlast_a_restart_of_the_router(cluster, events):
     for read in begun(events):
-        cluster.restart_router()
+        cluster.servers.restart(cluster.router)
         assert [each.id for each in read] == IDS[1:]
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import os
 from dataclasses import dataclass
 from datetime import date, datetime, timedelta, timezone
@@ -15,6 +14,7 @@ import velocity
 from support.mongodb import TIMEOUT, new_database
 from support.mongodb_traffic import received
 from support.seeds import SEED
+from support.waiting import run_async
 
 CASES = int(os.environ.get("VELOCITY_TEST_CASES", "150"))
 NAMES = ["a", "a", "b", "b", "c", "_v", "0", "_id"]
@@ -145,7 +145,7 @@ def test_typed_and_asyncio_handles_and_transactions(url, db, pages):
 
     with received() as documents:
         assert db.collection("pages", Page).find_one(sort="-n", fields=["n"]) == Page(4)
-        assert asyncio.run(main()) == list(range(5))
+        assert run_async(main()) == list(range(5))
         assert len(db.run_transaction(lambda tx: tx.find("pages", fields=["n"]))) == 5
     assert_small(documents)
 

@@ -72,8 +72,9 @@ class ExcessLog:
             if transfer.remedies:
                 self._log(subject, transfer, _excess(transfer, 0))
             raise
-        is_listed = isinstance(result, (list, QueryResult))
-        size = _size(result) if is_listed and transfer.bytes > BYTES_MIN else None  # type: ignore[arg-type]
+        size = None
+        if transfer.bytes > BYTES_MIN and isinstance(result, (list, QueryResult)):
+            size = _size(result)
         self.review(subject, transfer, _excess(transfer, _count(subject, transfer, result), size))
         return result
 
