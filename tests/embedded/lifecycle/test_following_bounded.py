@@ -1,4 +1,4 @@
-"""A read-only process with a bounded cache evicts its tables and indexes, and stays correct."""
+"""A read-only process with a small cache evicts its tables and indexes, and stays correct."""
 
 from __future__ import annotations
 
@@ -59,3 +59,18 @@ def test_it_agrees_with_the_owner(tmp_path, caplog):
                 )
                 assert reader.stats().memory_usage < 10 << 20
             assert not caplog.records  # such as of rebuilt indexes
+
+
+def test_a_larger_cache_keeps_its_indexes(tmp_path):
+    with velocity.open(tmp_path) as db:
+        items = db.create_collection("items")
+        items.create_index("key")
+        items.put_many((str(n), {"key": f"{n:05}" * 40}) for n in range(60_000))
+
+    def memory(cache_size):
+        with velocity.open(tmp_path, read_only=True, cache_size=cache_size) as reader:
+            for n in range(0, 60_000, 10):
+                assert reader["items"].count({"key": f"{n:05}" * 40}) == 1
+            return reader.stats().memory_usage
+
+    assert memory(3) > 2 * memory(2)

@@ -10,6 +10,7 @@
 #define OPEN_ATTEMPTS 100
 #define RETRY_DELAY 2000                    /* us */
 #define CACHE_DEFAULT ((uint64_t)100 << 20) /* bytes: used to size the cache's own tables */
+#define CACHE_STREAMING ((uint64_t)2 << 20) /* bytes: the largest cache that also bounds tables */
 #define CACHE_UNLIMITED ((uint64_t)1 << 60)
 #define SYNC_WAIT ((int64_t)5000000000)     /* ns that opening waits for the owner's sync */
 #define OWNER_RECHECK ((int64_t)50000000)   /* ns between two checks of the directory's owner */
@@ -134,8 +135,10 @@ vel_status follow_open(const vel_options *options, follow_hold hold, vel_followe
     if (!f) return VEL_E_NOMEM;
     effective.read_only = effective.existing = true;
     effective.sync_writes = false;
-    effective.keeps_tables |= !options->bounded || !options->cache_size || options->max_memory;
     if (!effective.cache_size) effective.cache_size = CACHE_DEFAULT;
+    /* Eviction slows down reads, and the private runs that it needs are in memory too. */
+    effective.keeps_tables |=
+        !options->bounded || effective.cache_size > CACHE_STREAMING || options->max_memory;
     f->tailer.headerless = f->manifest_file.fd = -1;
     f->hold = hold;
     vel_status status = open_retrying(&effective, &f->e, error);
