@@ -128,6 +128,7 @@ def test_a_transaction_conflicts_with_one_that_removes_its_key(db, other, items)
             first.commit()
 
 
+@pytest.mark.slow
 def test_the_number_of_shapes_is_limited(db, items):
     for n in [*range(key_locks.SHAPES_MAX + 2)] * 2:
         upsert(db, {f"field{n}": 1})
@@ -137,11 +138,11 @@ def test_the_number_of_shapes_is_limited(db, items):
 
 @pytest.mark.slow
 def test_constant_upserts_starve_neither_a_transaction_nor_a_new_shape(db, other, items):
-    done, busy = threading.Event(), threading.Barrier(CLIENTS, timeout=TIMEOUT)
+    done, busy = threading.Event(), threading.Barrier(CLIENTS)
 
     def work(me):
         upsert(other, {"sku": me})
-        busy.wait()
+        busy.wait(TIMEOUT)
         numbers = itertools.count()
         while me and not done.is_set():
             upsert(other, {"sku": f"{me}-{next(numbers)}"})

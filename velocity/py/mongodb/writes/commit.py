@@ -88,12 +88,15 @@ class _Validation:
     def run(self, session: ClientSession) -> bool:
         """Raise ConflictError unless the searches hold. Return False after a drop or a rename."""
         self._attempts += 1
-        for _, keys in self._locks:
-            if self._attempts > OPTIMISTIC_MAX and not keys.suffice:
-                keys.suspend({})
+        is_late = self._attempts > OPTIMISTIC_MAX
+        starved = [keys for _, keys in self._locks if is_late and not keys.suffice]
+        for keys in starved:
+            keys.suspend({})
         whole = [source for source, keys in self._locks if not keys.acquire(session)]
         if whole and not whole[0].catalog.lock([source.definition for source in whole], session):
             return False
+        for keys in starved:
+            keys.resume(session)
         for source, _ in self._locks:
             definition, inside = source.definition, source._replace(session=session)
             if not all(each.holds(inside) for each in self._searches.get(definition.number, ())):

@@ -23,7 +23,8 @@ from typing import Any
 
 from pymongo.client_session import ClientSession
 
-from velocity._core.errors import PermissionDeniedError, QueryError, SchemaError
+from velocity._core.errors import PermissionDeniedError, QueryError, SchemaError, UnavailableError
+from velocity._core.limits import check
 from velocity.py.language.id_field import ID
 from velocity.py.language.upsert import equalities
 from velocity.py.mongodb.client.errors import AbortedError
@@ -38,7 +39,7 @@ from velocity.py.values.ordering import order_key
 SLOTS = 128  # commits that can hold keys of one collection at once
 SHAPES_MAX = 16  # of a collection; a further one replaces the oldest
 LOCKS_MAX = 20_000  # slots of one commit
-SUSPENSION = 1.0  # seconds
+SUSPENSION, POLL = 2.0, 0.05  # seconds
 
 _INDEX = {
     "name": "key_locks",
@@ -82,7 +83,7 @@ class KeyLocks:
         """Register new shapes, before the transaction. That locks the collection for a moment."""
         if not self.suffice:
             return
-        known = self._entry(None).get("keys", {}).get("shapes", [])
+        known = self._after_suspension().get("shapes", [])
         with suppress(PermissionDeniedError):
             if not known:
                 index = {"createIndexes": CATALOG, "indexes": [_INDEX], "commitQuorum": "majority"}
@@ -90,6 +91,17 @@ class KeyLocks:
             for shape in self._shapes:
                 if shape not in known:
                     self._register(shape)
+
+    def _after_suspension(self) -> Stored:
+        """Return the entry's `keys`. The wait is limited, even if the suspension is renewed."""
+        deadline = time.monotonic() + SUSPENSION
+        while True:
+            keys: Stored = self._entry(None).get("keys", {})
+            age = abs(time.time() - keys.get("suspended", 0))
+            if age > SUSPENSION or time.monotonic() > deadline:
+                return keys
+            check()
+            time.sleep(POLL)
 
     def _register(self, shape: list[str]) -> None:
         is_new = {"keys.shapes": {"$ne": shape}}
@@ -100,19 +112,25 @@ class KeyLocks:
             "$push": {"keys.shapes": {"$each": [shape], "$slice": -SHAPES_MAX}},
             "$inc": {"locks": 1},
         }
-        with self._source.call():
+        # If this fails, the commit locks the whole collection, and a later one tries again.
+        with suppress(UnavailableError), self._source.call(SUSPENSION):
             self._entries.update_one(self._live | is_new, update)
 
     def suspend(self, condition: Stored) -> None:
-        """Make all commits lock the whole collection for a while, if its entry meets a condition.
+        """Make new commits with keys wait, if the entry meets a condition.
 
-        Overlapping commits with keys would otherwise starve one that needs that lock.
+        As they overlap, they would otherwise starve one that must lock the whole collection.
         """
         now = time.time()
         recent = {"$gt": now - SUSPENSION / 2, "$lt": now + SUSPENSION / 2}
         query = self._live | condition | {"keys.suspended": {"$exists": True, "$not": recent}}
         with self._source.call():
             self._entries.update_one(query, {"$set": {"keys.suspended": now}})
+
+    def resume(self, session: ClientSession) -> None:
+        """End a suspension, in a transaction that has locked the whole collection."""
+        query = self._live | {"keys.suspended": {"$gt": 0}}
+        self._entries.update_one(query, {"$set": {"keys.suspended": 0}}, session=session)
 
     def acquire(self, session: ClientSession) -> bool:
         """Lock the keys. Return False if the transaction must lock the whole collection instead."""
@@ -122,7 +140,7 @@ class KeyLocks:
         shapes = entry.get("keys", {}).get("shapes", [])
         slots = list(islice(self._slots(shapes), LOCKS_MAX))
         self.suffice = len(slots) < LOCKS_MAX and all(each in shapes for each in self._shapes)
-        if not self.suffice or abs(time.time() - entry["keys"]["suspended"]) < SUSPENSION:
+        if not self.suffice:
             return False
         lock = {"keys": {"of": self._change.number, "slots": slots}, "locks": entry["locks"] + 1}
         try:
