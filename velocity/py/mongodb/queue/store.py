@@ -225,10 +225,10 @@ class MongoJobStore(JobStates):
         while attempts.begin():
             stored = self.heads([job[0] for job in jobs], *["error"] * (event == events.UNCLAIM))
             ops = [
-                self._event_op(event, stored[id], *rest, duration, backoff)
+                self._event_op(event, stored[id], token, fields, duration, backoff)
                 if id in stored
                 else None
-                for id, *rest in jobs
+                for id, token, fields in jobs
             ]
             writes = list(filter(None, ops))
             if not writes or (self._renew if event == events.RENEW else self._apply)(*writes):

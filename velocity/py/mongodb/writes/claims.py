@@ -11,6 +11,8 @@ index of ids, or repeats those conditions in its update.
 
 from __future__ import annotations
 
+import random
+import time
 from collections.abc import Mapping
 from functools import partial
 from typing import Any
@@ -18,6 +20,7 @@ from typing import Any
 from velocity._core.document import Document
 from velocity._core.engine import make_documents
 from velocity._core.filter import Filter
+from velocity._core.limits import remaining
 from velocity.py.api.attempts import Attempts
 from velocity.py.language.arguments import Sort
 from velocity.py.mongodb.definitions.definition import Definition
@@ -33,6 +36,7 @@ from velocity.py.mongodb.writes.single import Modified, SingleWrites
 from velocity.py.storage.stage import check_sort
 
 CANDIDATES = 16  # read at once after another worker has won the first
+PAUSE_FACTOR, PAUSE_MAX = 8, 1.0  # the latter in seconds
 _ID_INDEX = "_id_"
 _SORTED_DIFFERENTLY = ["array", "binData", "object"]
 
@@ -62,13 +66,20 @@ def claim(
 
 
 def take(writes: SingleWrites, filter: Mapping[str, Any], order: Sort) -> Document | None:
-    """Delete the first match and return it, or return None if there is no match."""
+    """Delete the first match and return it, or return None if there is no match.
+
+    Each attempt is a transaction, so a loser pauses in proportion to the time that it has lost.
+    """
     if writes.rules.definition.unique_indexes:
         raise Unsuitable
-    attempts = Attempts("find_one_and_delete")
+    attempts, lost = Attempts("find_one_and_delete"), 0.0
     while attempts.begin() and (found := queries.find(writes.source, filter, order, 0, 1)):
+        began = time.monotonic()
         if writes.delete(found[0].id, found[0].stamp):
             return make_documents(found)[0]
+        lost += time.monotonic() - began
+        longest = min(PAUSE_FACTOR * lost, PAUSE_MAX, remaining() or PAUSE_MAX)
+        time.sleep(random.SystemRandom().uniform(0, max(0, longest)))
     return None
 
 
