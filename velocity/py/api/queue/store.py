@@ -94,6 +94,9 @@ class JobStore:
     def after_writes(self, jobs: Iterable[Mapping[str, Any]]) -> None:
         """Give the next turns in the keys of these jobs. It does not raise."""
 
+    def defer_renewals(self, jobs: Iterable[Document], seconds: float) -> None:
+        """Keep the renewals of these held jobs from conflicting with a write of this duration."""
+
     def review_keys(self) -> None:
         """Give the next turns in all keys."""
 

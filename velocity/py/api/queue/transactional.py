@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import time
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.engine import new_job_id
@@ -143,6 +144,7 @@ def _commit_conditionally(tx: Transaction, ops: list[Op], results: dict[Job, Any
     completions, written = _completions(tx, results)
     with Attempts("the commit", lambda: [op[1] for op in ops + completions]) as attempts:
         while attempts.begin():
+            began = time.monotonic()
             try:
                 versions = tx._apply_validated(ops + completions + _puts(tx, completions))
                 break
@@ -150,6 +152,9 @@ def _commit_conditionally(tx: Transaction, ops: list[Op], results: dict[Job, Any
                 before, (completions, written) = completions, _completions(tx, results)
                 if [op[-1] for op in before] == [op[-1] for op in completions]:
                     raise
+            for store, documents in written.items():
+                store.defer_renewals(documents, time.monotonic() - began)
+            completions, written = _completions(tx, results)
     for _, jobs, _, fields, *_ in tx._enqueued.values():
         written.setdefault(_store_of(tx, jobs), []).append(fields)
     for store, documents in written.items():

@@ -41,6 +41,7 @@ from velocity.py.mongodb.writes.edits import Unsuitable
 from velocity.py.storage import definitions
 
 BATCH = 256  # jobs that are settled or renewed together
+DEFERRAL = 4  # times the duration of a write that a renewal has defeated
 RECOVERIES_MAX = 3  # ended leases that one claim stops for
 
 
@@ -231,6 +232,8 @@ class MongoJobStore(JobStates):
                 for id, token, fields in jobs
             ]
             writes = list(filter(None, ops))
+            if event == events.RENEW:
+                writes = [op for op in writes if op[3] != {"due": stored[str(op[2])]["due"]}]
             if not writes or (self._renew if event == events.RENEW else self._apply)(*writes):
                 if event == events.EXTEND:
                     self.upkeep.expect(began + duration)
@@ -239,6 +242,15 @@ class MongoJobStore(JobStates):
                 return [op is not None for op in ops]
             if len(jobs) > 1:
                 return [self._apply_to(event, [job], duration, backoff)[0] for job in jobs]
+            if event < events.EXTEND:
+                self.defer_renewals(stored.values(), (self.time() - began) / SECOND)
+
+    def defer_renewals(self, jobs: Iterable[Document], seconds: float) -> None:
+        """A renewal writes nothing while the lease already lasts long enough."""
+        now, margin = self.time(), int(DEFERRAL * seconds * SECOND)
+        leases = [[job.id, job["token"], job["due"] - now + margin] for job in jobs]
+        with suppress(VelocityError):  # its outcome is not that of the caller's write
+            self.apply(events.RENEW, leases, 0, 0)
 
     def _renew(self, *ops: Op) -> bool:
         """Like `_apply`, but not atomic, because a renewal can be repeated."""
