@@ -247,3 +247,17 @@ def test_errors_name_the_least_roles_on_a_sharded_cluster(tmp_path, monkeypatch)
         servers.administer("roles", "grantRolesToUser", "new", roles=[manager])
         assert shards_used(servers, "ac") == 2
     assert granted == ROLES | {"create": ("enableSharding", "enableSharding")}
+
+
+def test_declaring_an_index_that_an_earlier_version_left_out_needs_no_privileges(secure):
+    with velocity.connect(
+        secure.url("root:root@", "old", authSource="admin"), timeout=TIMEOUT
+    ) as db:
+        items = db.create_collection("items")
+        items.create_index("sales.2026")
+        items._source.documents.drop_indexes()
+        for role, state in (("read", "warning"), ("readWrite", "ok")):
+            secure.administer("old", "createUser", role, pwd="x", roles=[role])
+            with velocity.connect(secure.url(f"{role}:x@", "old"), timeout=TIMEOUT) as theirs:
+                theirs["items"].create_index("sales.2026")
+            assert db.health().checks["indexes"].startswith(state)

@@ -8,6 +8,7 @@ import signal
 import subprocess
 import sys
 from contextlib import contextmanager, suppress
+from dataclasses import make_dataclass
 from datetime import date, datetime, timedelta, timezone
 from decimal import Decimal
 from itertools import count
@@ -17,12 +18,13 @@ import pytest
 import velocity
 from support.interleaving import after
 from support.mongodb import TIMEOUT, new_database, new_servers
-from support.mongodb_traffic import received
+from support.mongodb_traffic import exchanged, received
 from support.processes.programs import Program
 from support.threads import run_threads
 from support.waiting import DEADLINE, eventually, waitpid
 from velocity import Schema, SchemaError, UniqueError
 from velocity.py.mongodb.definitions import ddl
+from velocity.py.mongodb.definitions.catalog import Catalog
 from velocity.py.mongodb.jobs import ranges
 from velocity.py.mongodb.jobs.check import Check
 from velocity.py.mongodb.jobs.fill import Fill
@@ -226,6 +228,28 @@ def test_a_delayed_fill_cannot_violate_a_later_schema(other, items):
     with after(Fill, "__init__", replace_schema):
         items.evolve(FREE)
     assert items["new"].to_dict() == {} and items.schema.strict
+
+
+def test_typed_reads_during_a_fill_need_no_further_commands(other, items):
+    def read():
+        typed = other.collection(items.name, type=make_dataclass("Item", [("plan", str)]))
+        with exchanged(catalog=True) as seen:
+            assert [each.plan for each in typed.find({})] == ["free"] * COUNT
+        assert len(seen.names) < COUNT / 4
+
+    with after(Fill, "__init__", read):
+        items.evolve(FREE)
+
+
+def test_an_owner_that_wakes_does_not_lower_the_validator(other, items, monkeypatch):
+    monkeypatch.setattr("velocity.py.mongodb.definitions.catalog.PATIENCE", 0.0)
+    generations, enforce = [], ddl.enforce
+    monkeypatch.setattr(
+        ddl, "enforce", lambda c, d: generations.append(d.generation) or enforce(c, d)
+    )
+    with after(Catalog, "_set", lambda: other[items.name].create_index("m")):
+        items.create_index("n")
+    assert generations == sorted(generations) and len(items.indexes) == 2
 
 
 def test_a_rejected_change_names_the_documents_and_leaves_nothing(db, items):

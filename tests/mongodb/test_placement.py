@@ -124,3 +124,12 @@ def test_a_draining_shard_gets_no_collections(own):
     db._backend.connection.client.admin.command("removeShard", "shard1")
     db.create_collection("jobs", shard=False)
     assert shards_of(db, "jobs") == [primary_of(db)]
+
+
+def test_a_zone_that_another_shard_has_inherited_is_not_reused(own):
+    db, _ = own
+    client = db._backend.connection.client
+    client.admin.command("addShardToZone", primary_of(db), zone="velocity-shard1")
+    db.create_collection("jobs", shard=False)
+    [zone] = client.config.tags.distinct("tag")
+    assert client.config.shards.distinct("_id", {"tags": zone}) == ["shard1"]

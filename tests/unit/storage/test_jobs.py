@@ -10,6 +10,7 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
@@ -18,7 +19,7 @@ import velocity
 from examples.sqlite_backend.velocity_sqlite import SQLiteBackend
 from support.processes.programs import Program
 from support.threads import run_threads
-from support.waiting import DEADLINE, wait_until_set, waitpid
+from support.waiting import DEADLINE, eventually, wait_until_set, waitpid
 from velocity import QueryTimeoutError, Schema, SchemaError
 from velocity._core.limits import Limits
 from velocity.backend import Change, ConnectOptions
@@ -124,6 +125,29 @@ def test_many_callers_share_one_scan(db, items):
     assert (items.backend.scanned, list(metadata(items)), report(db)) == (COUNT, ["indexes"], "ok")
 
 
+def test_waiters_share_the_error_of_one_check(db, items, monkeypatch):
+    items.put("bad", {"n": "x" * 2000})
+    observers, is_expired = set(), leases.Observer.is_expired
+
+    def fail():
+        with pytest.raises(SchemaError):
+            items.create_index("n")
+
+    with ThreadPoolExecutor(12) as pool, running(items, fail):
+        monkeypatch.setattr(
+            leases.Observer, "is_expired", lambda *a: observers.add(a[0]) or is_expired(*a)
+        )
+        futures = [pool.submit(items.create_index, "n") for _ in range(12)]
+        eventually(lambda: len(observers) == 12)
+    [(kind, message)] = {(type(e), str(e)) for e in (each.exception(DEADLINE) for each in futures)}
+    assert kind is SchemaError and "'bad'" in message
+    assert items.backend.scanned < 6 * COUNT  # two checks, unless a waiter stalls for a whole one
+    assert report(db) == "ok"
+    items.delete("bad")
+    items.create_index("n")
+    assert list(metadata(items)) == ["indexes"]
+
+
 def test_different_changes_take_turns(items):
     run_threads(lambda me: items.create_index(f"f{me}"), 6)
     assert (items.backend.scanned, len(items.indexes)) == (6 * COUNT, 6)
@@ -176,6 +200,35 @@ def test_a_killed_fill_is_left_by_readers_and_resumed(db, items, stopped):
     items.evolve(FREE)
     assert (items.backend.scanned, report(db)) == (COUNT - DONE, "ok")
     assert {(each["plan"], each.version) for each in items.scan()} == {("free", 2)}
+
+
+@dataclass
+class Item:
+    n: int
+    plan: str
+
+
+def test_typed_reads_apply_the_defaults_of_an_abandoned_fill(db, items, stopped):
+    stopped(EVOLVE, "fill").kill()
+    typed = db.collection("items", type=Item)
+    assert list(typed.values()) == [Item(n, "free") for n in range(COUNT)]
+    assert typed.find_one_and_update({"n": 200}, {"$inc": {"n": 1}}).plan == "free"
+    with db.transaction() as tx:
+        assert typed.in_transaction(tx).get("299") == Item(299, "free")
+    items.evolve(FREE)
+    items.update("000", {"$unset": {"plan": ""}})
+    with pytest.raises(SchemaError, match="not a valid Item"):
+        typed["000"]
+
+
+def test_a_copy_rejects_an_abandoned_fill(db, items, stopped):
+    stopped(EVOLVE, "fill").kill()
+    with velocity.open() as target:
+        with pytest.raises(velocity.ConfigError, match="evolve"):
+            velocity.copy(db, target)
+        items.evolve(FREE)
+        velocity.copy(db, target)
+        assert target["items"].count({"plan": "free"}) == COUNT
 
 
 def test_an_owner_that_wakes_does_not_undo_its_successor(db, items, stopped):

@@ -29,6 +29,7 @@ from velocity.py.copying.marker import Marker
 from velocity.py.copying.options import Options
 from velocity.py.records.copying import MARKER
 from velocity.py.records.enums import Consistency
+from velocity.py.storage.backend import StorageBackend
 
 if TYPE_CHECKING:
     from velocity.py.mongodb.backend import MongoBackend
@@ -129,6 +130,16 @@ def check_definition(target: VelocityDB, name: str, definition: Definition) -> N
             f"collection {name!r} has a unique index, and the target does not support unique "
             f"indexes. Drop the index in the source, {_EXCLUDE}"
         )
+
+
+def check_filled(sources: Mapping[str, Collection]) -> None:
+    """Reject an unfinished `evolve`, because the target would have no record of it."""
+    for name, source in sources.items():
+        if isinstance(source._backend, StorageBackend) and source._backend._is_filling(source):
+            raise ConfigError(
+                f"evolve of collection {name!r} is unfinished, so documents may lack the schema's "
+                f"defaults. Call evolve() with its schema in the source, {_EXCLUDE}"
+            )
 
 
 def check_documents(source: Collection, target: VelocityDB) -> None:

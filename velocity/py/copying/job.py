@@ -66,6 +66,7 @@ class Job:
         }
         self.refresh_source()
         checks.check_names(source.list_collections(), sorted(self._owned), options)
+        checks.check_filled(self._selected())
         for name in [] if options.overwrite else sorted(self._owned.intersection(target)):
             checks.check_untouched(target, name, self.marker)
         self.pool = ThreadPoolExecutor(max(THREADS_MIN, options.parallel), "velocity-copy")
@@ -256,6 +257,7 @@ class Job:
     def _verify_catalog(self) -> None:
         self.marker.check()
         sources, follow = self._selected(), self.options.follow
+        checks.check_filled(sources)
         for name in sorted(sources.keys() ^ self.mirrors.keys()):
             raise not_verified(name, "it was created or dropped during the copy", follow)
         for name, mirror in self.mirrors.items():

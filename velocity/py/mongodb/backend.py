@@ -106,6 +106,9 @@ class MongoBackend(StorageBackend):
     def entry_of(self, collection: Collection) -> CatalogEntry:
         return self.current_source(collection).definition.entry
 
+    def _recent_entry(self, collection: Collection) -> CatalogEntry:
+        return self.definitions.last_seen(collection._number).entry
+
     def _check_name(self, collection: Collection) -> None:
         self.source_of(collection)
 

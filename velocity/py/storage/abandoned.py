@@ -33,7 +33,7 @@ def health_check(collections: Iterable[tuple[CatalogEntry, State | None]]) -> st
                 f"evolve of {subject} was abandoned, so documents may lack the schema's defaults. "
                 "Call evolve() with its schema to finish it"
             )
-        elif lease is not None:
+        elif lease is not None and (lease["token"] or not leases.rejection_of(lease)):
             warnings.append(
                 f"{lease['call']} of {subject} was abandoned. Repeat the call to finish it, or "
                 "wait a minute and call compact() to discard it"

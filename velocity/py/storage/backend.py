@@ -39,9 +39,11 @@ from velocity.py.storage.handle import StorageCollection
 from velocity.py.storage.jobs import Job
 from velocity.py.storage.leases import State
 from velocity.py.storage.pending import (
+    FILLING,
     LEASE,
     awaited_defaults,
     definition_of,
+    filled,
     is_entry_of,
     metadata_of,
     with_defaults,
@@ -390,6 +392,19 @@ class StorageBackend(Storage, Backend):
             evolve.evolve(staged, schema)
 
         definitions.alter(self, collection, definitions.EVOLVE, change, check=schema is not None)
+
+    def _is_filling(self, collection: Collection) -> bool:
+        """Whether an `evolve` has yet to apply its defaults and conversions to all documents."""
+        return FILLING in metadata_of(self.entry_of(collection))
+
+    def _filled(self, collection: Collection, document: Document) -> dict[str, Any]:
+        """Return a document's fields as an unfinished `evolve` will leave them."""
+        with self._stages.stage() as stage:
+            return filled(stage, self._recent_entry(collection), document)
+
+    def _recent_entry(self, collection: Collection) -> CatalogEntry:
+        """Like `entry_of`, but it may be as old as the last read."""
+        return self.entry_of(collection)
 
     def migrate_types(self, collection: Collection, types: Mapping[str, str]) -> None:
         """Convert a collection to native types with `commit_parts`, under the write lock.

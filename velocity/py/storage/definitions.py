@@ -1,14 +1,14 @@
 """Changes a collection's schema and indexes while other threads and processes write to it.
 
 One caller at a time holds the collection's lease and runs a Job. The others wait until their
-change has been made, or until they get the lease.
+change has been made or rejected, or until they get the lease.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import suppress
-from functools import lru_cache
+from functools import lru_cache, partial
 from typing import TYPE_CHECKING
 
 from velocity._core.engine import CollectionBase
@@ -23,6 +23,7 @@ from velocity.py.embedded.metadata import NATIVE_TYPES, Metadata, read_metadata,
 from velocity.py.storage.jobs import Job
 from velocity.py.storage.leases import LeaseLost, State
 from velocity.py.storage.pending import FILLING, metadata_of, packed_definition
+from velocity.py.storage.rejections import Waiter, sharing_rejection
 from velocity.py.storage.stage import Stage
 
 if TYPE_CHECKING:
@@ -75,7 +76,7 @@ def alter(
 
     `check` is whether existing documents could violate it.
     """
-    is_installed = False
+    is_installed, waiter = False, Waiter()
 
     @lru_cache(maxsize=1)
     def changed(old: bytes) -> bytes:
@@ -91,6 +92,7 @@ def alter(
         if is_installed:
             return FILLING in metadata
         old = packed_definition(metadata)
+        waiter.raise_if_rejected(lease, partial(changed, old))
         is_unfinished = lease is not None and lease["call"] == call
         return is_unfinished or changed(old) != old or (call == EVOLVE and FILLING in metadata)
 
@@ -101,7 +103,8 @@ def alter(
             job.repair()
             return True
         job.resume_fill()
-        return job.install_checked(old, new) if check else job.install(old, new)
+        with sharing_rejection(job.lease, new):
+            return job.install_checked(old, new) if check else job.install(old, new)
 
     def work(job: Job) -> bool:
         nonlocal is_installed

@@ -18,24 +18,34 @@ from velocity._core.errors import VelocityError
 from velocity._core.limits import check, unlimited
 
 # Times in seconds.
-RENEWAL = 1.0
+RENEWAL = 2.5
 DURATION = 10.0  # without a renewal, after which the lease may be taken over
-OBSERVATION = 3.0  # without a renewal, before a client trusts its clock about a lease's age
+OBSERVATION = 5.0  # without a renewal, before a client trusts its clock about a lease's age
 POLL_FIRST, POLL_MAX = 0.01, 0.5
 
 _INSTANCE = secrets.token_hex(8)  # containers can share a host name and a process id
+
+
+class Rejection(TypedDict):
+    """A change that the documents violate: the token of its owner, its digest and its error."""
+
+    token: str
+    change: bytes
+    error: bytes
 
 
 class State(TypedDict):
     """A stored lease.
 
     Attributes:
-        token: Random for each owner, or empty if the owner has released unfinished work.
+        token: Random for each owner, or empty if the owner has released the lease.
         call: The call that the owner runs.
         process: The owner's process id and host.
         thread: The owner's thread.
         renewed: The time of the last renewal on the owner's clock, in seconds since 1970.
         positions: For each scan, the lowest id that it has not finished, in UTF-8.
+        rejection: The result of an earlier owner, for the callers that still wait. A released
+            lease without one has unfinished work.
     """
 
     token: str
@@ -44,6 +54,7 @@ class State(TypedDict):
     thread: str
     renewed: float
     positions: dict[str, bytes]
+    rejection: Rejection | None
 
 
 class Store(Protocol):
@@ -61,6 +72,10 @@ class LeaseLost(Exception):
 
 def token_of(state: State | None) -> str:
     return "" if state is None else state["token"]
+
+
+def rejection_of(state: State | None) -> Rejection | None:
+    return None if state is None else state.get("rejection")
 
 
 def age(state: State) -> float:
@@ -102,7 +117,8 @@ class Lease:
         self._thread = f"{_INSTANCE} {threading.get_ident()}"
         self._renewer = threading.Thread(target=self._keep, name="velocity-lease", daemon=True)
         self._ended, self._renewed = threading.Event(), 0.0
-        self._may_own = self.is_unfinished = False
+        self._may_own = self._has_waited = self.is_unfinished = False
+        self._rejection: Rejection | None = None
         self.positions: dict[str, bytes] = {}
 
     def __enter__(self) -> Lease:
@@ -112,7 +128,7 @@ class Lease:
         self._ended.set()
         if self._may_own:
             with suppress(VelocityError), unlimited():  # it then expires
-                self._store.replace(self._token, self._state("") if self.is_unfinished else None)
+                self._store.replace(self._token, self._released())
         if self._renewer.is_alive():
             self._renewer.join(RENEWAL)
 
@@ -123,6 +139,7 @@ class Lease:
             check()
             if (observer.is_expired(state) or self._is_of_this_thread(state)) and self.take(state):
                 return True
+            self._has_waited = True
             time.sleep(pause)
             pause = min(1.5 * pause, POLL_MAX)
         return False
@@ -130,6 +147,7 @@ class Lease:
     def take(self, state: State | None) -> bool:
         """Become the owner. Return False if the owner has changed since `state` was read."""
         self.positions = {} if state is None else state["positions"]
+        self._rejection = rejection_of(state)
         self._may_own, self._renewed = True, time.monotonic()  # also if the outcome is unknown
         self._may_own = self._store.replace(token_of(state), self._state(self._token))
         if self._may_own:
@@ -147,6 +165,16 @@ class Lease:
         if not self._store.replace(self._token, self._state(self._token)):
             raise LeaseLost
         self._renewed = began
+
+    def reject(self, change: bytes, error: bytes) -> None:
+        """Leave a rejection to the other waiters. There may be some if this owner was one."""
+        if self._has_waited:
+            self._rejection = Rejection(token=self._token, change=change, error=error)
+
+    def _released(self) -> State | None:
+        if self._rejection and self._rejection["token"] != self._token:
+            self._rejection = None
+        return self._state("") if self.is_unfinished or self._rejection else None
 
     def _keep(self) -> None:
         with suppress(LeaseLost):
@@ -167,4 +195,5 @@ class Lease:
             thread=self._thread,
             renewed=time.time(),
             positions=self.positions,
+            rejection=self._rejection,
         )

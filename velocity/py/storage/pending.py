@@ -15,6 +15,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from velocity._core.document import Document
+from velocity._core.engine import validated_fields
 from velocity._core.errors import SchemaError, UniqueError
 from velocity.py.api.collection import Collection
 from velocity.py.embedded import evolve, indexes
@@ -79,6 +81,16 @@ def with_defaults(fields: Any, old: Record | None, defaults: Mapping[str, Any]) 
         return fields
     present = {*fields, *old.fields}
     return {**fields, **{name: each for name, each in defaults.items() if name not in present}}
+
+
+def filled(stage: Stage, entry: CatalogEntry, document: Document) -> dict[str, Any]:
+    """Return a document's fields with the defaults and conversions that it awaited when read."""
+    schema = evolve.stored_schema(metadata_of(entry)) or ()
+    # The fill may have just ended. Only the lack of a required field then shows that it is awaited.
+    required = {each.name: each.default for each in schema if each.required}
+    fields = (awaited_defaults(entry) or required) | document.to_dict()
+    staged = stage.collection(entry.name, definition_of(entry))
+    return dict(validated_fields(staged, document.id, fields, False))
 
 
 def violation(name: str, definition: bytes, records: Sequence[Record]) -> str | None:

@@ -38,6 +38,7 @@ from velocity.py.api.typed.query_checks import checks_of
 from velocity.py.api.typed.results import TypedCASResult, TypedResult, TypedScan
 from velocity.py.api.typed.scope import Scope
 from velocity.py.api.typed.translations import translations_of
+from velocity.py.api.typed.unfilled import instance_reader
 from velocity.py.api.typed.updates import stored_array_filters, stored_fields
 from velocity.py.api.typed.validation import ValidatedUpdate, is_harmless, validate_result
 from velocity.py.api.usage import checks_arguments
@@ -77,7 +78,7 @@ class TypedDocuments(PymongoRemedies, Generic[T]):
         self._translations = translations_of(binding)
         self._plain_sort: SortOrder = None  # the last that needed no translation and no check
         self._direct: Collection | None = None  # if set, `get` and `put` may skip `_call`
-        self._convert: Callable[[Document], T] = partial(binding.instance, name)
+        self._convert: Callable[[Document], T] = instance_reader(collection, binding)
         self._native_types = binding.form.native_types
         self._sampler = sampler_of(collection)
         self._sampler.bindings[name] = binding

@@ -97,6 +97,10 @@ class Catalog:
         with within_limit(self._connection.call(seconds)):
             return self.current(number)
 
+    def last_seen(self, number: int) -> Definition:
+        """Like `cached`, but never sends a command."""
+        return self._cache[number]
+
     def is_leased(self, number: int, name: str) -> bool:
         """Whether it is certain that no drop or rename of the collection has returned."""
         is_recent = abs(time.time() - self._read_at[number]) < NAME_LEASE
@@ -302,26 +306,30 @@ class Catalog:
             rest = {key: each for key, each in old.unpacked.items() if key != PENDING}
             same = {**unchanged(old), "metadata": old.metadata}
             if self._set(number, same, {"metadata": pack_definition(rest)}):
-                self._drop_unused_indexes(old)
+                self.drop_unused_indexes(old)
 
-    def _drop_unused_indexes(self, definition: Definition) -> None:
+    def drop_unused_indexes(self, definition: Definition) -> None:
         """The definition is read after the indexes, so that those of a later change remain."""
         with self.using(definition):
             if names := ddl.index_names(self._connection, definition.stored_name):
                 ddl.drop_unused_indexes(self._connection, self.current(definition.number), names)
 
     def _apply(self, definition: Definition) -> None:
-        """A delayed command can undo a later one, so repeat it until the generation is current."""
+        """MongoDB has no conditional `collMod`, so a delayed one can undo a later one.
+
+        The generation is therefore checked both before and after it.
+        """
         attempts = Attempts("the enforcement of a definition")
         while attempts.begin():
+            if (current := self.current(definition.number)).generation > definition.generation:
+                definition = current
             with self.using(definition):
                 ddl.enforce(self._connection, definition)
-            self._drop_unused_indexes(definition)
+            self.drop_unused_indexes(definition)
             asked = time.time()
             if self._set(definition.number, unchanged(definition), {"applying": 0.0}):
                 self._remember(replace(definition, applying=0.0), asked)
                 return
-            definition = self.current(definition.number)
 
     def _set(self, number: int, condition: Stored, fields: Stored) -> bool:
         with self._connection.call(writes=True):

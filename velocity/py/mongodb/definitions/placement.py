@@ -54,6 +54,8 @@ def choose(connection: Connection, entries: StoredCollection, new: Definition) -
         else:
             shard = _least_used(connection, entries, zones, primary)
     name = f"velocity-{shard}"
+    while any(name in each.get("tags", ()) for each in listed if each["_id"] != shard):
+        name += "+"  # another shard has inherited the zone, and the balancer would use both
     return None if shard == primary else Zone(name, None if name in zones[shard] else shard)
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING, cast
 
+from velocity._core.errors import PermissionDeniedError
 from velocity.py.api.collection import Collection
 from velocity.py.api.outcomes import preparing
 from velocity.py.embedded.metadata import unpack
@@ -44,13 +45,17 @@ class MongoJob(Job):
             self.backend.definitions.settle(self.backend.source_of(self.collection).definition)
             return False
 
-        return super().acquire(has_work)
+        try:
+            return super().acquire(has_work)
+        except PermissionDeniedError:
+            if is_needed(None):
+                raise
+            return False  # a reader may declare what exists, and leaves its repair to others
 
     def repair(self) -> None:
         if missing := self._missing_indexes():
             self._create_indexes(missing)
-            current = self._source().definition
-            self.backend.definitions.redefine(current, current.metadata)  # drops their substitutes
+            self.backend.definitions.drop_unused_indexes(self._source().definition)  # substitutes
 
     def settle(self) -> None:
         catalog, definition = self.backend.definitions, self._source().definition

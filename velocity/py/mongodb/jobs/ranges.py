@@ -11,7 +11,7 @@ from velocity.py.mongodb.layout import Stored, id_range, unexpired
 from velocity.py.mongodb.reads.source import Source
 from velocity.py.storage.jobs import after
 
-DOCUMENTS_MAX = 50_000  # in a range, which bounds a command's time and the work that a crash loses
+DOCUMENTS_MAX = 250_000  # in a range, which bounds a command's time and the work that a crash loses
 BY_ID = [("_id", 1)]  # no write moves an entry of this index, so a scan misses no document
 
 
@@ -38,8 +38,12 @@ class Range(NamedTuple):
         self, query: Stored, projection: Stored | None, limit: int, skip: int = 0
     ) -> list[Stored]:
         """A router also fetches the documents that it skips in batches of the given size."""
+        # Unlike a snapshot, this read concern does not limit the time of a scan.
+        documents = self.source.connection.collection(
+            self.source.definition.stored_name, "majority"
+        )
         with self.source.query():
-            found = self.source.documents.find(  # a negative limit ends the cursor after one batch
+            found = documents.find(  # a negative limit ends the cursor after one batch
                 query, projection, skip, -limit, sort=BY_ID, hint=BY_ID, batch_size=skip + limit
             )
             return list(found)
