@@ -58,6 +58,7 @@ from velocity.py.wire.features import (
     QUEUE_RULES,
     REVALIDATION,
     REVISIONS,
+    SUMMARIES,
     TYPES,
     UNMET,
     Features,
@@ -128,8 +129,9 @@ class RemoteBackend(RpcBackend):
             payload = partial(
                 _with_timeout, partial(self.message, method, collection, args), kwargs
             )
-        elif method.name == "scan_page" and kwargs:
-            payload = partial(_with_level, partial(self.message, method, collection, args), kwargs)
+        elif kwargs and method.name in _OPTIONS:
+            encode = partial(self.message, method, collection, args)
+            payload = partial(_with_options, _OPTIONS[method.name], encode, kwargs)
         elif method.name == "commit":
             payload = _with_operations(args[0], partial(self._commit_message, args))
         else:
@@ -270,11 +272,17 @@ def _with_timeout(
     return encode({**kwargs, "timeout": remaining()})
 
 
-def _with_level(
-    encode: Callable[[Mapping[str, Any]], bytes], kwargs: Mapping[str, Any], features: Features
+# The methods whose keyword arguments are omitted for a server that lacks this feature.
+_OPTIONS = {"scan_page": PAGE_LEVELS, "watch": SUMMARIES}
+
+
+def _with_options(
+    feature: str,
+    encode: Callable[[Mapping[str, Any]], bytes],
+    kwargs: Mapping[str, Any],
+    features: Features,
 ) -> bytes:
-    """Encode the request for a page. An earlier release reads it at the collection's level."""
-    return encode(kwargs if PAGE_LEVELS in features else {})
+    return encode(kwargs if feature in features else {})
 
 
 def _no_native_types() -> ConfigError:

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import threading
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from operator import length_hint
 from typing import TYPE_CHECKING, Any
 
@@ -22,6 +22,7 @@ from velocity.py.api.methods import METHODS
 from velocity.py.api.watch import Watch
 from velocity.py.client.pool import DedicatedConnection
 from velocity.py.records.change_event import ChangeEvent
+from velocity.py.records.change_summary import ChangeSummary
 from velocity.py.runtime.sequence_base import sequence_base
 from velocity.py.runtime.threads import released_on_fork
 
@@ -46,6 +47,8 @@ class RemoteReader:
         self._lock: Any = released_on_fork(threading.RLock())  # held during a request
         self._stopped = False
         self.sequence = 0  # the feed has been read up to here
+        # If set, it may receive summaries in place of the changes before an event.
+        self.on_summary: Callable[[ChangeSummary], None] | None = None
         directory = backend.pool.directory
         self._base = sequence_base(directory)  # a pin has the engine's numbers
         self._pin = None if directory is None else HistoryPin(directory)
@@ -81,13 +84,16 @@ class RemoteReader:
             if self._backend.closed:
                 raise database_closed()
             since = self._since
-            events, sequence, position = self._backend.send(
+            events, sequence, position, *summaries = self._backend.send(
                 METHODS["watch"],
                 self._collection,
                 (self._filter, since, seconds),
-                {},
+                {"summarize": True} if self.on_summary else {},
                 self._connection,
             )
+            if self.on_summary:
+                for each in summaries:
+                    self.on_summary(ChangeSummary(*each))
             ready = iter(events)
             if self._since is since:  # otherwise a signal handler has read further
                 self._ready, self.sequence, self._since = ready, sequence, position

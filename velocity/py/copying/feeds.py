@@ -17,8 +17,10 @@ from velocity._core.errors import ConfigError, HistoryLostError, PermissionDenie
 from velocity.py.api.collection import Collection
 from velocity.py.api.registry import is_mongodb
 from velocity.py.api.watch import Watch
+from velocity.py.client.watch import RemoteWatch
 from velocity.py.copying.writer import Sizes
 from velocity.py.records.change_event import ChangeEvent
+from velocity.py.records.change_summary import ChangeSummary
 
 if TYPE_CHECKING:
     from velocity.py.mongodb.backend import MongoBackend
@@ -92,7 +94,7 @@ class Feed:
         self._error: Exception | None = None
         self._last: ChangeEvent | None = None
         start = since or present(collection)
-        self._before_last = None if start is None else start[:2]
+        self._before_last = self._end = None if start is None else start[:2]
         self._watch = since.watch(collection) if since else collection.watch()
         if since and since.proof:
             try:
@@ -100,6 +102,8 @@ class Feed:
             except BaseException:
                 self.close()
                 raise
+        if isinstance(self._watch, RemoteWatch):
+            self._watch._reader.on_summary = self._add_summary
 
     def _expect(self, proof: str) -> None:
         first = self._watch.next(0)
@@ -161,9 +165,14 @@ class Feed:
         self._writes += event.kind != "expire"
         if event.document is not None:
             self._newest = event.document._stamp
-        if self._last is not None:
-            self._before_last = self._last.sequence, self._last.position
+        self._before_last, self._end = self._end, (event.sequence, event.position)
         self._last = event
+
+    def _add_summary(self, summary: ChangeSummary) -> None:
+        self._ids.update(zip(summary.ids, summary.sizes))
+        self._writes += summary.writes
+        self._newest = summary.newest or self._newest
+        self._end = summary.sequence, summary.position
 
 
 @contextmanager

@@ -213,7 +213,12 @@ def _read_cursor(
 
 
 def _watch(
-    collection: Collection, session: Session, filter: Any, since: Any, seconds: float
+    collection: Collection,
+    session: Session,
+    filter: Any,
+    since: Any,
+    seconds: float,
+    summarize: bool = False,
 ) -> Changes:
     """Wait for the changes after `since`."""
     if (
@@ -225,7 +230,7 @@ def _watch(
         if session.watch is not None:
             session.watch.close()
         session.watch = ServedWatch(direct(collection), filter, since)
-    request = WatchRequest(session.watch, since, float(seconds))
+    request = WatchRequest(session.watch, since, float(seconds), summarize)
     if session.watch.collection._engine is not session.idle_engine:
         return request.wait()
     if (changes := request.poll()) is None:

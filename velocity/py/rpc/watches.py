@@ -11,16 +11,20 @@ from velocity._core.waiting import Wait
 from velocity.py.api.watch import Watch
 from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.records.change_event import ChangeEvent
+from velocity.py.records.change_summary import ChangeSummary
 from velocity.py.runtime.threads import BackgroundThread, native_lock
 
 WAIT_MAX = 1.0  # maximum seconds until a request is answered
+SUMMARY_TIME = 0.02  # seconds of reading for one summarized reply
+SUMMARY_IDS = 5000  # after which such a reply ends
 RETENTION = 10.0  # seconds
 
 _retained: dict[Any, Wait] = {}  # by engine; ends the retention early
 _lock = native_lock()  # guards _retained
 
 Position = tuple[int, int | None]  # sequence number, and position in the batch or None
-Changes = tuple[list[ChangeEvent], int, Position]  # events, sequence number read, new position
+# The events, the sequence number read, the new position, and any summaries of earlier events.
+Changes = tuple[Any, ...]
 
 
 class ServedWatch(Watch):
@@ -38,10 +42,13 @@ class ServedWatch(Watch):
 
 
 class WatchRequest:
-    """Waits at most `seconds` for the changes after `since`."""
+    """Waits at most `seconds` for the changes after `since`.
 
-    def __init__(self, watch: ServedWatch, since: Any, seconds: float) -> None:
-        self.watch, self._since = watch, since
+    With `summarize`, only the last change is sent as an event.
+    """
+
+    def __init__(self, watch: ServedWatch, since: Any, seconds: float, summarize: bool) -> None:
+        self.watch, self._since, self._summarize = watch, since, summarize
         self.deadline = time.monotonic() + (min(seconds, WAIT_MAX) if seconds > 0 else 0.0)
         self._start = watch._reader.sequence
         self.change_count = -1  # of the collection, before the latest poll
@@ -67,13 +74,27 @@ class WatchRequest:
     def _changes(self, first: ChangeEvent | None) -> Changes:
         watch = self.watch
         events = [] if first is None else [first, *watch._events]
+        summaries = self._summaries(events) if self._summarize else []
         read = self.sequence
         if watch.closed:  # by a stopping server, which discards the events that were read
             return [], self._start, (self._start, None) if self._since is None else self._since
         watch.position = read, None
         if events and events[-1].sequence > read:  # part of a large batch
             watch.position = events[-1].sequence, events[-1].position
-        return events, read, watch.position
+        return events, read, watch.position, *map(list, summaries)
+
+    def _summaries(self, events: list[ChangeEvent]) -> list[ChangeSummary]:
+        """Read on, and leave only the last change in `events`."""
+        watch, deadline = self.watch, time.monotonic() + SUMMARY_TIME
+        watch.position = None  # after an error, the next request must read these changes again
+        summaries, ids = [], 0
+        while len(events) > 1:
+            summaries.append(ChangeSummary.of(events[:-1]))
+            del events[:-1]
+            ids += len(summaries[-1].ids)
+            if ids < SUMMARY_IDS and time.monotonic() < deadline and watch._poll() is None:
+                events += watch._events
+        return summaries
 
 
 class WatchIsIdle(BaseException):
