@@ -209,3 +209,11 @@ def test_health_reports_a_missing_index_until_it_is_created_again(databases):
     db["renamed"].create_index(["region", "sales.2026"], name="sales")
     assert db.health().checks["indexes"] == "ok"
     assert "velocity_earlier" not in documents.index_information()
+
+
+def test_indexes_whose_filters_mongodb_simplifies_alike_coexist(db):
+    items, above = db.create_collection("simplified"), {"b": {"$gt": 1}}
+    filters = [above, {"$or": [above, above]}, {"b": {"$in": []}}, {"c": {"$in": []}}]
+    for n, where in enumerate(filters):
+        items.create_index("a", where=where, name=f"index{n}")
+    assert len(items.indexes) == len(filters)

@@ -44,7 +44,10 @@ def clauses_of(where: Mapping[str, Any], in_branch: bool = False) -> Iterator[St
             branches = [list(clauses_of(each, True)) for each in condition]
             queries = [conjunction([*filter(None, each)]) for each in branches]
             is_complete = all(queries) and all(map(all, branches))
-            yield _disjunction(queries) if is_complete else None
+            if len(_distinct(queries)) == 1 and is_complete:
+                yield from branches[0]
+            else:
+                yield _disjunction(queries) if is_complete else None
         elif name.startswith("$"):
             yield None
         else:
@@ -106,7 +109,7 @@ def _clauses(path: str, operator: str, argument: Any) -> list[Stored | None]:
     is_positional = has_position(path.partition(".")[2])
     if any(isinstance(v, (Mapping, list, tuple)) or (v is None and is_positional) for v in values):
         return [None]
-    if operator in ("$eq", "$in"):
+    if operator in ("$eq", "$in") and values:
         return [_one_of(path, values)]
     if operator == "$all" and values:
         return [_one_of(path, [each]) for each in values]
