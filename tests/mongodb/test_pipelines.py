@@ -109,6 +109,14 @@ def test_a_report_transfers_only_its_result(both, orders, name):
     assert orders.explain(pipeline=pipeline)["pipeline"]["remaining"] == []
 
 
+def test_a_join_without_an_index_is_pushed_down_for_few_rows(orders):
+    itself = join(**{"from": "orders"}, localField="n", foreignField="n")
+    with received() as rows:
+        [row] = orders.aggregate([ONE, itself])
+    assert (row["buyer"], len(rows)) == ([{"_id": "0005", **order(5)}], 3)
+    assert "without an index" in orders.explain(pipeline=[itself])["why"]
+
+
 def test_a_cached_pipeline_takes_new_operands(orders):
     for factor in (2, 3.5):
         pipeline = [ONE, {"$project": {"_id": 0, "n": {"$multiply": ["$n", factor]}}}]

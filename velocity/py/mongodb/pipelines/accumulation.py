@@ -66,10 +66,10 @@ class Accumulation:
         return self._sorted(f"${name}")
 
     def group_by(self, key: Code) -> None:
-        stages = self._flow.stages
-        if self._flow.is_hashed:
-            # This operator keeps the $group out of the slot-based engine, which scans such a
-            # collection five times as slowly.
+        stages, source = self._flow.stages, self._flow.query.source
+        if source.definition.sharded and source.connection.is_sharded:
+            # This operator keeps the $group out of the slot-based engine, which scans a
+            # collection with a hashed shard key five times as slowly.
             self.add("$first", op("type", "$_id"))
         if self._shared:
             stages.append({"$set": self._shared})

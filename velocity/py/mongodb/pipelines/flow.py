@@ -14,6 +14,7 @@ from velocity.py.mongodb.expressions.code import Code
 from velocity.py.mongodb.expressions.terms import Term
 from velocity.py.mongodb.expressions.translator import Translator
 from velocity.py.mongodb.layout import Stored, encode_name, encode_path
+from velocity.py.mongodb.reads.queries import Query
 from velocity.py.mongodb.reads.source import Source
 
 Order = dict[str, int]  # directions by stored path
@@ -25,8 +26,8 @@ class Flow:
     """The stages so far.
 
     Attributes:
+        query: Selects the documents of the source.
         find: Returns another collection, or None if it does not exist.
-        is_hashed: Whether the source is sharded by the hash of its ids.
         joined: The other collections that the stages read.
         needs_snapshot: Whether one of those must be read at a snapshot.
         order: The keys by which the rows are in our engine's order.
@@ -35,11 +36,14 @@ class Flow:
         needs_order: Whether the order of the current stage's output matters.
         feeds_group: Whether the next stage groups that output, and reads only fields that it names.
         unwound: The field that the last stage unwinds for such a group, if it changes no other.
+        has_unwound: Whether there can be more rows than documents.
         rows_max: An upper bound of the number of rows, if one is known.
     """
 
-    def __init__(self, translator: Translator, find: Callable[[str], Source | None]) -> None:
-        self.translator, self.find = translator, find
+    def __init__(
+        self, query: Query, translator: Translator, find: Callable[[str], Source | None]
+    ) -> None:
+        self.query, self.translator, self.find = query, translator, find
         self.stages: list[Stored] = []
         self.joined: list[Source] = []
         self.order: Order = {ID: 1}
@@ -47,7 +51,7 @@ class Flow:
         self.source_order: Order | None = None
         self.unwound: str | None = None
         self.rows_max: int | None = None
-        self.is_hashed = self.needs_snapshot = self.feeds_group = self._is_fenced = False
+        self.has_unwound = self.needs_snapshot = self.feeds_group = self._is_fenced = False
 
     def branch(self) -> Flow:
         """Return the flow of a nested pipeline on the same rows."""

@@ -16,7 +16,7 @@ from velocity.py.mongodb.expressions.terms import (
     UntranslatableError,
     list_shape,
 )
-from velocity.py.mongodb.layout import encode_name, encode_path, has_position
+from velocity.py.mongodb.layout import Stored, encode_name, encode_path, has_position
 from velocity.py.mongodb.pipelines.flow import Flow, assignments
 from velocity.py.mongodb.reads.source import Source
 
@@ -62,5 +62,12 @@ def _is_cheap(flow: Flow, other: Source, path: str) -> bool:
         return True
     if flow.rows_max is not None and flow.rows_max <= _SCANS_MAX:
         return True
-    with other.query():
-        return other.documents.count_documents({}, limit=_SCANNED_MAX + 1) <= _SCANNED_MAX
+    if _has_at_most(other, {}, _SCANNED_MAX):
+        return True
+    query = flow.query
+    return not flow.has_unwound and _has_at_most(query.source, query.stored_filter, _SCANS_MAX)
+
+
+def _has_at_most(source: Source, query: Stored, count: int) -> bool:
+    with source.query():
+        return source.documents.count_documents(query, limit=count + 1) <= count

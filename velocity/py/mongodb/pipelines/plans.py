@@ -71,8 +71,9 @@ class Plan:
 
     def _translate(self, steps: Sequence[Step]) -> None:
         native_types, now, find, is_ordered = self._environment
-        self.flow, self.length = Flow(Translator(OPERATORS, native_types, now), find), 0
-        selection.start(self.flow, self._query)
+        self.flow = Flow(self._query, Translator(OPERATORS, native_types, now), find)
+        self.length = 0
+        selection.start(self.flow)
         for at in range(len(steps)):
             add_step(self.flow, steps, at, is_ordered)
             self.length += 1

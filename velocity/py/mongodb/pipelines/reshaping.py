@@ -132,7 +132,7 @@ def unwind(flow: Flow, spec: Any) -> None:
         stage["includeArrayIndex"] = position
         flow.order = flow.order | {position: 1}
     flow.stages.append({"$unwind": stage})
-    flow.rows_max = None
+    flow.rows_max, flow.has_unwound = None, True
     if flow.feeds_group and not index and items.shape.is_flat and field_of(path) != ID:
         flow.unwound = field_of(path)
     if "." not in path and "array" in items.types:

@@ -19,14 +19,13 @@ from velocity.py.mongodb.reads.filters import (
     translate_filter,
 )
 from velocity.py.mongodb.reads.partial_indexes import translate_for_indexes
-from velocity.py.mongodb.reads.queries import Query
 from velocity.py.mongodb.reads.sorts import stored_order, with_tie_breakers
 
 
-def start(flow: Flow, query: Query) -> None:
-    """Select the documents of a query, with the indexes that `find` would use."""
+def start(flow: Flow) -> None:
+    """Select the documents of the query, with the indexes that `find` would use."""
+    query = flow.query
     definition = query.source.definition
-    flow.is_hashed = definition.sharded and query.source.connection.is_sharded
     stored = _exact(translate_for_indexes(definition, query.filter, query.order, _condition(flow)))
     flow.match(stored | unexpired(time.time_ns()))
     _fence_conditions(flow, query.filter)
