@@ -8,6 +8,7 @@ import pytest
 
 import velocity
 from support.mongodb import TIMEOUT, new_database
+from support.mongodb_traffic import received
 from support.waiting import run_async
 from velocity import PerformanceWarning
 
@@ -68,6 +69,21 @@ def test_large_documents_are_reported_by_their_size(db):
     pages.put_many((str(n), {"text": "x" * 100_000}) for n in range(50))
     with pytest.warns(PerformanceWarning, match="about 4 MiB"):
         pages.find(RARE)
+
+
+def test_replies_of_few_documents_are_reported_for_any_small_result(db):
+    books = db.create_collection("books", shard=False)
+    books.put_many((str(n), {"text": "x" * (2 << 20)}) for n in range(3))
+    for call in (books.find, books.find_one, books.count):
+        with pytest.warns(PerformanceWarning, match="about 6 MiB"):
+            call(RARE)
+
+
+def test_an_export_reads_its_matches_once(db, tmp_path):
+    every = {"$jsonSchema": {"required": ["n"]}}
+    with received() as documents:
+        assert db["items"].export_file(tmp_path / "items.jsonl", filter=every) == SIZE
+    assert len(documents) == SIZE
 
 
 def test_explain_reports_without_a_warning(db):

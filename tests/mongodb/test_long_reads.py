@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import io
 import math
 import os
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, redirect_stdout, suppress
 from datetime import date, datetime, timezone
 from decimal import Decimal
 from itertools import islice
@@ -18,6 +19,7 @@ from support.mongodb import TIMEOUT, new_servers
 from support.mongodb_traffic import received
 from support.seeds import SEED
 from support.waiting import eventually
+from velocity.py.cli import main
 from velocity.py.console.descriptions import describe_collection
 from velocity.py.language.expressions.sort import sort_key
 
@@ -152,6 +154,32 @@ def test_a_pipeline_resumes(cluster, events):
     pipeline = [{"$match": {"at": {"$gte": 0}}}, {"$sort": {"at": 1}}, {"$project": {"at": 1}}]
     found = interrupted(cluster, events.aggregate_cursor(pipeline, batch_size=100), 500)
     assert [each["_id"] for each in found] == IDS
+
+
+@pytest.mark.parametrize("words", [["find", "events"], ["aggregate", "events", "[]"]], ids=str)
+def test_a_command_prints_while_it_reads_and_resumes(cluster, events, words):
+    lost = []
+
+    class Output(io.StringIO):
+        def write(self, text):
+            if not lost:
+                lost.append(cluster.lose_cursors())
+            return super().write(text)
+
+    with redirect_stdout(Output()) as output:
+        assert main([*words, "--connect", cluster.url, "--timeout", str(TIMEOUT)]) == 0
+    lines = output.getvalue().splitlines()
+    assert lost == [1] and len(lines) == len(set(lines)) == SIZE
+
+
+@pytest.mark.slow
+def test_a_cursor_hides_a_document_that_expires_after_it_was_opened(db):
+    sessions = db.create_collection("sessions", shard=False)
+    sessions.put_many((id, {}) for id in IDS[:100])
+    sessions.put("last", {}, ttl=1)
+    cursor = sessions.cursor(batch_size=20)
+    eventually(lambda: "last" not in sessions)
+    assert [each.id for each in cursor] == IDS[:100]
 
 
 @pytest.mark.parametrize("sort", [None, "at"])

@@ -12,7 +12,7 @@ import pytest
 import velocity
 import velocity.aio
 from support.mongodb import TIMEOUT, new_database
-from support.mongodb_traffic import received
+from support.mongodb_traffic import exchanged, received
 from support.random_queries import RandomQueries
 from support.seeds import SEED
 from support.waiting import DEADLINE, eventually, run_async
@@ -59,6 +59,13 @@ def test_a_client_receives_only_its_own_changes(users, filter):
         users.put("mine", {"topic": "ours", "n": -1})
         assert [event.id for event in drain(watch)] == ["mine"]
     assert len(events_in(documents)) == 2  # the event, and its ranking
+
+
+def test_one_ranking_serves_all_events_of_a_reply(users):
+    with users.watch({"topic": "theirs"}) as watch, exchanged() as seen:
+        write_others(users)
+        assert len(drain(watch)) == 201
+    assert seen.names.count("aggregate") < 20
 
 
 @pytest.mark.slow

@@ -39,9 +39,6 @@ class Selection:
         self._effects: dict[str, dict[str, str | None]] = {}  # the first id of each field
         self._general: dict[str, None] = {}
 
-    def __len__(self) -> int:
-        return self.collection.count(self._filter) if self._filter else len(self.collection)
-
     def documents(self) -> Iterator[Document]:
         """Yield the documents in id order."""
         for document in self._matches():

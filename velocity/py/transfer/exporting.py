@@ -70,7 +70,7 @@ def export(
     filter: Mapping[str, Any],
     id_field: str | None,
     schemas: bool,
-    progress: Callable[[str, int], Progress] = NoProgress,
+    progress: Callable[[str, int | None], Progress] = NoProgress,
 ) -> Exported:
     """Write a file, or standard output for "-". Raises InputError."""
     warnings = []
@@ -83,7 +83,9 @@ def export(
     selections = [Selection(each, filter, id_field or ID) for each in collections]
     check_replaceable(path, format, selections)
     if id_field is None and format in ("json", "msgpack"):
-        bar = progress("export", sum(map(len, selections)))
+        # Counting the matches would run the query twice, once without a position to resume from.
+        total = None if filter else sum(each._estimated_count() for each in collections)
+        bar = progress("export", total)
         _write_records(path, selections, schemas, format == "msgpack", bar)
         return Exported(sum(each.count for each in selections), warnings)
     if schemas:

@@ -6,6 +6,7 @@ import argparse
 import sys
 from typing import Any
 
+from velocity.py.api.database import VelocityDB
 from velocity.py.cli.common.database import collection_of, open_database
 from velocity.py.cli.common.options import (
     add_collection,
@@ -24,6 +25,7 @@ from velocity.py.cli.data.selection import (
 from velocity.py.formats.errors import InputError
 from velocity.py.formats.json_arguments import load_argument, load_object
 from velocity.py.formats.json_text import json_type
+from velocity.py.storage.backend import StorageBackend
 
 TABLE_LIMIT = 100  # the default of --limit for a table
 FILTER_HELP = "MongoDB-style filter as JSON (all documents by default)"
@@ -97,6 +99,11 @@ def add_commands(commands: Any) -> None:
     add_json(parser, "output JSON lines, even on a terminal")
 
 
+def _streams(db: VelocityDB) -> bool:
+    """Whether to print lines from a cursor. A server would close one while a pager waits."""
+    return isinstance(db._backend, StorageBackend)
+
+
 def run_find(options: argparse.Namespace) -> int:
     filter = load_object(options.filter, "the filter")
     sort, fields = options.sort, options.fields
@@ -107,13 +114,13 @@ def run_find(options: argparse.Namespace) -> int:
         if options.explain:
             print_json(collection.explain(filter, sort, options.limit), indent=2)
             return 0
-        table = on_terminal() and not options.json
-        limit = TABLE_LIMIT if options.limit is None and table else options.limit
-        found = collection.find(filter, sort, limit, options.offset, fields)
-        if not table:
-            for document in found:
+        if options.json or not on_terminal():
+            read = collection.cursor if _streams(db) else collection.find
+            for document in read(filter, sort, options.limit, options.offset, fields):
                 print_json(described(document, options.meta), native_types=collection.native_types)
             return 0
+        limit = TABLE_LIMIT if options.limit is None else options.limit
+        found = collection.find(filter, sort, limit, options.offset, fields)
         leading = [described(document, options.meta) for document in found]
         rows = [each.pop("fields") for each in leading]
         print_rows(rows, fields or (), leading)
@@ -146,8 +153,13 @@ def run_aggregate(options: argparse.Namespace) -> int:
         match pipeline:
             case [{"$match": dict() as filter}, *_]:
                 warn_of_mistakes(collection, filter)
+        table = on_terminal() and not options.json
+        if _streams(db) and not table and not writes:
+            for result in collection.aggregate_cursor(pipeline):
+                print_json(result, native_types=native_types)
+            return 0
         results = collection.aggregate(pipeline)
-    if on_terminal() and not options.json:
+    if table:
         print_rows(results)
         return 0
     for result in results:

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from pymongo import monitoring
 
-from velocity.py.mongodb.client.transfer import count_reply
+from velocity.py.mongodb.client.transfer import count_batch
 
 
 class Running(NamedTuple):
@@ -24,12 +24,13 @@ class ThreadCommands(threading.local):
     Attributes:
         sent: The number of commands that it has begun to send, including the driver's retries.
         refused: The number of those that the server reported to have written nothing.
+        received: The number of documents in the replies of their cursors.
         last: The name of the last command or, for a pipeline, of its first stage.
         is_retryable: Whether the last command is a retryable write or part of a transaction.
         is_patient: Whether the current call may take longer than the database's timeout.
     """
 
-    sent = refused = 0
+    sent = refused = received = 0
     last = ""
     is_patient = is_retryable = False
 
@@ -51,7 +52,10 @@ class Commands(monitoring.CommandListener):
             self.running[threading.get_ident()] = Running(event, time.monotonic())
 
     def succeeded(self, event: monitoring.CommandSucceededEvent) -> None:
-        count_reply(event.reply)
+        if cursor := event.reply.get("cursor"):
+            batch = cursor.get("firstBatch") or cursor.get("nextBatch") or ()
+            self.thread.received += len(batch)
+            count_batch(batch)
         if self.running:
             self.running.pop(threading.get_ident(), None)
 

@@ -165,6 +165,11 @@ class Connection:
     def client(self) -> Client:
         return self.database.client
 
+    @property
+    def documents_received(self) -> int:
+        """The number of documents that the cursors of this thread have received so far."""
+        return self._commands.thread.received
+
     def collection(self, name: str, read_concern: str = "majority") -> StoredCollection:
         detect_fork()
         found = self._collections.get((name, read_concern))

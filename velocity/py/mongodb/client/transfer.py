@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from contextvars import ContextVar
 from typing import Any, TypeVar
 
@@ -11,7 +11,7 @@ import bson
 
 T = TypeVar("T")
 
-_SAMPLED_MIN = 8  # documents of a reply whose size is worth estimating
+_SAMPLED_MIN = 8  # documents of a reply whose size is estimated before a cause is known
 
 
 class Transfer:
@@ -55,10 +55,10 @@ def note(cause: str, remedy: str, *, unfiltered: bool = False) -> None:
         transfer.is_unfiltered |= unfiltered
 
 
-def count_reply(reply: Mapping[str, Any]) -> None:
-    if (transfer := _current.get()) is not None and (cursor := reply.get("cursor")):
-        batch = cursor.get("firstBatch") or cursor.get("nextBatch") or ()
+def count_batch(batch: Sequence[Mapping[str, Any]]) -> None:
+    if batch and (transfer := _current.get()) is not None:
         transfer.documents += len(batch)
-        if len(batch) >= _SAMPLED_MIN:
-            sizes = sorted(len(bson.encode(batch[at])) for at in (0, len(batch) // 2, -1))
-            transfer.bytes += sizes[1] * len(batch)
+        if len(batch) >= _SAMPLED_MIN or transfer.remedies:
+            sampled = {0, len(batch) // 2, len(batch) - 1}
+            sizes = sorted(len(bson.encode(batch[at])) for at in sampled)
+            transfer.bytes += sizes[len(sizes) // 2] * len(batch)

@@ -73,8 +73,11 @@ class ExcessLog:
                 self._log(subject, transfer, _excess(transfer, 0))
             raise
         size = None
-        if transfer.bytes > BYTES_MIN and isinstance(result, (list, QueryResult)):
-            size = _size(result)
+        if transfer.bytes > BYTES_MIN:
+            if isinstance(result, (list, QueryResult)):
+                size = _size(result)
+            elif result is None or isinstance(result, (int, Document)):
+                size = _size([result])
         self.review(subject, transfer, _excess(transfer, _count(subject, transfer, result), size))
         return result
 

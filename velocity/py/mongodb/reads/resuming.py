@@ -128,7 +128,7 @@ class _Walk:
                         return
                     is_wanted = not (is_new and record.id > self._last_id) and matches(record)
                     self.position = record
-                    if is_wanted:
+                    if is_wanted and record.is_live(time.time_ns()):  # MongoDB's filter is older
                         yield record
                 return
             # A second snapshot would expire too, and each time a sort without an index starts over.

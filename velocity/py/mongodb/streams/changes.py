@@ -85,6 +85,7 @@ class Stream:
         self._received: deque[tuple[Stored, Place | None]] = deque()
         self._returned: dict[str, Place] = {}  # the last change of each collection
         self._numberings: dict[str, Numbering] = defaultdict(Numbering)
+        earlier = connection.documents_received
         # The first batch may take a long scan of the oplog.
         with self._call(math.inf), ExitStack() as resources:
             self._session = resources.enter_context(
@@ -102,6 +103,7 @@ class Stream:
                 )
             )
             self._resources = resources.pop_all()
+        self._buffered = connection.documents_received - earlier  # events in the driver
 
     def _query(self) -> Stored:
         whole = [name for name in self._names if name not in self._filters]
@@ -163,10 +165,11 @@ class Stream:
     def _receive(self, seconds: float | None) -> None:
         """Read a whole reply, so that one ranking serves all its events."""
         events = []
+        earlier, self._buffered = self._connection.documents_received - self._buffered, 0
         with self._call(seconds):
             while (event := self._events.try_next()) is not None:
                 events.append(event)
-                if not self._events._cursor._has_next():  # the driver has no public equivalent
+                if len(events) >= self._connection.documents_received - earlier:
                     break
         with self._call(math.inf):  # a tick can have any number of events
             places = iter(self._ranking.places(list(filter(self._is_filtered, events))))
