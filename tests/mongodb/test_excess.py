@@ -16,6 +16,7 @@ pytestmark = pytest.mark.filterwarnings("error::velocity.PerformanceWarning")
 
 SIZE = 1200
 RARE = {"$jsonSchema": {"required": ["rare"]}}
+EVERY = {"$jsonSchema": {"required": ["n"]}}
 
 
 @pytest.fixture(scope="module")
@@ -79,10 +80,17 @@ def test_replies_of_few_documents_are_reported_for_any_small_result(db):
             call(RARE)
 
 
-def test_an_export_reads_its_matches_once(db, tmp_path):
-    every = {"$jsonSchema": {"required": ["n"]}}
+def test_a_short_page_of_rechecked_matches_transfers_few_candidates(db):
+    items, low = db["items"], {"n": {"$lt": 900}}
     with received() as documents:
-        assert db["items"].export_file(tmp_path / "items.jsonl", filter=every) == SIZE
+        assert items.find_one(low | EVERY, sort="n").id == "0000"
+    assert len(documents) < 20
+    assert items.find_one(low | RARE, sort="-n").id == "0007"
+
+
+def test_an_export_reads_its_matches_once(db, tmp_path):
+    with received() as documents:
+        assert db["items"].export_file(tmp_path / "items.jsonl", filter=EVERY) == SIZE
     assert len(documents) == SIZE
 
 

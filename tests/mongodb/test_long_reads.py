@@ -156,7 +156,7 @@ def test_a_pipeline_resumes(cluster, events):
     assert [each["_id"] for each in found] == IDS
 
 
-@pytest.mark.parametrize("words", [["find", "events"], ["aggregate", "events", "[]"]], ids=str)
+@pytest.mark.parametrize("words", ["find events", 'aggregate events [{"$sort":{"at":1}}]'])
 def test_a_command_prints_while_it_reads_and_resumes(cluster, events, words):
     lost = []
 
@@ -167,7 +167,7 @@ def test_a_command_prints_while_it_reads_and_resumes(cluster, events, words):
             return super().write(text)
 
     with redirect_stdout(Output()) as output:
-        assert main([*words, "--connect", cluster.url, "--timeout", str(TIMEOUT)]) == 0
+        assert main([*words.split(), "--connect", cluster.url, "--timeout", str(TIMEOUT)]) == 0
     lines = output.getvalue().splitlines()
     assert lost == [1] and len(lines) == len(set(lines)) == SIZE
 

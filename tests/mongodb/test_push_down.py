@@ -65,7 +65,7 @@ def test_explain_reports_both_parts_of_a_filter(jobs):
     plan = jobs.explain({"n": {"$lt": 40}, **EVEN}, sort="n", limit=5, offset=2)
     assert (plan["index"], plan["returned"], plan["covered"]) == (["by n"], 5, False)
     assert plan["mongodb"]["filter"] == {"n": {"$lt": 40}}
-    assert (plan["mongodb"]["skip"], plan["mongodb"]["limit"]) == (0, None)
+    assert (plan["mongodb"]["skip"], plan["mongodb"]["limit"]) == (0, 24)  # of candidates
     assert plan["engine"] == {"filter": ["$expr"], "sort": [], "skip": 2, "limit": 5}
     assert plan["why"] == "MongoDB reads an index, and VelocityDB filters the result"
 

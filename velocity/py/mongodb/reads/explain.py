@@ -67,7 +67,7 @@ def explain(query: Query) -> dict[str, Any]:
             "filter": query.remaining,
             "sort": [[path, int(direction)] for path, direction in query.order if query.sorts],
             "skip": query.skip - request.skip,
-            "limit": query.limit if request.limit is None else None,
+            "limit": query.limit if request.limit is None or not exact else None,
         },
     }
 

@@ -40,6 +40,7 @@ from velocity.py.storage.stage import check_sort
 
 _COUNT_MAX = 1 << 61  # of skip and limit, whose sum must fit in 64 bits
 _SKIPPED_MAX = 100  # documents that the client skips rather than ask for a plan
+_SPARE = 10  # candidates beyond twice the size of a page
 _LISTED_MAX = 10_000  # documents of a sorted stream that are kept rather than check all matches
 _BELOW_LISTS = int, float, Decimal, str
 _PARALLEL_LISTS = "parallel arrays"  # in the error for a sort by two lists of one document
@@ -248,9 +249,15 @@ class Query:
             return documents.find_one(query, {ID: 1}, session=source.session, **options) is not None
 
     def _sorted_by_server(self, order: Sort) -> list[Record]:
-        if not self.translation.exact:
-            return self._page(Request(order))
-        return self._page(self.sliced(order, self.order))
+        if self.translation.exact:
+            return self._page(self.sliced(order, self.order))
+        # Most candidates usually match, so a short page does not need a whole reply of them.
+        if self.limit is not None and self.translation.query and "$sampleRate" not in self.filter:
+            if (candidates := 2 * (self.skip + self.limit) + _SPARE) < BATCH:
+                found = self._page(Request(order, 0, candidates))
+                if len(found) == self.limit or self.received < candidates:
+                    return found
+        return self._page(Request(order))
 
     def sliced(self, order: Sort, checked: Sort) -> Request:
         """Return the request for an exact filter. `checked` is the part of `order` that matters."""
