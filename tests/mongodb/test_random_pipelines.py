@@ -63,8 +63,10 @@ def test_pipelines_have_the_results_of_the_embedded_engine(orders):
         pipeline, transfer = make.pipeline(), Transfer()
         wanted = outcome(ours.aggregate, pipeline)
         found = transfer.measure(lambda: outcome(theirs.aggregate, pipeline))  # noqa: B023
-        if type(found) is type(wanted) is str and "$match" in pipeline[0]:
-            continue  # the message depends on the document that the query reads first
+        if isinstance(wanted, str) and "$match" in pipeline[0]:
+            # An error of the query depends on the documents that its plan reads, and their order.
+            if isinstance(outcome(ours.count, pipeline[0]["$match"]), str):
+                continue
         if described(found) != described(wanted):
             pairs = zip(found, wanted) if type(found) is type(wanted) is list else ()
             rows = next((p for p in pairs if described(p[0]) != described(p[1])), (found, wanted))
