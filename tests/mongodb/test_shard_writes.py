@@ -18,6 +18,7 @@ ODD, INC = {"odd": 1}, {"$inc": {"n": 1000}}
 CALLS = {
     "merge": lambda c: c.update_where(ODD, {"seen": True}),
     "operators": lambda c: c.update_where(None, {**INC, "$push": {"log.lines": "x"}}),
+    "positional": lambda c: c.update_where({"tags": 2}, {"$inc": {"tags.$": 1}}),
     "update with a limit": lambda c: c.update_where(ODD, INC, limit=3),
     "delete": lambda c: c.delete_where(ODD),
     "delete with a limit": lambda c: c.delete_where(ODD, limit=3),
@@ -35,7 +36,8 @@ def url():
 def filled(db, count=10, name="rows"):
     rows = db.create_collection(name, if_not_exists=True)
     rows.clear()
-    rows.put_many((f"{n:03}", {"n": n, "odd": n % 2, "text": "x" * 100}) for n in range(count))
+    common = {"text": "x" * 100, "tags": [1, 2, 2]}
+    rows.put_many((f"{n:03}", {"n": n, "odd": n % 2, **common}) for n in range(count))
     return rows
 
 

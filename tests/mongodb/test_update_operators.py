@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+import re
 from collections import Counter
 from datetime import date, datetime, timedelta, timezone
 from decimal import Decimal
@@ -150,6 +151,65 @@ def test_random_updates_agree_with_the_embedded_engine_and_read_nothing(db, kind
                 pushed.update([] if read else list(update))
     assert pushed.total() >= share * valid.total(), valid - pushed
     assert len(pushed) == 14
+
+
+def positional_call(draw):
+    """Return the filter, the update and the array filters of a call."""
+    name, field = draw.pick(
+        [("rows", ".k"), ("tags", ""), ("o.tags", "")], [("s", ""), ("tags", ".k")]
+    )
+    value = draw.pick([1, 2], [*SCALARS, *OBJECTS, re.compile("a"), [1]])
+    condition = {draw.pick(["$eq", "$gte", "$lte"], ["$ne"]): value}
+    condition = draw.choice([value, condition, {"$in": [value, "a"]}])
+    operator, filter, array_filters = draw.choice(["$", "$[]", "$[x]"]), {"_id": "a"}, None
+    if operator == "$":
+        element = {"$elemMatch": {"k": condition} if field else condition}
+        filter |= draw.choice([{name + field: condition}, {name: element}])
+    elif operator == "$[x]":
+        array_filters = [{f"x{field}": condition}]
+    update = draw.pick([{}], [draw.update()])
+    for member in draw.sample([".k", ".new", ".in.new"], draw.randint(1, 2)) if field else [""]:
+        change, _, argument = draw.choice([("$set", "", draw.pick(SCALARS)), draw.change()])
+        path = f"{name}.{draw.pick([operator], [operator, '$[]', '0'])}{member}"
+        update.setdefault(change, {})[path] = argument
+    return filter, update, array_filters
+
+
+def push_of_times(draw):
+    times = [ZONED, AT, AT.astimezone(timezone(timedelta(hours=-3))), date(2024, 2, 29)]
+    items = [{"at": draw.choice(times), "more": draw.some(times)}, ZONED, *draw.some(times)]
+    items.append(draw.pick([1], [[[[[[ZONED]]]]], *RARE]))
+    names = draw.sample(["$slice", "$position"], draw.randint(0, 2))
+    modifiers = {name: draw.randint(-6, 6) for name in names}
+    push = {"$push": {draw.pick(["tags"], PATHS): {"$each": items, **modifiers}}}
+    return {"_id": "a"}, draw.choice([push] * 4 + [{"tags": draw.some([1, AT])}]), None
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("arguments", [positional_call, push_of_times])
+@pytest.mark.parametrize(("kind", "rare", "share"), [("plain", 0, 0.85), ("indexes", 0.2, 0.4)])
+def test_changes_inside_lists_agree_and_read_nothing(db, arguments, kind, rare, share):
+    name = f"{arguments.__name__}_{kind}"
+    draw, pushed = Draw(name), []
+    draw.rare = rare
+
+    def call(collection, filter, update, array_filters):
+        return collection.find_one_and_update(filter, update, array_filters=array_filters)
+
+    with velocity.open() as reference:
+        ours, theirs = create(db, name, kind), create(reference, name, kind)
+        for number in range(300):
+            if number % 4 == 0:
+                fields = draw.document()
+                assert outcome(ours.put, "a", fields) == outcome(theirs.put, "a", fields)
+            given = arguments(draw)
+            case = f"{given} on {theirs['a'].to_dict()}"
+            with received() as read:
+                result = outcome(call, ours, *given)
+            assert result == outcome(call, theirs, *given), case
+            if result.startswith("("):
+                pushed.append(not read)
+    assert sum(pushed) >= share * len(pushed) > 20
 
 
 def test_each_update_of_a_large_hot_document_is_one_small_command(db):

@@ -95,13 +95,12 @@ class MongoCollection(QueryingCollection):
     def _apply_operators(
         self, id: str, operators: Any, ttl: TimeToLive | None, array_filters: Any
     ) -> int:
-        def general() -> int:
-            return filtered_writes.apply_operators(self, id, operators, ttl, array_filters)
-
-        if array_filters is not None:
-            return general()
-        operators = self._reusable(operators)
-        return self._either(lambda writes: writes.apply_operators(id, operators, ttl), general, id)
+        arguments = id, self._reusable(operators), ttl, array_filters
+        return self._either(
+            lambda writes: writes.apply_operators(*arguments),
+            lambda: filtered_writes.apply_operators(self, *arguments),
+            id,
+        )
 
     def _reusable(self, update: Any) -> Any:
         """Apply `default` once for both paths, because it may consume an iterator."""
@@ -172,10 +171,10 @@ class MongoCollection(QueryingCollection):
         array_filters: Any = None,
     ) -> Document | None:
         def direct(writes: SingleWrites) -> Document | None:
-            if array_filters is not None:
-                raise Unsuitable
             writes = SingleWrites(writes.source, writes.rules, returns_old=not return_new)
-            claimed = claims.claim(writes, self._plain_filter(filter), sort_of(sort), changes, ttl)
+            claimed = claims.claim(
+                writes, self._plain_filter(filter), sort_of(sort), changes, ttl, array_filters
+            )
             if claimed is None and upsert:
                 raise Unsuitable
             return claimed

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import random
 import time
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any
 
@@ -31,6 +31,7 @@ from velocity.py.mongodb.reads.filters import translate_filter, translate_sort
 from velocity.py.mongodb.reads.projections import Projection
 from velocity.py.mongodb.writes import edits
 from velocity.py.mongodb.writes.edits import Unsuitable
+from velocity.py.mongodb.writes.positional import Selectors
 from velocity.py.mongodb.writes.rules import top_level
 from velocity.py.mongodb.writes.single import Modified, SingleWrites
 from velocity.py.storage.stage import check_sort
@@ -42,12 +43,19 @@ _SORTED_DIFFERENTLY = ["array", "binData", "object"]
 
 
 def claim(
-    writes: SingleWrites, filter: Mapping[str, Any], order: Sort, update: Any, ttl: Any
+    writes: SingleWrites,
+    filter: Mapping[str, Any],
+    order: Sort,
+    update: Any,
+    ttl: Any,
+    array_filters: Any,
 ) -> Document | None:
     """Update the first match and return it, or return None if there is no match."""
     definition = writes.source.definition
     query, sort = _exact_query(filter, order, definition.native_types), translate_sort(order)
-    edit = edits.operators(writes.rules, "-", update, ttl)
+    selectors = Selectors(filter, array_filters)
+    new_edit = partial(edits.operators, writes.rules, "-", update, ttl, selectors)
+    edit = new_edit()
     # MongoDB writes a document that still matches, even if it is no longer the first.
     reorders = any(top_level(path) in edits.operands(update) for path, _ in order)
     guards = None if definition.sharded else _partial_index_guards(definition, filter)
@@ -57,9 +65,9 @@ def claim(
         guards += [{"$not": [edits.has_type(f"${path}", _SORTED_DIFFERENTLY)]} for path, _ in sort]
         modified = writes.modify(query, edit.guarded(guards), sort=sort or None)
         if modified is not None and not modified.applied:
-            modified = _claim_candidate(writes, filter, query, order, update, ttl)
+            modified = _claim_candidate(writes, filter, query, order, new_edit)
     else:
-        modified = _claim_candidate(writes, filter, query, order, update, ttl)
+        modified = _claim_candidate(writes, filter, query, order, new_edit)
     if modified is not None and not modified.applied:
         raise Unsuitable
     return None if modified is None else make_documents([decode_record(modified.stored)])[0]
@@ -115,8 +123,7 @@ def _claim_candidate(
     filter: Mapping[str, Any],
     query: Stored,
     order: Sort,
-    update: Any,
-    ttl: Any,
+    new_edit: Callable[[], edits.Edit],
 ) -> Modified | None:
     """A candidate that no longer matches is skipped. One that has changed but still matches may
     have any place in the order, so the search is repeated."""
@@ -124,7 +131,7 @@ def _claim_candidate(
     search = partial(queries.Query, writes.source, filter, order, 0)
     while attempts.begin() and (found := search(limit, Projection(())).find()):
         for record in found:
-            edit = edits.operators(writes.rules, record.id, update, ttl)  # with the current time
+            edit = new_edit()  # with the current time
             if order:
                 edit = edit.guarded([{"$eq": ["$_v.m", record.stamp]}])
             modified = writes.modify({"_id": record.id, "$and": [query]}, edit, hint=_ID_INDEX)

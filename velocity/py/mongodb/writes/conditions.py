@@ -78,7 +78,22 @@ def equals(expression: Any, value: Any, depth: int = 0) -> Stored:
     return {"$cond": [has_type(expression, [kind]), {"$and": tests}, False]}
 
 
-def satisfies(expression: Any, condition: Any) -> Stored:
+def element_test(items: Any, condition: dict[str, Any]) -> tuple[Stored, Stored]:
+    """Return whether `$$this` satisfies operators, or conditions on its fields, and the guard under
+    which that is exact for each element of a list."""
+    if has_operators(condition):
+        tested, unusual = {"$$this": condition}, []
+    elif any("." in name or name.startswith("$") for name in condition):
+        raise Unsuitable
+    else:
+        tested = {member("$$this", name): each for name, each in condition.items()}
+        unusual = [lacks_type("$$this", ["object"])]
+    unusual += [has_type(each, ["array"]) for each in tested]
+    guard = {"$not": [any_element(items, {"$or": unusual})]}
+    return {"$and": [_satisfies(*each) for each in tested.items()]}, guard
+
+
+def _satisfies(expression: Any, condition: Any) -> Stored:
     """Whether a value that is not a list satisfies the condition on a field of a filter."""
     operators = condition if has_operators(condition) else {"$eq": condition}
     value = {"$ifNull": [expression, None]}

@@ -24,6 +24,7 @@ from velocity.py.mongodb.layout import (
 from velocity.py.mongodb.writes.conditions import CONTAINERS, member
 from velocity.py.mongodb.writes.conditions import Unsuitable as Unsuitable
 from velocity.py.mongodb.writes.conditions import has_type as has_type
+from velocity.py.mongodb.writes.positional import Selectors
 from velocity.py.mongodb.writes.rules import Rules, top_level
 from velocity.py.mongodb.writes.updates import Translation
 from velocity.py.records.index_info import IndexDefinition
@@ -119,13 +120,15 @@ def merge(rules: Rules, id: str, fields: Any, ttl: Any) -> Edit:
     return Edit(["$$ROOT", values], metadata, True, guards, now)
 
 
-def operators(rules: Rules, id: str, update: Any, ttl: Any) -> Edit:
+def operators(rules: Rules, id: str, update: Any, ttl: Any, selectors: Selectors) -> Edit:
     """Apply an update with operators, or merge fields."""
     if type(update) is not dict:
         raise Unsuitable
     if not has_operators(update):
+        if selectors.array_filters is not None:
+            raise Unsuitable
         return merge(rules, id, update, ttl)
-    now, translation = time.time_ns(), Translation(rules, id, update)
+    now, translation = time.time_ns(), Translation(rules, id, update, selectors)
     values, guards, zones = translation.fields.changes(), translation.guards, translation.zones
     if indexes := _changed_indexes(rules, translation.paths, ttl):
         are_indexable = {"$and": [_indexable(index, values) for index in indexes]}

@@ -27,6 +27,7 @@ from velocity.py.mongodb.reads.queries import Query
 from velocity.py.mongodb.reads.source import IDS_MAX, Source
 from velocity.py.mongodb.writes import commit, deletions, edits
 from velocity.py.mongodb.writes.conditions import Unsuitable
+from velocity.py.mongodb.writes.positional import Selectors
 from velocity.py.mongodb.writes.single import ONLY_OUTCOME, SingleWrites
 from velocity.py.storage.stage import StagePool
 
@@ -71,10 +72,9 @@ class ShardWrite:
         """Return the update at the current time, or None for a deletion."""
         if self._call.update is None:
             return None
-        update, _, array_filters = self._call.update.given
-        if array_filters is not None:
-            raise Unsuitable
-        return edits.operators(self._writes.rules, "-", update, None)
+        update, filter, array_filters = self._call.update.given
+        selectors = Selectors(filter, array_filters)
+        return edits.operators(self._writes.rules, "-", update, None, selectors)
 
     def _count(self) -> tuple[int, str]:
         """Return the number of matches, up to one beyond the limit, and the id of one of them."""

@@ -19,6 +19,7 @@ from velocity.py.mongodb.writes.conditions import (
     CONTAINERS,
     Unsuitable,
     any_element,
+    element_test,
     elements,
     equals,
     has_type,
@@ -27,15 +28,13 @@ from velocity.py.mongodb.writes.conditions import (
     is_missing,
     lacks_type,
     literal,
-    member,
-    satisfies,
 )
+from velocity.py.mongodb.writes.offsets import LENGTH_MAX, Insertion
 from velocity.py.values.ordering import order_key
 
 EXACT_MAX = 2**52  # integers below it, and their sums, are exact as floats
 PRODUCT_MAX = 2**62
 DECIMAL_MAX, PLACES_MAX = 10**15, 18  # a sum of two such decimals has at most 34 digits
-LENGTH_MAX = 2**30  # exceeds the length of any list
 _INTEGERS = ["int", "long"]
 _BITS = {"and": "$bitAnd", "or": "$bitOr", "xor": "$bitXor"}
 
@@ -58,6 +57,7 @@ class Value(NamedTuple):
         removed: An expression for the value in which times may be removed.
         replaces: An expression for whether `added` becomes the value. None if it never does.
         creates: Whether it creates a missing path.
+        insertion: The place of `added` in a list, if it is known.
     """
 
     new: Any
@@ -66,6 +66,7 @@ class Value(NamedTuple):
     removed: Any = None
     replaces: Any = None
     creates: bool = True
+    insertion: Insertion | None = None
 
 
 def _set(target: Target, value: Any) -> Value:
@@ -147,9 +148,10 @@ def _push(target: Target, argument: Any) -> Value:
         at = position if position >= 0 else {"$max": [0, {"$add": [{"$size": old}, position]}]}
         pieces = [{"$slice": [old, at]}, added, {"$slice": [old, at, LENGTH_MAX]}]
     new = {"$concatArrays": pieces}
+    value = Value(new, _is_list(target.old), items, insertion=Insertion(old, pieces[0], kept))
     if kept is None:
-        return Value(new, _is_list(target.old), items)
-    return Value({"$slice": [new, kept]}, _is_list(target.old), items, target.old)
+        return value
+    return value._replace(new={"$slice": [new, kept]}, removed=target.old)
 
 
 def _add_to_set(target: Target, argument: Any) -> Value:
@@ -185,16 +187,7 @@ def _pull_all(target: Target, values: list[Any]) -> Value:
 def _pull(target: Target, condition: Any) -> Value:
     if not isinstance(condition, dict):
         return _pull_all(target, [condition])
-    if has_operators(condition):
-        tested, unusual = {"$$this": condition}, []
-    elif any("." in name for name in condition):
-        raise Unsuitable
-    else:
-        tested = {member("$$this", name): each for name, each in condition.items()}
-        unusual = [lacks_type("$$this", ["object"])]
-    unusual += [has_type(each, ["array"]) for each in tested]
-    guard = {"$not": [any_element(elements(target.old), {"$or": unusual})]}
-    return _filtered(target.old, {"$and": [satisfies(*each) for each in tested.items()]}, guard)
+    return _filtered(target.old, *element_test(elements(target.old), condition))
 
 
 OPERATORS: dict[str, Callable[[Target, Any], Value]] = {

@@ -12,6 +12,7 @@ from velocity._core.foreign import Default
 from velocity.py.embedded.metadata import empty_definition
 from velocity.py.mongodb.definitions.definition import Definition
 from velocity.py.mongodb.definitions.dependencies import before_position, paths_of
+from velocity.py.mongodb.layout import encode_value
 from velocity.py.records.index_info import IndexDefinition
 from velocity.py.runtime.forks import reset_on_fork
 from velocity.py.runtime.threads import released_on_fork
@@ -62,6 +63,14 @@ class Rules:
     def plain(self, id: str, fields: Any) -> dict[str, Any]:
         """Return fields as they would be stored without a schema. Raises SchemaError."""
         return dict(validated_fields(self._any, id, fields, False))
+
+    def operand(self, value: Any) -> Any:
+        """Like `plain`, for a condition. A pattern raises SchemaError, whatever `default` is."""
+        try:
+            encode_value(value)
+        except (TypeError, ValueError, ArithmeticError):
+            raise SchemaError("the operand is not a value") from None
+        return self.plain("-", {"operand": value})["operand"]
 
     def indexes_on(self, paths: Iterable[list[str]]) -> list[IndexDefinition]:
         """Return the indexes whose entries may change with the values at these paths."""

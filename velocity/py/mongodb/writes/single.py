@@ -27,6 +27,7 @@ from velocity.py.mongodb.reads.source import Source
 from velocity.py.mongodb.writes import edits
 from velocity.py.mongodb.writes.commit import lock_for_deletion, write_documents
 from velocity.py.mongodb.writes.edits import Edit, Unsuitable
+from velocity.py.mongodb.writes.positional import Selectors
 from velocity.py.mongodb.writes.rules import Rules
 from velocity.py.storage.primitives import Change, Record
 from velocity.py.values.clock import commit_time
@@ -87,8 +88,9 @@ class SingleWrites:
         transactions.run(connection, work, connection.timeout, read_concern="local")
         return int(found)
 
-    def apply_operators(self, id: str, update: Any, ttl: Any) -> int:
-        return self._edit(id, edits.operators(self.rules, id, update, ttl))
+    def apply_operators(self, id: str, update: Any, ttl: Any, array_filters: Any) -> int:
+        selectors = Selectors(None, array_filters)
+        return self._edit(id, edits.operators(self.rules, id, update, ttl, selectors))
 
     def rewrite(self, old: Document, fields: Mapping[str, Any], ttl: Any) -> Document | None:
         """Replace the fields of a document. Return None if it has changed since it was read."""

@@ -6,12 +6,14 @@ The paths of an update are disjoint, so every expression refers to the old docum
 from __future__ import annotations
 
 from functools import partial
+from itertools import takewhile
 from typing import Any
 
 from velocity._core.errors import QueryError
 from velocity.py.language.id_field import ID
 from velocity.py.language.operators import Update
 from velocity.py.language.operators.paths import list_position
+from velocity.py.language.operators.positional import is_positional
 from velocity.py.mongodb.layout import Stored, encode_name, encode_value
 from velocity.py.mongodb.writes.conditions import (
     CONTAINERS,
@@ -24,6 +26,7 @@ from velocity.py.mongodb.writes.conditions import (
     member,
 )
 from velocity.py.mongodb.writes.operators import OPERATORS, Target
+from velocity.py.mongodb.writes.positional import ITEM, Selection, Selectors
 from velocity.py.mongodb.writes.rules import Rules
 from velocity.py.values import clock
 
@@ -38,18 +41,22 @@ class Node:
         assigned: The expression for the new value, or None if only its members change.
         removed: Expressions for the stored names of the members to remove.
         is_created: Whether the update creates it if it is missing.
+        selection: The elements that a positional operator changes, if it is a list.
     """
 
     def __init__(self, old: Any) -> None:
         self.old, self.is_created = old, False
         self.assigned: Any = None
         self.removed: list[Any] = []
+        self.selection: Selection | None = None
         self._children: dict[str, Node] = {}
 
     def stored(self, name: str) -> Any:
         """Return the expression for a member's stored value."""
         if self.old == "$$ROOT":
             return "$" + encode_name(name)
+        if is_positional(name):
+            return ITEM
         if (position := list_position(name)) is None:
             return member(self.old, name)
         element = {"$arrayElemAt": ["$$parent", position]}
@@ -79,6 +86,10 @@ class Node:
         if self.assigned is not None:
             return self.assigned
         old, changes = self.old, self.changes()
+        if self.selection is not None:
+            if len(changes) > 1:  # they may select the same element
+                raise Unsuitable
+            return self.selection.mapped(*changes.values())
         new: Stored = {"$mergeObjects": [self.kept(), changes]}
         if any(list_position(name) is not None for name in changes):
             branches = [
@@ -98,37 +109,61 @@ class Translation:
         fields: The changes of the document.
         zones: The changes of its `_v.z`.
         guards: Expressions that must be true before the others are evaluated.
-        paths: The components of each path that may change.
+        paths: The components of each path that may change, up to a positional operator.
     """
 
-    def __init__(self, rules: Rules, id: str, update: dict[str, Any]) -> None:
-        self._rules, self._id = rules, id
+    def __init__(self, rules: Rules, id: str, update: dict[str, Any], selectors: Selectors) -> None:
+        self._rules, self._id, self._selectors, self._now = rules, id, selectors, clock.now()
         self.fields, self.zones = Node("$$ROOT"), Node("$_v.z")
         self.guards: list[Any] = []
         self.paths: list[list[str]] = []
-        update, now = rules.plain(id, {"update": update})["update"], clock.now()
+        update = rules.plain(id, {"update": update})["update"]
         try:
-            Update(update, native_types=rules.definition.native_types)
+            Update(update, None, selectors.array_filters, rules.definition.native_types)
         except QueryError:
             raise Unsuitable from None
         for operator, arguments in update.items():
             for path, argument in arguments.items():
-                if ".$" in path:
-                    raise Unsuitable
-                if operator == "$unset":
-                    self._remove(self._parts(path))
-                elif operator == "$rename":
-                    self._rename(self._parts(path), self._parts(argument))
-                elif operator == "$currentDate":
-                    self._assign("$set", self._parts(path), now)
-                elif operator != "$setOnInsert":
-                    self._assign(operator, self._parts(path), argument)
+                translate = self._change_elements if ".$" in path else self._change
+                translate(operator, path, argument)
+
+    def _change(self, operator: str, path: str, argument: Any) -> None:
+        if operator == "$unset":
+            self._remove(self._parts(path))
+        elif operator == "$rename":
+            self._rename(self._parts(path), self._parts(argument))
+        elif operator == "$currentDate":
+            self._assign("$set", self._parts(path), self._now)
+        elif operator != "$setOnInsert":
+            self._assign(operator, self._parts(path), argument)
+
+    def _change_elements(self, operator: str, path: str, argument: Any) -> None:
+        """Translate a path with a positional operator. Its guards apply to each selected item."""
+        prefix = path.partition(".$")[0]
+        parts = self._parts(prefix)
+        positional, *rest = path.split(".")[len(parts) :]
+        if (
+            path.count(".$") > 1
+            or operator == "$setOnInsert"
+            or (operator == "$unset" and not rest)
+        ):
+            raise Unsuitable
+        node = self._parent(parts, len(parts)).child(parts[-1], False)
+        node.selection = selection = self._selectors.select(
+            self._rules, prefix, node.old, positional
+        )
+        outer, self.guards = [*self.guards, has_type(node.old, ["array"]), selection.guard], []
+        self._change(operator, path, argument)
+        self.guards = [
+            *outer,
+            {"$allElementsTrue": [selection.mapped({"$and": self.guards}, True)]},
+        ]
 
     def _parts(self, path: str) -> list[str]:
         parts = path.split(".")
         if parts[0] == ID or len(parts) > DEPTH_MAX:
             raise Unsuitable
-        self.paths.append(parts)
+        self.paths.append(list(takewhile(lambda part: not is_positional(part), parts)))
         return parts
 
     def _parent(self, parts: list[str], positions: int) -> Node:
@@ -136,6 +171,8 @@ class Translation:
         node = self.fields
         for at in range(1, len(parts)):
             node = node.child(parts[at - 1], False)
+            if is_positional(parts[at]):
+                continue
             may_be_new = at > 1 or self._rules.accepts(parts[0], "OBJECT")
             guard = has_type(node.old, ["object", "missing"] if may_be_new else ["object"])
             if at < positions and (position := list_position(parts[at])) is not None:
@@ -170,6 +207,10 @@ class Translation:
             if offsets:
                 zone = {"$cond": [value.replaces, offsets if any(offsets) else None, "$$REMOVE"]}
                 self.zones.child(parts[0], True).assigned = zone
+        elif len(parts) == 1 and value.insertion and any(offsets):
+            node = self.zones.child(parts[0], True)
+            node.assigned, guard = value.insertion.offsets(node.old, offsets, value.new)
+            self.guards.append(guard)
         elif any(offsets):  # their place among the field's other offsets is unknown
             raise Unsuitable
         elif offsets:
