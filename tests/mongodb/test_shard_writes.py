@@ -122,6 +122,16 @@ def test_deletions_release_unique_keys_and_read_no_other_fields(db):
 
 
 @pytest.mark.slow
+def test_a_deletion_releases_a_key_that_has_just_changed(db, other):
+    rows = filled(db, 20, "changing")
+    rows.create_index("n", unique=True)
+    for id in list(rows)[:-1]:
+        with after_snapshot(lambda id=id: other["changing"].update(id, INC)):
+            assert rows.delete_where({"_id": {"$gte": id}}, limit=1) == 1
+    assert rows._source.keys.count_documents({}) == 1
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("call", ["merge", "delete", "clear"])
 def test_a_rename_during_the_call_fences_it(db, other, call):
     rows = filled(db, name=call)

@@ -48,7 +48,7 @@ _ATLAS = 8000  # any error of the proxy before a Free or Flex cluster
 _DIFFERENT_CASE = 13297
 _UNSTORABLE = {15, 171}  # too deep, parallel arrays
 _TOO_LARGE = {10334, 17419, 17420}
-_TRANSACTION_TOO_LARGE = {257, 388}
+TRANSACTION_TOO_LARGE = {257, 388}
 # A write was refused because its data is moving between shards: an unsharded collection is on two
 # of them, or movePrimary or resharding is in progress.
 _MOVING = {61, 319, 338}
@@ -143,7 +143,7 @@ def translated(
         return ConfigError(
             "MongoDB's setting notablescan must be off, because this call scans a collection"
         )
-    if code in _TRANSACTION_TOO_LARGE:
+    if code in TRANSACTION_TOO_LARGE:
         text = (
             "a batch must fit into the server's cache (wiredTigerCacheSizeGB and "
             "transactionTooLargeForCacheThreshold). Write fewer documents at once"

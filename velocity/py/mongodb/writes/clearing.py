@@ -5,13 +5,15 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextlib import nullcontext
 
-from velocity._core.errors import ConflictError
+from velocity._core.errors import ConflictError, UnavailableError, VelocityError
 from velocity.py.api.outcomes import finishing
+from velocity.py.mongodb.client.errors import TRANSACTION_TOO_LARGE, RejectedError
 from velocity.py.mongodb.layout import Stored
 from velocity.py.mongodb.reads.source import Source
 
 DOCUMENTS_MAX, BYTES_MAX = 20_000, 16 << 20  # of one range
 BUSY_MAX = 100  # documents of a range, once a larger one has failed because of other writers
+REDUCTION = 10  # of a range whose index entries exceed the server's cache or time limit
 
 
 def clear(source: Source, delete_where: Callable[[Stored], object]) -> None:
@@ -36,6 +38,16 @@ def clear(source: Source, delete_where: Callable[[Stored], object]) -> None:
                 if count <= BUSY_MAX:
                     raise
                 size = most = BUSY_MAX
+            except VelocityError as error:
+                if not _may_be_too_large(error, count):
+                    raise
+                size = most = max(1, count // REDUCTION)
+
+
+def _may_be_too_large(error: VelocityError, count: int) -> bool:
+    if isinstance(error, UnavailableError):
+        return error.outcome == "not-applied" and count > BUSY_MAX
+    return isinstance(error, RejectedError) and error.code in TRANSACTION_TOO_LARGE and count > 1
 
 
 def _measured(source: Source, ids: Stored, size: int) -> Stored | None:

@@ -130,8 +130,9 @@ class ShardWrite:
 
         self._deadline = self._deadline or time.monotonic() + connection.timeout
         seconds = connection.timeout + transactions.time_limit(connection, len(ids))
-        # Each shard takes its snapshot as late as possible, so that fewer writes conflict.
-        if not transactions.run(connection, work, seconds, read_concern="local"):
+        # With "local", each shard takes its snapshot as late as possible, so fewer writes conflict.
+        # But a document and its keys, which may be on different shards, need the same snapshot.
+        if not transactions.run(connection, work, seconds, "snapshot" if reads_keys else "local"):
             raise ConflictError("a document has stopped matching")
         return count
 
