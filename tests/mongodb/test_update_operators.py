@@ -229,3 +229,31 @@ def test_each_update_of_a_large_hot_document_is_one_small_command(db):
     assert seen.names == ["findAndModify"] * 48 and max(seen.sizes) < 5000
     assert (hot["a"]["profile"]["visits"], len(hot["a"]["tags"])) == (48, 548)
     assert began <= hot["a"]["profile"]["seen"] <= datetime.now(timezone.utc)
+
+
+@pytest.mark.parametrize(
+    "fields", [["n"], [], ["-text", "-o.z"], ["o.s", "_v"], {"tags": {"$slice": [1, 1]}, "n": 1}]
+)
+def test_claims_transfer_only_the_selected_fields(db, fields):
+    stored = {
+        "text": "x" * 50_000,
+        "o": {"z": AT, "s": ZONED},
+        "tags": [AT, ZONED],
+        "n": 1,
+        "_v": 2,
+    }
+    filter, update = {"n": {"$gt": 0}}, {"$inc": {"n": 1}}
+    calls = [
+        lambda c: c.find_one_and_update({"_id": "a"}, update, fields=fields),
+        lambda c: c.find_one_and_update(filter, update, "n", return_new=False, fields=fields),
+        lambda c: c.find_one_and_delete(filter, fields=fields),
+    ]
+    with velocity.open() as reference:
+        ours, theirs = (
+            each.create_collection("parts", if_not_exists=True) for each in (db, reference)
+        )
+        ours["a"] = theirs["a"] = stored
+        with exchanged() as seen:
+            for call in calls:
+                assert outcome(call, ours) == outcome(call, theirs)
+    assert max(seen.sizes) < 5000

@@ -1109,10 +1109,10 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
             >>> print(jobs.find_one({"state": "waiting"}))
             None
         """
-        part = None if fields is None else self._returned_part(fields)
+        part = None if fields is None else self._returned_part(fields := self._plain(fields))
         self._check_level(consistency, True)
-        document = self._claim(filter, update, sort, upsert, return_new, ttl, array_filters)
-        return document if part is None else part(document)
+        given = filter, update, sort, upsert, return_new, ttl, array_filters
+        return self._claim(*given) if part is None else part(self._claim_for(fields, *given))
 
     @intercepted
     def find_one_and_delete(
@@ -1142,11 +1142,12 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
         Raises:
             QueryError: An argument is invalid.
         """
-        part = None if fields is None else self._returned_part(fields)
+        part = None if fields is None else self._returned_part(fields := self._plain(fields))
         filter = self._plain_filter(filter)
         self._check_level(consistency, True)
-        document = self._take(filter, sort)
-        return document if part is None else part(document)
+        if part is None:
+            return self._take(filter, sort)
+        return part(self._take_for(fields, filter, sort))
 
     @accepts_batch_size
     @intercepted
@@ -1472,6 +1473,13 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
         return returned_part(self._plain(fields), self._native_types)
 
     # --- hooks for subclasses ---
+
+    def _claim_for(self, fields: Any, *arguments: Any) -> Document | None:
+        """Like `_claim`, but the result may lack what the valid `fields` does not need."""
+        return self._claim(*arguments)
+
+    def _take_for(self, fields: Any, filter: Mapping[str, Any], sort: Any) -> Document | None:
+        return self._take(filter, sort)
 
     def _job_store(self) -> JobStore:
         """Return a new object for the queue operations on this collection."""

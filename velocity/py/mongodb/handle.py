@@ -27,6 +27,7 @@ from velocity.py.mongodb.client.errors import (
 )
 from velocity.py.mongodb.querying import QueryingCollection
 from velocity.py.mongodb.queue.store import MongoJobStore
+from velocity.py.mongodb.reads.projections import Projection
 from velocity.py.mongodb.writes import claims, clearing
 from velocity.py.mongodb.writes.edits import CONVERSION_FAILED, Unsuitable
 from velocity.py.mongodb.writes.filtered import ShardWrite
@@ -160,6 +161,10 @@ class MongoCollection(QueryingCollection):
             id,
         )
 
+    def _claim_for(self, fields: Any, *arguments: Any) -> Document | None:
+        returned = Projection.of_fields(fields, {}, self._native_types).top_level()
+        return self._claim(*arguments, returned=returned)
+
     def _claim(
         self,
         filter: Any,
@@ -169,9 +174,11 @@ class MongoCollection(QueryingCollection):
         return_new: bool,
         ttl: TimeToLive | None = None,
         array_filters: Any = None,
+        *,
+        returned: dict[str, bool] | None = None,
     ) -> Document | None:
         def direct(writes: SingleWrites) -> Document | None:
-            writes = SingleWrites(writes.source, writes.rules, returns_old=not return_new)
+            writes = SingleWrites(writes.source, writes.rules, not return_new, returned)
             claimed = claims.claim(
                 writes, self._plain_filter(filter), sort_of(sort), changes, ttl, array_filters
             )
@@ -184,8 +191,12 @@ class MongoCollection(QueryingCollection):
         return self._either(direct, lambda: filtered_writes.claim(self, *arguments))
 
     def _take(self, filter: Mapping[str, Any], sort: Any) -> Document | None:
+        return self._take_for(None, filter, sort)
+
+    def _take_for(self, fields: Any, filter: Mapping[str, Any], sort: Any) -> Document | None:
+        projection = Projection.of_fields(fields, {}, self._native_types)
         return self._either(
-            lambda writes: claims.take(writes, filter, sort_of(sort)),
+            lambda writes: claims.take(writes, filter, sort_of(sort), projection),
             lambda: filtered_writes.take(self, filter, sort),
         )
 

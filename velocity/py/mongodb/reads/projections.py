@@ -116,6 +116,15 @@ class Projection:
             self._included.update(paths)
             self._compile()
 
+    def top_level(self) -> dict[str, bool] | None:
+        """Return a projection of entire fields, for a command that cannot be sent again."""
+        if self.stored is None:
+            return None
+        if self._excluded is None:
+            return {path.partition(".")[0]: True for path in (ID, *self.stored)}
+        names = [path for path, spec in self.stored.items() if spec == 0 and "." not in path]
+        return dict.fromkeys(names, False) or None
+
     def _compile(self) -> None:
         """Set `stored`, in which no path may be inside another."""
         self.stored: Stored | None = None

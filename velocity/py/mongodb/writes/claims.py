@@ -73,7 +73,9 @@ def claim(
     return None if modified is None else make_documents([decode_record(modified.stored)])[0]
 
 
-def take(writes: SingleWrites, filter: Mapping[str, Any], order: Sort) -> Document | None:
+def take(
+    writes: SingleWrites, filter: Mapping[str, Any], order: Sort, projection: Projection
+) -> Document | None:
     """Delete the first match and return it, or return None if there is no match.
 
     Each attempt is a transaction, so a loser pauses in proportion to the time that it has lost.
@@ -81,7 +83,8 @@ def take(writes: SingleWrites, filter: Mapping[str, Any], order: Sort) -> Docume
     if writes.rules.definition.unique_indexes:
         raise Unsuitable
     attempts, lost = Attempts("find_one_and_delete"), 0.0
-    while attempts.begin() and (found := queries.find(writes.source, filter, order, 0, 1)):
+    search = partial(queries.Query, writes.source, filter, order, 0, 1, projection)
+    while attempts.begin() and (found := search().find()):
         began = time.monotonic()
         if writes.delete(found[0].id, found[0].stamp):
             return make_documents(found)[0]

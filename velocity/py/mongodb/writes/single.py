@@ -47,11 +47,19 @@ class Modified(NamedTuple):
 class SingleWrites:
     """The methods raise Unsuitable, SchemaError or RejectedError only if nothing was written.
 
-    With `returns_old`, `modify` returns the document as it was before the edit.
+    With `returns_old`, `modify` returns the document as it was before the edit. `returned` is a
+    `Projection.top_level` for that document.
     """
 
-    def __init__(self, source: Source, rules: Rules, returns_old: bool = False) -> None:
+    def __init__(
+        self,
+        source: Source,
+        rules: Rules,
+        returns_old: bool = False,
+        returned: dict[str, bool] | None = None,
+    ) -> None:
         self.source, self.rules, self._returns_old = source, rules, returns_old
+        self._returned = returned
 
     def write(self, kind: str, id: str, fields: Any, ttl: Any) -> int:
         """Apply an operation of `Backend.apply` that has no condition, and return its result."""
@@ -146,7 +154,10 @@ class SingleWrites:
         if not options.get("upsert"):
             query = {**query, **unexpired(edit.now)}
         if self._returns_old:
-            options["projection"] = {"_id": 0, "old": "$$ROOT", "applied": {"$and": edit.guards}}
+            old = _projected(self._returned) if self._returned else "$$ROOT"
+            options["projection"] = {"_id": 0, "old": old, "applied": {"$and": edit.guards}}
+        elif self._returned:
+            options["projection"] = self._returned
         with self.source.call(writes=True):
             stored = self.source.documents.find_one_and_update(
                 query, pipeline, return_document=not self._returns_old, **options
@@ -176,3 +187,9 @@ class SingleWrites:
                 encode_record(record, self.rules.definition.generation)
             )
         return record
+
+
+def _projected(flags: dict[str, bool]) -> Stored:
+    """Return a projection of top-level fields as an expression."""
+    stays = {"$eq": [{"$in": ["$$this.k", list(flags)]}, all(flags.values())]}
+    return {"$arrayToObject": {"$filter": {"input": {"$objectToArray": "$$ROOT"}, "cond": stays}}}
