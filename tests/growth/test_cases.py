@@ -6,7 +6,6 @@ import inspect
 
 import velocity
 from support.growth.cases import CASES
-from support.growth.defects import DEFECTS
 from velocity.py.api.methods import METHODS
 
 CLASSES = velocity.Transaction, velocity.Queue, velocity.Job, velocity.Lock
@@ -34,7 +33,3 @@ def test_every_case_calls_its_method():
     for name, case in CASES.items():
         method = method_of(name).rpartition(".")[2]
         assert method in names_in(inspect.unwrap(case.call).__code__), name
-
-
-def test_defects_refer_to_cases():
-    assert {name for defect in DEFECTS for name in defect.cases} <= CASES.keys()

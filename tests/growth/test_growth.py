@@ -10,7 +10,6 @@ from support.backends import MONGODB
 from support.growth.cases import CASES, protocol
 from support.growth.controls import CONTROLS
 from support.growth.counts import CONSTANT, LINEAR, SIZES, excessive
-from support.growth.defects import DEFECTS
 from support.growth.expectations import expected_on, is_cluster
 from support.growth.meter import SEES_PYTHON_MEMORY
 
@@ -24,10 +23,6 @@ PACKAGES = {
     "to_arrow": ["numpy", "pyarrow"],
     "to_pandas": ["pandas", "pyarrow"],
 }
-
-
-class KnownGrowthError(AssertionError):
-    """Only the counts of a known defect have grown."""
 
 
 def applies(name, backend, state):
@@ -84,20 +79,12 @@ def check_control(worker, name):
     assert any(count in growth(worker, name, CONTROLS[name], LINEAR) for _ in range(ATTEMPTS))
 
 
-def check_case(worker, name, request):
-    defects = [each for each in DEFECTS if name in each.cases and each.occurs(worker.backend)]
-    known = CONSTANT.union(*(each.counts for each in defects))
-    for each in defects:
-        request.applymarker(
-            pytest.mark.xfail(reason=each.cause, raises=KnownGrowthError, strict=True)
-        )
-    grown = growth(worker, name, expected_on(worker.backend, worker.cold, name), known)
-    assert grown.keys() <= known, f"counts at {SIZES} documents: {grown}"
-    if grown:
-        raise KnownGrowthError(grown)
+def check_case(worker, name):
+    grown = growth(worker, name, expected_on(worker.backend, worker.cold, name), CONSTANT)
+    assert not grown, f"counts at {SIZES} documents: {grown}"
 
 
-def check(worker, state, name, request):
+def check(worker, state, name):
     if not applies(name, worker.backend, state):
         pytest.skip(f"{worker.backend.name} lacks this method or count")
     for package in PACKAGES.get(name.partition(" ")[0], ()):
@@ -106,16 +93,16 @@ def check(worker, state, name, request):
     if name in CONTROLS:
         check_control(worker, name)
     else:
-        check_case(worker, name, request)
+        check_case(worker, name)
 
 
 @pytest.mark.parametrize(("state", "name"), parameters())
 def test_growth(worker_for, backend, state, name, request):
     option = request.config.option.backend or ""
     worker = worker_for(option if "://" in option else backend.name, state == "cold")
-    check(worker, state, name, request)
+    check(worker, state, name)
 
 
 @pytest.mark.parametrize(("state", "name"), parameters())
-def test_growth_over_tcp(worker_for, state, name, request):
-    check(worker_for("tcp", state == "cold"), state, name, request)
+def test_growth_over_tcp(worker_for, state, name):
+    check(worker_for("tcp", state == "cold"), state, name)

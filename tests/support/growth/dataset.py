@@ -6,6 +6,7 @@ import random
 import tempfile
 from collections.abc import Iterable
 from contextlib import ExitStack
+from datetime import datetime, timezone
 from functools import cached_property
 from itertools import islice
 from pathlib import Path
@@ -25,6 +26,11 @@ BATCH = 1000  # documents in one write
 
 def id_of(n: int) -> str:
     return f"u{n:06}"
+
+
+def user(n: int) -> dict[str, Any]:
+    at = datetime(2026, 1 + n % 12, 1 + n % 28, tzinfo=timezone.utc)
+    return {"n": n, "m": n, "group": n % GROUPS, "name": f"w{n}", "at": at, "tags": [n % 2, n % 3]}
 
 
 def store_all(collection: Any, pairs: Iterable[Any], ttl: int | None = None) -> None:
@@ -69,10 +75,7 @@ class Dataset:
         users, draw = self.db.create_collection("users"), random.Random(1).randbytes
         users.create_index("n")
         users.create_index(["group", "n"])
-        pairs = [
-            (id_of(n), {"n": n, "m": n, "group": n % GROUPS, "name": f"w{n}", "data": draw(500)})
-            for n in range(self.size)
-        ]
+        pairs = [(id_of(n), user(n) | {"data": draw(480)}) for n in range(self.size)]
         store_all(users, pairs[: self.size // 4], DAY)
         store_all(users, pairs[self.size // 4 :])
 

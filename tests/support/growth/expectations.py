@@ -1,4 +1,4 @@
-"""Where a backend's design or a cold cache allows a case more than it declares."""
+"""Where a backend's design or a cold cache changes what a case declares."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from support.backends import MONGODB, Backend
 from support.growth.case import Case
 from support.growth.cases import CASES
 from support.growth.cases.collection import PAGES
-from support.growth.counts import LARGE, LINEAR, SCAN, STREAM, Counts
+from support.growth.counts import CONSTANT, LARGE, LINEAR, SCAN, STREAM, Counts
 
 # Only the large database evicts parts of its tables, which takes a buffer.
 EVICTION = {"memory": 640 << 10}
@@ -18,6 +18,7 @@ RAFT = {"python_calls": LARGE // 2, "memory": 1 << 20, "wire_bytes": 64 << 10}
 BACKUPS = "backup", "read_backup"
 # MongoDB's indexes store no counts, so an exact count reads every entry.
 COUNTING = "__len__", "count many", "count all", "Transaction.count all", "Queue.counts"
+BULK_WRITES = "clear", "update_where many", "Queue.purge"
 
 
 def is_cluster(backend: Backend) -> bool:
@@ -29,17 +30,27 @@ def widened(case: Case, bounds: Counts) -> Case:
     return replace(case, bounds={**case.bounds, **wider})
 
 
+def on_mongodb(name: str) -> Case:
+    """Unless the result is large, only the work of the shards may grow."""
+    case = CASES[name]
+    if name == "aggregate $sample":
+        return replace(case, linear=CONSTANT, bounds={})
+    if name in COUNTING or name in BULK_WRITES:
+        return replace(case, linear=SCAN, bounds={})
+    if "wire_bytes" in case.linear:
+        return case
+    return replace(case, linear=case.linear & SCAN, bounds={})
+
+
 def expected_on(backend: Backend, cold: bool, name: str) -> Case:
     case = CASES[name]
     if is_cluster(backend) and name in BACKUPS:
         return replace(case, linear=LINEAR)
-    if backend.name in MONGODB and name in COUNTING:
-        return replace(case, linear=SCAN)
-    if backend.name in MONGODB and name == "evolve":  # the client validates each document
-        return replace(case, linear=STREAM, bounds=PAGES)
+    if backend.name in MONGODB:
+        return on_mongodb(name)
     if backend.has_engine:
         return widened(case, RAFT if is_cluster(backend) else EVICTION if cold else {})
-    if backend.name not in MONGODB and (case.indexed or case.linear >= SCAN):
+    if case.indexed or case.linear >= SCAN:
         # A StorageBackend has no indexes, and Python evaluates its queries.
         linear = LINEAR if name.startswith("cursor sorted") else case.linear | STREAM
         return replace(case, linear=linear, bounds=PAGES)

@@ -15,6 +15,7 @@ class Profile:
 
     def __init__(self, database: str) -> None:
         options = {"timeoutMS": 1000 * TIMEOUT, "appname": OBSERVER}
+        options["datetime_conversion"] = "DATETIME_AUTO"  # a pipeline may have a date before year 1
         with pymongo.MongoClient(shared_address(), **options) as router:
             shards = router.admin.command("listShards")["shards"]
         self.router_port = int(shared_address().rpartition(":")[2])

@@ -14,6 +14,7 @@ from velocity import Schema
 NEW = {"n": -1, "group": 0}
 VISIT = {"$inc": {"visits": 1}}
 TOTALS = {"$group": {"_id": "$group", "total": {"$sum": "$m"}}}
+JOIN = {"$lookup": {"from": "users", "localField": "m", "foreignField": "n", "as": "to"}}
 MIB = 1 << 20
 # A scan of the hash table reads a leaf of up to 4,096 documents at a time.
 ONE_LEAF = {"documents": 4096, "disk_bytes": 20 * MIB, "memory": 3 * MIB}
@@ -36,6 +37,11 @@ def ten(d: Dataset) -> dict:
 
 def first(d: Dataset, cursor):
     return next(d.cleanup.enter_context(cursor))
+
+
+def report(*stages: dict) -> Case:
+    """A pipeline that reads every document for a few rows. Python may evaluate it."""
+    return Case(lambda d: d.users.aggregate(list(stages)), SCAN | {"python_calls"}, PAGES)
 
 
 def popitem(d: Dataset) -> str:
@@ -129,6 +135,12 @@ QUERIES = {
     ),
     "count all": Case(lambda d: d.users.count()),
     "count unindexed": Case(lambda d: d.users.count({"m": d.n}), SCAN),
+    "count $expr": Case(
+        lambda d: d.users.count({"$expr": {"$gt": ["$m", "$group"]}}),
+        SCAN | {"python_calls"},
+        BUFFERS,
+    ),
+    "distinct of lists": Case(lambda d: d.users.distinct("tags"), SCAN | {"python_calls"}, BUFFERS),
     "distinct": Indexed(lambda d: d.users.distinct("group", ten(d))),
     "distinct all": Case(lambda d: d.users.distinct("group"), SCAN),
     "aggregate": Indexed(lambda d: d.users.aggregate([{"$match": ten(d)}, TOTALS])),
@@ -138,12 +150,21 @@ QUERIES = {
         lambda d: d.users.aggregate([{"$sample": {"size": 3}}]), SCAN | {"python_calls"}, BUFFERS
     ),
     "aggregate $lookup": Indexed(
-        lambda d: d.users.aggregate(
-            [
-                {"$match": {"n": d.n}},
-                {"$lookup": {"from": "users", "localField": "m", "foreignField": "n", "as": "to"}},
-            ]
-        )[0]["to"]
+        lambda d: d.users.aggregate([{"$match": {"n": d.n}}, JOIN])[0]["to"]
+    ),
+    "aggregate by month": report(
+        {"$set": {"net": {"$cond": [{"$gt": ["$group", 4]}, {"$multiply": ["$m", 0.5]}, 0]}}},
+        {"$group": {"_id": {"$month": "$at"}, "net": {"$sum": "$net"}}},
+        {"$sort": {"net": -1}},
+        {"$limit": 3},
+    ),
+    "aggregate $unwind": report({"$unwind": "$tags"}, {"$sortByCount": "$tags"}),
+    "aggregate $count": report(
+        {"$project": {"k": {"$add": ["$m", 1]}}}, {"$match": {"k": {"$gt": 9}}}, {"$count": "all"}
+    ),
+    "aggregate joined groups": Case(  # for this many rows, the engine builds a hash table
+        lambda d: d.users.aggregate([{"$match": {"group": 1}}, JOIN, {"$unwind": "$to"}, TOTALS]),
+        SCAN | {"python_calls", "memory"},
     ),
     "cursor": Case(lambda d: drain(d.users.cursor(batch_size=100)), STREAM, BUFFERS),
     "cursor sorted": Indexed(
@@ -152,6 +173,14 @@ QUERIES = {
     "cursor first": Case(lambda d: first(d, d.users.cursor(batch_size=10)), bounds=ONE_LEAF),
     "cursor sorted first": Indexed(
         lambda d: first(d, d.users.cursor(sort="n", batch_size=10)), bounds=ONE_SLICE
+    ),
+    "cursor filtered first": Indexed(
+        lambda d: first(d, d.users.cursor({"group": 1}, batch_size=10)), bounds=ONE_LEAF
+    ),
+    "cursor rare first": Indexed(lambda d: first(d, d.users.cursor(ten(d), batch_size=10))),
+    "aggregate_cursor first": Case(
+        lambda d: first(d, d.users.aggregate_cursor([{"$set": {"k": "$m"}}], batch_size=10)),
+        bounds=ONE_LEAF,
     ),
     "aggregate_cursor": Case(
         lambda d: drain(d.users.aggregate_cursor([{"$set": {"k": "$m"}}], batch_size=100)),
