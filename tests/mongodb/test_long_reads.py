@@ -128,6 +128,41 @@ def test_resumed_cursors_equal_the_embedded_engine(cluster, db, indexes):
             assert len({d.id for d in found} & {d.id for d in ours.find(case[0])}) == len(found)
 
 
+@pytest.mark.parametrize("sort", [["-at", "_id"], ["at", "-tie"]], ids=str)
+def test_an_index_on_the_first_field_limits_a_sort(cluster, events, sort):
+    wanted = sorted(IDS, reverse=sort[0] == "-at")
+    stage = {"$sort": {each.lstrip("-"): -1 if each[0] == "-" else 1 for each in sort}}
+    with cluster.examining(400):
+        assert [each.id for each in events.find(sort=sort, limit=5, offset=3)] == wanted[3:8]
+        assert events.explain(sort=sort, limit=5)["documents_examined"] < 20
+        assert events.aggregate([stage, {"$limit": 1}, {"$unset": "o"}])[0]["_id"] == wanted[0]
+        cursor = events.cursor(sort=sort, batch_size=20)
+    assert [each.id for each in cursor] == wanted
+
+
+def test_limited_sorts_of_all_types_equal_the_embedded_engine(db):
+    documents = {f"{n:02}": {"s": each} for n, each in enumerate(2 * SCALARS)} | {"0": {}, "z": {}}
+    with velocity.open() as embedded:
+        both = [each.create_collection("limited", native_types=True) for each in (embedded, db)]
+        for each in both:
+            each.create_index("s")
+            each.put_many(documents)
+        for sort in (["-s", "_id"], ["s", "-_id"]):
+            for offset in range(len(documents)):
+                ours, theirs = ([d.id for d in each.find({}, sort, 1, offset)] for each in both)
+                assert theirs == ours, (sort, offset)
+
+
+def test_a_transaction_counts_only_when_its_total_is_read(cluster, db, events):
+    with cluster.examining(100), db.transaction() as tx:
+        tx.put("events", "new", {"at": -1})
+        page = tx.find("events", {"at": {"$gte": -1}}, "at", 2)
+    try:
+        assert page.total == SIZE + 1
+    finally:
+        events.delete("new")
+
+
 SORTS = [None, "-_id", "at", "-at", "tie", "-tie", ["o.x", "o.y"]]
 
 

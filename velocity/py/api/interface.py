@@ -119,6 +119,13 @@ class QueryExecutor(Handle):
     def _count(self, filter: Mapping[str, Any]) -> int:
         return len(self._backend.find(cast("Collection", self), filter))
 
+    def _frozen_count(
+        self, filter: Mapping[str, Any], count: Callable[[], int]
+    ) -> Callable[[], int]:
+        """Return a function for what `count` gives now, which is the number of matches."""
+        total = count()
+        return lambda: total
+
     def _estimated_count(self) -> int:
         """Return the number of documents, or an estimate if counting them is expensive."""
         return len(cast("Collection", self))

@@ -590,8 +590,9 @@ class Transaction:
         """Return a function for the number of matches, with the transaction's writes so far. The
         commit depends on that number only if the function is called."""
         searches, own = self._searched[collection], 0
-        count = partial(self._db._traced(searches.handle).count, filter)
-        counted = count() if at_once else None
+        count: Callable[[], int] = partial(self._db._traced(searches.handle).count, filter)
+        if at_once:
+            count = searches.handle._frozen_count(filter, count)
         if written := self._written.get(collection):
             compiled = Filter(filter, searches.handle._native_types)
             for id, document in written.items():
@@ -599,7 +600,7 @@ class Transaction:
                 own += overlay.matches(document, compiled) - overlay.matches(before, compiled)
 
         def total() -> int:
-            stored = count() if counted is None else counted
+            stored = count()
             searches.add_count(filter, stored)
             return stored + own
 

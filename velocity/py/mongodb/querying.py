@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+import weakref
 from collections.abc import Callable, Generator, Mapping, Sequence, Set
 from contextlib import closing
 from itertools import islice
@@ -60,9 +61,24 @@ class QueryingCollection(AggregatingCollection):
         return estimated_count(self._source)
 
     def _count(self, filter: Mapping[str, Any]) -> int:
-        began, query = time.monotonic(), Query(self._source, filter)
+        return self._counted(Query(self._source, filter), summaries.count)
+
+    def _frozen_count(
+        self, filter: Mapping[str, Any], count: Callable[[], int]
+    ) -> Callable[[], int]:
+        """A count examines all matches, so keep a snapshot in case the number is wanted."""
+        source = self._source
+        with source.call():
+            session = source.connection.client.start_session(snapshot=True)
+            query = Query(source._replace(session=session), filter)
+            weakref.finalize(query, session.end_session)
+            source.documents.find_one({ID: ""}, session=session)  # chooses the time
+        return lambda: self._counted(query, Query.count)
+
+    def _counted(self, query: Query, count: Callable[[Query], int]) -> int:
+        began, filter = time.monotonic(), query.filter
         subject = Subject(self.name, "count", filter)
-        total = self._backend.admin.excess.measure(subject, lambda: summaries.count(query))
+        total = self._backend.admin.excess.measure(subject, lambda: count(query))
         if self._searches is not None:
             self._searches.append(Count(copied(filter), total, time.monotonic() - began))
         return total

@@ -19,6 +19,7 @@ from velocity.py.mongodb.pipelines.plans import Environment, Plan
 from velocity.py.mongodb.pipelines.rows import InexactError
 from velocity.py.mongodb.reads.cursors import repeating
 from velocity.py.mongodb.reads.queries import Query
+from velocity.py.mongodb.reads.sorts import is_partly_indexed
 from velocity.py.mongodb.reads.source import Source
 
 if TYPE_CHECKING:
@@ -59,6 +60,12 @@ class Division:
 
     def run(self) -> PushedDown | None:
         """Return None if all stages are left to the client."""
+        query = self._query
+        is_short = query.limit is not None and query.limit <= _FEW
+        if is_short and is_partly_indexed(
+            query.order, query.stored_filter, query.source.definition
+        ):
+            return None  # unlike a pipeline, the query need not sort all matches
         most, rows, cause = len(self._steps), None, None
         while most and rows is None:
             plan = Plan(self._query, self._steps, self._environment, most)

@@ -74,9 +74,9 @@ def explain(query: Query) -> dict[str, Any]:
 
 def _explained(query: Query) -> Stored:
     source, request = query.source, query.request
-    command: Stored = {"find": source.definition.stored_name, "filter": query.stored_filter}
+    command: Stored = {"find": source.definition.stored_name, "allowDiskUse": True}
     command |= {"sort": dict(stored_order(request.order)), "skip": request.skip}
-    command["allowDiskUse"] = True
+    command["filter"] = request.filter(query.stored_filter)
     if query.limit is not None:  # our engine may have stopped the cursor
         command["limit"] = request.limit or query.received + 1
     with source.query():

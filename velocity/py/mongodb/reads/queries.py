@@ -35,6 +35,7 @@ from velocity.py.mongodb.reads.sorts import (
     with_tie_breakers,
 )
 from velocity.py.mongodb.reads.source import Source
+from velocity.py.mongodb.reads.ties import head_of
 from velocity.py.storage.primitives import Record
 from velocity.py.storage.stage import check_sort
 
@@ -68,6 +69,10 @@ class Request(NamedTuple):
     order: Sort = ()
     skip: int = 0
     limit: int | None = None
+    head: tuple[Stored, ...] = ()  # see ties.py
+
+    def filter(self, query: Stored) -> Stored:
+        return {"$and": [query, *self.head]} if self.head else query
 
 
 class MisorderedError(Exception):
@@ -158,7 +163,7 @@ class Query:
                 return self._sorted_by_server(order)
         elif leading and self.limit is not None:
             with suppress(MisorderedError):
-                return self._sorted_here(self._head(leading, self.skip + self.limit), order)
+                return self._sorted_here(self._with_ties(leading, self.skip + self.limit), order)
         if self.limit is not None and (found := self._sorted_by_keys(order)) is not None:
             return found
         return self._sorted_here(self._matches(Request()), order)
@@ -249,15 +254,23 @@ class Query:
             return documents.find_one(query, {ID: 1}, session=source.session, **options) is not None
 
     def _sorted_by_server(self, order: Sort) -> list[Record]:
-        if self.translation.exact:
-            return self._page(self.sliced(order, self.order))
-        # Most candidates usually match, so a short page does not need a whole reply of them.
-        if self.limit is not None and self.translation.query and "$sampleRate" not in self.filter:
-            if (candidates := 2 * (self.skip + self.limit) + _SPARE) < BATCH:
-                found = self._page(Request(order, 0, candidates))
-                if len(found) == self.limit or self.received < candidates:
+        exact, limit = self.translation.exact, self.limit
+        request = short = self.sliced(order, self.order) if exact else Request(order)
+        if limit is not None and "$sampleRate" not in self.filter:
+            # Most candidates usually match, so a short page does not need a whole reply of them.
+            candidates = self.skip + limit if exact else 2 * (self.skip + limit) + _SPARE
+            if not exact and self.translation.query and candidates < BATCH:
+                short = Request(order, 0, candidates)
+            short = short._replace(head=self.head(order, candidates))
+            if short != request:
+                found = self._page(short)
+                if len(found) == limit or (not short.head and self.received < candidates):
                     return found
-        return self._page(Request(order))
+        return self._page(request)
+
+    def head(self, order: Sort, count: int) -> tuple[Stored, ...]:
+        """See `head_of`."""
+        return head_of(self.source, self.stored_filter, order, min(count, _COUNT_MAX))
 
     def sliced(self, order: Sort, checked: Sort) -> Request:
         """Return the request for an exact filter. `checked` is the part of `order` that matters."""
@@ -279,7 +292,7 @@ class Query:
                     break
         return list(found.values())
 
-    def _head(self, order: Sort, count: int) -> Iterator[Record]:
+    def _with_ties(self, order: Sort, count: int) -> Iterator[Record]:
         """Yield the first matches in an order, and those that tie with the last of them."""
         last = None
         with closing(self._in_order(Request(order), order)) as records:
@@ -349,7 +362,7 @@ class Query:
             source,
             [*self.translation.query, *(path for path, _ in request.order)],
             lambda documents, options: documents.find(
-                self.stored_filter,
+                request.filter(self.stored_filter),
                 self.projection.stored,
                 sort=list(stored_order(request.order)) or None,
                 skip=request.skip,

@@ -135,6 +135,9 @@ class _Walk:
             self._documents = source.connection.collection(source.definition.stored_name)
 
     def _rest(self) -> Records:
+        wanted = self._query.skip + 2 * self._batch
+        if self.position is None and (head := self._query.head(self._order, wanted)):
+            yield from self._range(Range(list(head)), self._request)
         if self.position is None:
             count = yield from self._range(Range([]), self._request)
             if count != self._request.limit:  # otherwise duplicates have used up the limit

@@ -37,6 +37,16 @@ def with_tie_breakers(order: Sort, query: Stored, definition: Definition) -> Sor
     return (*order, *rest)[:KEYS_MAX]
 
 
+def is_partly_indexed(order: Sort, query: Stored, definition: Definition) -> bool:
+    """Whether an index provides the first field of an order, and none provides all."""
+
+    def is_indexed(keys: Sort) -> bool:
+        return any(any(_remaining(index, keys, query)) for _, index in definition.stored_indexes)
+
+    stored = stored_order(order)
+    return ID not in query and not is_indexed(stored) and is_indexed(stored[:1])
+
+
 def _remaining(index: StoredIndex, order: Sort, query: Stored) -> Iterator[tuple[int, int, Sort]]:
     """If an index provides an order, yield its rank among others and its keys after that order."""
     repeats_filter = all(each in query.get("$and", ()) for each in index.partial.get("$and", ()))
