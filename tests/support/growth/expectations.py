@@ -14,11 +14,13 @@ from support.growth.counts import CONSTANT, LARGE, LINEAR, SCAN, STREAM, Counts
 EVICTION = {"memory": 640 << 10}
 # Any caller may drive Raft, and heartbeats use the clients' port. This is half a call per document.
 RAFT = {"python_calls": LARGE // 2, "memory": 1 << 20, "wire_bytes": 64 << 10}
-# A node merges its engines in a temporary database, whose write buffer exceeds both sizes.
+# Nodes and MongoDB stage a backup in a temporary database, whose write buffer exceeds both sizes.
 BACKUPS = "backup", "read_backup"
 # MongoDB's indexes store no counts, so an exact count reads every entry.
-COUNTING = "__len__", "count many", "count all", "Transaction.count all", "Queue.counts"
-BULK_WRITES = "clear", "update_where many", "Queue.purge"
+COUNTING = "__len__", "count many", "count all", "Transaction.count all", "Queue.counts", "metrics"
+BULK_WRITES = "update_where many", "Queue.purge"
+# MongoDB limits a transaction, so `clear` takes a step for each 20,000 documents.
+TWO_STEPS = {"wire_bytes": 24 << 10, "round_trips": 24, "python_calls": LARGE // 2}
 
 
 def is_cluster(backend: Backend) -> bool:
@@ -35,6 +37,8 @@ def on_mongodb(name: str) -> Case:
     case = CASES[name]
     if name == "aggregate $sample":
         return replace(case, linear=CONSTANT, bounds={})
+    if name == "clear":
+        return replace(case, linear=SCAN, bounds=TWO_STEPS)
     if name in COUNTING or name in BULK_WRITES:
         return replace(case, linear=SCAN, bounds={})
     if "wire_bytes" in case.linear:
@@ -44,7 +48,7 @@ def on_mongodb(name: str) -> Case:
 
 def expected_on(backend: Backend, cold: bool, name: str) -> Case:
     case = CASES[name]
-    if is_cluster(backend) and name in BACKUPS:
+    if (is_cluster(backend) or backend.name in MONGODB) and name in BACKUPS:
         return replace(case, linear=LINEAR)
     if backend.name in MONGODB:
         return on_mongodb(name)

@@ -15,6 +15,7 @@ NEW = {"n": -1, "group": 0}
 VISIT = {"$inc": {"visits": 1}}
 TOTALS = {"$group": {"_id": "$group", "total": {"$sum": "$m"}}}
 JOIN = {"$lookup": {"from": "users", "localField": "m", "foreignField": "n", "as": "to"}}
+PAIRS = {"$group": {"_id": None, "pairs": {"$sum": {"$size": "$to"}}}}
 MIB = 1 << 20
 # A scan of the hash table reads a leaf of up to 4,096 documents at a time.
 ONE_LEAF = {"documents": 4096, "disk_bytes": 20 * MIB, "memory": 3 * MIB}
@@ -122,6 +123,7 @@ QUERIES = {
     "find merged page": Indexed(lambda d: d.users.find({"group": {"$in": [1, 2]}}, "n", 10)),
     "find page of ids": Case(lambda d: d.users.find({"_id": {"$gt": d.id}}, "_id", 10)),
     "find page with ties": Indexed(lambda d: d.users.find({"n": {"$gt": d.n}}, ["n", "_id"], 10)),
+    "find newest with ties": Indexed(lambda d: d.users.find({}, ["-n", "_id"], 10)),
     "find unindexed": Case(lambda d: d.users.find({"m": d.n}), SCAN),
     "find unindexed top": Case(lambda d: d.users.find(sort="-m", limit=3), SCAN, BUFFERS),
     "find all": Case(lambda d: d.users.find(), LINEAR),
@@ -162,8 +164,8 @@ QUERIES = {
     "aggregate $count": report(
         {"$project": {"k": {"$add": ["$m", 1]}}}, {"$match": {"k": {"$gt": 9}}}, {"$count": "all"}
     ),
-    "aggregate joined groups": Case(  # for this many rows, the engine builds a hash table
-        lambda d: d.users.aggregate([{"$match": {"group": 1}}, JOIN, {"$unwind": "$to"}, TOTALS]),
+    "aggregate joined groups": Case(  # for many rows, the engine builds a hash table
+        lambda d: d.users.aggregate([{"$match": {"m": {"$mod": [100, 1]}}}, JOIN, PAIRS]),
         SCAN | {"python_calls", "memory"},
     ),
     "cursor": Case(lambda d: drain(d.users.cursor(batch_size=100)), STREAM, BUFFERS),
