@@ -6,6 +6,7 @@ import json
 import os
 import subprocess
 import sys
+from datetime import datetime, timezone
 
 import pymongo
 import pytest
@@ -106,8 +107,11 @@ def test_expired_documents_are_invisible_to_every_query(shop):
     things.create_index("n")
     things.put("live", {"n": 2, "same": 1})
     things.put("gone", {"n": 1, "same": 1}, ttl=3600)
-    # Without `x`, the TTL index never removes the document.
-    stored(things).update_one({"_id": "gone"}, {"$set": {"_v.e": 1}, "$unset": {"_v.x": ""}})
+    postponed = {"name": "expiry", "expireAfterSeconds": 2**31 - 1}  # so MongoDB keeps the document
+    stored(things).database.command("collMod", stored(things).name, index=postponed)
+    past = datetime(2020, 1, 1, tzinfo=timezone.utc)
+    expiry = {"_v.e": int(past.timestamp()) * 10**9, "_v.x": past}
+    stored(things).update_one({"_id": "gone"}, {"$set": expiry})
     assert stored(things).count_documents({}) == 2
     assert list(things) == [each.id for each in things.scan(reverse=True)] == ["live"]
     assert len(things) == 1
