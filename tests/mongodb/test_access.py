@@ -92,6 +92,14 @@ def _no_password_is_logged(caplog):
     assert not any(SECRET in each.getMessage() for each in caplog.get_records("call"))
 
 
+def test_the_role_read_write_suffices_for_key_locks(secure):
+    with velocity.connect(secure.url(), timeout=TIMEOUT) as db:
+        db.create_collection("stock").update_where({"sku": 1}, {"n": 1}, upsert=True)
+        entry = db._backend.connection.collection("velocity.catalog").find_one({"name": "stock"})
+        assert entry["keys"]["shapes"] == [["sku"]]
+        db.drop_collection("stock")
+
+
 def test_tls_and_credentials_come_from_the_url(secure):
     with velocity.connect(secure.url(tls="true"), timeout=TIMEOUT) as db:
         users = db.create_collection("users")

@@ -21,6 +21,7 @@ from support.mongodb_relay import Fault, Relay, named
 from support.processes.programs import Program
 from support.waiting import DEADLINE, eventually
 from velocity import BatchOperation, UnavailableError
+from velocity.py.mongodb.client.transactions import EXPIRIES_MAX
 
 INC = {"$inc": {"n": 1}}
 IDS = [f"k{n}" for n in range(40)]
@@ -134,6 +135,26 @@ def test_a_batch_that_outlasts_the_servers_limit_names_it(deployment, url, count
         with deployment.lifetime(1), pytest.raises(UnavailableError, match=LIFETIME) as caught:
             increment(db, IDS)
     assert caught.value.outcome == "not-applied" and counters.count({"n": 0}) == len(IDS)
+
+
+@pytest.mark.slow
+def test_clear_reduces_a_range_that_outlasts_the_servers_limit(deployment, url, counters):
+    counters.put_many((f"more{n}", {}) for n in range(100))
+    commits = []
+
+    def delay(command):
+        if "commitTransaction" in command:
+            commits.append(command)
+            if len(commits) <= EXPIRIES_MAX:
+                eventually(lambda: not deployment.has_transactions(), every=0.2)
+            if len(commits) == EXPIRIES_MAX:
+                deployment.on_shards({"setParameter": 1, LIFETIME: 60})
+
+    with Relay(url) as relay, velocity.connect(relay.url, timeout=TIMEOUT) as db:
+        relay.fault = Fault(delay, "now")
+        with deployment.lifetime(2):
+            db["counters"].clear()
+    assert not counters and len(commits) >= 10
 
 
 def handle_of(db):

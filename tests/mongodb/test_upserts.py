@@ -117,6 +117,15 @@ def test_an_open_upsert_excludes_the_lock_of_earlier_releases(db, other, items):
         upsert(db, {"sku": 1})
 
 
+def test_upserts_lock_the_collection_if_the_server_refuses_the_index():
+    with new_database() as url, velocity.connect(url, timeout=TIMEOUT) as db:
+        items = db.create_collection("items")
+        entries(db).create_index("other", name="key_locks")
+        with after_snapshot(lambda: run_threads(lambda _: upsert(db, {"sku": 1}), 1)):
+            upsert(db, {"sku": 1})
+        assert [each["n"] for each in items.scan()] == [2]
+
+
 def test_a_transaction_conflicts_with_one_that_removes_its_key(db, other, items):
     items.put_many({"a": {"team": 1}, "b": {"team": 2}})
     first, second = db.transaction(), other.transaction()

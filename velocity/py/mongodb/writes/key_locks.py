@@ -25,9 +25,10 @@ from pymongo.client_session import ClientSession
 
 from velocity._core.errors import PermissionDeniedError, QueryError, SchemaError, UnavailableError
 from velocity._core.limits import check
+from velocity.py.api.outcomes import preparing
 from velocity.py.language.id_field import ID
 from velocity.py.language.upsert import equalities
-from velocity.py.mongodb.client.errors import AbortedError
+from velocity.py.mongodb.client.errors import AbortedError, RejectedError
 from velocity.py.mongodb.definitions import ddl
 from velocity.py.mongodb.definitions.catalog import CATALOG
 from velocity.py.mongodb.layout import Stored, has_position
@@ -84,7 +85,8 @@ class KeyLocks:
         if not self.suffice:
             return
         known = self._after_suspension().get("shapes", [])
-        with suppress(PermissionDeniedError):
+        # The server refuses to build an index if, for example, its disk is nearly full.
+        with suppress(PermissionDeniedError, RejectedError), preparing():
             if not known:
                 index = {"createIndexes": CATALOG, "indexes": [_INDEX], "commitQuorum": "majority"}
                 self._source.connection.command(index, ddl.TIMEOUT_MIN)
