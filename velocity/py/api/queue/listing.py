@@ -119,7 +119,9 @@ class _Reader:
         found: list[Document] = []
         order = REVERSED if reverse else [*ORDER, "_id"]
         for filter in self._ranges(source, start, reverse):
-            found += self._jobs.find(filter, order, limit - len(found), fields=self._fields)
+            # MongoDB does not merge the ranges of topics for a sort by a field with one value.
+            sort = [key for key in order if isinstance(filter.get(key.lstrip("-"), {}), dict)]
+            found += self._jobs.find(filter, sort, limit - len(found), fields=self._fields)
             if len(found) == limit:
                 break
         return found
