@@ -11,7 +11,7 @@ from velocity.py.language.id_field import ID
 from velocity.py.mongodb.definitions.definition import Definition
 from velocity.py.mongodb.definitions.indexes import stored_index
 from velocity.py.mongodb.layout import Stored
-from velocity.py.mongodb.reads.plans import shards_of, stages_of
+from velocity.py.mongodb.reads.plans import plan_of, shards_of, stages_of
 from velocity.py.mongodb.reads.queries import Query
 from velocity.py.mongodb.reads.sorts import stored_order
 
@@ -79,8 +79,7 @@ def _explained(query: Query) -> Stored:
     command["filter"] = request.filter(query.stored_filter)
     if query.limit is not None:  # our engine may have stopped the cursor
         command["limit"] = request.limit or query.received + 1
-    with source.query():
-        return source.connection.database.command("explain", command, verbosity="executionStats")
+    return plan_of(source, command, "executionStats")
 
 
 def _plan(query: Query, kinds: list[str], uses_index: bool) -> str:

@@ -4,10 +4,21 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from bson import CodecOptions, DatetimeConversion
+
 from velocity.py.language.arguments import Sort
 from velocity.py.mongodb.layout import Stored, has_position
 from velocity.py.mongodb.reads.sorts import stored_order
 from velocity.py.mongodb.reads.source import Source
+
+# A plan quotes its filter, in which a computed time is a date outside Python's range.
+_CODEC: CodecOptions[Stored] = CodecOptions(datetime_conversion=DatetimeConversion.DATETIME_MS)
+
+
+def plan_of(source: Source, command: Stored, verbosity: str) -> Stored:
+    with source.query():
+        database = source.connection.database
+        return database.command("explain", command, verbosity=verbosity, codec_options=_CODEC)
 
 
 def has_flat_index(source: Source, query: Stored, order: Sort) -> bool:
@@ -16,8 +27,7 @@ def has_flat_index(source: Source, query: Stored, order: Sort) -> bool:
         return False
     sort = dict(stored_order(order))
     command = {"find": source.definition.stored_name, "filter": query, "sort": sort, "limit": 1}
-    with source.query():
-        reply = source.connection.database.command("explain", command, verbosity="queryPlanner")
+    reply = plan_of(source, command, "queryPlanner")
     stages = stages_of(reply)
     return not any(each["stage"] == "SORT" or each.get("isMultiKey") for each in stages)
 
