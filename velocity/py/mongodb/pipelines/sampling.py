@@ -8,6 +8,7 @@ from __future__ import annotations
 import time
 
 from velocity.py.language.id_field import ID
+from velocity.py.mongodb.client.errors import RejectedError
 from velocity.py.mongodb.layout import Stored, unexpired
 from velocity.py.mongodb.reads.source import Source
 
@@ -26,8 +27,11 @@ def candidates(source: Source, size: int) -> Stored:
             {"$limit": wanted},
             {"$project": {ID: 1}},
         ]
-        with source.query(), source.documents.aggregate(pipeline, allowDiskUse=True) as rows:
-            ids = sorted({row[ID] for row in rows})
+        try:
+            with source.query(), source.documents.aggregate(pipeline, allowDiskUse=True) as rows:
+                ids = sorted({row[ID] for row in rows})
+        except RejectedError:  # MongoDB gives up if it draws the same documents too often
+            continue
         if len(ids) >= size:
             return {ID: {"$in": ids}} if len("".join(ids).encode()) <= _BYTES_MAX else {}
     return {}
