@@ -5,10 +5,11 @@ from __future__ import annotations
 from datetime import datetime, timedelta, timezone
 from decimal import Decimal
 
+import pymongo
 import pytest
 
 import velocity
-from support.mongodb import TIMEOUT, new_database
+from support.mongodb import TIMEOUT, new_database, new_servers
 from support.mongodb_traffic import received
 from velocity import PerformanceWarning, QueryError
 
@@ -91,6 +92,15 @@ REPORTS = {
     "extremes": by("$customer", first={"$min": "$at"}, last={"$max": "$day"}),
     "latest": [{"$sort": {"at": -1}}, *by("$customer", it={"$first": "$$ROOT"}), {"$replaceWith": "$it"}],
     "sets": by({"$month": "$day"}, who={"$addToSet": "$customer"}, sum={"$sum": "$total"}),
+    "two sets": by("$customer", days={"$addToSet": "$day"}, items={"$addToSet": {"$first": "$items"}}),
+    "set and list": by(None, who={"$addToSet": "$customer"}, all={"$push": "$n"}),
+    "documents and sum": [FEW, {"$sort": {"n": 1}}, *by(None, all={"$push": "$$ROOT"}, sum={"$sum": {"$sum": AMOUNTS}})],
+    "top of each": by("$customer", top={"$topN": {"n": 2, "sortBy": {"day": -1}, "output": "$$ROOT"}}),
+    "nested join": [FEW, {"$unwind": "$lines"}, join(**{"as": "lines.buyer"}), *by({"$first": "$lines.buyer.city"})],
+    "moved time": by({"$hour": {"$add": ["$at", 3_600_000]}}, n={"$sum": 1}),
+    "overdue": [{"$match": {"$expr": {"$lt": [{"$add": ["$at", 10**9]}, START + timedelta(20)]}}}, {"$count": "n"}],
+    "month from parts": by({"$dateFromParts": {"year": {"$year": "$at"}, "month": {"$month": "$at"}}}),
+    "later months": [{"$set": {"m": {"$dateTrunc": {**OSLO, "unit": "month"}}}}, {"$match": {"m": {"$gt": START}}}, *by("$m")],
     "ties": [{"$set": {"k": {"$mod": ["$n", 5]}}}, {"$sort": {"k": -1}}, {"$skip": 9}, {"$limit": 4}],
     "$expr": [{"$match": {"$expr": {"$gt": [{"$add": ["$total", 1]}, "$net"]}}}, {"$count": "n"}],
     "$bucket": [{"$bucket": {"groupBy": "$total", "boundaries": [0, 10, 50], "default": "more"}}],
@@ -135,6 +145,30 @@ def test_a_condition_transfers_only_its_matches(orders):
     with received() as rows:
         found = orders.find({"$expr": {"$lt": [{"$multiply": ["$n", "$n"]}, 9]}})
     assert len(found) == len(rows) == 3
+
+
+def test_a_condition_on_a_computed_time_has_a_plan(db):
+    events = db.create_collection("events")
+    events.create_index("n")
+    events["a"] = {"n": 1, "at": START}
+    filter = {"$expr": {"$eq": [{"$dateTrunc": {"date": "$at", "unit": "day"}}, START]}}
+    assert events.explain(filter)["returned"] == 1
+    assert len(list(events.cursor(filter, sort="n"))) == 1
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("other", ["$addToSet", "$push"])
+def test_a_large_set_beside_another_accumulator(both, other):
+    """Work that is quadratic in the size of the set would take minutes."""
+    values, size = both[1]["values"], 50_000
+    values.clear()
+    values["a"] = {"x": list(range(size))}
+    group = by(None, a={"$addToSet": "$x"}, b={other: "$x"})
+    sizes = {"$project": {"_id": 0, "a": {"$size": "$a"}, "b": {"$size": "$b"}}}
+    with received() as rows:
+        found = values.aggregate([{"$unwind": "$x"}, *group, sizes], timeout=60)
+    assert found == [{"a": size, "b": size}]
+    assert rows[0]["a"] == size
 
 
 # --- stages in the client ---
@@ -234,6 +268,35 @@ def test_dates_around_midnight(both, zone, day):
     assert both[1]["values"].explain(pipeline=[{"$set": fields}])["pipeline"]["remaining"] == []
 
 
+@pytest.mark.parametrize(
+    "value",
+    [
+        "2024-02-29", "1969-12-31 23:59:59.0809", "2026-03-05T13:45:30.123456789-03:30",
+        "2026-03-05T00:00:00Z", 1_772_718_330_123, -1, None,
+    ],
+)  # fmt: skip
+def test_mongodb_converts_a_value_to_a_time(both, value):
+    pipeline = [
+        ONE,
+        {"$set": {"x": value}},
+        {"$set": {"x": {"$toDate": {"$ifNull": ["$x", "$y"]}}}},
+    ]
+    wanted, found = (repr(db["orders"].aggregate(pipeline)) for db in both)
+    assert found == wanted
+    assert both[1]["orders"].explain(pipeline=pipeline)["pipeline"]["remaining"] == []
+
+
+@pytest.mark.parametrize("value", ["2026-02-29", "2026-04-31T00:00:00Z", "soon", 2**62, True])
+def test_an_invalid_time_is_an_error(both, value):
+    values, time = both[1]["values"], {"$toDate": "$x"}
+    values.clear()
+    values["a"] = {"x": value}
+    with pytest.raises(QueryError):
+        values.aggregate(by(time))
+    with pytest.raises(QueryError):
+        values.find({"$expr": {"$lt": [time, START]}})
+
+
 # --- cursors and samples ---
 
 
@@ -269,3 +332,15 @@ def test_a_sample_reads_few_documents(orders):
 def test_a_sample_has_no_duplicates_or_expired_documents(both, size):
     ids = [row["_id"] for row in both[1]["customers"].aggregate([{"$sample": {"size": size}}])]
     assert len(ids) == len(set(ids) - {"c6"}) == min(size, 6)
+
+
+@pytest.mark.slow
+def test_a_sample_succeeds_when_mongodb_draws_only_duplicates():
+    with new_servers("enableTestCommands=1") as servers:
+        [port] = servers.replica_set("rs")
+        url = f"mongodb://127.0.0.1:{port}/shop"
+        with velocity.connect(url, timeout=TIMEOUT) as db, pymongo.MongoClient(url) as client:
+            db.create_collection("items")["a"] = {}
+            data = {"failCommands": ["aggregate"], "errorCode": 28799}
+            client.admin.command("configureFailPoint", "failCommand", mode={"times": 1}, data=data)
+            assert db["items"].aggregate([{"$sample": {"size": 1}}]) == [{"_id": "a"}]

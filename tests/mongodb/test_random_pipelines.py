@@ -8,7 +8,7 @@ import pytest
 
 import velocity
 from support.mongodb import TIMEOUT, new_database
-from support.random_pipelines import RandomPipelines
+from support.random_reports import RandomReports
 from support.seeds import SEED
 from velocity import QueryError
 from velocity.py.mongodb.client.transfer import Transfer
@@ -27,7 +27,7 @@ pytestmark = pytest.mark.filterwarnings("ignore::velocity.UsageWarning")
 def orders(request):
     """The same orders in the embedded engine and in MongoDB, which also has expired documents."""
     native_types, shard = request.param
-    make = RandomPipelines(SEED, native_types)
+    make = RandomReports(SEED, native_types)
     with (
         new_database() as url,
         velocity.connect(url, timeout=TIMEOUT) as db,
@@ -39,7 +39,7 @@ def orders(request):
                 each.create_collection(name, native_types=native_types, shard=shard)
                 each[name].put_many(documents)
             db[name].put(f"{name[0]}{count}", new(), ttl=1e-6)
-        yield own["orders"], db["orders"], RandomPipelines(SEED + shard, native_types)
+        yield own["orders"], db["orders"], RandomReports(SEED + shard, native_types)
 
 
 def described(value):

@@ -1,255 +1,254 @@
-"""Generates orders, and random reports on them. Some fields and operands are awkward on purpose."""
+"""Seeded random documents, expressions and pipelines for the operators of the core's evaluator."""
 
 from __future__ import annotations
 
+import math
 import random
-from datetime import date, datetime, timedelta, timezone
-from decimal import Decimal
+from datetime import datetime, timedelta, timezone
 
-START = datetime(2018, 1, 1, tzinfo=timezone.utc)
-WORDS = ["pen", "Ink", " pad ", "é-ü", "$price", "", "a-b-c"]
-ODD = [
-    None, True, -0.0, 2.5, 2**63 - 1, -(2**63), 2**53 + 1, 1e300, float("inf"), "x", b"b", b"aa",
-    [], [3, 1], [[1], None], {}, {"a": 1, "b": 2}, {"b": 2, "a": 1}, {"_id": 1, "$a": START},
-]  # fmt: skip
-ZONES = ["UTC", "+05:30", "-03", "Europe/Oslo", "America/Sao_Paulo", "Australia/Lord_Howe"]
-UNITS = ["year", "quarter", "month", "week", "day", "hour", "minute", "second", "millisecond"]
-PARTS = [
-    "$year",
-    "$month",
-    "$dayOfMonth",
-    "$dayOfWeek",
-    "$week",
-    "$isoWeek",
-    "$hour",
-    "$millisecond",
+UTC = timezone.utc
+INTS = [0, 1, -1, 2, 3, 7, 112, -17, 40_000, 2**31, 2**53, 2**53 + 1, 2**62, 2**63 - 1, -(2**63)]
+FLOATS = [0.0, -0.0, 0.1, 1.0, -0.5, 2.5, 3.0, 2.0**53, 2.0**63, 1e300, 5e-324]
+SPECIAL = [math.nan, math.inf, -math.inf]
+STRINGS = ["", "a", "ab", "b", "k1", "k2", "é", "a\0", "z" * 70, "ü" * 200]
+TIMES = [
+    datetime(2026, 1, 1, tzinfo=UTC),
+    datetime(2026, 1, 1, 2, tzinfo=timezone(timedelta(hours=2))),
+    datetime(2024, 2, 29, 23, 59, 59, 999_999, tzinfo=UTC),
+    datetime(2020, 12, 31, 22, 30, tzinfo=timezone(timedelta(hours=-5))),
+    datetime(1969, 12, 31, 23, 59, 59, 500, tzinfo=UTC),
+    datetime(1, 1, 1, tzinfo=UTC),
+    datetime(9999, 12, 31, 23, tzinfo=UTC),
 ]
-NAMES = ["x", "y", "_v", "~z", "price", "at"]
-KINDS = ["number", "number", "text", "time", "flag", "list", "any"]
+PARTS = (
+    "$year $month $dayOfMonth $dayOfWeek $dayOfYear $week $isoWeekYear $isoWeek $isoDayOfWeek "
+    "$hour $minute $second $millisecond"
+).split()
+UNITS = "year quarter month week day hour minute second millisecond".split()
+COMPARISONS = ["$eq", "$ne", "$lt", "$lte", "$gt", "$gte"]
+# The fields that usually hold each kind of value. "x" and "y" are also set by stages.
+PATHS = {
+    "number": ["n", "m", "o.n", "x"],
+    "time": ["t", "o.t"],
+    "list": ["l", "items", "items.n", "o.l", "y"],
+    "any": [
+        "a",
+        "s",
+        "n",
+        "t",
+        "l",
+        "o",
+        "_id",
+        "a.a",
+        "a.a.n",
+        "o.s",
+        "items.s",
+        "x",
+        "y.n",
+        "no",
+    ],
+}
+NAMES = ["x", "y", "n", "s", "l", "o", "_id"]
 
 
 class RandomPipelines(random.Random):
-    """`paths` has the kind of value that each path usually holds after the stages so far."""
+    """`noise` is the share of values that have another type than their use expects."""
 
-    def __init__(self, seed: int, native_types: bool) -> None:
+    def __new__(cls, *args: object, **kwargs: object) -> RandomPipelines:
+        return super().__new__(cls)  # Python 3.10 rejects further arguments here
+
+    def __init__(self, seed: int, noise: float, strings: list[str] = STRINGS) -> None:
         super().__init__(seed)
-        self.native_types, self.paths = native_types, {}
+        self.noise, self.strings = noise, strings
 
-    def __new__(cls, *_):
-        return super().__new__(cls)
+    def some(self, make, least: int = 0, most: int = 3) -> list:
+        return [make() for _ in range(self.randint(least, most))]
 
-    # --- documents ---
+    # --- values
 
-    def moment(self, days: int = 400) -> datetime:
-        moment = START + timedelta(days=days) * self.random()
-        moment = moment.replace(microsecond=self.choice([0, 1000, 999_999, moment.microsecond]))
-        return moment.astimezone(timezone(timedelta(hours=self.choice([0, 0, 1, -7]))))
-
-    def money(self):
-        cents = self.randrange(-500, 10000) * 10 + 5
-        return Decimal(cents).scaleb(-3) if self.native_types else cents / 1000
-
-    def order(self) -> dict:
-        at, born = self.moment(), self.moment(-40000)
-        fields = {
-            "price": self.money(),
-            "rate": self.uniform(-2, 2),
-            "n": self.randrange(-2, 6),
-            "_v": self.choice(WORDS),
-            "customer": f"c{self.randrange(8)}",
-            "at": at,
-            "born": born.date() if self.native_types else born,
-            "seen": born.replace(tzinfo=None) if self.native_types else self.moment(2_900_000),
-            "ship": {"_id": self.randrange(3), "city": self.choice(WORDS), "at": self.moment()},
-            "odd": self.choice(ODD),
-        }
-        kept = {name: value for name, value in fields.items() if self.random() < 0.95}
-        lines = [{"price": self.money(), "at": at} for _ in range(self.randrange(3))]
-        lists = {"tags": self.sample(WORDS, self.randrange(3)), "lines": lines}
-        return kept | lists | ({self.choice(list(fields)): None} if self.random() < 0.3 else {})
-
-    def customer(self) -> dict:
-        return {"city": self.choice([*WORDS, None, [], WORDS[:2]]), "since": self.moment()}
-
-    # --- expressions ---
-
-    def path(self, kind: str = "any") -> str:
-        kind = "any" if self.random() < 0.02 else kind
-        return self.choice([p for p, k in self.paths.items() if kind in ("any", k)] or ["absent"])
-
-    def value(self, kind: str, depth: int = 2):
-        if depth <= 0 or self.random() < 0.3:
-            return (
-                f"${self.path(kind)}" if self.random() < 0.85 else {"$literal": self.constant(kind)}
-            )
-
-        def inner(kind=kind):
-            return self.value(kind, depth - 1)
-
-        if self.random() < 0.85:
-            return self.choice(getattr(self, f"_{kind}")(inner))
-        branches = [{"case": inner("flag"), "then": inner()}]
-        return self.choice([
-            {"$cond": [inner("flag"), inner(), self.choice([inner(), None, "$$REMOVE"])]},
-            {"$ifNull": [inner(), inner()]},
-            {"$switch": {"branches": branches, "default": inner()}},
-            {"$let": {"vars": {"v0": inner()}, "in": "$$v0"}},
-            {self.choice(["$min", "$max"]): [inner(), inner()]},
-        ])  # fmt: skip
-
-    def constant(self, kind: str):
-        times = [self.moment(), *[date(1990, 5, 1)] * self.native_types]
-        known = {"number": [0, 3, -7, 1.1, self.money()], "text": WORDS, "time": times}
-        return self.choice(known.get(kind, [WORDS, []] if kind == "list" else ODD))
-
-    def _zone(self) -> dict:
-        return {"timezone": self.choice(ZONES)} if self.random() < 0.3 else {}
-
-    def _number(self, inner) -> list:
-        span = {"startDate": inner("time"), "endDate": inner("time"), "unit": self.choice(UNITS)}
-        return [
-            {self.choice(["$add", "$multiply"]): [inner() for _ in range(self.choice([2, 2, 3]))]},
-            {self.choice(["$subtract", "$divide", "$mod", "$sum", "$avg"]): [inner(), inner()]},
-            {self.choice(["$abs", "$floor", "$ceil", "$toDouble", "$toInt", "$sqrt"]): inner()},
-            {self.choice(["$round", "$trunc"]): [inner(), self.randrange(3)]},
-            {self.choice(["$size", "$sum", "$avg"]): [inner("list")]},
-            {self.choice(PARTS): {"date": inner("time"), **self._zone()}},
-            {"$subtract": [inner("time"), inner("time")]},
-            {"$dateDiff": span | self._zone()},
-            {"$strLenCP": {"$toUpper": inner("text")}},
-        ]
-
-    def _text(self, inner) -> list:
-        format = self.choice([{}, {"format": "%Y-%m"}, {"format": "%G %V %U %u %w %j %b %B %L%%"}])
-        return [
-            {"$concat": [inner(), inner()]},
-            {self.choice(["$toLower", "$toUpper", "$toString"]): inner()},
-            {
-                self.choice(["$substrCP", "$substr"]): [
-                    inner(),
-                    self.randrange(3),
-                    self.randrange(3),
-                ]
-            },
-            {self.choice(["$trim", "$ltrim"]): {"input": inner()}},
-            {"$replaceAll": {"input": inner(), "find": "-", "replacement": inner()}},
-            {"$dateToString": {"date": inner("time"), **format, **self._zone()}},
-        ]
-
-    def _time(self, inner) -> list:
-        unit = {"unit": self.choice(UNITS)}
-        bins = {"binSize": self.choice([1, 1, 5]), "startOfWeek": self.choice(["mon", "Sunday"])}
-        shift = {"startDate": inner(), "amount": self.choice(["$n", 13]), **unit}
-        return [
-            {"$dateTrunc": {"date": inner(), **unit, **bins, **self._zone()}},
-            {self.choice(["$dateAdd", "$dateSubtract"]): shift},
-        ]
-
-    def _flag(self, inner) -> list:
-        kind = self.choice(KINDS)
-        comparison = {self.choice(["$eq", "$ne", "$lt", "$gte"]): [inner(kind), inner(kind)]}
-        return [
-            *[comparison] * 4,
-            {self.choice(["$and", "$or"]): [inner(), inner("any")]},
-            {self.choice(["$not", "$isArray", "$isNumber"]): [inner("any")]},
-            {"$in": [inner("text"), inner("list")]},
-        ]
-
-    def _list(self, inner) -> list:
-        each = self.choice(["$$this", "$$this.at", {"it": "$$this.since"}, inner("any")])
-        return [
-            {"$map": {"input": inner(), "in": each}},
-            {"$filter": {"input": inner(), "cond": {"$gt": [each, {"$literal": self.moment()}]}}},
-            {"$slice": [inner(), self.choice([1, -1, 0])]},
-            {"$split": [inner("text"), "-"]},
-            [inner("time"), inner("number")],
-        ]
-
-    def _any(self, inner) -> list:
-        return [
-            inner(self.choice(KINDS)),
-            {"b": inner("time"), "_id": inner("text")},
-            {self.choice(["$first", "$last", "$max"]): [inner("list")]},
-            "$$ROOT",
-        ]
-
-    # --- stages ---
-
-    def restart(self) -> None:
-        paths = {
-            "number": "price rate n ship._id",
-            "text": "_id _v customer ship.city",
-            "time": "at ship.at born seen",
-            "list": "tags lines lines.price",
-            "any": "odd ship",
-        }
-        self.paths = {path: kind for kind, names in paths.items() for path in names.split()}
-
-    def pipeline(self) -> list:
-        """The order of a query's matches and of its ties is undefined, so they are sorted by id."""
-        self.restart()
-        head = [self._match(), {"$sort": self._sort()["$sort"] | {"_id": 1}}]
-        kinds = [self._set, self._group, self._group, self._unwind, self._lookup, self._other]
-        stages = [*self.choice([[], [], head, [*head, {"$skip": 2}, {"$limit": 9}]])]
-        stages.append(self.choice(kinds)())
-        kinds += [self._match, self._sort, self._slice]
-        stages += [self.choice(kinds)() for _ in range(self.randrange(4))]
-        if self.random() < 0.05:
-            stages.append({"$facet": {"a": [self._sort(), self._slice()], "_v": [self._group()]}})
-        return stages
-
-    def _match(self) -> dict:
-        kind = self.choice(["number", "text", "time"])
-        plain = {self.path(kind): {self.choice(["$lt", "$gte", "$ne"]): self.constant(kind)}}
-        return {"$match": self.choice([plain, {"$expr": self.value("flag")}])}
-
-    def _sort(self) -> dict:
-        paths = [self.path(self.choice(["number", "text", "time", "key"])) for _ in range(2)]
-        return {"$sort": {path: self.choice([1, -1]) for path in paths[: self.randint(1, 2)]}}
-
-    def _slice(self) -> dict:
-        return {self.choice(["$skip", "$limit"]): self.randint(1, 6)}
-
-    def _set(self) -> dict:
-        kinds = {name: self.choice(KINDS) for name in self.sample([*NAMES, "_id", "ship.x"], 2)}
-        fields = {name: self.value(kind) for name, kind in kinds.items()}
-        if self.random() < 0.5:
-            self.paths |= kinds
-            return {"$set": fields}
-        kept = self.path()
-        self.paths = {kept: self.paths.get(kept), **kinds}
-        return {"$project": {**self.choice([{}, {"_id": 0}]), kept: 1, **fields}}
-
-    def _group(self) -> dict:
-        one, two = (
-            self.value(self.choice(["text", "time", "flag", "number"]), 1) for _ in range(2)
+    def value(self, kind: str = "any", depth: int = 2):
+        if kind == "any" or self.random() < self.noise:
+            kinds = ["number", "number", "string", "time", "other"] + ["list", "object"] * depth
+            kind = self.choice(kinds)
+        if kind == "number":
+            if self.random() < 0.8:
+                return self.choice([self.randint(-3, 9), self.randint(-40, 40) / 8])
+            return self.choice([*INTS, *FLOATS, *SPECIAL, self.uniform(-9, 9)])
+        if kind == "time":
+            if self.random() < self.noise:
+                return self.choice(TIMES)
+            return self.choice(TIMES[:5]) + timedelta(hours=self.randint(-9, 9) ** 5)
+        if kind == "list":
+            return self.some(lambda: self.value("any", max(depth - 1, 0)))
+        if kind == "object":
+            names = self.sample(["a", "n", "s"], self.randint(0, 3))
+            return {name: self.value("any", max(depth - 1, 0)) for name in names}
+        return self.choice(
+            self.strings if kind == "string" else [None, None, True, False, b"", b"a"]
         )
-        fields, kinds = {}, {"_id": "key"}
-        for name in self.sample(NAMES, self.randrange(4)):
-            operator = self.choice("$sum $sum $avg $min $max $first $last $push $addToSet".split())
-            kind = "number" if operator in ("$sum", "$avg") else self.choice(KINDS)
-            fields[name] = {operator: [self.value(kind, 1)]}
-            kinds[name] = "list" if operator in ("$push", "$addToSet") else kind
-        buckets = {"groupBy": self.value("number", 1), "boundaries": [0, 2, 50], "default": "rest"}
-        self.paths = kinds
-        return self.choice([
-            *({"$group": {"_id": key, **fields}} for key in (None, one, {"b": one, "a": two}, {"a": one})),
-            {"$bucket": {**buckets, "output": fields}},
-            {"$sortByCount": one},
-        ])  # fmt: skip
+
+    def fields(self, kinds: dict[str, str]) -> dict:
+        names = self.sample(list(kinds), len(kinds))
+        return {name: self.value(kinds[name]) for name in names if self.random() >= self.noise}
+
+    def document(self) -> dict:
+        kinds = {"n": "number", "m": "number", "t": "time", "l": "list", "s": "string", "a": "any"}
+        document = self.fields(kinds)
+        nested = {
+            "o": self.fields({"n": "number", "t": "time", "l": "list", "s": "string"}),
+            "items": self.some(lambda: self.fields({"n": "number", "s": "string"})),
+        }
+        for name, value in nested.items():
+            document[name] = self.value() if self.random() < self.noise else value
+        if self.random() < self.noise:
+            document["_id"] = self.value()
+        return document
+
+    # --- expressions
+
+    def expression(self, kind: str = "any", depth: int = 2):
+        if self.random() < self.noise / 2:
+            kind = "any"
+        if not depth or self.random() < 0.3:
+            if self.random() < 0.75:
+                return "$" + self.choice(PATHS[kind])
+            return self.choice([{"$literal": self.value(kind)}] * 9 + ["$$REMOVE"])
+
+        def of(inner: str = kind):
+            return self.expression(inner, depth - 1)
+
+        general = [
+            lambda: {"$cond": [of("any"), of(), of()]},
+            lambda: {"$cond": {"if": self.condition(depth - 1), "then": of(), "else": of()}},
+            lambda: {"$ifNull": self.some(of, 2)},
+            lambda: self._switch(of),
+        ]
+        return self.choice(general + self._makers(kind, of, depth))()
+
+    def _switch(self, of) -> dict:
+        spec = {"branches": self.some(lambda: {"case": of("any"), "then": of()}, 1)}
+        return {"$switch": spec if self.random() < 0.2 else {**spec, "default": of()}}
+
+    def _makers(self, kind: str, of, depth: int) -> list:
+        zone = self.choice([{}, {}, {"timezone": self.choice(["UTC", "+05:30", "-11"])}])
+        if kind == "number":
+            return [
+                lambda: {self.choice(["$add", "$multiply"]): self.some(of, 0, 4)},
+                lambda: {self.choice(["$add", "$multiply", "$subtract", "$divide"]): [of(), of()]},
+                lambda: {self.choice(["$floor", "$ceil"]): of()},
+                lambda: {"$subtract": [of("time"), of("time")]},
+                lambda: {"$size": [of("list")]},
+                lambda: {self.choice(["$sum", "$avg"]): self.some(lambda: of("any"))},
+                lambda: {
+                    self.choice(PARTS): {"date": of("time"), **zone} if zone else [of("time")]
+                },
+            ]
+        if kind == "time":
+            bins = {
+                "binSize": self.choice([1, 1, 2, 7]),
+                "startOfWeek": self.choice(["mon", "Sun"]),
+            }
+            return [
+                lambda: {"$add": self.sample([of(), *self.some(lambda: of("number"), 2, 2)], 3)},
+                lambda: {"$subtract": [of(), of("number")]},
+                lambda: {"$dateTrunc": {"date": of(), "unit": self.choice(UNITS), **bins, **zone}},
+            ]
+        if kind == "list":
+            return [lambda: self.some(lambda: of("any"))]
+        return [
+            lambda: self.expression(self.choice(["number", "number", "time", "list"]), depth),
+            lambda: self.condition(depth),
+            lambda: {"$arrayElemAt": [of("list"), self.choice([0, 1, -1, -3, 2.0, "$n"])]},
+            lambda: {self.choice(["$first", "$last"]): [of("list")]},
+            lambda: {self.choice(["$min", "$max"]): self.some(of)},
+            lambda: {"$ifNull": [None, {name: of() for name in self.sample("ans", 2)}]},
+        ]
+
+    def condition(self, depth: int = 2) -> dict:
+        kind = self.choice(["number", "time", "any"])
+
+        def of(inner: str = kind):
+            return self.expression(inner, max(depth - 1, 0))
+
+        return self.choice(
+            [
+                lambda: {self.choice(COMPARISONS): [of(), of()]},
+                lambda: {self.choice(COMPARISONS): [of(), of()]},
+                lambda: {self.choice(["$and", "$or"]): self.some(lambda: of("any"))},
+                lambda: {"$not": [of("any")]},
+                lambda: {"$in": [of("any"), of("list")]},
+            ]
+        )()
+
+    # --- stages
+
+    def filter(self, depth: int = 1) -> dict:
+        path = self.choice([each for each in PATHS["any"] + PATHS["list"] if each != "_id"])
+        makers = [
+            lambda: {"$expr": self.condition()},
+            lambda: {"n": {"$gte": 0}, "$expr": self.condition()},
+            lambda: {path: {self.choice(COMPARISONS): self.value(depth=0)}},
+            lambda: {path: self.choice([{"$exists": True}, {"$ne": []}, {"$size": 1}, None])},
+            lambda: {path: {"$elemMatch": {"n": {"$gt": 0}}}},
+        ]
+        if depth:
+            branches = self.some(lambda: self.filter(0), 1)
+            makers.append(lambda: {self.choice(["$and", "$or", "$nor"]): branches})
+        return self.choice(makers)()
+
+    def _computed(self, names: list[str]) -> dict:
+        kinds = {"x": "number", "n": "number", "y": "list", "l": "list"}
+        return {name: self.expression(kinds.get(name, "any")) for name in names}
+
+    def _nested(self, names: list[str]) -> list[str]:
+        """Replace some names by paths below them."""
+        paths = []
+        for name in names:
+            below = self.sample(["n", "s", "a.n", "a.s", "l.a"], self.choice([0, 0, 0, 1, 2]))
+            paths += [f"{name}.{each}" for each in below if name != "_id"] or [name]
+        return self.sample(paths, len(paths))
+
+    def _projection(self) -> dict:
+        names = self.sample([*NAMES, "t", "items"], self.randint(1, 6))
+        names = self._nested(names)
+        if self.random() < 0.25:
+            return dict.fromkeys(names[:2], 0)
+        computed = self._computed(names[: self.randint(0, 2)])
+        return {**dict.fromkeys(names, 1), **self.choice([{}, {"_id": 0}]), **computed}
 
     def _unwind(self) -> dict:
-        path = self.path(self.choice(["list", "list", "any"]))
-        self.paths |= {path: "any", f"{path}.at": "time", f"{path}.since": "time"}
-        options = [{}, {"preserveNullAndEmptyArrays": True}, {"includeArrayIndex": "n"}]
-        return {"$unwind": {"path": f"${path}", **self.choice(options), **self.choice(options)}}
+        path = "$" + self.choice(["items", "items", "l", "y", "a", "o.l"])
+        spec = {"path": path, "preserveNullAndEmptyArrays": self.random() < 0.5}
+        return {**spec, "includeArrayIndex": "x"} if self.random() < 0.3 else spec
 
     def _lookup(self) -> dict:
-        local, foreign = self.choice([("customer", "_id"), (self.path(), "city"), ("tags", "city")])
-        self.paths |= {"buyer": "list", "buyer.since": "list", "buyer._id": "list"}
-        paths = {"localField": local, "foreignField": foreign, "as": "buyer"}
-        return {"$lookup": {"from": "customers", **paths}}
+        local, foreign = (
+            self.choice(["s", "l", "n", "o.s", "a"]),
+            self.choice(["_id", "n", "l", "a"]),
+        )
+        if self.random() < 0.3:
+            equality = {"$match": {"$expr": {"$eq": self.sample([f"${foreign}", "$$v"], 2)}}}
+            return {"from": "other", "let": {"v": f"${local}"}, "pipeline": [equality], "as": "y"}
+        return {"from": "other", "localField": local, "foreignField": foreign, "as": "y"}
 
-    def _other(self) -> dict:
-        root = self.choice([{"$ifNull": ["$ship", {}]}, self.value("any", 1)])
-        return self.choice([{"$unset": self.path()}, {"$replaceWith": root}, {"$count": "n"}])
+    def stage(self) -> dict:
+        count = self.randint(1, 2)
+        return self.choice(
+            [
+                lambda: {"$match": self.filter()},
+                lambda: {"$addFields": self._computed(self._nested(self.sample(NAMES, count)))},
+                lambda: {"$project": self._projection()},
+                lambda: {"$unwind": self._unwind()},
+                lambda: {"$lookup": self._lookup()},
+            ]
+        )()
+
+    def group(self, operators: list[str]) -> dict:
+        compound = {"p": self.expression(), "q": self.expression(depth=0)}
+        key = self.choice([None, self.expression(), self.expression(), compound])
+        spec = {"_id": key, "count": self.choice([{"$sum": 1}, {"$count": {}}])}
+        for name in "uv":
+            operator = self.choice(operators)
+            kind = "number" if operator in ("$sum", "$avg") else "any"
+            spec[name] = {operator: [self.expression(kind)]}
+        return {"$group": spec}

@@ -14,6 +14,7 @@ from velocity._core.errors import QueryError
 from velocity.py.language.expressions.date_text import FORMAT
 from velocity.py.language.expressions.date_units import UNITS, WEEKDAYS
 from velocity.py.language.expressions.time_zones import UTC, zone_of
+from velocity.py.language.expressions.values import MISSING
 from velocity.py.mongodb.expressions.code import Code, has_type, is_below, is_null, op
 from velocity.py.mongodb.expressions.terms import (
     INTEGER,
@@ -76,6 +77,11 @@ def as_computed(translator: Translator, term: Term) -> Term:
     converted = op("toDate", _count(translator, term))
     code = op("cond", has_type(term.code, "timestamp"), converted, term.code)
     return Term(code, Shape(term.types - TIMES | {"date"}))
+
+
+def from_epoch(translator: Translator, microseconds: Code) -> Term:
+    clock = _between(translator, op("add", microseconds, _EPOCH), *_INNER_YEARS)
+    return Term(op("add", DatetimeMS(0), clock), _COMPUTED)
 
 
 def _is_naive(time: Term) -> Code:
@@ -147,7 +153,43 @@ def _like(translator: Translator, time: Term, unit: str, clock: Code) -> Term:
 
 
 def _time(translator: Translator, spec: Any) -> Term:
+    if operands := _moved_operands(translator, spec):
+        return _moved(translator, *operands)
     return translator.typed(translator.term(spec), TIMES)
+
+
+def compared(translator: Translator, spec: Any) -> Term:
+    """Translate an operand of a comparison, in which a sum can be a time or a number."""
+    operands = _moved_operands(translator, spec)
+    if operands is None:
+        return translator.term(spec)
+    if operands[0].types <= TIMES:
+        return _moved(translator, *operands)
+    is_time = has_type(operands[0].code, "timestamp")
+    with translator.assuming(is_time):
+        time = _moved(translator, *operands)
+    with translator.assuming(op("not", is_time)):
+        number = translator.term(spec)
+    return Term(op("cond", is_time, time.code, number.code), Shape(time.types | number.types))
+
+
+def _moved_operands(translator: Translator, spec: Any) -> tuple[Term, Term, int] | None:
+    """Return the time, milliseconds and direction of an $add or $subtract that may move a time."""
+    for name, sign in (("$add", 1), ("$subtract", -1)):
+        if isinstance(spec, Mapping) and name in spec:
+            match translator.terms(spec[name]):
+                case [time, amount] if time.types & TIMES and amount.types & INTEGERS:
+                    if time.constant is MISSING and (sign > 0 or not amount.types & TIMES):
+                        return time, amount, sign
+    return None
+
+
+def _moved(translator: Translator, time: Term, amount: Term, sign: int) -> Term:
+    """The result loses its offset, so it can only be an operand."""
+    time = translator.typed(time, TIMES)
+    count = translator.typed(amount, INTEGERS, is_coerced=True).code
+    clock = op("add", _clock(translator, time, {}), op("multiply", count, 1000 * sign))
+    return _like(translator, time, "millisecond", _between(translator, clock, *_INNER_YEARS))
 
 
 def _options(translator: Translator, argument: Mapping[str, Any]) -> Stored:
@@ -180,6 +222,12 @@ def elapsed(translator: Translator, start: Term, end: Term) -> Code:
     counts = [_count(translator, translator.typed(each, TIMES)) for each in (end, start)]
     difference = translator.checked(op("subtract", *counts), lambda v: is_below(v, 2**52))
     return op("toLong", op("floor", op("divide", difference, 1000)))
+
+
+def matches(translator: Translator, time: Term, operator: str, bound: Term) -> Code:
+    """Compare a computed time as a filter does, in which only times of one class match."""
+    holds = {operator: [time.code, as_computed(translator, bound).code]}
+    return op("and", time.code, op("eq", _is_naive(time), _is_naive(bound)), holds)
 
 
 def _part(translator: Translator, name: str, argument: Any) -> Term:

@@ -7,7 +7,7 @@ from typing import Any
 
 from velocity.py.language.expressions.values import MISSING
 from velocity.py.mongodb.expressions.code import Code, has_type, is_null, mapped, member, op
-from velocity.py.mongodb.expressions.dates import as_computed
+from velocity.py.mongodb.expressions.dates import as_computed, compared
 from velocity.py.mongodb.expressions.terms import (
     BOOLEAN,
     CONTAINERS,
@@ -43,7 +43,7 @@ def is_equatable(code: Code, shape: Shape) -> Code:
 
 
 def _comparison(translator: Translator, name: str, argument: Any) -> Term:
-    left, right = translator.terms(argument)
+    left, right = (compared(translator, each) for each in argument)
     if "date" in left.types | right.types:
         left, right = as_computed(translator, left), as_computed(translator, right)
     code = left.code

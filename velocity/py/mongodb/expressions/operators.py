@@ -2,8 +2,13 @@
 
 from __future__ import annotations
 
-from velocity.py.mongodb.expressions import arithmetic, dates, lists, logic, strings
+from velocity.py.mongodb.expressions import arithmetic, dates, lists, logic, new_dates, strings
 
 OPERATORS = (
-    arithmetic.OPERATORS | dates.OPERATORS | lists.OPERATORS | logic.OPERATORS | strings.OPERATORS
+    arithmetic.OPERATORS
+    | dates.OPERATORS
+    | lists.OPERATORS
+    | logic.OPERATORS
+    | new_dates.OPERATORS
+    | strings.OPERATORS
 )

@@ -103,6 +103,8 @@ def bucket(flow: Flow, spec: Mapping[str, Any]) -> None:
 def _accumulated(flow: Flow, rows: Accumulation, operator: str, argument: Any) -> Term:
     if operator == "$count":
         return Term(rows.add("$sum", 1), INTEGER)
+    if operator in ("$top", "$bottom", "$topN", "$bottomN", "$firstN", "$lastN"):
+        return _ranked(flow, rows, operator, argument)
     if operator not in ("$sum", "$avg", "$min", "$max", "$first", "$last", "$push", "$addToSet"):
         raise UntranslatableError(f"the accumulator {operator}")
     [term] = flow.translator.terms(argument)
@@ -112,7 +114,7 @@ def _accumulated(flow: Flow, rows: Accumulation, operator: str, argument: Any) -
     if operator in ("$min", "$max"):
         return _extreme(flow, rows, operator, term)
     if operator in ("$first", "$last"):
-        entry = rows.end(operator == "$first", rows.shared(term))
+        entry = rows.end(operator == "$first", term)
         return Term(op("ifNull", member(entry, "value"), None), term.shape, member(entry, "zone"))
     entries = rows.entries(term) if operator == "$push" else rows.distinct_entries(term)
     entries = filtered(entries, op("not", has_type("$$this.value", "missing")))
@@ -121,6 +123,17 @@ def _accumulated(flow: Flow, rows: Accumulation, operator: str, argument: Any) -
         value = guarded(is_equatable(value, term.shape), value)
     zones = term.zone and mapped(entries, "$$this.zone")
     return Term(mapped(entries, value, "entry"), list_shape(term.shape), zones)
+
+
+def _ranked(flow: Flow, rows: Accumulation, operator: str, argument: Mapping[str, Any]) -> Term:
+    translator = flow.translator
+    term = translator.term(argument["output" if "output" in argument else "input"])
+    count = translator.option(argument.get("n", 1), int)
+    keys = selection.sort_keys(flow, argument.get("sortBy", {}))
+    entries = rows.ranked_entries(operator in ("$top", "$topN", "$firstN"), count, keys, term)
+    values = mapped(entries, op("ifNull", "$$this.value", None))
+    ranked = Term(values, list_shape(term.shape), term.zone and mapped(entries, "$$this.zone"))
+    return ranked if "n" in argument else translator.element(ranked, 0)
 
 
 def _is_cheap(code: Code) -> bool:

@@ -17,7 +17,8 @@ from velocity.py.mongodb.expressions.terms import (
     list_shape,
 )
 from velocity.py.mongodb.layout import Stored, encode_name, encode_path, has_position
-from velocity.py.mongodb.pipelines.flow import Flow, assignments
+from velocity.py.mongodb.pipelines.flow import Flow
+from velocity.py.mongodb.pipelines.reshaping import assigned, field_of
 from velocity.py.mongodb.reads.source import Source
 
 # Without an index, MongoDB scans the other collection for each row, and the client reads it once.
@@ -30,7 +31,7 @@ def lookup(flow: Flow, spec: Mapping[str, Any]) -> None:
         raise UntranslatableError("a join with a pipeline")
     local, foreign, name = spec["localField"], spec["foreignField"], spec["as"]
     value, other = flow.translator.path(local), flow.find(spec["from"])
-    if has_position(f"{local}.{foreign}") or "." in name or value.shape.has_computed_times:
+    if has_position(f"{local}.{foreign}.{name}") or value.shape.has_computed_times:
         raise UntranslatableError("a join with these paths")
     if other is None:
         raise UntranslatableError("a join with a missing collection")
@@ -38,17 +39,18 @@ def lookup(flow: Flow, spec: Mapping[str, Any]) -> None:
         raise UntranslatableError("a join without an index on foreignField")
     flow.joined.append(other)
     flow.needs_snapshot |= foreign != ID or other.definition.is_strong
-    flow.release(name)
-    key, found = flow.new_path(), encode_path(name)
+    flow.release(field_of(name))
+    key, found = flow.new_path(), flow.new_field()
     keys = op("cond", op("eq", value.code, []), None, op("ifNull", value.code, None))
+    if parent := name.rpartition(".")[0]:  # $set would assign to each element of a list
+        keys = guarded(op("not", op("isArray", flow.translator.path(parent).code)), keys)
     flow.compute({key: guarded(is_equatable(value.code, ANY), keys)})
     paths = {"localField": key, "foreignField": encode_path(foreign), "as": found}
     flow.stages.append({"$lookup": {"from": other.definition.stored_name, **paths}})
     flow.stages.append({"$set": {found: _live(f"${found}")}})
     documents = mapped(f"${found}", renamed("$$this", ID, encode_name(ID)))
     joined = {name: Term(documents, list_shape(DOCUMENT), mapped(f"${found}", "$$this._v.z"))}
-    flow.stages.append({"$set": assignments(joined)})
-    flow.reshape(joined)
+    flow.stages.append({"$set": assigned(flow, joined) | {found: "$$REMOVE"}})
 
 
 def _live(documents: Code) -> Code:

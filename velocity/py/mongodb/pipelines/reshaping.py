@@ -77,6 +77,11 @@ def add_fields(flow: Flow, spec: Mapping[str, Any]) -> None:
 
 def _computed(flow: Flow, specs: Mapping[str, Any]) -> Stored:
     terms = {path: flow.translator.term(each) for path, each in specs.items()}
+    return assigned(flow, terms)
+
+
+def assigned(flow: Flow, terms: Mapping[str, Term]) -> Stored:
+    """Return the argument of a $set of these paths, and record the new shapes."""
     top = {path: term for path, term in terms.items() if "." not in path}
     fields = assignments(top)
     for name in dict.fromkeys(field_of(path) for path in terms if path not in top):

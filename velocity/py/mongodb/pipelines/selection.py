@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterator, Mapping
+from datetime import date
 from typing import Any
 
 from velocity.py.language.arguments import BRANCHES
 from velocity.py.mongodb.expressions.code import Code, guarded, has_type, op
+from velocity.py.mongodb.expressions.dates import matches
 from velocity.py.mongodb.expressions.logic import sortable
 from velocity.py.mongodb.expressions.terms import UntranslatableError
 from velocity.py.mongodb.layout import Stored, unexpired
@@ -20,6 +22,8 @@ from velocity.py.mongodb.reads.filters import (
 )
 from velocity.py.mongodb.reads.partial_indexes import translate_for_indexes
 from velocity.py.mongodb.reads.sorts import stored_order, with_tie_breakers
+
+_COMPARISONS = ("$eq", "$gt", "$gte", "$lt", "$lte")
 
 
 def start(flow: Flow) -> None:
@@ -43,11 +47,24 @@ def start(flow: Flow) -> None:
 
 def match(flow: Flow, filter: Mapping[str, Any]) -> None:
     root = flow.translator.root
+    if not has_expression(filter):  # which could fail for a row that these conditions drop
+        filter = {key: each for key, each in filter.items() if not _match_time(flow, key, each)}
     if any(root.field(key.partition(".")[0]).has_computed_times for key, _ in conditions(filter)):
         raise UntranslatableError("a filter of a computed time outside $expr")
     native_types = flow.translator.native_types
     flow.match(_exact(translate_filter(filter, native_types, condition=_condition(flow))))
     _fence_conditions(flow, filter)
+
+
+def _match_time(flow: Flow, path: str, condition: Any) -> bool:
+    """Add a condition if it compares a computed time with times. Return whether it does."""
+    bounds = condition if isinstance(condition, Mapping) else {"$eq": condition}
+    is_range = all(name in _COMPARISONS and isinstance(each, date) for name, each in bounds.items())
+    if not bounds or not is_range or (term := flow.translator.path(path)).types != {"date"}:
+        return False
+    for name, bound in bounds.items():
+        flow.match({"$expr": matches(flow.translator, term, name, flow.translator.term(bound))})
+    return True
 
 
 def conditions(filter: Mapping[str, Any]) -> Iterator[tuple[str, Any]]:
@@ -82,12 +99,15 @@ def _exact(translation: Translation) -> Stored:
 def sort(flow: Flow, spec: Mapping[str, Any]) -> None:
     """The sort is stable, so the previous order breaks its ties."""
     fields, order = {}, {}
-    for path, direction in spec.items():
-        for key in _keys(flow, path):
-            fields[name := flow.new_path()] = key
-            order[name] = int(direction)
+    for key, direction in sort_keys(flow, spec):
+        fields[name := flow.new_path()] = key
+        order[name] = direction
     flow.compute(fields)
     flow.reorder(order | flow.order)
+
+
+def sort_keys(flow: Flow, spec: Mapping[str, Any]) -> list[tuple[Code, int]]:
+    return [(key, int(direction)) for path, direction in spec.items() for key in _keys(flow, path)]
 
 
 def _keys(flow: Flow, path: str) -> Iterator[Code]:
