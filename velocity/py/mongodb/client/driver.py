@@ -141,6 +141,7 @@ class Driver:
         pipeline: list[Stored] = [
             {"$currentOp": {"localOps": True}},
             {"$match": {"$or": [{"lsid.id": session}, {"command.lsid.id": session}]}},
+            {"$project": {"opid": 1}},  # a command can have dates outside Python's range
         ]
         self._pin.address = running.event.connection_id
         try:
