@@ -77,3 +77,9 @@ def test_replies_that_a_local_server_does_not_send(connection, code, text, kind,
     with pytest.raises(kind, match=shown) as caught, connection.call():
         raise OperationFailure(text, code, {"code": code, "errmsg": text})
     assert SECRET not in everything_in(caught.value)
+
+
+def test_a_rollback_for_lack_of_cache_names_the_remedy():
+    text = "insertRecord -31800: oldest pinned transaction ID rolled back for eviction"
+    error = errors.translated(OperationFailure(text, 365, {"code": 365, "errmsg": text}), 1, False)
+    assert "Write fewer documents" in str(error)

@@ -24,6 +24,10 @@ LOCKED = (
     "If a client died during a commit, its documents stay locked for the server's "
     "transactionLifetimeLimitSeconds"
 )
+_CACHE = (
+    "a batch must fit into the server's cache (wiredTigerCacheSizeGB and "
+    "transactionTooLargeForCacheThreshold). Write fewer documents at once"
+)
 _SIZE = (
     "it must be at most 16 MiB as BSON, including its id and about 100 bytes of metadata. Split it "
     "into several documents"
@@ -101,6 +105,8 @@ def translated(
     if isinstance(error, BSONError):
         return _unstorable(_SIZE if isinstance(error, errors.DocumentTooLarge) else summary(error))
     code, text = code_of(error), summary(error)
+    if "rolled back for eviction" in text:
+        text = f"its cache is full, and {_CACHE}"
     if code in _MOVING:
         text = f"data is being moved between shards ({text})"
         if attempts == 1 and is_retryable and _wrote_nothing(error):
@@ -144,10 +150,7 @@ def translated(
             "MongoDB's setting notablescan must be off, because this call scans a collection"
         )
     if code in TRANSACTION_TOO_LARGE:
-        text = (
-            "a batch must fit into the server's cache (wiredTigerCacheSizeGB and "
-            "transactionTooLargeForCacheThreshold). Write fewer documents at once"
-        )
+        text = _CACHE
     return RejectedError(f"MongoDB rejected the call (error {code}): {text}", code=code)
 
 
