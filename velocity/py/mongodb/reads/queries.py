@@ -51,13 +51,6 @@ _PARALLEL_LISTS = "parallel arrays"  # in the error for a sort by two lists of o
 _rejected_sorts: deque[tuple[int, Sort]] = deque(maxlen=256)
 
 
-def find(
-    source: Source, filter: Mapping[str, Any], order: Sort, skip: int, limit: int | None
-) -> list[Record]:
-    """Return the live records that match a filter."""
-    return Query(source, filter, order, skip, limit).find()
-
-
 def count(source: Source, filter: Mapping[str, Any]) -> int:
     """Return the number of live records that match a filter."""
     return Query(source, filter).count()
