@@ -60,6 +60,21 @@ def test_a_claim_is_one_command_with_twelve_workers(clients, request, topics, ru
     assert rules or len(seen.names) <= 2 * len(ids)
 
 
+def test_the_losers_of_a_claim_across_shards_do_not_chase_the_winner(clients):
+    clients[0].create_collection("spread")
+    queues = [db.queue("spread", lease=HOUR) for db in clients]
+    count = len(queues[0].put_many(range(8 * WORKERS)))
+
+    def work(n):
+        return [job.body for job in iter(lambda: queues[n].claim(renew=False), None)]
+
+    with exchanged() as seen:
+        claimed = run_threads(work, WORKERS)
+    assert sorted(sum(claimed, [])) == list(range(count))
+    assert all(its == sorted(its) for its in claimed)
+    assert seen.names.count("findAndModify") < WORKERS / 2 * count
+
+
 def test_a_claim_examines_no_backlog(db, url):
     queue = db.queue("backlog", lease=HOUR)
     queue.put_many(range(300), topic="later", priority=2, delay=HOUR)

@@ -13,7 +13,6 @@ from pymongo import ReturnDocument
 
 from velocity._core.document import Document
 from velocity._core.engine import make_documents
-from velocity.py.api.attempts import Attempts
 from velocity.py.api.queue.documents import DUE_INDEX, INDEXES, KEY_INDEX
 from velocity.py.api.queue.store import JobStore
 from velocity.py.mongodb.layout import Stored, decode_record
@@ -21,8 +20,8 @@ from velocity.py.mongodb.queue.survey import Survey
 from velocity.py.mongodb.queue.table import ORDER, UNFINISHED, JobTable, document, has_rules, live
 from velocity.py.mongodb.reads.source import Source
 from velocity.py.mongodb.writes import edits
-from velocity.py.mongodb.writes.claims import CANDIDATES
 from velocity.py.mongodb.writes.edits import Edit, Unsuitable
+from velocity.py.mongodb.writes.races import Race
 from velocity.py.mongodb.writes.rules import Rules
 from velocity.py.mongodb.writes.single import SingleWrites
 
@@ -87,26 +86,23 @@ class Search:
         due = {"state": {"$in": self.timed}, "due": {"$lte": self._store.time()}}
         return {"$or": [{"state": "ready", **group}, {**due, **group}]}
 
-    def first(self, limit: int) -> list[Stored]:
-        """Return the first jobs, without their bodies."""
+    def first(self) -> Stored | None:
+        """Return the first job, without its body."""
         find, fields = self._table.find, ["state", *ORDER]
         queries = map(self._query, self._groups)
-        found = [job for each in queries for job in find(self._index, each, ORDER, limit, fields)]
-        return sorted(found, key=lambda job: (-job["priority"], job["due"], job["sequence"]))[
-            :limit
-        ]
+        found = [job for each in queries for job in find(self._index, each, ORDER, 1, fields)]
+        return min(found, key=_place, default=None)
 
     def claim(self, terms: Terms) -> Document | None:
-        """Raises LeaseEnded or RulesAdded. Across shards, it writes candidates by id."""
+        """Raises LeaseEnded or RulesAdded. Across shards, it writes the first job by id."""
         if len(self._groups) == 1 and not self._table.source.definition.sharded:
             with suppress(Unsuitable):
                 query = self._query(self._groups[0])
                 return self._modify(self._index, query, terms, sort=list(ORDER.items()))
-        attempts = Attempts("claim")
-        while attempts.begin() and (found := self.first(CANDIDATES)):
-            for each in found:
-                if (job := self._claim_candidate(each, terms)) is not None:
-                    return job
+        race = Race("claim")
+        while race.begin() and (first := self.first()):
+            if (job := self._claim_candidate(first, terms)) is not None:
+                return job
         return None
 
     def _claim_candidate(self, candidate: Stored, terms: Terms) -> Document | None:
@@ -148,6 +144,10 @@ class Search:
             return None if stored is None else document(stored)
 
         return self._table.write(modify)
+
+
+def _place(job: Stored) -> tuple[int, int, int]:
+    return -job["priority"], job["due"], job["sequence"]
 
 
 def _holding(rules: Rules, terms: Terms, now: int) -> Edit:

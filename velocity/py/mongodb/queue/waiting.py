@@ -69,7 +69,7 @@ class Waiting:
         store, survey = self._store, self._store.upkeep.survey
         search = Search(store, store.table, topics, survey)
         search.timed = ["delayed"]
-        if search.first(1):
+        if search.first():
             return READY
         return DUE if survey.schedule_due <= store.time() else NOTHING
 

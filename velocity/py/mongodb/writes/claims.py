@@ -11,8 +11,6 @@ index of ids, or repeats those conditions in its update.
 
 from __future__ import annotations
 
-import random
-import time
 from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any
@@ -20,7 +18,6 @@ from typing import Any
 from velocity._core.document import Document
 from velocity._core.engine import make_documents
 from velocity._core.filter import Filter
-from velocity._core.limits import remaining
 from velocity.py.api.attempts import Attempts
 from velocity.py.language.arguments import Sort
 from velocity.py.mongodb.definitions.definition import Definition
@@ -32,12 +29,12 @@ from velocity.py.mongodb.reads.projections import Projection
 from velocity.py.mongodb.writes import edits
 from velocity.py.mongodb.writes.edits import Unsuitable
 from velocity.py.mongodb.writes.positional import Selectors
+from velocity.py.mongodb.writes.races import Race
 from velocity.py.mongodb.writes.rules import top_level
 from velocity.py.mongodb.writes.single import Modified, SingleWrites
 from velocity.py.storage.stage import check_sort
 
 CANDIDATES = 16  # read at once after another worker has won the first
-PAUSE_FACTOR, PAUSE_MAX = 8, 1.0  # the latter in seconds
 _ID_INDEX = "_id_"
 _SORTED_DIFFERENTLY = ["array", "binData", "object"]
 
@@ -76,21 +73,14 @@ def claim(
 def take(
     writes: SingleWrites, filter: Mapping[str, Any], order: Sort, projection: Projection
 ) -> Document | None:
-    """Delete the first match and return it, or return None if there is no match.
-
-    Each attempt is a transaction, so a loser pauses in proportion to the time that it has lost.
-    """
+    """Delete the first match and return it, or return None if there is no match."""
     if writes.rules.definition.unique_indexes:
         raise Unsuitable
-    attempts, lost = Attempts("find_one_and_delete"), 0.0
+    race = Race("find_one_and_delete")
     search = partial(queries.Query, writes.source, filter, order, 0, 1, projection)
-    while attempts.begin() and (found := search().find()):
-        began = time.monotonic()
+    while race.begin() and (found := search().find()):
         if writes.delete(found[0].id, found[0].stamp):
             return make_documents(found)[0]
-        lost += time.monotonic() - began
-        longest = min(PAUSE_FACTOR * lost, PAUSE_MAX, remaining() or PAUSE_MAX)
-        time.sleep(random.SystemRandom().uniform(0, max(0, longest)))
     return None
 
 
