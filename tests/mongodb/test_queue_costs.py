@@ -112,3 +112,9 @@ def test_leases_are_renewed_together_without_their_bodies(db):
         assert queue._state.store.change_leases(events.RENEW, leases, 0) == [True] * 4
     assert [name for name in seen.names if name != "hello"] == ["find", "update"]
     assert max(seen.sizes) < len(LARGE)
+
+
+def test_a_lock_makes_no_linearizable_read(db):
+    with exchanged() as seen, db.lock("report"):
+        assert not db.lock("report").acquire(0)
+    assert "snapshot" in seen.concerns and "linearizable" not in seen.concerns

@@ -30,14 +30,16 @@ def received():
 def exchanged(catalog=False):
     """Yield the `names` of all threads' commands, and the `sizes` of those and of their replies.
 
-    Without `catalog`, its reads are left out, because some are periodic.
+    `concerns` has their read concerns. Without `catalog`, its reads are left out, because some are
+    periodic.
     """
-    seen = SimpleNamespace(names=[], sizes=[])
+    seen = SimpleNamespace(names=[], sizes=[], concerns=set())
     started, succeeded = Commands.started, Commands.succeeded
 
     def sent(self, event):
         if catalog or not event.command.get("find", "").endswith("catalog"):
             seen.names.append(event.command_name)
+            seen.concerns.add(event.command.get("readConcern", {}).get("level"))
             seen.sizes.append(len(bson.encode(event.command)))
         started(self, event)
 

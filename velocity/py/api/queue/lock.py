@@ -87,7 +87,7 @@ class Lock:
     def _queue(self) -> Queue:
         """Return the queue of all locks, with this lock's job in it."""
         queue, name = self._locks(), self._name
-        if queue._state.jobs.get(name) is None:  # it stays forever, to preserve the fence
+        if not queue._state.store.has_job(name):  # it stays forever, to preserve the fence
             queue.put(None, topic=name, id=name)
         return queue
 

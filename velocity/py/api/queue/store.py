@@ -119,6 +119,10 @@ class JobStore:
             return False
         return True
 
+    def has_job(self, id: str) -> bool:
+        """It may miss a job that has just been put."""
+        return self.jobs.get(id) is not None
+
     def new_job(
         self, fields: Mapping[str, Any], now: int, delay: int, at: int, offset: int = 0
     ) -> dict[str, Any]:

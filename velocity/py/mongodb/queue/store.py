@@ -107,6 +107,10 @@ class MongoJobStore(JobStates):
         self.after_writes(fields for _, fields in jobs)
         return True
 
+    def has_job(self, id: str) -> bool:
+        """A read by id is linearizable, and can wait 100 ms for the journal's periodic flush."""
+        return bool(self.heads([id]))
+
     def _replace(self, id: str, fields: Mapping[str, Any], delay: int, at: int, ttl: int) -> None:
         attempts = Attempts("the replacement of a job")
         while attempts.begin():
