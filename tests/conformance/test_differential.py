@@ -52,7 +52,7 @@ def test_each_method_succeeds_in_the_short_run_and_fails_if_it_has_arguments(typ
             outcome = replace(call, typed=typed).outcome(db)
             if not isinstance(outcome, Exception):
                 succeeded.add(call.method.name)
-            elif not isinstance(outcome, velocity.NotFoundError):
+            elif type(outcome) is not velocity.NotFoundError or outcome.code == "index_not_found":
                 failed.add(call.method.name)
             if call.arguments.args or call.arguments.kwargs:
                 with_arguments.add(call.method.name)

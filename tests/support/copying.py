@@ -186,3 +186,7 @@ def check_kills(source, source_place, target_place, rounds: int, step: float) ->
         source.flush()
     with command(source_place, target_place) as program:
         assert program.wait(DEADLINE) == 0, program.stderr.read()
+
+
+def unsharded(db):
+    return {name for name in db.list_collections() if not db[name].shard}

@@ -97,7 +97,8 @@ class _Untimed(OrderedDict[str, Any]):
 def open_cursor(documents: StoredCollection, command: Stored, batch: int) -> Opened:
     """Send a query whose time limit applies to each reply. maxTimeMS would limit their sum."""
     untimed = _Untimed(command, readConcern=documents.read_concern.document)
-    return documents.database.cursor_command(untimed).batch_size(batch)
+    cursor: Opened = documents.database.cursor_command(untimed).batch_size(batch)
+    return cursor
 
 
 class CursorBatches(LocalBatches):
