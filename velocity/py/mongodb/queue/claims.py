@@ -119,9 +119,8 @@ class Search:
         changes.update(claimed=max(now, job.get("claimed", 0)), position=job["due"])
         if not store._apply(store._without_expiry(job, **changes)):
             return None
-        return make_documents([decode_record(candidate)._replace(fields=job.to_dict() | changes)])[
-            0
-        ]
+        held = decode_record(candidate)._replace(fields=job.to_dict() | changes)
+        return make_documents([held])[0]
 
     def _check_rules(self, source: Source) -> None:
         if has_rules(source) and not self._has_rules:
