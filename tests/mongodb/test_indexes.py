@@ -127,7 +127,7 @@ def test_an_ambiguous_position_cannot_be_indexed(shops):
 
 # --- partial indexes ---
 
-MISSING = object()
+MISSING = ...
 
 
 @pytest.fixture(scope="module")
