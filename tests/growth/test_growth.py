@@ -38,6 +38,8 @@ def applies(name, backend, state):
         return backend.has_engine or backend.name in MONGODB
     if name.startswith("disk_bytes"):
         return state == "cold" and backend.name not in MONGODB
+    if name == "memory of the core":
+        return backend.name not in MONGODB
     return name != "memory of Python" or SEES_PYTHON_MEMORY
 
 

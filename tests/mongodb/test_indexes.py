@@ -120,9 +120,26 @@ def test_other_filters_transfer_few_documents(shops, filter):
     check(shops, filter)
 
 
-def test_an_ambiguous_position_cannot_be_indexed(shops):
-    with pytest.raises(velocity.SchemaError, match="both a position in a list and a key"):
-        shops[1].put("ambiguous", {"scores": [{"1": 0}, 1]})
+@pytest.mark.parametrize("way", ["put", "update_where", "copy"])
+def test_an_index_gives_way_to_an_ambiguous_position(db, way):
+    ambiguous, games = {"scores": [{"1": 0}, 1]}, db.create_collection("games")
+    with velocity.open() as source, pytest.warns(velocity.PerformanceWarning, match="'scores.1_1'"):
+        for each in (games, source.create_collection("games")):
+            each.create_index("scores.1")
+            each.create_index("sales.2026")
+        source["games"].put("a", ambiguous)
+        if way == "copy":
+            velocity.copy(source, db)
+        else:
+            games.put("a", ambiguous if way == "put" else {})
+            games.update_where({}, {"$set": ambiguous})
+    assert games.find_one({"scores.1": 0}).to_dict() == ambiguous
+    assert "declared: 'scores.1_1' of 'games'. " in db.health().checks["indexes"]
+    with pytest.warns(velocity.PerformanceWarning, match="'scores.1_1'"):
+        games.create_index("scores.1")
+    games.delete("a")
+    games.create_index("scores.1")
+    assert db.health().checks["indexes"] == "ok"
 
 
 # --- partial indexes ---

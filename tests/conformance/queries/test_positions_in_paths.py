@@ -98,6 +98,7 @@ def some_value(rng, depth=0):
 
 
 @pytest.mark.parametrize("path", ["r.0", "r.0.a", "r.1.a", "r.a.0", "r.0.0", "r.0.a.1"])
+@pytest.mark.filterwarnings("ignore:queries cannot use index")  # MongoDB, for a position and key
 def test_results_are_the_same_with_and_without_an_index(db, path):
     rng = random.Random(path)
     plain, indexed = db.create_collection("plain"), db.create_collection("indexed")

@@ -25,6 +25,7 @@ from velocity.py.mongodb import loading, migration
 from velocity.py.mongodb.admin import MongoAdmin
 from velocity.py.mongodb.client.connection import Connection
 from velocity.py.mongodb.definitions.catalog import Catalog
+from velocity.py.mongodb.definitions.positions import giving_way
 from velocity.py.mongodb.handle import MongoCollection
 from velocity.py.mongodb.jobs.job import MongoJob
 from velocity.py.mongodb.reads.projections import Projection, filter_paths, path_of
@@ -255,7 +256,9 @@ class MongoBackend(StorageBackend):
             return writes.apply(self, without_searches(), partial(self._commit, searches))[0]
 
     def load(self, collection: Collection, documents: Sequence[Document]) -> None:
-        loading.load(self, collection, documents)
+        definition = self.source_of(collection).definition
+        puts = ((definition, each.to_dict()) for each in documents)
+        giving_way(self.connection, partial(loading.load, self, collection, documents), puts)
 
     def commit(self, changes: Sequence[Change]) -> bool:
         [change, *others] = changes
@@ -271,7 +274,9 @@ class MongoBackend(StorageBackend):
             return False
         if not all(change._is_for(source.definition.entry) for source, change in parts):
             return False
-        return commit.commit(self._stages, parts, searches)
+        puts = ((source.definition, put.fields) for source, change in parts for put in change.puts)
+        write = partial(commit.commit, self._stages, parts, searches)
+        return giving_way(self.connection, write, puts)
 
     def _touched(self, number: int, ids: Sequence[str], batch: Sequence[Op]) -> dict[str, Record]:
         """Deletions and conditions depend only on the fields of unique indexes."""

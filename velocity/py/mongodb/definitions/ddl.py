@@ -98,8 +98,11 @@ def drop_unused_indexes(connection: Connection, definition: Definition, names: s
     needed = {index.name for index in map(stored_index, definition.indexes)}
     needed |= _substitutes(connection, definition, names)
     for name in names - needed:
-        command = {"dropIndexes": definition.stored_name, "index": name}
-        _run(connection, command, tolerated=INDEX_NOT_FOUND)
+        drop_index(connection, definition.stored_name, name)
+
+
+def drop_index(connection: Connection, stored_name: str, name: str) -> None:
+    _run(connection, {"dropIndexes": stored_name, "index": name}, tolerated=INDEX_NOT_FOUND)
 
 
 def _substitutes(connection: Connection, definition: Definition, names: set[str]) -> set[str]:

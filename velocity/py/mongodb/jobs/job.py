@@ -9,7 +9,7 @@ from velocity._core.errors import PermissionDeniedError
 from velocity.py.api.collection import Collection
 from velocity.py.api.outcomes import preparing
 from velocity.py.embedded.metadata import unpack
-from velocity.py.mongodb.definitions import ddl
+from velocity.py.mongodb.definitions import ddl, positions
 from velocity.py.mongodb.definitions.definition import indexes_of
 from velocity.py.mongodb.definitions.indexes import identity, stored_index
 from velocity.py.mongodb.jobs.check import Check
@@ -112,7 +112,7 @@ class MongoJob(Job):
         source = self.backend.source_of(self.collection)
         self.lease.confirm()
         with source.catalog.using(source.definition):
-            ddl.create_indexes(source.connection, source.definition.stored_name, indexes)
+            positions.create_indexes(source.connection, source.definition, indexes)
 
     def _by_range(self, scan: Callable[[Range], Steps], low: bytes) -> Steps:
         for each in ranges(self._source, low):
