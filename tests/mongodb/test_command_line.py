@@ -62,7 +62,8 @@ def test_export_and_import_keep_a_collection_unsharded(run, db, tmp_path):
     (tmp_path / "rows.csv").write_text("n,m\n1,2\n3,4\n")
     run("import", "rows.csv", "-c", "rows", "--auto-id", "--unsharded")
     assert db["jobs"]["a"].fields == {"n": 1}
-    assert list(db.stats().extra["shard_documents"].values()) == [3]
+    assert not db["jobs"].shard and not db["rows"].shard
+    assert sorted(db.stats().extra["shard_documents"].values()) == [1, 2]
 
 
 def test_administration(run, db):

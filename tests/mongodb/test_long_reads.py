@@ -215,6 +215,7 @@ def test_a_cursor_hides_a_document_that_expires_after_it_was_opened(db):
     cursor = sessions.cursor(batch_size=20)
     eventually(lambda: "last" not in sessions)
     assert [each.id for each in cursor] == IDS[:100]
+    db.drop_collection("sessions")  # `stats` would read it until the expired document is removed
 
 
 @pytest.mark.parametrize("sort", [None, "at"])
