@@ -11,6 +11,7 @@ import velocity
 from support.mongodb import TIMEOUT, new_database, new_servers
 from support.waiting import eventually
 from velocity.py.mongodb.client.commands import Commands
+from velocity.py.mongodb.pipelines import plans
 from velocity.py.mongodb.reads import cursors, queries
 
 COUNT, BATCH = 200, 10
@@ -53,6 +54,7 @@ def forgetful(request):
 @pytest.fixture(autouse=True)
 def small_batches(monkeypatch):
     monkeypatch.setattr(queries, "BATCH", BATCH)
+    monkeypatch.setattr(plans, "BATCH", BATCH)
 
 
 def filled(db, level="local"):

@@ -99,7 +99,9 @@ def test_a_value_that_moves_between_documents_while_a_batch_reads_them_is_no_dup
 ):
     db["users"].put_many([("a", {"mail": "x"}), ("b", {"mail": "y"})])
     read = Source.read
-    monkeypatch.setattr(Source, "read", lambda s, ids: [r for id in ids for r in read(s, [id])])
+    monkeypatch.setattr(
+        Source, "read", lambda s, ids, *rest: [r for id in ids for r in read(s, [id], *rest)]
+    )
 
     def move():
         other["users"].put_many([("a", {"mail": "z"}), ("b", {"mail": "x"})])
