@@ -17,6 +17,7 @@ from velocity.py.mongodb.reads import cursors, queries
 COUNT, BATCH = 200, 10
 IDS = [f"{n:03}" for n in range(COUNT)]
 ALL = {"at": {"$gte": 0}}
+POWER = {"$set": {"at": {"$pow": ["$at", 1]}}}
 INEXACT = {**ALL, "$expr": {"$gte": [{"$pow": ["$at", 1]}, 0]}}
 
 
@@ -30,6 +31,7 @@ QUERIES = {
     "count": lambda c: c.count(INEXACT) == COUNT,
     "pipeline": lambda c: ids(c.aggregate([{"$match": ALL}, {"$unset": "at"}])) == IDS,
     "sorted pipeline": lambda c: ids(c.aggregate([{"$sort": {"at": 1}}, {"$unset": "at"}])) == IDS,
+    "pipeline in the client": lambda c: ids(c.aggregate([{"$sort": {"at": 1}}, POWER])) == IDS,
     "distinct": lambda c: c.distinct("id", INEXACT) == IDS,
     "column": lambda c: sorted(c.column("n", ALL).tolist()) == list(range(COUNT)),
 }
@@ -44,7 +46,8 @@ def url():
 @pytest.fixture(scope="module", params=["sharded", "replica set"])
 def forgetful(request):
     """The URL of a database whose snapshots expire after a second."""
-    with new_servers("minSnapshotHistoryWindowInSeconds=1") as servers:
+    unbuffered = "internalDocumentSourceCursorBatchSizeBytes=1"  # or a pipeline reads all at once
+    with new_servers("minSnapshotHistoryWindowInSeconds=1", unbuffered) as servers:
         if request.param == "sharded":
             yield f"mongodb://{servers.sharded_cluster()}/shop"
         else:
@@ -145,14 +148,18 @@ def test_a_summary_by_the_server_reads_a_snapshot_or_the_index_of_ids(db, monkey
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ["find", "count", "sorted pipeline", "distinct", "column"])
+@pytest.mark.parametrize(
+    "name", ["find", "count", "sorted pipeline", "pipeline in the client", "distinct", "column"]
+)
 def test_a_query_outlasts_its_snapshot(forgetful, name):
     with velocity.connect(forgetful, timeout=TIMEOUT) as db:
         things = filled(db)
         move = mover(things)
         with in_each_cursor(lambda: (move(), outlast_snapshots(things))) as cursors:
             assert QUERIES[name](things)
-        assert len(cursors) == 2
+        # A router fetches this small output of the shards at once, so that nothing expires.
+        is_buffered = name == "sorted pipeline" and db._backend.connection.is_sharded
+        assert len(cursors) == (1 if is_buffered else 2)
 
 
 @pytest.mark.slow
