@@ -149,6 +149,8 @@ def test_random_updates_agree_with_the_embedded_engine_and_read_nothing(db, kind
             if not result.startswith("failed"):
                 valid.update(list(update))
                 pushed.update([] if read else list(update))
+    if kind == "schema":  # the client converts the operands that have another type than their field
+        share -= 0.03
     assert pushed.total() >= share * valid.total(), valid - pushed
     assert len(pushed) == 14
 
