@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import itertools
+import os
 import random
 import signal
 import sys
@@ -19,7 +20,7 @@ from examples.sharded.servers import set_address
 from support.mongodb import TIMEOUT, connect_impatiently, new_database, new_servers
 from support.mongodb_relay import Fault, Relay, named
 from support.processes.programs import Program
-from support.waiting import DEADLINE, eventually
+from support.waiting import DEADLINE, eventually, waitpid
 from velocity import BatchOperation, UnavailableError
 from velocity.py.mongodb.client.transactions import EXPIRIES_MAX
 
@@ -180,6 +181,7 @@ def test_calls_end_when_a_server_is_unresponsive(deployment, url, counters):
         handles = db, eventually(lambda: handle_of(db))[0]
         shard.send_signal(signal.SIGSTOP)
         try:
+            waitpid(shard.pid, os.WUNTRACED)  # until all its threads have stopped
             for future in [pool.submit(call, *handles) for call in calls]:
                 error = future.exception(DEADLINE)
                 assert isinstance(error, UnavailableError) and "pool" not in str(error)
