@@ -45,6 +45,7 @@ def recorded():
     try:
         with pytest.MonkeyPatch.context() as patch:  # without the periodic read of the catalog
             patch.setattr(catalog, "CACHE_MAX", 24 * 3600.0)
+            patch.setattr(catalog, "NAME_LEASE", 24 * 3600.0)
             yield commands
     finally:
         COMMANDS.on_start = None
