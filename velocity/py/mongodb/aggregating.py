@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
 from velocity.py.api.aggregation import PipelineInput, PushedDown, as_fields
+from velocity.py.api.collection import Collection
 from velocity.py.language.aggregate.registry import Stage
 from velocity.py.language.id_field import ID
 from velocity.py.mongodb.pipelines import summaries
@@ -24,6 +26,18 @@ class AggregatingCollection(StorageCollection):
 
     _backend: MongoBackend
     _join_batch = 500
+
+    @cached_property
+    def _siblings(self) -> dict[str, Collection]:
+        return {}
+
+    def _sibling(self, name: str) -> Collection:
+        """As in `db[name]`, a name that has just been resolved needs no round trip."""
+        known = self._siblings.pop(name, None)
+        if known is None or not self._backend.definitions.is_leased(known._number, name):
+            known = super()._sibling(name)
+        self._siblings[name] = known
+        return known
 
     def _push_down(self, input: PipelineInput, stages: list[Stage]) -> PushedDown | None:
         database, source_of = input.database, self._backend.source_of
