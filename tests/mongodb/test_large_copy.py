@@ -7,13 +7,10 @@ from __future__ import annotations
 
 import json
 import os
-import random
 import signal
 import sys
-import threading
 import time
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack
 from itertools import zip_longest
 
 import pymongo
@@ -21,7 +18,7 @@ import pytest
 
 import velocity
 from support.capped import CAP, Capped
-from support.copying import MARKER
+from support.copying import MARKER, changing
 from support.mongodb import TIMEOUT, new_servers
 from support.waiting import DEADLINE, eventually
 from velocity.py.copying.checkpoint import Checkpoint
@@ -31,27 +28,14 @@ pytestmark = [pytest.mark.slow, pytest.mark.skipif(sys.platform != "linux", reas
 DOCUMENTS = int(os.environ.get("VELOCITY_TEST_DOCUMENTS", "100000"))
 
 
-@contextmanager
-def writing(items):
-    """Update hot documents, and insert, replace and delete others. Yields the written ids."""
-    done, ids, rng = threading.Event(), [], random.Random(1)
-
-    def work():
-        while not done.wait(0.1):
-            cold = [f"{rng.randrange(DOCUMENTS * 11 // 10):08}" for _ in range(3)]
-            hot = [f"{n:08}" for n in range(5)]
-            for id in cold[1:] + 20 * hot:
-                items.put(id, {"n": rng.random()})
-            items.delete(cold[0])
-            ids.extend(cold + hot)
-
-    with ThreadPoolExecutor(1) as pool:
-        writer = pool.submit(work)
-        try:
-            yield ids
-        finally:
-            done.set()
-            writer.result(DEADLINE)
+def write(items, rng) -> list[str]:
+    """Update hot documents, and insert, replace and delete others. Return the written ids."""
+    cold = [f"{rng.randrange(DOCUMENTS * 11 // 10):08}" for _ in range(3)]
+    hot = [f"{n:08}" for n in range(5)]
+    for id in cold[1:] + 20 * hot:
+        items.put(id, {"n": rng.random()})
+    items.delete(cold[0])
+    return cold + hot
 
 
 def wait_until(what, copy, target, condition):
@@ -99,7 +83,7 @@ def test_a_live_move_survives_a_failover_and_a_kill(tmp_path):
             items.put_many((f"{n:08}", {"n": n}) for n in numbers)
         command = "copy", tmp_path, url, "--follow", "--json"
         with velocity.connect(url, timeout=TIMEOUT) as target, ExitStack() as writers:
-            live = writers.enter_context(writing(items))
+            live = writers.enter_context(changing(lambda rng: write(items, rng), 0.1))
             with Capped(*command) as copy:
                 wait_until("started", copy, target, lambda: copied(target))
                 servers.kill(primary(servers, servers.shards["shard1"]))

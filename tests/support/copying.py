@@ -68,14 +68,19 @@ def churn(db, rng: random.Random) -> None:
         users.update(one, {"seat": b["seat"]})
 
 
-@contextmanager
 def churning(db):
     """Change `users` continuously. Yields a list that grows with each change."""
+    return changing(lambda rng: [churn(db, rng)], 0.001)
+
+
+@contextmanager
+def changing(change, every):
+    """Call `change(rng)` repeatedly in a thread. Yields a list of all the items that it returns."""
     done, changes, rng = threading.Event(), [], random.Random(1)
 
     def work():
-        while not done.wait(0.001):
-            changes.append(churn(db, rng))
+        while not done.wait(every):
+            changes.extend(change(rng))
 
     with ThreadPoolExecutor(1) as pool:
         writer = pool.submit(work)
