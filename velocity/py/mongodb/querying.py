@@ -66,7 +66,7 @@ class QueryingCollection(AggregatingCollection):
     def _frozen_count(
         self, filter: Mapping[str, Any], count: Callable[[], int]
     ) -> Callable[[], int]:
-        """A count examines all matches, so keep a snapshot in case the number is wanted."""
+        """A count examines all matches, so take a snapshot now and count it on demand."""
         source = self._source
         with source.call():
             session = source.connection.client.start_session(snapshot=True)

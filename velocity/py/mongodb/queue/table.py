@@ -76,8 +76,8 @@ class JobTable:
         if name in INDEXES or name == "_id_":
             return name
         for index in self.source.definition.indexes:
-            if index.name == name and (stored := stored_index(index)):
-                return stored.name
+            if index.name == name:
+                return stored_index(index).name
         raise ConfigError(
             f"queue {self.jobs.name!r} has lost its index {name!r}. Connect again, and open the "
             "queue, which rebuilds it"
