@@ -39,6 +39,7 @@ from velocity.py.colonyos.workflows.children import Children
 from velocity.py.colonyos.workflows.graph_counts import ProcessGraphCounts
 from velocity.py.colonyos.workflows.graph_drawing import GraphDrawings
 from velocity.py.colonyos.workflows.graphs import ProcessGraphs
+from velocity.py.colonyos.workflows.submission import Submission
 from velocity.py.config.settings import Config
 from velocity.py.records.enums import Consistency
 
@@ -73,6 +74,7 @@ class ColonyOSAdapter(
     ProcessGraphs,
     ProcessGraphCounts,
     GraphDrawings,
+    Submission,
     Children,
     Pauses,
     Timeouts,

@@ -24,7 +24,7 @@ from velocity.py.colonyos.types.automation import Cron
 from velocity.py.colonyos.types.graph import ProcessGraph
 from velocity.py.colonyos.types.spec import WorkflowSpec
 from velocity.py.colonyos.workflows.graph_transitions import fail_for_input
-from velocity.py.colonyos.workflows.workflows import new_workflow
+from velocity.py.colonyos.workflows.submission import new_workflow
 
 
 class CronRuns(Store):

@@ -27,7 +27,7 @@ from velocity.py.colonyos.storage.timers import handle_each, in_insertion_order
 from velocity.py.colonyos.types.automation import Generator, GeneratorArg
 from velocity.py.colonyos.types.graph import ProcessGraph
 from velocity.py.colonyos.types.spec import WorkflowSpec
-from velocity.py.colonyos.workflows.workflows import new_workflow
+from velocity.py.colonyos.workflows.submission import new_workflow
 
 IDLE_MAX = 60  # seconds for which unchanged change counts are trusted
 ARGS_MAX = 15 << 20  # bytes of JSON in one workflow, so that its roots fit in a document

@@ -16,7 +16,7 @@ from velocity.py.colonyos.processes.transitions import STATE_NAMES
 from velocity.py.colonyos.storage.step import Step
 from velocity.py.colonyos.storage.store import Data, Store, check_texts, checked, now
 from velocity.py.colonyos.types.process import Process
-from velocity.py.colonyos.workflows.workflows import spec_in_workflow
+from velocity.py.colonyos.workflows.submission import spec_in_workflow
 
 
 class ParentNotHeldError(PermissionDeniedError, ProcessStateError):

@@ -1,0 +1,190 @@
+"""The submission of workflows."""
+
+from __future__ import annotations
+
+from copy import copy
+from datetime import datetime
+from typing import Any
+
+from velocity._core.errors import SchemaError
+from velocity._core.suggestions import similar
+from velocity.py.api.database import VelocityDB
+from velocity.py.colonyos.constants import NOTSET
+from velocity.py.colonyos.processes.documents import new_process
+from velocity.py.colonyos.storage.collections import LAYOUTS
+from velocity.py.colonyos.storage.step import Step
+from velocity.py.colonyos.storage.store import (
+    Data,
+    Store,
+    add_indexes,
+    check_texts,
+    checked,
+    now,
+)
+from velocity.py.colonyos.types.graph import ProcessGraph
+from velocity.py.colonyos.types.process import Process
+from velocity.py.colonyos.types.spec import Conditions, FunctionSpec, WorkflowSpec
+from velocity.py.colonyos.workflows.graphs import graph_document, graph_of
+from velocity.py.config.settings import Config
+
+
+class Submission(Store):
+    """Submits and validates workflows."""
+
+    def add_workflow(
+        self,
+        colony_name: str,
+        workflowspec: WorkflowSpec,
+        initiatorid: str = "",
+        initiatorname: str = "",
+        *,
+        input: list[Any] | None = None,
+    ) -> ProcessGraph:
+        """Submit a workflow as a graph with one process per function specification.
+
+        A process waits for the parents whose `nodename` is in its `conditions.dependencies`. Every
+        process gets the workflow's colony, whatever its conditions specify, and a `maxexectime` of
+        0 becomes -1.
+
+        Args:
+            colony_name: The colony's name.
+            workflowspec: The workflow.
+            initiatorid: The submitter's id.
+            initiatorname: The submitter's name.
+            input: The input of the processes without dependencies.
+
+        Returns:
+            The graph, with `processids` in the order of the specifications.
+
+        Raises:
+            SchemaError: If the workflow is empty or specifies another colony, a `nodename` is empty
+                or duplicated, or the dependencies are unknown or form a cycle.
+        """
+        data = self._data
+        check_texts(colony_name=colony_name, initiatorid=initiatorid, initiatorname=initiatorname)
+        moment = now()
+        return self._atomically(
+            lambda step: new_workflow(
+                step, data, colony_name, workflowspec, initiatorid, initiatorname, input, moment
+            )
+        )
+
+    def check_workflow(
+        self, colony_name: str, workflowspec: WorkflowSpec, *, initiatorname: str = ""
+    ) -> None:
+        """Check that `add_workflow` would accept a workflow, without submitting it.
+
+        Args:
+            colony_name: The colony's name.
+            workflowspec: The workflow.
+            initiatorname: The submitter's name, which shares a size limit with the colony's.
+
+        Raises:
+            SchemaError: As for `add_workflow`.
+        """
+        data = self._data
+        check_texts(colony_name=colony_name, initiatorname=initiatorname)
+        with self._begin() as step:
+            graph = new_workflow(
+                step, data, colony_name, workflowspec, "", initiatorname, None, now()
+            )
+            processes = [step.get("processes", id) for id in graph.processids]
+            step.rollback()
+        with VelocityDB(Config(storage_mode="memory-only")) as db:  # only a write checks index keys
+            trial = db.create_collection("processes")
+            add_indexes(trial, LAYOUTS["processes"].indexes)
+            for process in processes:
+                trial.insert(process.id, {**process.to_dict(), "waitforparents": False})
+
+
+def new_workflow(
+    step: Step,
+    data: Data,
+    colony_name: str,
+    workflow: WorkflowSpec,
+    initiatorid: str,
+    initiatorname: str,
+    input: list[Any] | None,
+    moment: datetime,
+) -> ProcessGraph:
+    """Run add_workflow inside an existing step, with `moment` as the submission time."""
+    made = _processes(colony_name, workflow, input)
+    graph = ProcessGraph.create(colony_name)
+    graph.initiatorid, graph.initiatorname = initiatorid, initiatorname
+    for process in made:
+        process.initiatorid, process.initiatorname = initiatorid, initiatorname
+        process.processgraphid = graph.processgraphid
+        if not process.parents:
+            graph.add_root(process.processid)
+    id, fields = graph_document(data, graph, moment)
+    step.insert("processgraphs", id, fields)
+    for process in made:
+        new = new_process(data, process, moment)
+        step.insert("processes", new.id, new.fields)
+        for attribute, its in new.documents:
+            step.insert("attributes", attribute, its)
+    stored = graph_of(step.get("processgraphs", id))
+    stored.processids = [process.processid for process in made]
+    return stored
+
+
+def _processes(colony_name: str, workflow: WorkflowSpec, input: list[Any] | None) -> list[Process]:
+    """The processes of a workflow, with their parents and children."""
+    checked(workflow, WorkflowSpec, "workflowspec")
+    if workflow.colonyname not in ("", colony_name):
+        raise SchemaError(
+            f"workflowspec.colonyname must be {colony_name!r} or empty, got {workflow.colonyname!r}"
+        )
+    specs = checked(workflow.functionspecs, list, "workflowspec.functionspecs")
+    if not specs:
+        raise SchemaError("workflowspec.functionspecs must not be empty")
+    made: dict[str, Process] = {}
+    for at, spec in enumerate(specs):
+        where = f"workflowspec.functionspecs[{at}]"
+        own = spec_in_workflow(checked(spec, FunctionSpec, where), colony_name, where)
+        if not own.nodename or own.nodename in made:
+            raise SchemaError(
+                f"{where}.nodename must be non-empty and unique, got {own.nodename!r}"
+            )
+        made[own.nodename] = Process.create(own)
+    for name, process in made.items():
+        for dependency in dict.fromkeys(process.spec.conditions.dependencies or ()):
+            parent = made.get(dependency)
+            if parent is None:
+                found = similar(dependency, (each for each in made if each != name))
+                raise SchemaError(
+                    f"node {name!r} depends on unknown node {dependency!r}", suggestions=found
+                )
+            process.parents.append(parent.processid)
+            parent.children.append(process.processid)
+        process.waitforparents = bool(process.parents)
+        if not process.parents and input is not None:
+            process.input = input
+    processes = list(made.values())
+    _reject_cycles(processes)
+    return processes
+
+
+def spec_in_workflow(spec: FunctionSpec, colony_name: str, where: str) -> FunctionSpec:
+    """Return a copy of the spec with the workflow's colony, and -1 for a maxexectime of 0."""
+    check_texts(**{f"{where}.nodename": spec.nodename})
+    own, conditions = copy(spec), copy(checked(spec.conditions, Conditions, f"{where}.conditions"))
+    conditions.colonyname = colony_name
+    own.conditions = conditions
+    if own.maxexectime == 0:
+        own.maxexectime = NOTSET
+    return own
+
+
+def _reject_cycles(processes: list[Process]) -> None:
+    """Raise SchemaError if a topological sort finds a dependency cycle."""
+    waits_for = {process.processid: len(process.parents) for process in processes}
+    children = {process.processid: process.children for process in processes}
+    free = [id for id, count in waits_for.items() if not count]
+    for id in free:
+        for child in children[id]:
+            waits_for[child] -= 1
+            if not waits_for[child]:
+                free.append(child)
+    if len(free) < len(processes):
+        raise SchemaError("workflowspec.functionspecs: the dependencies form a cycle")
