@@ -10,8 +10,9 @@ pytest.importorskip("coincurve")
 
 from bench.colonyos.end_to_end.__main__ import KEY_VARIABLE, main  # noqa: E402
 from bench.colonyos.end_to_end.servers import Server, own_server  # noqa: E402
+from bench.colonyos.end_to_end.workflows import SHAPES  # noqa: E402
 
-SMALL = ["--count", "64", "--rounds", "1", "--executors", "5", "--seconds", "0.05"]
+SMALL = ["--count=256", "--rounds=1", "--executors=5", "--seconds=0.05", "--tasks=150"]
 BUSY_CHILD = """
 import subprocess, sys
 subprocess.run([sys.executable, "-c", "import time\\nwhile time.process_time() < 0.3: pass"])
@@ -27,6 +28,7 @@ def test_a_running_server_is_measured_and_left_empty(tmp_path, capsys, monkeypat
         assert client.call(other.owner, "getcolonies") == []
     output = capsys.readouterr().out
     assert output.count("| VelocityDB |") == output.count("| Other |") == 5
+    assert all(f"| {shape} |" in output for shape in SHAPES)
 
 
 def test_cpu_time_includes_children_that_have_exited():

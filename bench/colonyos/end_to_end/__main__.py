@@ -6,10 +6,11 @@ The benchmark adds a colony of its own to each server, and removes it afterwards
 import argparse
 import os
 import resource
+from itertools import pairwise
 from statistics import median
 
 from bench.colonyos.client import Identity
-from bench.colonyos.end_to_end import busy, idle
+from bench.colonyos.end_to_end import busy, idle, workflows
 from bench.colonyos.end_to_end.servers import Server, own_server
 from bench.harness.command import (
     add_directory,
@@ -39,9 +40,11 @@ def parse(arguments: list[str] | None) -> argparse.Namespace:
         metavar="PID",
         help="its process and its database's, whose CPU time is measured with their descendants",
     )
-    add("--count", type=int, default=400, help="processes per round (default: %(default)s)")
+    add("--count", type=int, default=800, help="processes per round (default: %(default)s)")
     add("--executors", type=int, default=1000, help="idle executors (default: %(default)s)")
-    add_rounds(parser, 7)
+    add("--tasks", type=int, default=5000, help="tasks of a large workflow (default: %(default)s)")
+    add("--only", choices=TABLES, help="the table to measure (default: all)")
+    add_rounds(parser, 5)
     add_seconds(parser, 20, "each idle period")
     add_directory(parser)
     options = parser.parse_args(arguments)
@@ -73,7 +76,7 @@ def busy_table(servers: dict[str, Server], options: argparse.Namespace) -> str:
 
 def idle_table(servers: dict[str, Server], options: argparse.Namespace) -> str:
     rows = []
-    many, count = options.executors, max(1, options.count // 4)
+    many, count = options.executors, max(1, options.count // 8)
     for executors, timeout in (1, LONG_POLL), (many, LONG_POLL), (many, SHORT_POLL):
         progress(f"colonyos: idle executors: {executors}")
         for name, server in servers.items():
@@ -86,6 +89,28 @@ def idle_table(servers: dict[str, Server], options: argparse.Namespace) -> str:
     return table(head, rows)
 
 
+def workflow_table(servers: dict[str, Server], options: argparse.Namespace) -> str:
+    """Omits the other server, because the Go server reads a whole workflow at each step."""
+    rows = []
+    for name, shape in workflows.SHAPES.items():
+        progress(f"colonyos: workflows: {name}")
+        results = workflows.measure(servers[VELOCITY], shape, options.tasks, options.rounds)
+        pairs = pairwise([None, *results])
+        rows.append(
+            [name, *(latency_cell(each, previous, MILLISECOND) for previous, each in pairs)]
+        )
+    large = f"{options.tasks:,} tasks"
+    head = ["Shape", f"{workflows.SMALL} tasks", large, f"{large}, {workflows.EXECUTORS} executors"]
+    return table(head, rows)
+
+
+TABLES = {
+    "busy": ("Busy clients, times in ms", busy_table),
+    "idle": ("Idle executors, times in ms", idle_table),
+    "workflows": ("Workflows, CPU per task in ms", workflow_table),
+}
+
+
 def main(arguments: list[str] | None = None) -> None:
     options = parse(arguments)
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
@@ -95,8 +120,8 @@ def main(arguments: list[str] | None = None) -> None:
         if options.url:
             owner = Identity(os.environ[KEY_VARIABLE])
             servers[options.name] = Server(options.url, owner, tuple(options.pids))
-        print(f"**Busy clients, times in ms**\n\n{busy_table(servers, options)}\n", flush=True)
-        print(f"**Idle executors, times in ms**\n\n{idle_table(servers, options)}")
+        for title, measure in [TABLES[options.only]] if options.only else TABLES.values():
+            print(f"**{title}**\n\n{measure(servers, options)}\n", flush=True)
 
 
 if __name__ == "__main__":

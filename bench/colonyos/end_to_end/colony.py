@@ -1,6 +1,6 @@
-"""A temporary colony on a server, and the three requests of a process's life."""
+"""A temporary colony on a server, and the requests of a process's life."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import closing, contextmanager
 from typing import Any
 
@@ -31,9 +31,25 @@ class Colony:
         return identity
 
     def submit_request(self, number: int) -> bytes:
-        conditions = {"colonyname": self.name, "executortype": TYPE}
-        spec = {"funcname": "square", "args": [number], "conditions": conditions}
-        return self.user.envelope("submitfuncspec", spec={**spec, "maxexectime": 600})
+        return self.user.envelope("submitfuncspec", spec=self._spec(number))
+
+    def workflow_request(self, parents: Iterable[Iterable[int]]) -> bytes:
+        """*parents* has the numbers of each task's parents."""
+        specs = [
+            {**self._spec(number, dependencies=[f"t{n}" for n in its]), "nodename": f"t{number}"}
+            for number, its in enumerate(parents)
+        ]
+        workflow = {"colonyname": self.name, "functionspecs": specs}
+        return self.user.envelope("submitworkflowspec", spec=workflow)
+
+    def _spec(self, number: int, **more: Any) -> dict[str, Any]:
+        conditions = {"colonyname": self.name, "executortype": TYPE, **more}
+        return {
+            "funcname": "square",
+            "args": [number],
+            "conditions": conditions,
+            "maxexectime": 600,
+        }
 
     def assign_request(self, executor: Identity, timeout: int) -> bytes:
         return executor.envelope("assignprocess", colonyname=self.name, timeout=timeout)

@@ -74,7 +74,9 @@ def measure(server: Server, executors: int, timeout: int, seconds: float, count:
     """Measure *seconds* without any process, then *count* processes one after another."""
     with temporary_colony(server) as colony, ExitStack() as stack:
         pollers = Pollers(colony, timeout, stack)
-        for _ in range(executors):
+        start, gap = time.monotonic(), min(timeout, seconds) / executors
+        for number in range(executors):  # polls that end together would share their costs
+            pollers.wait(start + number * gap - time.monotonic())
             pollers.add()
         pollers.wait(seconds / 10)
         cpu = server.cpu_seconds()
