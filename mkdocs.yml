@@ -115,8 +115,6 @@ nav:
           - guides/recurring-jobs.md
           - guides/locks.md
           - guides/caching.md
-          - guides/colonyos.md
-          - guides/colonyos-scheduler.md
           - guides/storage-backends.md
   - Integrations:
       - integrations/fastapi.md
@@ -137,11 +135,23 @@ nav:
           - operations/cluster-maintenance.md
           - operations/cluster-recovery.md
       - sharding.md
-      - colonyos.md
       - operations/security.md
       - operations/upgrading.md
       - operations/performance.md
       - operations/benchmarks.md
+  - ColonyOS:
+      - colonyos/index.md
+      - colonyos/moving.md
+      - colonyos/processes.md
+      - colonyos/security.md
+      - colonyos/monitoring.md
+      - colonyos/high-availability.md
+      - colonyos/differences.md
+      - colonyos/limits.md
+      - colonyos/performance.md
+      - colonyos/embedding.md
+      - colonyos/adapter.md
+      - colonyos/api.md
   - Reference:
       - reference/configuration.md
       - reference/query-operators.md
@@ -161,7 +171,6 @@ nav:
           - reference/api/asyncio.md
           - reference/api/exceptions.md
           - reference/api/operations.md
-          - reference/api/colonyos.md
           - reference/api/backend.md
       - reference/glossary.md
       - changelog.md

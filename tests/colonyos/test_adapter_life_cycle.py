@@ -315,7 +315,7 @@ def test_adapters_can_open_one_database_concurrently():
 
 
 def test_docs_list_each_collection_with_its_consistency_level():
-    page = (Path(__file__).parents[2] / "docs/guides/colonyos.md").read_text(encoding="utf-8")
+    page = (Path(__file__).parents[2] / "docs/colonyos/adapter.md").read_text(encoding="utf-8")
     rows = [f"| `{name}` | {each.purpose} | {each.level.value} |" for name, each in LAYOUTS.items()]
     assert "\n".join(rows) in page
 

@@ -37,7 +37,8 @@ PUBLIC = [
     *RETURNED,
 ]
 REFERENCE = "\n".join(
-    page.read_text(encoding="utf-8") for page in sorted((ROOT / "docs/reference/api").glob("*.md"))
+    page.read_text(encoding="utf-8")
+    for page in [*sorted(ROOT.glob("docs/reference/api/*.md")), ROOT / "docs/colonyos/api.md"]
 )
 ENTRIES = re.findall(r"^::: (\S+)$", REFERENCE, re.MULTILINE)
 

@@ -134,17 +134,7 @@ def test_a_superseded_holder_never_publishes(example):
     assert max(example.race(work, rounds=2)) == example["reports"]["latest"]["fence"]
 
 
-@pytest.mark.races("docs/guides/colonyos.md")
-def test_each_process_is_assigned_once(example):
-    example.run(until="with ")
-    adapter = example["ColonyOSAdapter"](velocity.open())
-    example.step("adapter.add_colony", "conditions =")(example.names, adapter=adapter)
-    run = example.step("adapter.add_process", "print(")
-    assert example.race(run) == ["True ['hello world']"] * TOTAL
-    assert adapter.count_successful_processes() == TOTAL
-
-
-@pytest.mark.races("docs/guides/colonyos-scheduler.md#running-executors")
+@pytest.mark.races("docs/colonyos/embedding.md#running-executors")
 def test_executors_run_each_process_once(example):
     example.run(until="threads =")
     adapter, numbers = example["adapter"], range(10, 10 + TOTAL)
@@ -162,7 +152,7 @@ def test_executors_run_each_process_once(example):
 
 
 @pytest.mark.parametrize("workers", ["threads"])  # the page's executors are running
-@pytest.mark.races("docs/guides/colonyos-scheduler.md#workflows")
+@pytest.mark.races("docs/colonyos/embedding.md#workflows")
 def test_each_submitter_waits_for_its_own_workflow(example):
     submit = example.prepare("specs =", "print(")
     try:

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import fnmatch
 import json
+import re
 from select import select
 
 import pytest
@@ -10,6 +12,7 @@ import pytest
 from support.colonyos.envelopes import opened, post, subscription
 from support.colonyos.scene import CALLERS, open_scene
 from support.colonyos.sites import spec
+from support.manual import read_page
 from support.waiting import eventually
 from velocity.py.colonyos.server.messages.table import MESSAGE_TYPES
 
@@ -107,6 +110,32 @@ def test_the_table_has_each_message_type_once(scene):
     assert listed == sorted(MESSAGE_TYPES)
     assert len(listed) == 99
     assert scene.messages.keys() == ALLOWED.keys()
+
+
+def test_the_manual_has_the_role_of_each_message_type():
+    roles = {
+        "Anyone, unsigned": ANYONE,
+        "Server owner": {"server owner"},
+        "Colony owner": OWNER,
+        "Member": MEMBERS,
+        "Member or unapproved executor": MEMBERS | UNAPPROVED,
+        "Member or colony owner": MEMBERS | OWNER,
+        "User": USERS,
+        "Any executor": APPROVED | UNAPPROVED,
+        "Approved executor": APPROVED,
+        "The named executor": HOLDER,
+        "The process's executor": HOLDER,
+        "The process's executor or initiator": HOLDER | {"initiator"},
+    }
+    rows = re.findall(r"^\| (.+) \| (.+) \|$", read_page("docs/colonyos/security.md"), re.MULTILINE)
+    left, documented = {name.removesuffix("msg") for name in MESSAGE_TYPES}, {}
+    for role, cell in rows[2:]:
+        for pattern in ["*"] if cell == "All others" else re.findall("`(.+?)`", cell):
+            types = fnmatch.filter(left, pattern)
+            assert types, pattern
+            documented.update(dict.fromkeys(types, roles[role]))
+            left.difference_update(types)
+    assert documented == ALLOWED
 
 
 def test_a_subscription_must_use_the_websocket(scene):
