@@ -48,6 +48,14 @@ def test_the_longest_timeout_waits_and_counts_as_alive(site):
     assert site.submit() == client.receive()["processid"]
 
 
+@pytest.mark.parametrize("count", ["nodes", "processes", "processespernode"])
+def test_the_number_of_ranks_is_unlimited(site, count):
+    stored = site.submit(conditions={count: 128})
+    assert site.assign()["processid"] == stored
+    client = site.poll(site.executor)
+    assert site.submit(conditions={count: 2**40}) == client.receive()["processid"]
+
+
 def test_a_pause_holds_processes_until_the_colony_is_resumed(site):
     site.adapter.pause_assignments(COLONY)
     ids = {site.submit(), site.submit()}

@@ -7,7 +7,7 @@ from unittest.mock import patch
 
 from support.colonyos.sites import COLONY, TYPE, spec
 from velocity.colonyos import FunctionSpec, Process
-from velocity.py.colonyos.processes.candidates import COUNT_MAX, RESOURCE_MAX, candidates
+from velocity.py.colonyos.processes.candidates import ANY_COUNTS, RESOURCE_MAX, candidates
 from velocity.py.colonyos.scheduling.long_polls import Profile
 from velocity.py.colonyos.server.waiting.matching import Demand, Matcher, Supply
 
@@ -28,7 +28,7 @@ def test_the_index_finds_an_executor_exactly_if_the_database_would(adapter):
         name, location = chance.choice("abc"), chance.choice(["", "north", "south"])
         cpu, memory = chance.randrange(5), 1000 * chance.randrange(5)
         matcher.add(number, Supply.of(Profile(COLONY, TYPE, name, location), cpu, memory))
-        sizes = (cpu, memory, RESOURCE_MAX, *[COUNT_MAX] * 3)
+        sizes = (cpu, memory, RESOURCE_MAX, *ANY_COUNTS)
         wanted = candidates(COLONY, TYPE, (None, name), location, *sizes)
         runnable[number] = {each.id for each in processes.find(wanted)}
         if len(runnable) > 6:

@@ -9,7 +9,8 @@ from velocity.py.colonyos.storage.collections import CLAIMABLE
 from velocity.py.colonyos.storage.store import check_text, check_texts, checked
 
 RESOURCE_MAX = 2**63 - 1  # the default for a resource: enough for any process
-COUNT_MAX = 127  # the default for the numbers of nodes and processes
+COUNT_MAX = 127  # the default of select_and_assign for the numbers of nodes and processes
+ANY_COUNTS = (RESOURCE_MAX,) * 3  # nodes, processes and processes per node
 QUEUE_ORDER = ["prioritytime", "sequence"]
 
 

@@ -13,7 +13,7 @@ from velocity._core.document import Document
 from velocity._core.errors import NotFoundError, PermissionDeniedError, QueryError, SchemaError
 from velocity.py.colonyos.constants import APPROVED, FAILED, REJECTED, UNREGISTERED
 from velocity.py.colonyos.processes.candidates import (
-    COUNT_MAX,
+    ANY_COUNTS,
     QUEUE_ORDER,
     RESOURCE_MAX,
     candidates,
@@ -65,7 +65,7 @@ class Assignment(ProcessQueue):
         This is `select_and_assign` with the executor's stored name, type and location. In the same
         transaction, a process in a graph receives its parents' outputs as its input and the graph
         is resolved. If that input is too large to store, the graph fails and the next process is
-        assigned. Resources are unlimited by default.
+        assigned. Resources are unlimited by default, and the numbers of nodes and processes always.
 
         Args:
             colony_name: The colony's name.
@@ -143,7 +143,7 @@ class Assignment(ProcessQueue):
             executor["executortype"],
             executor["executorname"],
             executor["locationname"],
-            (*sizes, COUNT_MAX, COUNT_MAX, COUNT_MAX),
+            (*sizes, *ANY_COUNTS),
             OUTSIDE_OF_GRAPHS,
         )
         if len(data.claimants) >= CLAIMS_MAX:
@@ -173,9 +173,7 @@ def _assign(
         (None, executor["executorname"]),
         executor["locationname"],
         *sizes,
-        COUNT_MAX,
-        COUNT_MAX,
-        COUNT_MAX,
+        *ANY_COUNTS,
     )
     found = step.find_committed("processes", where, QUEUE_ORDER, 1)
     if not found:
