@@ -229,6 +229,7 @@ count_snapshots_by_colony_name(colony_name) -> int
 
 # Multi-document operations that a server would otherwise perform as separate calls.
 SERVER_STEPS = """
+resume_operations(idle_seconds=5) -> int
 add_workflow(colony_name, workflowspec, initiatorid="", initiatorname="", *, input=None) ->
     ProcessGraph
 close_successful(process_id, output=None, *, statistics=False, executor_id=None)

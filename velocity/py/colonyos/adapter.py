@@ -6,6 +6,7 @@ from collections.abc import Mapping
 
 from velocity.py.api.database import VelocityDB
 from velocity.py.colonyos.admin.loading import Loading
+from velocity.py.colonyos.admin.resumption import Resumption
 from velocity.py.colonyos.admin.retention import Retention
 from velocity.py.colonyos.admin.security import Security
 from velocity.py.colonyos.automation.cron_runs import CronRuns
@@ -66,6 +67,7 @@ class ColonyOSAdapter(
     BlueprintHistories,
     BlueprintSteps,
     Retention,
+    Resumption,
     ProcessFinders,
     ProcessLifecycle,
     ProcessRemoval,

@@ -5,12 +5,9 @@ Their names are stored, so a pause survives a restart.
 
 from __future__ import annotations
 
-import json
-
+from velocity.py.colonyos.storage.holds import PAUSED, paused_names, set_paused_names
 from velocity.py.colonyos.storage.step import Step
 from velocity.py.colonyos.storage.store import Data, Store, check_text
-
-PAUSED = "paused"  # the id of the document that holds the names
 
 
 class Pauses(Store):
@@ -53,17 +50,13 @@ class Pauses(Store):
 def is_paused(data: Data, colony_name: str) -> bool:
     """Return True if the colony is paused. Called before each assignment, so it must be fast."""
     document = data.security.get(PAUSED)
-    return document is not None and colony_name in json.loads(document["value"])
+    return document is not None and colony_name in paused_names(document)
 
 
 def set_paused(step: Step, colony_name: str, paused: bool) -> None:
     """Pause or resume a colony as a part of a step."""
-    document = step.get("security", PAUSED)
-    names = [] if document is None else json.loads(document["value"])
+    names = paused_names(step.get("security", PAUSED))
     if (colony_name in names) == paused:
         return
     names = [*names, colony_name] if paused else [each for each in names if each != colony_name]
-    if names:
-        step.put("security", PAUSED, {"value": json.dumps(names)})
-    else:
-        step.delete("security", PAUSED)
+    set_paused_names(step, names)

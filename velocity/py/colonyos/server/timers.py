@@ -29,6 +29,7 @@ _log = logging.getLogger("velocity.colonyos")
 HEARTBEAT_PERIOD_MAX = 10.0  # seconds
 LATENESS_MAX = 5.0  # seconds by which a round of heartbeats may be late without being an outage
 OUTAGE_PERIOD = 0.5  # seconds between two checks of a node on which requests are waiting
+RESUMPTION_PERIOD = 2.0  # seconds between two checks for interrupted operations
 RETENTION_BATCH = 500  # processes, graphs or log lines in one transaction
 LOG_INTERVAL = 60.0  # seconds between the messages about a failing timer
 
@@ -109,6 +110,7 @@ class _Timers:
             "timeouts": (settings.timeout_period, adapter.time_out_processes),
             "crons": (settings.cron_period, lambda: adapter.run_crons(datetime.now(settings.zone))),
             "generators": (settings.generator_period, adapter.run_generators),
+            "operations": (RESUMPTION_PERIOD, adapter.resume_operations),
             "stale executors": (settings.cleanup_period, self._remove_stale_executors),
         }
         if settings.retention is not None:

@@ -8,11 +8,12 @@ from typing import TypeVar
 from velocity._core.document import Document
 from velocity._core.errors import UnavailableError, VelocityError
 
+D = TypeVar("D")
 T = TypeVar("T")
 
 
-def handle_each(due: Iterable[Document], handle: Callable[[Document], Iterator[T]]) -> list[T]:
-    """Handle each document, and return all results.
+def handle_each(due: Iterable[D], handle: Callable[[D], Iterator[T]]) -> list[T]:
+    """Handle each item, and return all results.
 
     An error does not stop the others, and the first is raised at the end. UnavailableError is
     raised at once, because each of the others would wait for the same timeout.

@@ -1,0 +1,33 @@
+"""Finishes the operations that a crash or an error has interrupted."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from velocity.py.colonyos.storage.operations import Operation, unfinished
+from velocity.py.colonyos.storage.store import Store, checked_count
+from velocity.py.colonyos.storage.timers import handle_each
+
+
+class Resumption(Store):
+    """Operations that take several transactions."""
+
+    def resume_operations(self, idle_seconds: int = 5) -> int:
+        """Finish the bulk removals and other batched operations that were interrupted.
+
+        A server calls this periodically. It is safe while an operation is still running.
+
+        Args:
+            idle_seconds: Skip the operations that have made progress more recently than this.
+
+        Returns:
+            The number of operations that were resumed.
+        """
+        _ = self._data
+        due = unfinished(self, checked_count(idle_seconds, "idle_seconds"))
+        return len(handle_each(due, _finish))
+
+
+def _finish(operation: Operation) -> Iterator[Operation]:
+    operation.finish()
+    yield operation

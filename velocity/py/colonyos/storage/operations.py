@@ -1,0 +1,94 @@
+"""Operations: work that takes several transactions, and is finished even after a crash.
+
+An operation is a record with a kind and arguments, and the function of that kind. The function may
+be run again from its start, and by several threads at once. Each of its steps checks that the
+record still exists, so a runner that has stalled changes nothing after another has finished.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Any, TypeVar
+
+from velocity._core.document import Document
+from velocity.py.api.outcomes import finishing
+from velocity.py.colonyos.identifiers import random_id
+from velocity.py.colonyos.storage.holds import Hold, add_hold, release_hold
+from velocity.py.colonyos.storage.step import Step
+from velocity.py.colonyos.storage.store import Store, now
+
+T = TypeVar("T")
+Work = Callable[..., None]  # takes the operation, and its arguments by keyword
+
+RENEWAL_PERIOD = 1.0  # seconds after which a step records that its operation is still running
+_PREFIX = "operation:"  # of the records' ids in `security`
+_RECORDS = {"_id": {"$gt": _PREFIX, "$lt": _PREFIX + "~"}}
+_kinds: dict[str, Work] = {}
+
+
+def resumable(kind: str) -> Callable[[Work], Work]:
+    """Register the function of a kind. The kind and the names of its arguments are stored."""
+    return lambda work: _kinds.setdefault(kind, work)
+
+
+class _FinishedError(Exception):
+    """Another runner has finished the operation."""
+
+
+class Operation:
+    """A handle on an operation. Its arguments must be values that a document can store."""
+
+    def __init__(self, store: Store, kind: str, arguments: dict[str, Any], id: str = "") -> None:
+        self.store, self.kind, self.arguments = store, kind, arguments
+        self._id = id or _PREFIX + random_id()
+
+    def begin(self, step: Step, hold: Hold | None = None) -> Operation:
+        """Record the operation in a step. Call `finish` after that step has committed."""
+        record = {"value": self.kind, "arguments": self.arguments, "renewed": now()}
+        step.put("security", self._id, record)
+        if hold is not None:
+            add_hold(step, self._id, hold)
+        return self
+
+    def finish(self) -> None:
+        """Run the operation's function, and then remove its record and its hold."""
+        progress = "The operation has begun. A server or resume_operations() will finish it"
+        with finishing(progress), suppress(_FinishedError):
+            _kinds[self.kind](self, **self.arguments)
+            self.atomically(self._end)
+
+    def atomically(self, batch: Callable[[Step], T]) -> T:
+        """Run one batch as a transaction, retrying on a conflict."""
+
+        def checked(step: Step) -> T:
+            self.check(step)
+            return batch(step)
+
+        return self.store._atomically(checked)
+
+    def check(self, step: Step) -> None:
+        """Make a step a part of this operation. Ends `finish` if another runner has finished."""
+        record = step.get("security", self._id)
+        if record is None:
+            raise _FinishedError
+        if _idle_seconds(record) >= RENEWAL_PERIOD:
+            step.update("security", self._id, {"renewed": now()})
+
+    def _end(self, step: Step) -> None:
+        step.delete("security", self._id)
+        release_hold(step, self._id)
+
+
+def unfinished(store: Store, idle_seconds: float = 0) -> list[Operation]:
+    """Return the operations that have made no progress for that long, except unknown kinds."""
+    return [
+        Operation(store, each["value"], each["arguments"], each.id)
+        for each in store._data.security.find(_RECORDS)
+        if each["value"] in _kinds and _idle_seconds(each) >= idle_seconds
+    ]
+
+
+def _idle_seconds(record: Document) -> float:
+    seconds: float = (now() - record["renewed"]).total_seconds()
+    return abs(seconds)  # the clock may have been set back
