@@ -315,3 +315,23 @@ def test_a_batch_that_recreates_a_document_repeats_no_revision(cluster, handles,
     assert len(set(revisions)) == 6 and last == first["a"].revision
     assert {each.modified for each in states[0]} == {first["a"].modified}
     assert not any(first.compare_and_swap("a", {}, {}, expected_revision=each) for each in replaced)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_client", [False, True], ids=["node", "client"])
+def test_transaction_may_be_larger_than_an_entry(cluster, handles, is_client):
+    def begin():
+        transaction = db.transaction()
+        for n in range(9):
+            transaction.put(handles[0].name, f"j{n}", {"data": bytes(1 << 20)})
+        return transaction
+
+    with velocity.connect(cluster.addresses["n2"], timeout=DEADLINE) as client:
+        db = client if is_client else cluster.nodes["n2"]
+        outdated = begin()
+        handles[0].put("j8", {})
+        with pytest.raises(velocity.ConflictError):
+            outdated.commit()
+        assert list(handles[2]) == ["j8"]
+        begin().commit()
+    assert handles[2].count({"data": {"$exists": True}}) == 9

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from contextlib import closing, suppress
 from typing import Any
 
-from velocity._core.errors import ConfigError, ConflictError, ConsistencyError
+from velocity._core.errors import ConfigError, ConflictError, ConsistencyError, SchemaError
 from velocity.py.api.backend import SEARCH_CONDITIONS
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
@@ -66,9 +66,13 @@ class Writer:
         if method.name == "load" and collection is not None:
             return self.proposer.propose_records(collection, *args, **kwargs)
         if is_deterministic(method.name, args, kwargs):
-            return self.write_deterministic(
-                method, collection, self._encode(method, collection, args, kwargs)
-            )
+            try:
+                message = self._encode(method, collection, args, kwargs)
+            except SchemaError:  # if a commit is only too large, its effects take several entries
+                if not method.commits:
+                    raise
+            else:
+                return self.write_deterministic(method, collection, message)
         if (default := self.proposer.config.default) is not None:  # once, as a client does
             head = legacy_field(args, kwargs)
             encode = call_encoder(head, default, MESSAGE_MAX, self.proposer.has_types(collection))
