@@ -1,14 +1,14 @@
-"""Ids in the ColonyOS format: SHA3-256 as 64 lower-case hexadecimal digits."""
+"""Ids in the ColonyOS format: 256 bits as 64 lower-case hexadecimal digits."""
 
 from __future__ import annotations
 
 import hashlib
-import uuid
+import os
 
 
 def random_id() -> str:
     """Return a new random id of 64 hexadecimal digits."""
-    return hashlib.sha3_256(str(uuid.uuid4()).encode()).hexdigest()
+    return os.urandom(32).hex()
 
 
 def attribute_id(targetid: str, key: str, attributetype: int) -> str:

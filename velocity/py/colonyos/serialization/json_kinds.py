@@ -26,13 +26,15 @@ class Kind:
 
     `read` converts a value from json.loads to the field's value, and `write` converts that for
     to_dict. `text` encodes it as JSON, and may raise any exception for None or a wrong type.
+    `view` is like `write` for a valid value, but copies nothing and puts times in `zone`.
     `missing` is the value of an absent key.
     """
 
     read: str
     write: str
     text: str
-    missing: str = ""  # None
+    view: str = "$value"
+    missing: str = "None"
 
 
 class Null(dict[str, Any]):
@@ -249,12 +251,15 @@ _FLAG = "v if (v := $value) is True or v is False else AS_FLAG(v, $where)"
 _READ = "$type.read(v, own) if type(v := $value) is dict else READ_OBJECT(v, $where, $type, own)"
 _WRITE = "v.to_dict() if type(v := $value) is $type else WRITE_OBJECT(v, $where, $type)"
 
-TEXT = Kind(_TEXT, _TEXT, "QUOTE($value)")
-WHOLE = Kind(_WHOLE, _WHOLE, "DIGITS($value)")
-REAL = Kind(_REAL, _REAL, f"REAL_TEXT({_REAL})")
-FLAG = Kind(_FLAG, _FLAG, "FLAGS[$value]")
+TEXT = Kind(_TEXT, _TEXT, "QUOTE($value)", missing="$default")
+WHOLE = Kind(_WHOLE, _WHOLE, "DIGITS($value)", missing="0")
+REAL = Kind(_REAL, _REAL, f"REAL_TEXT({_REAL})", view=_REAL)
+FLAG = Kind(_FLAG, _FLAG, "FLAGS[$value]", missing="False")
 TIME = Kind(
-    "READ_TIME($value, $where)", "WRITE_TIME($value, $where)", "QUOTE(WRITE_TIME($value, $where))"
+    "READ_TIME($value, $where)",
+    "WRITE_TIME($value, $where)",
+    "QUOTE(WRITE_TIME($value, $where))",
+    view="WRITE_TIME($value, $where, zone)",
 )
 ANY = Kind(
     "$value if own else COPY($value, $where)", "COPY($value, $where)", "JSON($value, $where)"
@@ -263,46 +268,52 @@ ARRAY = Kind(
     "v if type(v := $value) is list and own else AS_ARRAY(v, $where)",
     "AS_ARRAY($value, $where)",
     "NO_ARRAY if (v := $value) == EMPTY_LIST else ARRAY_TEXT(v, $where)",
+    missing="[]",
 )
 MAPPING = Kind(
     "v if type(v := $value) is dict and own else AS_MAPPING(v, $where)",
     "AS_MAPPING($value, $where)",
     "NO_MAPPING if (v := $value) == EMPTY_DICT else MAP_TEXT(v, $where)",
+    missing="{}",
 )
 TEXTS = Kind(
-    "AS_TEXTS($value, $where)",
+    "[] if (v := $value) is None else AS_TEXTS(v, $where)",
     "AS_TEXTS($value, $where)",
     "NO_ARRAY if (v := $value) == EMPTY_LIST else TEXTS_TEXT(v, $where)",
 )
 TEXT_MAP = Kind(
-    "AS_TEXT_MAP($value, $where)",
+    "{} if (v := $value) is None else AS_TEXT_MAP(v, $where)",
     "AS_TEXT_MAP($value, $where)",
     "NO_MAPPING if (v := $value) == EMPTY_DICT else TEXT_MAP_TEXT(v, $where)",
 )
 _TEXT = (
     "v.to_json() if type(v := $value) is $type else JSON(WRITE_OBJECT(v, $where, $type), $where)"
 )
-OBJECT = Kind(_READ, _WRITE, _TEXT)
+OBJECT = Kind(_READ, _WRITE, _TEXT, view="$type._codec.view($value, zone)")
 MAYBE_OBJECT = Kind(
     "READ_MAYBE($value, $where, $type, own)",
     "WRITE_MAYBE($value, $where, $type)",
     "JSON(WRITE_MAYBE($value, $where, $type), $where)",
+    view="(v := $value) and v._codec.view(v, zone)",
 )
 OBJECTS = Kind(
     "READ_OBJECTS($value, $where, $type, own)",
     "WRITE_OBJECTS($value, $where, $type)",
     "NO_ARRAY if (v := $value) == EMPTY_LIST else JSON(WRITE_OBJECTS(v, $where, $type), $where)",
+    view="(v := $value) and [each._codec.view(each, zone) for each in v]",
 )
 OBJECT_MAP = Kind(
     "READ_OBJECT_MAP($value, $where, $type, own)",
     "WRITE_OBJECT_MAP($value, $where, $type)",
     "JSON(WRITE_OBJECT_MAP($value, $where, $type), $where)",
+    view="{key: each._codec.view(each, zone) for key, each in $value.items()}",
 )
 # A null is preserved, but a missing key becomes an empty object.
 NULL_MAP = Kind(
     "READ_NULL_MAP($value, $where, $type, own)",
     "WRITE_NULL_MAP($value, $where, $type)",
     "JSON(WRITE_NULL_MAP($value, $where, $type), $where)",
+    view="WRITE_NULL_MAP($value, $where, $type)",
     missing="EMPTY_DICT",
 )
 

@@ -11,11 +11,20 @@ from __future__ import annotations
 import dataclasses
 import typing
 from collections.abc import Callable
+from datetime import tzinfo
 from functools import cached_property
 from string import Template
 from typing import Any, ClassVar, TypeVar
 
-from velocity.py.colonyos.serialization.json_kinds import NAMES, NULL_MAP, Kind, kind_of, wrong
+from velocity.py.colonyos.serialization.json_keys import Keys
+from velocity.py.colonyos.serialization.json_kinds import (
+    NAMES,
+    NULL_MAP,
+    OBJECT,
+    Kind,
+    kind_of,
+    wrong,
+)
 from velocity.py.colonyos.serialization.json_values import read_json
 
 J = TypeVar("J", bound="JSONObject")
@@ -47,9 +56,9 @@ def _field(default: Any, metadata: dict[str, Any]) -> Any:
 class JSONObject:
     """The base class of the types that convert to and from JSON.
 
-    Reading ignores unknown keys and uses the default for a missing or null key. Writing uses the
-    default for None. For a value of the wrong type, both raise `SchemaError` with the class and
-    field.
+    Reading accepts the keys of fields in any letter case, ignores unknown keys, and uses the
+    default for a missing or null key. Writing uses the default for None. For a value of the wrong
+    type, both raise `SchemaError` with the class and field.
     """
 
     _codec: ClassVar[_Codec]
@@ -108,6 +117,11 @@ class JSONObject:
         return result
 
 
+def view_of(valid: JSONObject, zone: tzinfo) -> dict[str, Any]:
+    """Like to_dict with times in `zone`, but without checks or copies, for an encoder to read."""
+    return valid._codec.view(valid, zone)
+
+
 class _Codec:
     """The functions that read and write one class, each generated on first use."""
 
@@ -125,6 +139,20 @@ class _Codec:
     @cached_property
     def read(self) -> Callable[[dict[str, Any], bool], Any]:
         return self._compile("read", _read)
+
+    @cached_property
+    def view(self) -> Callable[[JSONObject, tzinfo], dict[str, Any]]:
+        return self._compile("view", _view)
+
+    @cached_property
+    def keys(self) -> Keys:
+        fields, names = _fields(self._cls)
+        return Keys(
+            {
+                each.key: names[f"TYPE_{each.name}"]._codec.keys if each.kind is OBJECT else None
+                for each in fields
+            }
+        )
 
     def _compile(
         self, name: str, source: Callable[[list[_Field]], list[str]]
@@ -165,6 +193,7 @@ def _fields(cls: type[JSONObject]) -> tuple[list[_Field], dict[str, Any]]:
         default = each.default if make is dataclasses.MISSING else make()
         names[f"DEFAULT_{each.name}"] = default
         names[f"TYPE_{each.name}"] = inner
+    names["KEYS"] = frozenset(each.key for each in fields)
     return fields, names
 
 
@@ -205,10 +234,24 @@ def _to_json(fields: list[_Field]) -> list[str]:
     ]
 
 
-def _read(fields: list[_Field]) -> list[str]:
-    lines = ["def read(d, own):", " get = d.get", " o = NEW(CLASS)"]
+def _view(fields: list[_Field]) -> list[str]:
+    pairs, omissions = [], []
     for field in fields:
-        missing = field.kind.missing and f", {field.kind.missing}"
-        value = field.source(field.kind.read, f"get({field.key!r}{missing})")
+        value = f"self.{field.name}"
+        pairs.append(f"  {field.key!r}: {field.source(field.kind.view, value)},")
+        if field.omitted:
+            omissions.append(f" if {value} == DEFAULT_{field.name}: del d[{field.key!r}]")
+    return ["def view(self, zone):", " d = {", *pairs, " }", *omissions, " return d"]
+
+
+def _read(fields: list[_Field]) -> list[str]:
+    lines = [
+        "def read(d, own):",
+        " if not KEYS.issuperset(d): d = CLASS._codec.keys.matched(d)",
+        " o = NEW(CLASS)",
+    ]
+    for field in fields:
+        missing = field.source(field.kind.missing, "")
+        value = field.source(field.kind.read, f"d.get({field.key!r}, {missing})")
         lines.append(f" o.{field.name} = {value}")
     return [*lines, " return o"]

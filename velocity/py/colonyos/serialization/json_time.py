@@ -1,9 +1,9 @@
-"""Times in the ColonyOS format: RFC 3339 strings in UTC, including Go's zero time."""
+"""Times in the ColonyOS format: RFC 3339 strings, including Go's zero time."""
 
 from __future__ import annotations
 
 import re
-from datetime import datetime, timedelta, timezone
+from datetime import datetime, timedelta, timezone, tzinfo
 from typing import Any
 
 from velocity._core.errors import SchemaError
@@ -17,8 +17,8 @@ _RFC3339 = re.compile(
 )
 
 
-def write_time(time: Any, where: str) -> str:
-    """Format a datetime as RFC 3339 in UTC, with up to six fractional digits.
+def write_time(time: Any, where: str, zone: tzinfo = timezone.utc) -> str:
+    """Format a datetime as RFC 3339 in a zone, with up to six fractional digits.
 
     Raises SchemaError, with the field name `where`, unless it is a timezone-aware datetime.
     """
@@ -26,8 +26,20 @@ def write_time(time: Any, where: str) -> str:
         return _ZERO_TEXT
     if type(time) is not datetime or time.tzinfo is not timezone.utc:
         time = utc(time, where)
-    text: str = time.isoformat()
-    return f"{text[:26].rstrip('0')}Z" if time.microsecond else f"{text[:19]}Z"
+    if time == ZERO_TIME:  # clients recognize it in UTC, and some cannot read the year 0
+        return _ZERO_TEXT
+    text: str = (time if zone is timezone.utc else _local(time, zone)).isoformat()
+    clock, offset = text[:26].rstrip("0") if time.microsecond else text[:19], text[-6:]
+    return clock + ("Z" if offset == "+00:00" else offset)
+
+
+def _local(time: datetime, zone: tzinfo) -> datetime:
+    """Convert a time to a zone, unless RFC 3339 cannot express its year or its offset there."""
+    try:
+        local = time.astimezone(zone)
+    except OverflowError:
+        return time
+    return local if local.second == time.second else time
 
 
 def read_time(value: Any, where: str) -> datetime:

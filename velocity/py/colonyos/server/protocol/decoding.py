@@ -7,6 +7,8 @@ import math
 import re
 from typing import Any
 
+import msgspec
+
 from velocity._core.errors import SchemaError
 from velocity.py.colonyos.serialization.json_kinds import wrong
 
@@ -14,6 +16,9 @@ NESTING_MAX = 100  # levels of arrays and objects
 
 # An escaped backslash, a surrogate pair or a lone surrogate.
 _ESCAPE = re.compile(r"\\(?:\\|ud[89ab]..\\ud[c-f]..|(ud[89a-f][0-9a-f]{2}))", re.IGNORECASE)
+# Maps all digits to one character, and both opening brackets to another, for fast searches.
+_SHAPES = bytes.maketrans(b"123456789{", b"000000000[")
+_LONG_NUMBER = b"0" * len(str(2**63))
 
 
 def _real(text: str) -> float:
@@ -44,17 +49,31 @@ def decode_object(data: bytes, what: str) -> dict[str, Any]:
 
     As in Go, an integer beyond 64 bits becomes a float, so only free-form fields accept it.
     """
+    shape = data.translate(_SHAPES)
     try:
-        values = _DECODER.decode(without_lone_surrogates(data.decode()))
-    except ValueError as error:
-        raise SchemaError(f"invalid JSON for {what}: {error}") from None
+        values = _decode_as_go(data, what) if shape.find(_LONG_NUMBER) >= 0 else _decode(data, what)
     except RecursionError:
         raise _too_deep(what) from None
     if type(values) is not dict:
         wrong(what, dict, values)
-    if data.count(b"[") + data.count(b"{") > NESTING_MAX and _is_too_deep(values):
+    if shape.count(b"[") > NESTING_MAX and _is_too_deep(values):
         raise _too_deep(what)
     return values
+
+
+def _decode(data: bytes, what: str) -> Any:
+    try:
+        return msgspec.json.decode(data)
+    except (msgspec.DecodeError, UnicodeDecodeError):
+        return _decode_as_go(data, what)
+
+
+def _decode_as_go(data: bytes, what: str) -> Any:
+    """Handle what msgspec does not: large integers, lone surrogates and explaining an error."""
+    try:
+        return _DECODER.decode(without_lone_surrogates(data.decode()))
+    except ValueError as error:
+        raise SchemaError(f"invalid JSON for {what}: {error}") from None
 
 
 def _too_deep(what: str) -> SchemaError:

@@ -2,17 +2,21 @@
 
 from __future__ import annotations
 
-from base64 import b64decode, b64encode
+from base64 import b64decode
+from datetime import timezone, tzinfo
 from http import HTTPStatus
 from typing import Any, NamedTuple
 
-from velocity.py.colonyos.serialization.json_object import JSONObject
-from velocity.py.colonyos.serialization.json_values import write_json
+import msgspec
+
+from velocity.py.colonyos.server.protocol.encoding import encode_result
 from velocity.py.colonyos.server.protocol.errors import as_request_error, bad_request
 from velocity.py.colonyos.server.protocol.fields import Fields, read_fields
 
+_OK = HTTPStatus.OK  # the lookup of a member is slow
 
-class Envelope(NamedTuple):
+
+class Envelope(msgspec.Struct):
     """A request. The signature covers the payload as base64 text, but not the type."""
 
     type: str
@@ -37,32 +41,36 @@ class Reply(NamedTuple):
     request_type: str = ""  # only if it is a known one
 
 
+class _Canonical(msgspec.Struct, forbid_unknown_fields=True):
+    """An envelope as the SDKs write it. It holds only strings, so it needs no other checks."""
+
+    payloadtype: str = ""
+    payload: str = ""
+    signature: str = ""
+
+
+_decode_canonical = msgspec.json.Decoder(_Canonical).decode
+
+
 def read_envelope(body: bytes) -> Envelope:
-    fields = read_fields(body, "the request")
-    return Envelope(
-        fields.text("payloadtype"), fields.text("payload").encode(), fields.text("signature")
-    )
+    try:
+        sent = _decode_canonical(body)
+    except (msgspec.DecodeError, UnicodeDecodeError):
+        fields = read_fields(body, "the request")
+        sent = _Canonical(*map(fields.text, _Canonical.__struct_fields__))
+    return Envelope(sent.payloadtype, sent.payload.encode(), sent.signature)
 
 
-def success(type: str, result: Any) -> Reply:
-    """Encode a ColonyOS object, a list of them or a dict. None becomes an empty object."""
-    return Reply(HTTPStatus.OK, _enveloped(type, _json(result), b"false"))
+def success(type: str, result: Any, zone: tzinfo = timezone.utc) -> Reply:
+    return Reply(_OK, _enveloped(type, encode_result(result, zone), False))
 
 
 def failure(cause: Exception) -> Reply:
     error = as_request_error(cause)
-    payload = _json({"status": error.status.value, "message": str(error)})
-    return Reply(error.status, _enveloped("error", payload, b"true"))
+    payload = encode_result({"status": error.status.value, "message": str(error)}, timezone.utc)
+    return Reply(error.status, _enveloped("error", payload, True))
 
 
-def _json(value: Any) -> str:
-    if isinstance(value, JSONObject):
-        return value.to_json()
-    if isinstance(value, list):
-        return f"[{','.join(map(_json, value))}]"
-    return "{}" if value is None else write_json(value, "the reply")
-
-
-def _enveloped(type: str, payload: str, is_error: bytes) -> bytes:
-    template = b'{"payloadtype":"%b","payload":"%b","error":%b}'
-    return template % (type.encode(), b64encode(payload.encode()), is_error)
+def _enveloped(type: str, payload: bytes, is_error: bool) -> bytes:
+    """msgspec writes bytes as base64."""
+    return msgspec.json.encode({"payloadtype": type, "payload": payload, "error": is_error})

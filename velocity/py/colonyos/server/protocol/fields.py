@@ -5,11 +5,14 @@ from __future__ import annotations
 from typing import Any, TypeVar
 
 from velocity._core.errors import SchemaError
+from velocity.py.colonyos.serialization.json_keys import Keys, fold
 from velocity.py.colonyos.serialization.json_kinds import wrong
 from velocity.py.colonyos.serialization.json_object import J
 from velocity.py.colonyos.server.protocol.decoding import decode_object
 
 T = TypeVar("T")
+
+_LOWER_CASE = Keys({})
 
 
 class Fields:
@@ -49,5 +52,7 @@ class Fields:
 
 
 def read_fields(text: bytes, what: str) -> Fields:
-    """Parse a JSON object. Raises SchemaError."""
-    return Fields(decode_object(text, what))
+    """Parse a JSON object, and convert its own keys to lower case. Raises SchemaError."""
+    values = decode_object(text, what)
+    keys = "".join(values)
+    return Fields(values if keys == fold(keys) else _LOWER_CASE.matched(values))
