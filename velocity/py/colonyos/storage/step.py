@@ -6,8 +6,10 @@ from collections.abc import Mapping
 from typing import Any
 
 from velocity._core.document import Document
+from velocity._core.engine import begin_transaction
 from velocity._core.errors import SchemaError
-from velocity.py.api.transaction import Transaction
+from velocity.py.api.database import VelocityDB
+from velocity.py.api.transaction import DirectTransaction, Transaction
 
 
 class Step(Transaction):
@@ -57,3 +59,12 @@ class Step(Transaction):
         for id in ids:
             self._delete(collection, id)
         return ids
+
+
+class DirectStep(Step, DirectTransaction):
+    """A step whose reads, writes and commit run in the core. It is created without __init__."""
+
+
+def begin_step(db: VelocityDB) -> Step:
+    """Begin a step on a database that is not a cluster node."""
+    return begin_transaction(DirectStep, db, db._transaction_engine, db._handles) or Step(db)

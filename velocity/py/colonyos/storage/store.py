@@ -35,7 +35,7 @@ from velocity.py.colonyos.serialization.json_kinds import wrong
 from velocity.py.colonyos.storage.collections import LAYOUTS, SITE_LEVELS, Index, Layout
 from velocity.py.colonyos.storage.heartbeats import Heartbeat
 from velocity.py.colonyos.storage.sequence import is_node, sequence_of
-from velocity.py.colonyos.storage.step import Step
+from velocity.py.colonyos.storage.step import Step, begin_step
 from velocity.py.config.settings import Config
 from velocity.py.records.enums import Consistency
 from velocity.py.runtime.threads import released_on_fork
@@ -191,7 +191,7 @@ class Store:
     def _begin(self) -> Step:
         db = self._data.db
         if not self._on_node:
-            return Step(db)
+            return begin_step(db)
         from velocity.py.colonyos.storage.clustered import ClusterStep  # slow to import
 
         return ClusterStep(db)
