@@ -5,10 +5,11 @@ A label exists while a file has it. /d is a parent of /d/emo, but not of /demo.
 
 from __future__ import annotations
 
-import re
+import sys
 from typing import Any
 
 from velocity.py.colonyos.storage.documents import count_where
+from velocity.py.colonyos.storage.groups import group_sizes
 from velocity.py.colonyos.storage.store import Data, Store, check_text, check_texts, checked
 from velocity.py.colonyos.types.content import Label
 
@@ -38,8 +39,7 @@ class FileLabels(Store):
         data = self._data
         check_texts(colony_name=colony_name, name=name)
         if not checked(exact, bool, "exact"):
-            begins = {"$regex": "^" + re.escape(name)}
-            return _labels(data, {"colonyname": colony_name, "label": begins})
+            return _labels(data, {"colonyname": colony_name, "label": _beginning_with(name)})
         labels = _labels(data, {"colonyname": colony_name, "label": at_or_below(name)})
         labels = [each for each in labels if is_at_or_below(each.name, name)]
         return labels if labels and labels[0].name == name else []
@@ -65,12 +65,15 @@ def is_at_or_below(label: str, above: str) -> bool:
     return label == above or label.startswith(above + "/")
 
 
+def _beginning_with(prefix: str) -> dict[str, str]:
+    """Return the range of the strings with a prefix."""
+    stem = prefix.rstrip(chr(sys.maxunicode))
+    if not stem:
+        return {"$gte": prefix}
+    following = "\ue000" if stem[-1] == "\ud7ff" else chr(ord(stem[-1]) + 1)  # skips surrogates
+    return {"$gte": prefix, "$lt": stem[:-1] + following}
+
+
 def _labels(data: Data, wanted: dict[str, Any]) -> list[Label]:
-    groups = data.files.aggregate(
-        [
-            {"$match": wanted},
-            {"$group": {"_id": "$label", "files": {"$count": {}}}},
-            {"$sort": {"_id": 1}},
-        ]
-    )
-    return [Label(name=each["_id"], files=each["files"]) for each in groups]
+    sizes = group_sizes(data.files, wanted, "label")
+    return [Label(name=name, files=files) for name, files in sizes.items()]

@@ -11,11 +11,13 @@ from typing import Any
 
 from velocity._core.document import Document
 from velocity.py.colonyos.storage.documents import all_where, by_id, count_where, remove_where
+from velocity.py.colonyos.storage.groups import last_of_groups
 from velocity.py.colonyos.storage.sequence import FILES, add_to_counter
 from velocity.py.colonyos.storage.store import (
     Data,
     Store,
     check_text,
+    check_texts,
     checked,
     id_or_new,
     insert_once,
@@ -223,9 +225,9 @@ def _added(data: Data, **wanted: str) -> list[File]:
 
 def _newest(data: Data, colony_name: str, label: str) -> dict[str, Document]:
     """The newest revision by name, sorted."""
-    order = ["name", "sequencenr"]
-    found = all_where(data.files, {"colonyname": colony_name, "label": label}, order)
-    return {each["name"]: each for each in found}
+    wanted = {"colonyname": colony_name, "label": label}
+    check_texts(**wanted)
+    return last_of_groups(data.files, wanted, "name", "sequencenr")
 
 
 def _file(document: Document) -> File:

@@ -26,6 +26,7 @@ from velocity.py.colonyos.storage.store import (
     checked_int,
     now,
 )
+from velocity.py.colonyos.storage.timers import in_insertion_order
 from velocity.py.colonyos.types.content import Log
 
 _ASCENDING, _DESCENDING = ["timestamp", "sequence"], ["-timestamp", "-sequence"]
@@ -150,7 +151,9 @@ class Logs(Store):
         return _latest(self._data, _of_executor(executor_name, colony_name), limit)
 
     def search_logs(self, colony_name: str, text: str, days: int, count: int) -> list[Log]:
-        """Return a colony's first log lines that contain a string, in insertion order.
+        """Return a colony's oldest log lines that contain a string, in insertion order.
+
+        It reads the lines of the period until it has `count` matches.
 
         Args:
             colony_name: The colony's name.
@@ -168,7 +171,8 @@ class Logs(Store):
         wanted: dict[str, Any] = {"colonyname": colony_name, "added": {"$gte": ago(days=days)}}
         if text:
             wanted["message"] = {"$regex": re.escape(text)}
-        return [_log(each) for each in data.logs.find(wanted, sort="sequence", limit=most)]
+        oldest = data.logs.find(wanted, ["added", "sequence"], most)
+        return [_log(each) for each in in_insertion_order(oldest)]
 
     def count_logs(self, colony_name: str) -> int:
         """Return the number of a colony's log lines.

@@ -302,7 +302,7 @@ class Executors(Store):
 
     def count_executors(self) -> int:
         """Return the number of executors in all colonies, except `UNREGISTERED` ones."""
-        return self._data.executors.count(REGISTERED)
+        return self._data.executors.count({"state": {"$lt": UNREGISTERED}})
 
     def count_executors_by_colony_name(self, colony_name: str) -> int:
         """Return the number of a colony's executors, in any state.

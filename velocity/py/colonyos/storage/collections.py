@@ -121,6 +121,7 @@ LAYOUTS: dict[str, Layout] = {
         },
         (
             *_named("executorname", "executorid"),
+            Index("state", ("state", "colonyname")),
             Index("blueprint", ("blueprintid", "sequence"), where={"blueprintid": {"$gt": ""}}),
         ),
     ),
@@ -234,6 +235,11 @@ LAYOUTS: dict[str, Layout] = {
             ),
             Index("submitted", ("colonyname", "submissiontime", "sequence")),
             Index(
+                "unsuccessful",
+                ("state", "colonyname", "submissiontime", "sequence"),
+                where={"state": {"$gte": 3}},
+            ),
+            Index(
                 "assigned",
                 ("assignedexecutorid", "submissiontime", "sequence"),
                 where={"assignedexecutorid": {"$gt": ""}},
@@ -308,6 +314,7 @@ LAYOUTS: dict[str, Layout] = {
         (
             Index("name", ("colonyname", "name"), unique=True),
             Index("colony", ("colonyname", "sequence")),
+            Index("initiator", ("colonyname", "initiatorid")),
             Index("order", ("sequence",)),
         ),
     ),
@@ -342,6 +349,8 @@ LAYOUTS: dict[str, Layout] = {
             Index("name", ("colonyname", "name"), unique=True),
             Index("colony", ("colonyname", "sequence")),
             Index("due", ("nextrun",)),
+            Index("active", ("suspended", "nextrun")),
+            Index("initiator", ("colonyname", "initiatorid")),
             Index("order", ("sequence",)),
         ),
     ),
@@ -360,6 +369,7 @@ LAYOUTS: dict[str, Layout] = {
         (
             Index("process", ("processid", "timestamp", "sequence")),
             Index("executor", ("executorname", "timestamp", "sequence")),
+            Index("colony_executor", ("colonyname", "executorname", "timestamp", "sequence")),
             Index("colony", ("colonyname", "added", "sequence")),
         ),
         shard=True,
@@ -417,6 +427,7 @@ LAYOUTS: dict[str, Layout] = {
         (
             Index("name", ("namespace", "name"), unique=True),
             Index("kind", ("kind", "namespace", "name")),
+            Index("location", ("kind", "namespace", "location", "name")),
         ),
     ),
     "blueprintdefinitions": Layout(
