@@ -23,7 +23,7 @@ class ServerSettings:
     retention: int | None = None  # the age at which logs and successful work are removed
     allow_reregistration: bool = False
     verbose: bool = False
-    request_max: int = 20 << 20  # bytes; a channel entry of 10 MiB is encoded in base64 twice
+    request_max: int = 64 << 20  # bytes; 1,000 of JSON for each process of the largest workflow
     bodies_max: int = 256 << 20  # bytes of all requests in flight
     connections_max: int = 16_384
     pending_max: int = 4096  # calls that run in a worker thread or wait for one

@@ -47,6 +47,15 @@ class Step(Transaction):
         """Have the commit check that a document, found outside of this step, has not changed."""
         self._record_read(collection, document)
 
+    def insert_new(self, collection: str, id: str, fields: dict[str, Any]) -> None:
+        """Like insert, but only the commit checks the id and the fields, which must not change.
+
+        That saves two calls to the database, and a condition in the commit.
+        """
+        self._check_active()
+        self._ops.append(("insert", self._handle(collection), id, fields, None, None))
+        self._written.setdefault(collection, {})[id] = Document(id, fields)._as_version(1)
+
     def remove(self, collection: str, filter: Mapping[str, Any] | None = None) -> list[str]:
         """Delete the current matches, or all documents, and return their ids.
 

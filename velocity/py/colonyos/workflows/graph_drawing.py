@@ -17,6 +17,7 @@ from velocity.py.colonyos.types.graph import (
 from velocity.py.colonyos.types.process import Process
 from velocity.py.colonyos.workflows.graphs import graph_of
 
+DRAWN = ["state", "parents", "children", "spec.nodename"]  # the others may be large
 COLUMN, ROW = 200, 80  # pixels from one node to the next, and from one row to the next
 COLOURS = {
     WAITING: "#dddddd",
@@ -43,7 +44,7 @@ class GraphDrawings(Store):
         if document is None:
             return None
         graph = graph_of(document)
-        found = data.processes.find({"processgraphid": process_graph_id}, "sequence")
+        found = data.processes.find({"processgraphid": process_graph_id}, "sequence", fields=DRAWN)
         members = {each.id: stored_process(each) for each in found}
         graph.processids = list(members)
         graph.nodes = _nodes(members)

@@ -1,7 +1,11 @@
-"""The submission of workflows."""
+"""The submission of workflows.
+
+It is one transaction at any size: it writes only new documents, so nothing can conflict with it.
+"""
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from copy import copy
 from datetime import datetime
 from typing import Any
@@ -10,7 +14,7 @@ from velocity._core.errors import SchemaError
 from velocity._core.suggestions import similar
 from velocity.py.api.database import VelocityDB
 from velocity.py.colonyos.constants import NOTSET
-from velocity.py.colonyos.processes.documents import new_process
+from velocity.py.colonyos.processes.documents import list_text, new_process
 from velocity.py.colonyos.storage.collections import LAYOUTS
 from velocity.py.colonyos.storage.step import Step
 from velocity.py.colonyos.storage.store import (
@@ -26,6 +30,10 @@ from velocity.py.colonyos.types.process import Process
 from velocity.py.colonyos.types.spec import Conditions, FunctionSpec, WorkflowSpec
 from velocity.py.colonyos.workflows.graphs import graph_document, graph_of
 from velocity.py.config.settings import Config
+
+INPUTS_MAX = (
+    256 << 20
+)  # bytes; each root of a cron's run stores all outputs of the last run
 
 
 class Submission(Store):
@@ -58,7 +66,8 @@ class Submission(Store):
 
         Raises:
             SchemaError: If the workflow is empty or specifies another colony, a `nodename` is empty
-                or duplicated, or the dependencies are unknown or form a cycle.
+                or duplicated, the dependencies are unknown or form a cycle, or the inputs of all
+                roots exceed 256 MiB.
         """
         data = self._data
         check_texts(colony_name=colony_name, initiatorid=initiatorid, initiatorname=initiatorname)
@@ -84,17 +93,17 @@ class Submission(Store):
         """
         data = self._data
         check_texts(colony_name=colony_name, initiatorname=initiatorname)
-        with self._begin() as step:
-            graph = new_workflow(
-                step, data, colony_name, workflowspec, "", initiatorname, None, now()
-            )
-            processes = [step.get("processes", id) for id in graph.processids]
-            step.rollback()
+        graph = ProcessGraph("trial", colonyname=colony_name, initiatorname=initiatorname)
+        made, moment = _members(graph, workflowspec, None), now()
         with VelocityDB(Config(storage_mode="memory-only")) as db:  # only a write checks index keys
-            trial = db.create_collection("processes")
-            add_indexes(trial, LAYOUTS["processes"].indexes)
-            for process in processes:
-                trial.insert(process.id, {**process.to_dict(), "waitforparents": False})
+            for name in ("processgraphs", "processes", "attributes"):
+                trial = db.create_collection(name, LAYOUTS[name].schema(name), native_types=False)
+                add_indexes(trial, LAYOUTS[name].indexes)
+            db["processgraphs"].insert(*graph_document(data, graph, moment))
+            for process in made:
+                process.waitforparents = False  # as when it enters the queue
+            for name, id, fields in _documents(data, made, moment):
+                db[name].insert(id, fields)
 
 
 def new_workflow(
@@ -108,24 +117,42 @@ def new_workflow(
     moment: datetime,
 ) -> ProcessGraph:
     """Run add_workflow inside an existing step, with `moment` as the submission time."""
-    made = _processes(colony_name, workflow, input)
     graph = ProcessGraph.create(colony_name)
     graph.initiatorid, graph.initiatorname = initiatorid, initiatorname
-    for process in made:
-        process.initiatorid, process.initiatorname = initiatorid, initiatorname
-        process.processgraphid = graph.processgraphid
-        if not process.parents:
-            graph.add_root(process.processid)
+    made = _members(graph, workflow, input)
     id, fields = graph_document(data, graph, moment)
     step.insert("processgraphs", id, fields)
-    for process in made:
-        new = new_process(data, process, moment)
-        step.insert("processes", new.id, new.fields)
-        for attribute, its in new.documents:
-            step.insert("attributes", attribute, its)
+    for document in _documents(data, made, moment):
+        step.insert_new(*document)
     stored = graph_of(step.get("processgraphs", id))
     stored.processids = [process.processid for process in made]
     return stored
+
+
+def _members(graph: ProcessGraph, workflow: WorkflowSpec, input: list[Any] | None) -> list[Process]:
+    """Return the processes of a workflow as members of an empty graph, and add its roots."""
+    made = _processes(graph.colonyname, workflow, input)
+    for process in made:
+        process.initiatorid, process.initiatorname = graph.initiatorid, graph.initiatorname
+        process.processgraphid = graph.processgraphid
+        if not process.parents:
+            graph.add_root(process.processid)
+    if (size := len(list_text(input, "in")) * len(graph.rootprocessids)) > INPUTS_MAX:
+        raise SchemaError(
+            f"the inputs of all roots must have at most {INPUTS_MAX:,} bytes as JSON, got {size:,}"
+        )
+    return made
+
+
+def _documents(
+    data: Data, processes: list[Process], moment: datetime
+) -> Iterator[tuple[str, str, dict[str, Any]]]:
+    """Yield the collection, id and fields of each process and attribute."""
+    for process in processes:
+        new = new_process(data, process, moment)
+        yield "processes", new.id, new.fields
+        for id, fields in new.documents:
+            yield "attributes", id, fields
 
 
 def _processes(colony_name: str, workflow: WorkflowSpec, input: list[Any] | None) -> list[Process]:

@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 from velocity.py.colonyos.constants import PRIORITY_MAX, PRIORITY_MIN
+from velocity.py.colonyos.serialization.json_keys import fold
 from velocity.py.colonyos.server.access import Request
 from velocity.py.colonyos.server.protocol.decoding import decode_object, without_lone_surrogates
 from velocity.py.colonyos.server.protocol.errors import access_denied, bad_request
 from velocity.py.colonyos.types.spec import FunctionSpec, WorkflowSpec
 
 CHANNELS_MAX = 100  # of a process
-WORKFLOW_MAX = 10_000  # function specifications, which one transaction stores
+WORKFLOW_MAX = 50_000  # function specifications, which one transaction stores
+ITEMS_MAX = 500_000  # dependencies, or environment variables, in one submission
 
 
 def check_function_spec(spec: FunctionSpec) -> None:
@@ -21,13 +25,26 @@ def check_function_spec(spec: FunctionSpec) -> None:
         raise bad_request(
             f"a process must have at most {CHANNELS_MAX} channels, got {len(spec.channels)}"
         )
+    _check_count(len(spec.env), ITEMS_MAX, "environment variables")
 
 
-def check_workflow_spec(workflow: WorkflowSpec) -> None:
-    if (count := len(workflow.functionspecs)) > WORKFLOW_MAX:
-        raise bad_request(f"a workflow must have at most {WORKFLOW_MAX} functions, got {count}")
-    for spec in workflow.functionspecs:
+def read_workflow(values: dict[str, Any]) -> WorkflowSpec:
+    """Convert a JSON object to a workflow, and check its limits."""
+    for key, value in values.items():  # first, because the conversion takes much longer
+        if fold(key) == "functionspecs" and isinstance(value, list):
+            _check_count(len(value), WORKFLOW_MAX, "functions")
+    workflow = WorkflowSpec.read(values, True)
+    specs = workflow.functionspecs
+    for spec in specs:
         check_function_spec(spec)
+    _check_count(sum(len(it.conditions.dependencies) for it in specs), ITEMS_MAX, "dependencies")
+    _check_count(sum(len(it.env) for it in specs), ITEMS_MAX, "environment variables")
+    return workflow
+
+
+def _check_count(count: int, most: int, what: str) -> None:
+    if count > most:
+        raise bad_request(f"a submission must have at most {most} {what}, got {count}")
 
 
 def check_same_colony(named: str, colony_name: str, what: str) -> None:
@@ -38,8 +55,7 @@ def check_same_colony(named: str, colony_name: str, what: str) -> None:
 
 def workflow_to_store(request: Request, colony_name: str, text: str) -> str:
     """Return the workflow of a cron or generator, checked now so that its runs do not fail."""
-    workflow = WorkflowSpec.read(decode_object(text.encode(), "workflowspec"), True)
+    workflow = read_workflow(decode_object(text.encode(), "workflowspec"))
     check_same_colony(workflow.colonyname, colony_name, "the workflow")
-    check_workflow_spec(workflow)
     request.adapter.check_workflow(colony_name, workflow, initiatorname=request.caller_name)
     return without_lone_surrogates(text)

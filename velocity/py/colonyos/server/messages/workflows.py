@@ -10,20 +10,21 @@ from velocity.py.colonyos.server.access import (
     Request,
     Role,
     Target,
-    carried,
     existing,
 )
 from velocity.py.colonyos.server.messages.listings import count_of, for_state
 from velocity.py.colonyos.server.messages.specs import (
+    WORKFLOW_MAX,
     check_function_spec,
     check_same_colony,
-    check_workflow_spec,
+    read_workflow,
 )
 from velocity.py.colonyos.server.messages.targets import (
     colony_of_process,
     load_process,
     require_holder,
 )
+from velocity.py.colonyos.server.protocol.errors import bad_request
 from velocity.py.colonyos.types.graph import ProcessGraph
 from velocity.py.colonyos.types.process import Process
 from velocity.py.colonyos.types.spec import FunctionSpec, WorkflowSpec
@@ -36,8 +37,14 @@ def _load_graph(request: Request) -> ProcessGraph:
     return existing(request.adapter.get_process_graph_by_id(id), "process graph", id)
 
 
+def _load_workflow(request: Request) -> WorkflowSpec:
+    if request.values.get("spec") is None:
+        raise bad_request("the message has no spec")
+    return read_workflow(request.mapping("spec"))
+
+
 _GRAPH = Target(_load_graph, lambda graph: graph.colonyname)
-_SPEC = carried("spec", WorkflowSpec)
+_SPEC = Target(_load_workflow, lambda workflow: workflow.colonyname)
 _PARENT = Target(
     lambda request: load_process(request, request.text("parentprocessid")), colony_of_process
 )
@@ -59,7 +66,6 @@ _REMOVERS = {
 
 @messages.add("submitworkflowspecmsg", Role.MEMBER, _SPEC)
 def submit_workflow(request: Request, spec: WorkflowSpec) -> ProcessGraph:
-    check_workflow_spec(spec)
     adapter = request.adapter
     graph = adapter.add_workflow(spec.colonyname, spec, request.caller, request.caller_name)
     return adapter.draw_process_graph(graph.processgraphid) or graph
@@ -73,9 +79,14 @@ def get_graph(request: Request, graph: ProcessGraph) -> ProcessGraph:
 
 @messages.add("getprocessgraphsmsg", Role.MEMBER, COLONY)
 def get_graphs(request: Request, colony: str) -> list[ProcessGraph]:
-    found = for_state(request, _FINDERS)(request.adapter, colony, count_of(request))
-    drawn = (request.adapter.draw_process_graph(graph.processgraphid) for graph in found)
-    return [graph for graph in drawn if graph is not None]
+    """Once the reply has as many nodes as the largest workflow, the rest are not drawn."""
+    adapter, graphs, nodes = request.adapter, [], 0
+    for found in for_state(request, _FINDERS)(adapter, colony, count_of(request)):
+        graph = adapter.draw_process_graph(found.processgraphid) if nodes < WORKFLOW_MAX else found
+        if graph is not None:
+            graphs.append(graph)
+            nodes += len(graph.nodes)
+    return graphs
 
 
 @messages.add("cancelprocessgraphmsg", Role.MEMBER, _GRAPH)
