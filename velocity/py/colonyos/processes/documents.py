@@ -34,6 +34,9 @@ _NO_GPU, _NO_FILES = GPU(), Filesystem()
 
 _EMPTY_LISTS: tuple[list[Any], ...] = ([], [], [], [], [])  # the common case
 
+_CACHED_TEXT_MAX = 1000  # characters; long strings of clients must not stay in memory
+
+_read_texts = attrgetter("colonyname", "executortype", "locationname", "cpu", "mem", "storage")
 _read_conditions = attrgetter(
     "colonyname",
     "executortype",
@@ -129,9 +132,11 @@ def _template(conditions: Conditions) -> dict[str, Any]:
     """
     given = _read_conditions(conditions)
     try:
-        return _cached_template(*given)
-    except TypeError:  # an unhashable value, for which _build_template raises SchemaError
-        return _build_template(*given)
+        if len("".join(_read_texts(conditions))) <= _CACHED_TEXT_MAX:
+            return _cached_template(*given)
+    except TypeError:  # a wrong type, for which _build_template raises SchemaError
+        pass
+    return _build_template(*given)
 
 
 def _build_template(

@@ -16,6 +16,7 @@ from datetime import datetime
 from typing import Any, NoReturn, get_args, get_origin
 
 from velocity._core.errors import SchemaError
+from velocity.py.colonyos.constants import ZERO_TIME
 from velocity.py.colonyos.serialization.json_time import read_time, write_time
 from velocity.py.colonyos.serialization.json_values import copy_json, digits, quote, write_json
 
@@ -259,7 +260,7 @@ TIME = Kind(
     "READ_TIME($value, $where)",
     "WRITE_TIME($value, $where)",
     "QUOTE(WRITE_TIME($value, $where))",
-    view="WRITE_TIME($value, $where, zone)",
+    view="ZERO_TEXT if (v := $value) == ZERO_TIME else WRITE_TIME(v, $where, zone)",
 )
 ANY = Kind(
     "$value if own else COPY($value, $where)", "COPY($value, $where)", "JSON($value, $where)"
@@ -342,6 +343,8 @@ NAMES: dict[str, Any] = {
     "DIGITS": digits,
     "REAL_TEXT": float.__repr__,
     "FLAGS": {True: "true", False: "false"},
+    "ZERO_TIME": ZERO_TIME,
+    "ZERO_TEXT": write_time(ZERO_TIME, "ZERO_TIME"),
     "NO_ARRAY": "[]",
     "NO_MAPPING": "{}",
     "EMPTY_LIST": [],

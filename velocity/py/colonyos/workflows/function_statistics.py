@@ -11,6 +11,11 @@ from velocity.py.colonyos.processes.lifecycle import durations
 from velocity.py.colonyos.storage.step import Step
 from velocity.py.colonyos.storage.store import Data
 
+_FIELDS = (
+    ("minwaittime", "maxwaittime", "avgwaittime"),
+    ("minexectime", "maxexectime", "avgexectime"),
+)
+
 
 def count_call(data: Data, step: Step, process: Document, moment: datetime) -> None:
     """Add a process that ends at `moment` to the statistics of its executor's function.
@@ -20,34 +25,29 @@ def count_call(data: Data, step: Step, process: Document, moment: datetime) -> N
     """
     if process["state"] != RUNNING:
         return
-    colony = {"colonyname": process["colonyname"]}
-    holder = {"executorid": process["assignedexecutorid"], **colony}
+    colony = process["colonyname"]
+    holder = {"executorid": process["assignedexecutorid"], "colonyname": colony}
     executor = data.executors.find_one(holder, "sequence")
     if executor is None:
         return
-    waited, took = durations(process, moment)
     offered = {
-        **colony,
+        "colonyname": colony,
         "executorname": executor["executorname"],
         "funcname": process["spec"]["funcname"],
     }
     for function in step.find_committed("functions", offered):
-        counted = {
-            "counter": function["counter"] + 1,
-            **_counted(function, "waittime", waited),
-            **_counted(function, "exectime", took),
-        }
-        step.update("functions", function.id, counted)
+        step.update("functions", function.id, _counted(function, durations(process, moment)))
 
 
-def _counted(function: Document, what: str, seconds: float) -> dict[str, Any]:
-    """Return the minimum, maximum and mean after one more call."""
+def _counted(function: Document, times: tuple[float, float]) -> dict[str, Any]:
+    """Return the statistics after one more call, which waited and ran for these times."""
     calls = function["counter"]
-    if calls <= 0:
-        return dict.fromkeys((f"min{what}", f"max{what}", f"avg{what}"), seconds)
-    mean = function[f"avg{what}"]
-    return {
-        f"min{what}": min(function[f"min{what}"], seconds),
-        f"max{what}": max(function[f"max{what}"], seconds),
-        f"avg{what}": mean + (seconds - mean) / (calls + 1),
-    }
+    fields = {"counter": calls + 1}
+    for (least, most, mean), seconds in zip(_FIELDS, times):
+        if calls <= 0:
+            fields[least] = fields[most] = fields[mean] = seconds
+        else:
+            fields[least] = min(function[least], seconds)
+            fields[most] = max(function[most], seconds)
+            fields[mean] = function[mean] + (seconds - function[mean]) / (calls + 1)
+    return fields

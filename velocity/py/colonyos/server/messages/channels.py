@@ -35,7 +35,7 @@ def append(request: Request, process: Document) -> None:
     json = {
         "sequence": sequence,
         **({"inreplyto": answered} if answered else {}),
-        "timestamp": write_time(now(), "timestamp"),
+        "timestamp": write_time(now(), "timestamp", request.context.settings.zone),
         "senderid": request.caller,
         "payload": payload,
         "type": type,
