@@ -2,18 +2,19 @@
 
 from __future__ import annotations
 
+from velocity._core.document import Document
 from velocity.py.colonyos.server.access import MessageTable, Request, Role, Target
 from velocity.py.colonyos.server.messages.targets import (
     colony_of_process,
     load_process,
     require_running,
 )
-from velocity.py.colonyos.types.process import Attribute, Process
+from velocity.py.colonyos.types.process import Attribute
 
 messages = MessageTable()
 
 
-def _with_process(request: Request, attribute: Attribute) -> tuple[Attribute, Process]:
+def _with_process(request: Request, attribute: Attribute) -> tuple[Attribute, Document]:
     return attribute, load_process(request, attribute.targetid)
 
 
@@ -31,13 +32,13 @@ _STORED = Target(
 
 
 @messages.add("addattributemsg", Role.MEMBER, _GIVEN)
-def add_attribute(request: Request, target: tuple[Attribute, Process]) -> Attribute:
+def add_attribute(request: Request, target: tuple[Attribute, Document]) -> Attribute:
     given, process = target
     require_running(request, process)
     attribute = Attribute.create(
-        process.processid,
+        process.id,
         colony_of_process(process),
-        process.processgraphid,
+        process["processgraphid"],
         given.attributetype,
         given.key,
         given.value,
@@ -47,5 +48,5 @@ def add_attribute(request: Request, target: tuple[Attribute, Process]) -> Attrib
 
 
 @messages.add("getattributemsg", Role.MEMBER, _STORED)
-def get_attribute(_: Request, target: tuple[Attribute, Process]) -> Attribute:
+def get_attribute(_: Request, target: tuple[Attribute, Document]) -> Attribute:
     return target[0]

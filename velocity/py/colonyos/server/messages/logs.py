@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import time
 
+from velocity._core.document import Document
 from velocity.py.colonyos.server.access import COLONY, MessageTable, Request, Role, Target, existing
 from velocity.py.colonyos.server.messages.identities import calling_executor
-from velocity.py.colonyos.server.messages.targets import PROCESS, colony_of_process
+from velocity.py.colonyos.server.messages.targets import PROCESS_DOCUMENT, colony_of_process
 from velocity.py.colonyos.server.protocol.errors import bad_request
 from velocity.py.colonyos.types.content import Log
-from velocity.py.colonyos.types.process import Process
 
 messages = MessageTable()
 
@@ -20,13 +20,13 @@ def _colony_of_source(request: Request) -> str:
     """Return the colony of the executor, or else of the process, whose log is requested."""
     if request.text("executorname"):
         return request.text("colonyname")
-    return colony_of_process(PROCESS.load(request))
+    return colony_of_process(PROCESS_DOCUMENT.load(request))
 
 
-@messages.add("addlogmsg", Role.EXECUTOR, PROCESS)
-def add_log(request: Request, process: Process) -> None:
+@messages.add("addlogmsg", Role.EXECUTOR, PROCESS_DOCUMENT)
+def add_log(request: Request, process: Document) -> None:
     request.adapter.add_log(
-        process.processid,
+        process.id,
         colony_of_process(process),
         request.caller_name,
         time.time_ns(),

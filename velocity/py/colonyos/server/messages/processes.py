@@ -4,14 +4,20 @@ from __future__ import annotations
 
 from typing import Any
 
+from velocity._core.document import Document
 from velocity.py.colonyos.adapter import ColonyOSAdapter
 from velocity.py.colonyos.constants import CANCELLED, FAILED, NOTSET, RUNNING, SUCCESS, WAITING
 from velocity.py.colonyos.processes.documents import pool
+from velocity.py.colonyos.processes.lazy import list_of, process_of
 from velocity.py.colonyos.resources import millicores, millicores_text, size_bytes, size_text
 from velocity.py.colonyos.server.access import COLONY, MessageTable, Request, Role, Target
 from velocity.py.colonyos.server.messages.listings import count_of, for_state
 from velocity.py.colonyos.server.messages.specs import check_function_spec
-from velocity.py.colonyos.server.messages.targets import PROCESS, require_holder, require_running
+from velocity.py.colonyos.server.messages.targets import (
+    PROCESS_DOCUMENT,
+    require_holder,
+    require_running,
+)
 from velocity.py.colonyos.server.protocol.errors import bad_request
 from velocity.py.colonyos.types.process import Process
 from velocity.py.colonyos.types.spec import Conditions, FunctionSpec
@@ -60,9 +66,9 @@ def _normalize(conditions: Conditions) -> None:
     conditions.gpu.mem = size_text(size_bytes(conditions.gpu.mem))
 
 
-@messages.add("getprocessmsg", Role.MEMBER, PROCESS)
-def get_process(_: Request, process: Process) -> Process:
-    return process
+@messages.add("getprocessmsg", Role.MEMBER, PROCESS_DOCUMENT)
+def get_process(request: Request, process: Document) -> Process:
+    return process_of(request.adapter._data, process)
 
 
 @messages.add("getprocessesmsg", Role.MEMBER, COLONY)
@@ -87,40 +93,40 @@ def get_history(request: Request, colony: str) -> list[Process]:
     return found
 
 
-@messages.add("setoutputmsg", Role.MEMBER, PROCESS)
-def set_output(request: Request, process: Process) -> None:
+@messages.add("setoutputmsg", Role.MEMBER, PROCESS_DOCUMENT)
+def set_output(request: Request, process: Document) -> None:
     require_running(request, process)
     if output := request.array("out"):
-        request.adapter.set_output(process.processid, output, executor_id=request.caller)
+        request.adapter.set_output(process.id, output, executor_id=request.caller)
 
 
-@messages.add("closesuccessfulmsg", Role.MEMBER, PROCESS)
-def close_successful(request: Request, process: Process) -> None:
+@messages.add("closesuccessfulmsg", Role.MEMBER, PROCESS_DOCUMENT)
+def close_successful(request: Request, process: Document) -> None:
     """A client that did not receive the reply can repeat the message."""
     require_holder(request, process)
     output = request.array("out") or None
-    if process.state == SUCCESS and output in (None, process.output):
+    if process["state"] == SUCCESS and output in (None, list_of(process["out"])):
         return
     request.adapter.close_successful(
-        process.processid, output, statistics=True, executor_id=request.caller
+        process.id, output, statistics=True, executor_id=request.caller
     )
 
 
-@messages.add("closefailedmsg", Role.MEMBER, PROCESS)
-def close_failed(request: Request, process: Process) -> None:
+@messages.add("closefailedmsg", Role.MEMBER, PROCESS_DOCUMENT)
+def close_failed(request: Request, process: Document) -> None:
     require_holder(request, process)
     errors = request.array("errors")
-    request.adapter.close_failed(process.processid, errors, executor_id=request.caller)
+    request.adapter.close_failed(process.id, errors, executor_id=request.caller)
 
 
-@messages.add("cancelprocessmsg", Role.MEMBER, PROCESS)
-def cancel_process(request: Request, process: Process) -> None:
-    request.adapter.mark_cancelled(process.processid, strict=True)
+@messages.add("cancelprocessmsg", Role.MEMBER, PROCESS_DOCUMENT)
+def cancel_process(request: Request, process: Document) -> None:
+    request.adapter.mark_cancelled(process.id, strict=True)
 
 
-@messages.add("removeprocessmsg", Role.MEMBER, PROCESS)
-def remove_process(request: Request, process: Process) -> None:
-    request.adapter.remove_process_by_id(process.processid, strict=True)
+@messages.add("removeprocessmsg", Role.MEMBER, PROCESS_DOCUMENT)
+def remove_process(request: Request, process: Document) -> None:
+    request.adapter.remove_process_by_id(process.id, strict=True)
 
 
 @messages.add("removeallprocessesmsg", Role.COLONY_OWNER, COLONY)

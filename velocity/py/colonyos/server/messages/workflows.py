@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from velocity._core.document import Document
 from velocity.py.colonyos.adapter import ColonyOSAdapter
 from velocity.py.colonyos.constants import CANCELLED, FAILED, NOTSET, RUNNING, SUCCESS, WAITING
 from velocity.py.colonyos.server.access import (
@@ -105,7 +106,7 @@ def remove_graphs(request: Request, colony: str) -> None:
 
 
 @messages.add("addchildmsg", Role.MEMBER, _PARENT)
-def add_child(request: Request, parent: Process) -> Process:
+def add_child(request: Request, parent: Document) -> Process:
     """The adapter checks that the graph contains the parent and the child."""
     require_holder(request, parent)
     spec = request.object("spec", FunctionSpec)
@@ -113,7 +114,7 @@ def add_child(request: Request, parent: Process) -> Process:
     check_function_spec(spec)
     return request.adapter.add_child(
         request.text("processgraphid"),
-        parent.processid,
+        parent.id,
         request.text("childprocessid"),
         Process.create(spec),
         request.caller,
