@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from functools import lru_cache
+from operator import itemgetter, le
 from typing import Any
 
+from velocity._core.document import Document
 from velocity.py.colonyos.storage.collections import CLAIMABLE
 from velocity.py.colonyos.storage.store import check_text, check_texts, checked
 
@@ -12,6 +14,19 @@ RESOURCE_MAX = 2**63 - 1  # the default for a resource: enough for any process
 COUNT_MAX = 127  # the default of select_and_assign for the numbers of nodes and processes
 ANY_COUNTS = (RESOURCE_MAX,) * 3  # nodes, processes and processes per node
 QUEUE_ORDER = ["prioritytime", "sequence"]
+SIZE_FIELDS = ("cpu", "mem", "storage", "nodes", "processes", "processespernode")
+SIZES_MAX = (*[RESOURCE_MAX] * 3, *[COUNT_MAX] * 3)  # the defaults of select_and_assign
+UNLIMITED = (RESOURCE_MAX,) * len(SIZE_FIELDS)
+
+sizes_of = itemgetter(*SIZE_FIELDS)
+
+
+def fits(process: Document, sizes: tuple[int, ...]) -> bool:
+    return all(map(le, sizes_of(process), sizes))
+
+
+def is_claimable(process: Document) -> bool:
+    return all(process[name] == value for name, value in CLAIMABLE.items())
 
 
 def candidates(
@@ -55,14 +70,7 @@ def _filter(
     for name in names:
         if name is not None:
             check_text(name, "executor_name")
-    sizes = {
-        "cpu": cpu,
-        "mem": memory,
-        "storage": storage,
-        "nodes": nodes,
-        "processes": processes,
-        "processespernode": processes_per_node,
-    }
+    sizes = dict(zip(SIZE_FIELDS, (cpu, memory, storage, nodes, processes, processes_per_node)))
     for what, size in sizes.items():
         checked(size, int, what)
     if nodes == processes == processes_per_node:  # as with the defaults: one condition, not three

@@ -18,12 +18,14 @@ from velocity.py.colonyos.processes.candidates import (
     COUNT_MAX,
     QUEUE_ORDER,
     RESOURCE_MAX,
+    SIZES_MAX,
     candidates,
 )
 from velocity.py.colonyos.processes.claims import Claim, QueryClaim
 from velocity.py.colonyos.processes.documents import NewProcess, new_process
 from velocity.py.colonyos.processes.finders import checked_limit, processes_of
 from velocity.py.colonyos.processes.lazy import process_of
+from velocity.py.colonyos.processes.search import Search, SearchingClaim
 from velocity.py.colonyos.processes.transitions import (
     CLAIM_TIME_FIELDS,
     SEQUENCE_FIELD,
@@ -40,7 +42,6 @@ from velocity.py.colonyos.types.process import Process
 from velocity.py.records.operation import BatchOperation
 
 CLAIMS_MAX = 8192  # prepared claims in the cache
-SIZES_MAX = (*[RESOURCE_MAX] * 3, *[COUNT_MAX] * 3)  # the defaults of select_and_assign
 
 
 class ProcessQueue(Store):
@@ -248,17 +249,16 @@ class ProcessQueue(Store):
         if claim is not None:
             return claim
         check_text(executor_id, "executor_id")
-        where = candidates(colony_name, executor_type, (None, executor_name), location, *sizes)
+        search = Search(data, colony_name, executor_type, executor_name, location, sizes)
+        # The general pool is enough while no process specifies executors.
         general = candidates(colony_name, executor_type, (None,), location, *sizes)
-        claim = self._prepare_claim(
-            where,
-            QUEUE_ORDER,
-            claim_constants(executor_id),
-            (SEQUENCE_FIELD,),
-            CLAIM_TIME_FIELDS,
-            listless=general,  # used while no process specifies executors
-            only=only,
-        )
+        change = (QUEUE_ORDER, claim_constants(executor_id), (SEQUENCE_FIELD,), CLAIM_TIME_FIELDS)
+        claim = self._prepare_claim(search.filter, *change, listless=general, only=only)
+        if search.may_narrow:
+            processes = data.processes
+            claim = SearchingClaim(
+                search, claim, lambda where: QueryClaim(processes, where, *change, only=only)
+            )
         if len(data.claims) >= CLAIMS_MAX:
             data.claims.clear()
         data.claims[key] = claim

@@ -16,12 +16,12 @@ from velocity.py.colonyos.processes.candidates import (
     ANY_COUNTS,
     QUEUE_ORDER,
     RESOURCE_MAX,
-    candidates,
 )
 from velocity.py.colonyos.processes.claims import Claim
 from velocity.py.colonyos.processes.lazy import process_of
 from velocity.py.colonyos.processes.queue import CLAIMS_MAX, ProcessQueue
 from velocity.py.colonyos.processes.requeueing import requeue
+from velocity.py.colonyos.processes.search import Search
 from velocity.py.colonyos.processes.transitions import claimed
 from velocity.py.colonyos.scheduling.pauses import is_paused
 from velocity.py.colonyos.storage.heartbeats import Heartbeat, heartbeat_of, was_removed
@@ -167,16 +167,11 @@ def _assign(
     executor = _executor(data, colony_name, executor_id, approved)
     step.remember("executors", executor)
     moment = now()
-    where = candidates(
-        colony_name,
-        executor["executortype"],
-        (None, executor["executorname"]),
-        executor["locationname"],
-        *sizes,
-        *ANY_COUNTS,
-    )
-    found = step.find_committed("processes", where, QUEUE_ORDER, 1)
-    if not found:
+    profile = executor["executortype"], executor["executorname"], executor["locationname"]
+    for where in Search(data, colony_name, *profile, (*sizes, *ANY_COUNTS)).filters():
+        if found := step.find_committed("processes", where, QUEUE_ORDER, 1):
+            break
+    else:
         step.rollback()
         return None
     if data.unwritten is None:

@@ -18,6 +18,7 @@ from velocity.py.colonyos.processes import transitions
 from velocity.py.colonyos.processes.lazy import process_of
 from velocity.py.colonyos.processes.lifecycle import copy_written
 from velocity.py.colonyos.processes.requeueing import exec_deadline
+from velocity.py.colonyos.processes.search import close_unused_backlogs
 from velocity.py.colonyos.serialization.json_time import utc
 from velocity.py.colonyos.storage.collections import (
     MAY_WAIT_FOR_A_TIME,
@@ -62,6 +63,7 @@ class Timeouts(Workflows):
         """
         data = self._data
         moment = time_now() if now is None else utc(now, "now")
+        close_unused_backlogs(data)
 
         def timed_out(process: Document) -> dict[str, Any]:
             return _after_timeout(process, moment, data.sequence.next())

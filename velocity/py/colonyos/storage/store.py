@@ -85,6 +85,7 @@ class Data:
         # Prepared claims belong to a handle. They are cached because executors repeat requests.
         self.claims: dict[tuple[Any, ...], Any] = {}
         self.claimants: dict[tuple[Any, ...], Any] = {}
+        self.backlogs: dict[tuple[str, str], Any] = {}  # by colony name and executor type
         # No generator is due before this time, while the collections have these change counts.
         self.generators_idle: tuple[datetime, tuple[int, ...]] = (ZERO_TIME, ())
         # Empty only if there are no attributes. Outside this process's engine, the length of a

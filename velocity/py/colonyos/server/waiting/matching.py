@@ -8,11 +8,10 @@ from itertools import count
 from typing import Generic, NamedTuple, TypeVar
 
 from velocity._core.document import Document
+from velocity.py.colonyos.processes.demands import Key, keys_of_executor, keys_of_process
 from velocity.py.colonyos.scheduling.long_polls import Profile
 
 T = TypeVar("T")
-
-Key = tuple[str | None, str]  # an executor's name or None for any, and a location or "" for any
 
 
 class Demand(NamedTuple):
@@ -25,8 +24,7 @@ class Demand(NamedTuple):
 
     @classmethod
     def of(cls, process: Document) -> Demand:
-        names, location = process["executornames"] or [None], process["locationname"]
-        keys = frozenset((name, location) for name in names)
+        keys = keys_of_process(process["executornames"], process["locationname"])
         return cls(process.id, keys, process["cpu"], process["mem"])
 
 
@@ -39,8 +37,7 @@ class Supply(NamedTuple):
 
     @classmethod
     def of(cls, profile: Profile, cpu: int, memory: int) -> Supply:
-        names, locations = (None, profile.name), ("", profile.location)
-        return cls(frozenset((name, each) for name in names for each in locations), cpu, memory)
+        return cls(keys_of_executor(profile.name, profile.location), cpu, memory)
 
     def meets(self, demand: Demand) -> bool:
         has_resources = self.cpu >= demand.cpu and self.memory >= demand.memory
