@@ -7,7 +7,7 @@ import pytest
 from support.colonyos.records import put_record
 from velocity import ConflictError
 from velocity.py.colonyos.storage import store
-from velocity.py.colonyos.storage.step import Step
+from velocity.py.colonyos.storage.step import begin_step
 
 
 @pytest.fixture
@@ -22,7 +22,7 @@ def ids(documents):
 
 
 def test_commit_conflicts_if_found_document_changed(data):
-    step = Step(data.db)
+    step = begin_step(data.db)
     assert ids(step.find_committed("users", {"colonyname": "c"}, "-sequence", 2)) == ["c", "b"]
     step.update("users", "c", {"email": "new"})
     data.users.update("b", {"email": "changed"})
@@ -32,7 +32,7 @@ def test_commit_conflicts_if_found_document_changed(data):
 
 
 def test_commit_ignores_changes_to_unmatched_documents(data):
-    step = Step(data.db)
+    step = begin_step(data.db)
     step.find_committed("users", {"name": "a"})
     step.update("users", "a", {"email": "new"})
     data.users.update("b", {"email": "changed"})
@@ -41,7 +41,7 @@ def test_commit_ignores_changes_to_unmatched_documents(data):
 
 
 def test_second_read_of_changed_document_conflicts(data):
-    step = Step(data.db)
+    step = begin_step(data.db)
     step.find_committed("users", {"name": "a"})
     data.users.update("a", {"email": "changed"})
     with pytest.raises(ConflictError):
@@ -51,7 +51,7 @@ def test_second_read_of_changed_document_conflicts(data):
 
 
 def test_finding_document_previously_read_as_missing_conflicts(data):
-    step = Step(data.db)
+    step = begin_step(data.db)
     assert step.get("users", "d") is None
     data.users.insert("d", data.users["a"].fields | {"name": "d"})
     with pytest.raises(ConflictError):
@@ -59,7 +59,7 @@ def test_finding_document_previously_read_as_missing_conflicts(data):
 
 
 def test_remove_deletes_all_matches(data):
-    with Step(data.db) as step:
+    with begin_step(data.db) as step:
         assert sorted(step.remove("users", {"sequence": {"$gt": ord("a")}})) == ["b", "c"]
         assert step.get("users", "b") is None
         assert step.remove("users", {"colonyname": "c"}) == ["a"]  # the others are already removed
@@ -70,7 +70,7 @@ def test_remove_deletes_all_matches(data):
 
 
 def test_remove_tolerates_concurrent_update_and_delete(data):
-    step = Step(data.db)
+    step = begin_step(data.db)
     step.remove("users", {"colonyname": "c"})
     data.users.update("a", {"email": "changed"})
     data.users.delete("b")
@@ -79,7 +79,7 @@ def test_remove_tolerates_concurrent_update_and_delete(data):
 
 
 def test_remove_keeps_concurrently_inserted_document(data):
-    step = Step(data.db)
+    step = begin_step(data.db)
     step.remove("users")
     data.users.insert("d", data.users["a"].fields | {"name": "d"})
     step.commit()

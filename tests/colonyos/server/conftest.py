@@ -8,7 +8,8 @@ import pytest
 
 from support.backends import EMBEDDED
 
-if not all(map(find_spec, ["aiohttp", "coincurve"])):  # they have no wheels for the newest Pythons
+# They have no wheels for the newest Pythons.
+if not all(map(find_spec, ["aiohttp", "coincurve", "msgspec"])):
     collect_ignore_glob = ["test_*.py"]
 
 

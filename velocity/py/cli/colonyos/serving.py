@@ -56,7 +56,7 @@ def add_action(actions: Any) -> None:
 
 
 def run_serve(options: argparse.Namespace) -> int:
-    for package in ("aiohttp", "coincurve"):
+    for package in ("aiohttp", "coincurve", "msgspec"):
         if find_spec(package) is None:
             raise InputError(missing_extra("the ColonyOS server", package, "colonyos"))
     from velocity.py.cli.colonyos.startup import run_server  # imports those packages

@@ -17,7 +17,7 @@ from typing import Any, NoReturn, get_args, get_origin
 
 from velocity._core.errors import SchemaError
 from velocity.py.colonyos.constants import ZERO_TIME
-from velocity.py.colonyos.serialization.json_time import read_time, write_time
+from velocity.py.colonyos.serialization.json_time import read_time, view_time, write_time
 from velocity.py.colonyos.serialization.json_values import copy_json, digits, quote, write_json
 
 
@@ -260,7 +260,7 @@ TIME = Kind(
     "READ_TIME($value, $where)",
     "WRITE_TIME($value, $where)",
     "QUOTE(WRITE_TIME($value, $where))",
-    view="ZERO_TEXT if (v := $value) == ZERO_TIME else WRITE_TIME(v, $where, zone)",
+    view="ZERO_TEXT if (v := $value) == ZERO_TIME else VIEW_TIME(v, $where, zone)",
 )
 ANY = Kind(
     "$value if own else COPY($value, $where)", "COPY($value, $where)", "JSON($value, $where)"
@@ -339,6 +339,7 @@ NAMES: dict[str, Any] = {
     "WRITE_OBJECT_MAP": _write_object_map,
     "READ_NULL_MAP": _null_map,
     "WRITE_NULL_MAP": _write_null_map,
+    "VIEW_TIME": view_time,
     "QUOTE": quote,
     "DIGITS": digits,
     "REAL_TEXT": float.__repr__,

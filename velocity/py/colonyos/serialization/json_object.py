@@ -118,7 +118,7 @@ class JSONObject:
 
 
 def view_of(valid: JSONObject, zone: tzinfo) -> dict[str, Any]:
-    """Like to_dict with times in `zone`, but without checks or copies, for an encoder to read."""
+    """Like to_dict for an encoder: no checks or copies, and times in `zone`, some as datetimes."""
     return valid._codec.view(valid, zone)
 
 

@@ -33,6 +33,11 @@ def write_time(time: Any, where: str, zone: tzinfo = timezone.utc) -> str:
     return clock + ("Z" if offset == "+00:00" else offset)
 
 
+def view_time(time: datetime, where: str, zone: tzinfo) -> datetime | str:
+    """Like write_time, but leave the formatting to the encoder if all six digits are needed."""
+    return _local(time, zone) if time.microsecond % 10 else write_time(time, where, zone)
+
+
 def _local(time: datetime, zone: tzinfo) -> datetime:
     """Convert a time to a zone, unless RFC 3339 cannot express its year or its offset there."""
     try:

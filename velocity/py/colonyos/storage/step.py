@@ -73,6 +73,17 @@ class Step(Transaction):
 class DirectStep(Step, DirectTransaction):
     """A step whose reads, writes and commit run in the core. It is created without __init__."""
 
+    _rereads_left = 4  # a larger step gains little, and may have read only parts of its documents
+
+    def remember(self, collection: str, document: Document) -> None:
+        """Read the document again, because the core commits only reads that it has recorded."""
+        if self._rereads_left:
+            self._rereads_left -= 1
+            read = self.get(collection, document.id)
+            if read is not None and read._stamp == document._stamp:
+                return
+        super().remember(collection, document)
+
 
 def begin_step(db: VelocityDB) -> Step:
     """Begin a step on a database that is not a cluster node."""

@@ -25,6 +25,6 @@ def encode_result(result: Any, zone: tzinfo) -> bytes:
         text: bytes = msgspec.json.encode(values)
         if text.isascii():  # msgspec cannot escape other characters
             return text
-    except (UnicodeEncodeError, RecursionError):  # the adapter stores values that clients cannot
+    except UnicodeEncodeError:  # a lone surrogate, which the adapter can store
         pass
-    return write_json(values, "the reply").encode()
+    return write_json(msgspec.to_builtins(values), "the reply").encode()
