@@ -19,7 +19,7 @@ quietly = output=$$($(1) 2>&1) || { printf '%s\n' "$$output" >&2; exit 1; }
 # Container images often set this. Each of the tests' many interpreters would recompile the package.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: build demo cluster-demo sharded-demo colonyos-demo test test-all test-sharded large-copy test-workers test-integrations conformance handles crash debug asan tsan oldest newest freethreaded coverage analyze fuzz soak soak-frameworks soak-cluster replacing procedures upgrade simulate bench lint portability docs wheel sdist clean
+.PHONY: build demo cluster-demo sharded-demo colonyos-demo test test-all test-sharded large-copy large-workflow test-workers test-integrations conformance handles crash debug asan tsan oldest newest freethreaded coverage analyze fuzz soak soak-frameworks soak-cluster replacing procedures upgrade simulate bench lint portability docs wheel sdist clean
 
 build: $(BUILT)
 
@@ -115,6 +115,11 @@ DOCUMENTS ?= 5000000
 large-copy: build $(VENV)/.test $(VENV)/.mongodb
 	VELOCITY_TEST_MONGODB=unused VELOCITY_TEST_DOCUMENTS=$(DOCUMENTS) tools/with-mongodb.sh \
 		$(PY) -m pytest -s tests/mongodb/test_large_copy.py $(ARGS)
+
+# A ColonyOS workflow of TASKS tasks on three servers, one of which is killed.
+TASKS ?= 20000
+large-workflow: build $(VENV)/.test $(VENV)/.colonyos
+	VELOCITY_TEST_TASKS=$(TASKS) $(PY) -m pytest -s tests/colonyos/server/test_large_workflow.py $(ARGS)
 
 # The conformance suite, and the tests of tests/embedded that apply, on each backend in turn.
 BACKENDS ?= traced served shared tcp tls role asyncio asyncio-tcp sqlite \

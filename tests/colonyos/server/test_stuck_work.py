@@ -62,7 +62,7 @@ def test_a_workflow_whose_outputs_exceed_a_raft_log_entry_can_fail(tmp_path, par
         workflow = {"colonyname": COLONY, "functionspecs": [*PARENTS, join, last]}
         call("submitworkflowspec", spec=workflow)
         for _ in PARENTS:
-            call("closesuccessful", processid=claim()["processid"], out=["x" * (4 << 20)])
+            call("closesuccessful", processid=claim()["processid"], out=[HALF])
         if parents == ["a"]:
             call("closefailed", processid=claim()["processid"], errors=["e"])
         behind = call("submitfuncspec", spec=spec())["processid"]

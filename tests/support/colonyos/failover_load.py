@@ -38,8 +38,9 @@ class Outcome(Enum):
 class FailoverClient:
     """Moves to another server after a failure, and now and then without one."""
 
-    def __init__(self, ports, seed) -> None:
-        self._ports, self._random, self._patience = ports, random.Random(seed), PATIENCE
+    def __init__(self, ports, seed, patience=PATIENCE) -> None:
+        self._ports, self._random = ports, random.Random(seed)
+        self._patience = self._first_patience = patience
         self._client = None
 
     def close(self) -> None:
@@ -63,7 +64,7 @@ class FailoverClient:
                 self._patience = min(2 * self._patience, DEADLINE / 4)
             no_effect = isinstance(error, ConnectionRefusedError) or "had no effect" in str(error)
             return Outcome.NOT_APPLIED if no_effect else Outcome.UNKNOWN, None
-        self._patience = PATIENCE
+        self._patience = self._first_patience
         return Outcome.ACKNOWLEDGED, reply
 
     def call(self, identity, type, **fields):
