@@ -6,7 +6,6 @@ import pytest
 
 from support.colonyos.records import put_record
 from velocity import ConflictError
-from velocity.py.colonyos.storage import store
 from velocity.py.colonyos.storage.step import begin_step
 
 
@@ -108,9 +107,8 @@ def test_step_is_retried_after_conflict(adapter, data):
     assert data.users["a"]["email"] == "3+"
 
 
-def test_step_raises_after_repeated_conflicts(adapter, data, monkeypatch, scaled):
-    monkeypatch.setattr(store, "ATTEMPTS_MAX", scaled(store.ATTEMPTS_MAX))
-
+@pytest.mark.slow
+def test_step_raises_after_repeated_conflicts(adapter, data):
     def step(run):
         run.update("users", "a", {"email": "never"})
         data.users.update("a", {"phone": "+"})

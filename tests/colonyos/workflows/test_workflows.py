@@ -196,10 +196,7 @@ def test_assign_and_close_are_one_transaction_each(adapter):
     changed = changes_of_one_step(
         adapter, lambda: adapter.close_successful(found["a"].processid, [1])
     )
-    assert changed == {
-        "processes": {found[name].processid for name in "abc"},
-        "processgraphs": {graph.processgraphid},
-    }
+    assert changed == {"processes": {found[name].processid for name in "abc"}}
 
 
 def test_failed_parent_fails_all_processes_of_graph(adapter):

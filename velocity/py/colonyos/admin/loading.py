@@ -25,6 +25,7 @@ from velocity.py.colonyos.identity.users import user_document
 from velocity.py.colonyos.processes.attributes import attribute_document, state_mark
 from velocity.py.colonyos.processes.documents import attributes_with_env, process_document
 from velocity.py.colonyos.processes.transitions import STATE_NAMES, sort_key
+from velocity.py.colonyos.processes.unresolved import mark_unresolved
 from velocity.py.colonyos.serialization.json_time import utc
 from velocity.py.colonyos.storage.sequence import FILES, raise_counter
 from velocity.py.colonyos.storage.store import (
@@ -104,6 +105,8 @@ def _store(data: Data, batch: list[Any]) -> None:
         raise DuplicateKeyError.from_error(error).amend(position=None) from None
     except SchemaError as error:
         raise error.amend(position=None) from None  # the caller does not see the batch
+    if isinstance(batch[0], Process):
+        mark_unresolved(data, *{each.processgraphid for each in batch})
 
 
 def _inserts(data: Data, item: Any) -> Iterator[BatchOperation]:

@@ -16,6 +16,7 @@ from velocity.py.api.attempts import Attempts
 from velocity.py.colonyos.processes import transitions
 from velocity.py.colonyos.processes.documents import list_text, texts
 from velocity.py.colonyos.processes.holders import check_holder, check_outside_graphs
+from velocity.py.colonyos.processes.unresolved import note_change
 from velocity.py.colonyos.serialization.json_time import utc
 from velocity.py.colonyos.storage.store import Data, Store, check_text, checked, document_by_id, now
 from velocity.py.colonyos.types.process import Process
@@ -284,6 +285,8 @@ def apply_transition(data: Data, process_id: str, changes: Changes) -> Changed |
             return document, fields
         expected = {"sequence": document["sequence"]}  # the id may have been reused
         if processes.compare_and_swap(process_id, expected, fields, document.version).success:
+            if document["processgraphid"]:
+                note_change(data, document, fields)
             return document, fields
 
 
@@ -303,12 +306,15 @@ def durations(process: Document, moment: datetime) -> tuple[float, float]:
 def _set(data: Data, process_id: str, fields: dict[str, Any]) -> bool:
     """Set fields of a process. Return whether it exists."""
     check_text(process_id, "process_id")
-    if document_by_id(data.processes, process_id) is None:
+    document = document_by_id(data.processes, process_id)
+    if document is None:
         return False
     try:
         data.processes.update(process_id, fields)
     except NotFoundError:
         return False
+    if document["processgraphid"]:
+        note_change(data, document, fields)
     return True
 
 

@@ -31,6 +31,7 @@ from velocity.py.colonyos.processes.transitions import (
     SEQUENCE_FIELD,
     claim_constants,
 )
+from velocity.py.colonyos.processes.unresolved import mark_unresolved
 from velocity.py.colonyos.storage.store import (
     Data,
     Store,
@@ -67,6 +68,8 @@ class ProcessQueue(Store):
         else:
             insert_once(data.processes, new.id, new.fields, f"process {new.id!r}")
         new.copy_to(process)
+        if process.processgraphid:
+            mark_unresolved(data, process.processgraphid)
 
     def find_candidates(
         self,

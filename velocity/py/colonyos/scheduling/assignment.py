@@ -24,6 +24,7 @@ from velocity.py.colonyos.processes.requeueing import requeue
 from velocity.py.colonyos.processes.search import Search
 from velocity.py.colonyos.processes.transitions import claimed
 from velocity.py.colonyos.scheduling.pauses import is_paused
+from velocity.py.colonyos.scheduling.rivals import Choice
 from velocity.py.colonyos.storage.heartbeats import Heartbeat, heartbeat_of, was_removed
 from velocity.py.colonyos.storage.step import Step
 from velocity.py.colonyos.storage.store import Data, check_text, checked, now
@@ -120,7 +121,9 @@ class Assignment(ProcessQueue):
         while True:
             with_input: list[Document] = []
             try:
-                document = self._atomically(partial(_assign, data, key, sizes, with_input))
+                document = self._atomically(
+                    partial(_assign, data, key, sizes, Choice(), with_input)
+                )
                 if document is None or document["state"] != FAILED:
                     return document
             except (SchemaError, QueryError) as error:  # too large for a document or a Raft entry
@@ -158,6 +161,7 @@ def _assign(
     data: Data,
     key: tuple[Any, ...],
     sizes: tuple[int, int, int],
+    choice: Choice,
     with_input: list[Document],
     step: Step,
 ) -> Document | None:
@@ -166,17 +170,17 @@ def _assign(
     colony_name, executor_id, approved = key[:3]
     executor = _executor(data, colony_name, executor_id, approved)
     step.remember("executors", executor)
-    moment = now()
     profile = executor["executortype"], executor["executorname"], executor["locationname"]
     for where in Search(data, colony_name, *profile, (*sizes, *ANY_COUNTS)).filters():
-        if found := step.find_committed("processes", where, QUEUE_ORDER, 1):
+        first = partial(data.processes.find_one, where, QUEUE_ORDER)
+        if (process := choice.next(data, step, where, first)) is not None:
             break
     else:
         step.rollback()
         return None
+    moment = now()
     if data.unwritten is None:
         step.update("executors", executor.id, {"lastheardfromtime": moment})
-    process = found[0]
     taken = claimed(executor["executorid"], moment, data.sequence.next())
     input = parents_output(step, process)
     if input.get("in") and process["processgraphid"]:

@@ -72,6 +72,8 @@ MAY_WAIT_FOR_A_TIME = {"state": {"$lte": 1}, "maxwaittime": {"$gt": 0}}
 RUNS_FOR_A_TIME = {"state": 1, "execdeadlineset": False, "maxexectime": {"$gt": 0}}
 # Running processes with a stored deadline, which are rare.
 RUNS_TO_A_DEADLINE = {"state": 1, "execdeadline": {"$gt": ZERO_TIME}}
+# The processes that the counters of workflows count; see workflows/counters.py.
+UNFINISHED_IN_GRAPHS = {"processgraphid": {"$gt": ""}, "state": {"$lte": 1}}
 
 # The levels of a served site. Its clients may use any node, and expect to read their own writes.
 SITE_LEVELS = {"logs": Consistency.STRONG, "blueprinthistory": Consistency.STRONG}
@@ -245,6 +247,12 @@ LAYOUTS: dict[str, Layout] = {
                 where={"assignedexecutorid": {"$gt": ""}},
             ),
             Index("graph", ("processgraphid", "sequence"), where={"processgraphid": {"$gt": ""}}),
+            Index(
+                "graph_states",
+                ("processgraphid", "waitforparents", "state", "sequence"),
+                where=UNFINISHED_IN_GRAPHS,
+            ),
+            Index("unfinished_parents", ("children", "sequence"), where=UNFINISHED_IN_GRAPHS),
             Index("waitdeadline", ("waitdeadline",), where=MAY_WAIT_FOR_A_TIME),
             Index("exectime", ("maxexectime", "starttime"), where=RUNS_FOR_A_TIME),
             Index("execdeadline", ("execdeadline",), where=RUNS_TO_A_DEADLINE),

@@ -3,17 +3,23 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import Any
 
 from velocity._core.document import Document
 from velocity._core.engine import begin_transaction
 from velocity._core.errors import SchemaError
+from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.transaction import DirectTransaction, Transaction
+from velocity.py.colonyos.storage.turns import Turn
+from velocity.py.embedded.backend import EmbeddedBackend
 
 
 class Step(Transaction):
     """A transaction whose queries do not conflict with writes to other documents."""
+
+    turn: Turn  # set by Store._atomically
 
     def __enter__(self) -> Step:
         super().__enter__()
@@ -46,6 +52,35 @@ class Step(Transaction):
     def remember(self, collection: str, document: Document) -> None:
         """Have the commit check that a document, found outside of this step, has not changed."""
         self._record_read(collection, document)
+
+    def take_turn(self, graph_id: str) -> None:
+        """Wait for this process's other steps of a graph. Call it before reading the graph."""
+        self.turn.take(self._db, graph_id)
+
+    def peek(
+        self, collection: str, filter: Mapping[str, Any], fields: list[str], sort: str | None = None
+    ) -> Document | None:
+        """Return these fields of the first committed match, without recording the read.
+
+        The result is at least as recent as the step's other reads.
+        """
+        return self._db.collection(collection).find_one(filter, sort, fields=fields)
+
+    def peek_many(self, collection: str, ids: list[str], fields: list[str]) -> dict[str, Document]:
+        """Like `peek`, for those of the ids that exist. The documents may have more fields."""
+        handle = self._db.collection(collection)
+        if isinstance(self._db._backend, EmbeddedBackend):  # a projection would only add work
+            with suppress(SchemaError):  # an invalid id
+                return {each.id: each for each in handle.get_many(ids) if each is not None}
+        return {each.id: each for each in handle.find({"_id": {"$in": ids}}, fields=fields)}
+
+    def require_unchanged(self, collection: str, part: Document) -> None:
+        """Like `remember`, for a part of a document, which `get` must not return."""
+        self._ops.insert(0, ("check", self._handle(collection), part.id, None, None, part._stamp))
+
+    def collections_read(self) -> list[Collection]:
+        """Return the collections in which the step has read documents."""
+        return [self._db._handle(name) for name in {name for name, _ in self._read}]
 
     def insert_new(self, collection: str, id: str, fields: dict[str, Any]) -> None:
         """Like insert, but only the commit checks the id and the fields, which must not change.

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable, Iterable, Mapping, Sized
+from contextlib import suppress
 from datetime import datetime, timedelta
 from time import time_ns
 from types import TracebackType
@@ -16,7 +17,7 @@ from typing import Any, TypeVar
 
 from velocity._core.codec import decode_time
 from velocity._core.document import Document
-from velocity._core.engine import QueryBase
+from velocity._core.engine import QueryBase, before_commit_wait
 from velocity._core.errors import (
     ConfigError,
     ConflictError,
@@ -27,6 +28,7 @@ from velocity._core.errors import (
     UniqueError,
 )
 from velocity._core.suggestions import similar
+from velocity.py.api.attempts import Attempts
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.colonyos.constants import ZERO_TIME
@@ -36,6 +38,7 @@ from velocity.py.colonyos.storage.collections import LAYOUTS, SITE_LEVELS, Index
 from velocity.py.colonyos.storage.heartbeats import Heartbeat
 from velocity.py.colonyos.storage.sequence import is_node, sequence_of
 from velocity.py.colonyos.storage.step import Step, begin_step
+from velocity.py.colonyos.storage.turns import Turn
 from velocity.py.config.settings import Config
 from velocity.py.records.enums import Consistency
 from velocity.py.runtime.threads import released_on_fork
@@ -45,7 +48,7 @@ T = TypeVar("T")
 S = TypeVar("S", bound="Store")
 
 _making = released_on_fork(threading.Lock())  # held while collections are created
-ATTEMPTS_MAX = 1000  # per step; each conflict means that another writer has committed
+LOCK_LEASE = 1.0  # seconds for which a step that keeps conflicting can stop other writers
 
 
 class Data:
@@ -74,6 +77,7 @@ class Data:
         self.db = db
         self.open_collections()
         self.sequence = sequence_of(db, self.security)
+        self.spread_until = 0.0  # by the monotonic clock; see scheduling/rivals.py
         self.heartbeats: dict[str, Heartbeat] = {}  # by the id of an executor's document
         # The colony names and executor ids of deferred heartbeats. None if they are not deferred.
         self.unwritten: set[tuple[str, str]] | None = set() if defer_heartbeats else None
@@ -178,16 +182,28 @@ class Store:
     def _atomically(self, step: Callable[[Step], T]) -> T:
         """Run a step as a transaction, retrying on a conflict.
 
-        Raises ConflictError after ATTEMPTS_MAX consecutive conflicts.
+        After a few conflicts it locks the collections that it reads, or else backs off. Raises
+        ConflictError after the last attempt.
         """
-        for _ in range(ATTEMPTS_MAX - 1):
+        run = self._begin()
+        run.turn = turn = Turn()
+        try:
             try:
-                with self._begin() as run:
+                with run:
                     return step(run)
             except ConflictError:
-                continue
-        with self._begin() as run:
-            return step(run)
+                before_commit_wait()
+            return self._repeat(step, run)
+        finally:
+            turn.end()
+
+    def _repeat(self, step: Callable[[Step], T], failed: Step) -> T:
+        with Attempts("the transaction", failed.collections_read, lease=LOCK_LEASE) as attempts:
+            while attempts.begin():
+                with suppress(ConflictError), self._begin() as run:
+                    run.turn = failed.turn
+                    run.turn.may_wait = not attempts.locked  # its holder may wait for that lock
+                    return step(run)
 
     def _begin(self) -> Step:
         db = self._data.db

@@ -13,6 +13,7 @@ from velocity.py.colonyos.processes.documents import NewProcess, new_process
 from velocity.py.colonyos.processes.holders import check_holder
 from velocity.py.colonyos.processes.lazy import process_of
 from velocity.py.colonyos.processes.transitions import STATE_NAMES
+from velocity.py.colonyos.processes.unresolved import RESOLVED
 from velocity.py.colonyos.storage.step import Step
 from velocity.py.colonyos.storage.store import Data, Store, check_texts, checked, now
 from velocity.py.colonyos.types.process import Process
@@ -71,6 +72,7 @@ class Children(Store):
         moment = now()
 
         def step(run: Step) -> tuple[NewProcess, Document]:
+            run.take_turn(process_graph_id)
             graph = run.get("processgraphs", process_graph_id)
             if graph is None:
                 raise NotFoundError(f"process graph {process_graph_id!r} does not exist")
@@ -87,6 +89,8 @@ class Children(Store):
                 if child_process_id:
                     child = _member(run, process_graph_id, child_process_id)
                     _add_parent(run, graph, child, new.id)
+            if process.state != WAITING or process.isassigned:
+                run.update("processgraphs", graph.id, {RESOLVED: False})
             added: Document = run.get("processes", new.id)
             return new, added
 
@@ -140,6 +144,6 @@ def _add_parent(step: Step, graph: Document, child: Document, id: str) -> None:
     fields = {"parents": [*child["parents"], id], "waitforparents": True}
     step.update("processes", child.id, fields)
     step.update("processes", id, {"children": [child.id]})
-    if child.id in graph["rootprocessids"]:
+    if not child["parents"] and child.id in graph["rootprocessids"]:
         roots = [each for each in graph["rootprocessids"] if each != child.id]
         step.update("processgraphs", graph.id, {"rootprocessids": roots})

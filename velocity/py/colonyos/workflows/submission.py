@@ -15,6 +15,7 @@ from velocity._core.suggestions import similar
 from velocity.py.api.database import VelocityDB
 from velocity.py.colonyos.constants import NOTSET
 from velocity.py.colonyos.processes.documents import list_text, new_process
+from velocity.py.colonyos.processes.unresolved import RESOLVED
 from velocity.py.colonyos.storage.collections import LAYOUTS
 from velocity.py.colonyos.storage.step import Step
 from velocity.py.colonyos.storage.store import (
@@ -31,9 +32,7 @@ from velocity.py.colonyos.types.spec import Conditions, FunctionSpec, WorkflowSp
 from velocity.py.colonyos.workflows.graphs import graph_document, graph_of
 from velocity.py.config.settings import Config
 
-INPUTS_MAX = (
-    256 << 20
-)  # bytes; each root of a cron's run stores all outputs of the last run
+INPUTS_MAX = 256 << 20  # bytes; each root of a cron's run stores all outputs of the last run
 
 
 class Submission(Store):
@@ -121,7 +120,7 @@ def new_workflow(
     graph.initiatorid, graph.initiatorname = initiatorid, initiatorname
     made = _members(graph, workflow, input)
     id, fields = graph_document(data, graph, moment)
-    step.insert("processgraphs", id, fields)
+    step.insert("processgraphs", id, {**fields, RESOLVED: True})
     for document in _documents(data, made, moment):
         step.insert_new(*document)
     stored = graph_of(step.get("processgraphs", id))

@@ -122,6 +122,7 @@ class Workflows(Store):
         moment = now()
 
         def step(run: Step) -> None:
+            run.take_turn(process_graph_id)
             graph = run.get("processgraphs", process_graph_id)
             members = run.find_committed("processes", {"processgraphid": process_graph_id})
             unfinished = [each for each in members if each["state"] in (WAITING, RUNNING)]
@@ -150,6 +151,8 @@ class Workflows(Store):
             return apply_transition(data, process_id, changes)
 
         def step(run: Step, is_too_large: bool = False) -> Changed | None:
+            if graph_id := seen["processgraphid"]:
+                run.take_turn(graph_id)
             stored = run.get("processes", process_id)
             if stored is None:
                 return None
