@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from contextlib import suppress
 from typing import Any
 
 from velocity._core.document import Document
@@ -14,6 +13,8 @@ from velocity.py.api.database import VelocityDB
 from velocity.py.api.transaction import DirectTransaction, Transaction
 from velocity.py.colonyos.storage.turns import Turn
 from velocity.py.embedded.backend import EmbeddedBackend
+
+READS_BY_ID_MAX = 2  # from a server
 
 
 class Step(Transaction):
@@ -67,11 +68,12 @@ class Step(Transaction):
         return self._db.collection(collection).find_one(filter, sort, fields=fields)
 
     def peek_many(self, collection: str, ids: list[str], fields: list[str]) -> dict[str, Document]:
-        """Like `peek`, for those of the ids that exist. The documents may have more fields."""
+        """Like `peek`, for those of the ids that exist."""
+        # A query copies whole documents, unlike a read by id, but it saves round trips.
+        if len(ids) <= READS_BY_ID_MAX or isinstance(self._db._backend, EmbeddedBackend):
+            found = (self.peek(collection, {"_id": id}, fields) for id in ids)
+            return {each.id: each for each in found if each is not None}
         handle = self._db.collection(collection)
-        if isinstance(self._db._backend, EmbeddedBackend):  # a projection would only add work
-            with suppress(SchemaError):  # an invalid id
-                return {each.id: each for each in handle.get_many(ids) if each is not None}
         return {each.id: each for each in handle.find({"_id": {"$in": ids}}, fields=fields)}
 
     def require_unchanged(self, collection: str, part: Document) -> None:

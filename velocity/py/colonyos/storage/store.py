@@ -7,6 +7,7 @@ only close() changes its state.
 
 from __future__ import annotations
 
+import logging
 import threading
 from collections.abc import Callable, Iterable, Mapping, Sized
 from contextlib import suppress
@@ -218,10 +219,17 @@ def add_indexes(collection: Collection, indexes: Iterable[Index]) -> None:
     """Create the indexes that the collection lacks."""
     there = {index.name for index in collection.indexes}
     for index in indexes:
-        if index.name not in there:
+        if index.name in there:
+            continue
+        try:
             collection.create_index(
                 list(index.fields), unique=index.unique, where=index.where, name=index.name
             )
+        except SchemaError as error:  # an earlier version has stored a value too long for its keys
+            if index.unique:
+                raise
+            text = "some calls will be slow, because an index cannot be built: %s"
+            logging.getLogger("velocity.colonyos").warning(text, error)
 
 
 def now() -> datetime:

@@ -24,6 +24,7 @@ from velocity.py.colonyos.processes.documents import texts
 from velocity.py.colonyos.processes.finders import checked_limit
 from velocity.py.colonyos.processes.removal import remove_processes
 from velocity.py.colonyos.processes.transitions import after
+from velocity.py.colonyos.processes.unresolved import RESOLVED
 from velocity.py.colonyos.storage.step import Step
 from velocity.py.colonyos.storage.store import (
     Data,
@@ -84,7 +85,12 @@ class ProcessGraphs(Store):
         check_text(process_graph_id, "process_graph_id")
         checked(state, int, "state")
         moment = now()
-        self._atomically(lambda step: put_graph_in_state(step, process_graph_id, state, moment))
+
+        def step(run: Step) -> None:
+            put_graph_in_state(run, process_graph_id, state, moment)
+            run.update("processgraphs", process_graph_id, {RESOLVED: False})
+
+        self._atomically(step)
 
     def find_waiting_process_graphs(self, colony_name: str, count: int) -> list[ProcessGraph]:
         """Return up to `count` of a colony's `WAITING` graphs, newest first.
