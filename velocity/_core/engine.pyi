@@ -171,7 +171,20 @@ def without_commit_wait(call: Callable[..., T], /, *args: Any, **kwargs: Any) ->
     """
 
 def before_commit_wait() -> int:
-    """Raise WouldBlock within `without_commit_wait`."""
+    """Raise WouldBlock within `without_commit_wait`, or in an inline call that has not written."""
+
+def without_sync_wait(call: Callable[[], T], is_inline: bool, /) -> T:
+    """Make a call whose writes return before they are durable, even with sync_writes.
+
+    Until its first write, an inline call raises WouldBlock instead of waiting for a lock or for a
+    read by id, so it can be repeated in another thread. From then on it waits.
+    """
+
+def sync_progress(engine: Engine) -> tuple[int, int]:
+    """Return the sequence numbers of the newest durable write and of the newest write."""
+
+def wait_synced(engine: Engine) -> None:
+    """With sync_writes, make all writes durable, or roll back the rest and raise StorageError."""
 
 def with_commit_lock(engine: Engine, call: Callable[[], T]) -> T:
     """For tests: hold the commit lock during a call, which must not use the engine."""

@@ -225,9 +225,13 @@ cdef class CollectionBase:
         return collection_name(self.c) != self._name
 
     @cython.final
+    cdef inline bint _declines_waits(self) noexcept:
+        return self._waiting is not None or is_repeatable
+
+    @cython.final
     cdef inline int _before_waiting(self) except -1:
         """Call it before a wait for a lock or the disk, and before work without a small bound."""
-        if self._waiting is not None:
+        if self._declines_waits():
             raise WouldBlock()
         return 0
 
@@ -306,7 +310,7 @@ cdef class CollectionBase:
         cdef const uint8_t *bytes = <const uint8_t *>id_bytes(id, &id_size)
         self._check()
         memset(&record, 0, sizeof(record))
-        if self._waiting is not None:
+        if self._declines_waits():
             status = engine_read_nowait(self.e, self.c, hash, bytes, id_size, &record)
         else:
             with nogil:
@@ -577,9 +581,9 @@ cdef class CollectionBase:
             return VEL_E_CLOSED if self._engine._limits & HANDLE_CLOSED else VEL_E_READ_ONLY
         yield_gil()
         engine_prefetch_record(e, w.collection, w.hash)
-        if not e.options.sync_writes:
+        if not waits_for_sync(e):
             status = engine_apply(e, w, 1, now, APPLY_ATTACHED | flags, outcome, error)
-            if status == VEL_BUSY and self._waiting is not None and preload_nowait(e, w):
+            if status == VEL_BUSY and self._declines_waits() and preload_nowait(e, w):
                 status = engine_apply(e, w, 1, now, APPLY_ATTACHED | flags, outcome, error)
         if status == VEL_BUSY:
             self._before_waiting()
@@ -589,6 +593,7 @@ cdef class CollectionBase:
                 gil_request()
             gil_acquired()
             waited = True
+        after_write(status)
         if e.calls != NULL:
             calls_add_write(e.calls, calls_kind(w, flags != 0), now, waited)
         return status

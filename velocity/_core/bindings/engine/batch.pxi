@@ -221,13 +221,14 @@ cdef class _Batch:
                 w[i].expiry = w[i].expiry + now if w[i].expiry > 0 else -w[i].expiry
         yield_gil()
         if (count <= APPLY_ATTACHED_MAX and self.bodies.size <= APPLY_ATTACHED_BYTES
-                and not e.options.sync_writes):
+                and not waits_for_sync(e)):
             status = jobs_commit(e, w, count, now, APPLY_ATTACHED | flags, outcome, error)
         if status == VEL_BUSY and not self.is_inline and not declines_commit_wait:
             with nogil:
                 status = apply_waiting(e, w, count, now, flags, outcome, error)
                 gil_request()
             gil_acquired()
+        after_write(status)
         self.seq = outcome.seq
         return status
 

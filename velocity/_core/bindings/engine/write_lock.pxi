@@ -86,7 +86,7 @@ cdef vel_status write_in_turn(vel_engine *e, const vel_write *w, size_t count,
         status = attempt(context, &seq)
         if turn != NULL and status != VEL_BUSY:
             write_lock_release(e, turn)  # before the sync
-        if not status:
+        if not status and waits_for_sync(e):
             status = engine_wait_synced(e, seq, error)
         engine_leave(e)
         if status != VEL_BUSY:

@@ -551,7 +551,7 @@ cdef class QueryBase(QueryExecutor):
                 w.expected_size = <uint32_t>len(only)
             if query_open(q):
                 raise MemoryError()
-            if not self.e.options.sync_writes:
+            if not waits_for_sync(self.e):
                 status = engine_apply_chosen(self.e, &w, query_choose, q, now,
                                              APPLY_ATTACHED | APPLY_WANT_CURRENT, &outcome, &error)
             if status == VEL_BUSY:
@@ -562,6 +562,7 @@ cdef class QueryBase(QueryExecutor):
                                            q)
                     gil_request()
                 gil_acquired()
+            after_write(status)
             if status == VEL_OK:
                 if return_new:
                     return document_new(self._hold(), self.c.names, outcome.current.data)

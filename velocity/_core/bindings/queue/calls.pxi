@@ -109,10 +109,11 @@ cdef int run_queue_call(CollectionBase c, queue_call *x, int metric, size_t size
     cdef int64_t begun = 0 if c.e.calls == NULL or metric < 0 else clock_wall_ns()
     error.path[0] = error.what[0] = 0
     x.q.e, x.q.c, x.q.name, x.q.error, x.q.seq = c.e, c.c, c._name, &error, 0
-    if size <= APPLY_ATTACHED_BYTES and not c.e.options.sync_writes and not engine_enter(c.e):
+    if size <= APPLY_ATTACHED_BYTES and not waits_for_sync(c.e) and not engine_enter(c.e):
         x.q.mode = MODE_ATTACHED
         status = execute_queue_call(x)
         engine_leave(c.e)
+        after_write(status)
     if status == VEL_BUSY:
         before_commit_wait()
         x.q.mode = MODE_BLOCKING
