@@ -134,7 +134,7 @@ def test_channels_are_freed_with_their_process(site, chat, how):
 
 def test_an_append_that_races_with_the_end_of_the_process_keeps_nothing(site, chat):
     client = site.connect()
-    with held_once(access, "find_member", after=True) as reached:
+    with held_once(access.Request, "authorize", after=True) as reached:
         client.send(site.user.envelope("channelappend", **chat.fields))
         wait_until_set(reached)
         chat.close()

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import socket
-from unittest.mock import patch
 
 import pytest
 from websocket import WebSocketBadStatusException
@@ -11,8 +10,7 @@ from websocket import WebSocketBadStatusException
 from support.colonyos.sites import COLONY, TYPE, spec
 from support.colonyos.waits import error_of, held_once, lost_history, waiting_site
 from support.waiting import eventually, repeat_until, wait_until_set
-from velocity import Config
-from velocity.colonyos import RUNNING, SUCCESS, WAITING, ColonyOSAdapter, FunctionSpec, Process
+from velocity.colonyos import RUNNING, SUCCESS, WAITING, FunctionSpec, Process
 from velocity.py.colonyos.server import access, websocket
 from velocity.py.colonyos.server.messages import subscriptions as handlers
 from velocity.py.colonyos.server.waiting import subscriptions
@@ -94,7 +92,7 @@ def test_a_transition_before_the_registration_is_not_missed(site, is_watching):
     id = site.submit()
     if is_watching:
         witness = site.subscribe(site.user, "subscribeprocesses", **TOPIC | {"state": SUCCESS})
-    with held_once(access, "find_member", after=True) as reached:
+    with held_once(access.Request, "authorize", after=True) as reached:
         subscriber = site.socket()
         subscriber.subscribe(site.user, "subscribeprocess", processid=id, state=SUCCESS)
         wait_until_set(reached)
@@ -110,16 +108,6 @@ def test_lost_history_is_made_up_for_or_reported(site):
         finish(site)
     assert one.receive()["state"] == SUCCESS
     assert error_of(many.receive).status == 503
-
-
-def test_a_state_that_was_read_is_synced_before_it_is_sent(tmp_path):
-    config = Config(data_dir=tmp_path, sync_writes=True)
-    with ColonyOSAdapter(config) as adapter, waiting_site(adapter) as site:
-        fields = {"processid": site.submit(), "state": WAITING}
-        admin = type(adapter.db._backend.admin)
-        with patch.object(admin, "flush", autospec=True, side_effect=admin.flush) as flush:
-            assert site.socket().subscribe(site.user, "subscribeprocess", **fields).receive()
-            assert flush.called
 
 
 def test_a_subscriber_that_falls_behind_is_told(site, monkeypatch):

@@ -13,6 +13,7 @@ from bench.colonyos.client import Client, ErrorReply, result_of
 from support.colonyos.sites import COLONY, Site, open_site, spec
 from support.waiting import DEADLINE, eventually, wait_until_set
 from velocity import HistoryLostError
+from velocity._core.engine import before_commit_wait
 from velocity.py.colonyos.server import application
 
 LONG = 10**6  # seconds
@@ -123,6 +124,7 @@ def held_once(owner, name: str, after: bool) -> Iterator[threading.Event]:
     reached, released = threading.Event(), threading.Event()
 
     def held(*arguments, **keywords):
+        before_commit_wait()  # moves the call off the event loop
         if not first.acquire(blocking=False):
             return method(*arguments, **keywords)
         result = method(*arguments, **keywords) if after else None

@@ -8,7 +8,7 @@ from velocity.py.colonyos.storage.collections import LAYOUTS
 from velocity.py.colonyos.storage.step import Step
 from velocity.py.colonyos.storage.store import Store, check_texts
 
-_SERVER = "server"  # the id of the document that holds the server's id
+SERVER_ID = "server"  # the id of the document that holds the server's id
 
 
 class Security(Store):
@@ -29,11 +29,11 @@ class Security(Store):
         check_texts(old_server_id=old_server_id, new_server_id=new_server_id)
         if old_server_id:
             data.security.compare_and_swap(
-                _SERVER, expected={"value": old_server_id}, value={"value": new_server_id}
+                SERVER_ID, expected={"value": old_server_id}, value={"value": new_server_id}
             )
             return
         try:
-            data.security.insert(_SERVER, {"value": new_server_id})
+            data.security.insert(SERVER_ID, {"value": new_server_id})
         except DuplicateKeyError:
             raise DuplicateKeyError("a server id already exists") from None
 
@@ -43,7 +43,7 @@ class Security(Store):
         Raises:
             NotFoundError: If no id is set.
         """
-        document = self._data.security.get(_SERVER)
+        document = self._data.security.get(SERVER_ID)
         if document is None:
             raise NotFoundError("no server id is set. Call set_server_id() first")
         id: str = document["value"]
@@ -59,7 +59,7 @@ class Security(Store):
             for name in LAYOUTS:
                 if name != "security":
                     run.remove(name)
-            run.delete("security", _SERVER)
+            run.delete("security", SERVER_ID)
             run.delete("security", PAUSED)
 
         self._atomically(step)

@@ -8,11 +8,13 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 from enum import Enum
+from functools import cached_property
+from inspect import isasyncgenfunction
 from operator import attrgetter
 from typing import Any, Generic, TypeVar
 
 from velocity._core.errors import NotFoundError
-from velocity.py.colonyos.identity.members import Member, find_member
+from velocity.py.colonyos.identity.members import Member
 from velocity.py.colonyos.serialization.json_object import J
 from velocity.py.colonyos.server.context import Context
 from velocity.py.colonyos.server.protocol.errors import access_denied
@@ -54,13 +56,16 @@ class Request(Fields):
 
     def authorize(self, role: Role, colony_name: str) -> None:
         """Raise RequestError unless the caller has the role in the colony."""
-        if role is Role.ANYONE:
-            return
+        if role is not Role.ANYONE:
+            self._check_role(role, colony_name)
+            self.context.roles.note_admission(colony_name, self.caller)
+
+    def _check_role(self, role: Role, colony_name: str) -> None:
         if role is Role.SERVER_OWNER:
             if self.caller != self.adapter.get_server_id():
                 raise access_denied(f"not {role.value}")
             return
-        member = find_member(self.adapter, colony_name, self.caller)
+        member = self.context.roles.member(colony_name, self.caller)
         if member is not None and role.admits(member):
             self.caller_name = member.name
             return
@@ -95,7 +100,7 @@ Handler = Callable[[Request, T], Any]
 class MessageType(Generic[T]):
     """A handler is one of two kinds.
 
-    A plain function runs in a worker thread and returns the reply, or a type of waiting/results.py.
+    A plain function returns the reply, or a type of waiting/results.py. See messages/costs.py.
     An asynchronous generator runs on the event loop and yields the frames of a subscription.
     """
 
@@ -103,6 +108,10 @@ class MessageType(Generic[T]):
     target: Target[T]
     handler: Handler[T]
     reply_type: str
+
+    @cached_property
+    def is_subscription(self) -> bool:
+        return isasyncgenfunction(self.handler)
 
     def handle(self, request: Request) -> Any:
         target = self.target.load(request)

@@ -7,6 +7,7 @@ from contextlib import asynccontextmanager, closing
 
 from velocity.py.colonyos.adapter import ColonyOSAdapter
 from velocity.py.colonyos.scheduling.pauses import PAUSED
+from velocity.py.colonyos.server.roles import Roles
 from velocity.py.colonyos.server.settings import ServerSettings
 from velocity.py.colonyos.server.waiting.assigner import Assigner
 from velocity.py.colonyos.server.waiting.channels import Channels
@@ -22,6 +23,7 @@ class Context:
         self, adapter: ColonyOSAdapter, settings: ServerSettings, workers: Workers, returns: Returns
     ) -> None:
         self.adapter, self.settings, self.workers = adapter, settings, workers
+        self.roles = Roles(adapter)
         processes = Feed(lambda: adapter.db["processes"].watch())
         pauses = Feed(lambda: adapter.db["security"].watch({"_id": PAUSED}))
         self.feeds = (processes, pauses)
@@ -43,10 +45,11 @@ async def open_context(
     adapter: ColonyOSAdapter, settings: ServerSettings
 ) -> AsyncIterator[Context]:
     # The workers finish first, because a claim that is still running may have to be undone.
-    with closing(Returns(adapter)) as returns, Workers() as workers:
-        context = Context(adapter, settings, workers, returns)
-        try:
-            yield context
-        finally:
-            for feed in context.feeds:
-                await feed.close()
+    with closing(Returns(adapter)) as returns:
+        async with Workers(adapter.db) as workers:
+            context = Context(adapter, settings, workers, returns)
+            try:
+                yield context
+            finally:
+                for feed in context.feeds:
+                    await feed.close()

@@ -1,15 +1,15 @@
-"""Turns the body of a request into its reply: parses, authenticates and calls the handler."""
+"""Turns the body of a request into its reply: authenticates it, queues it and calls the handler."""
 
 from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing
-from functools import partial
-from inspect import isasyncgenfunction
-from typing import Any
+from http import HTTPStatus
+from typing import Any, NamedTuple, Protocol
 
 from velocity.py.colonyos.server.access import MessageType, Request, Role
 from velocity.py.colonyos.server.context import Context
+from velocity.py.colonyos.server.messages.costs import COSTS
 from velocity.py.colonyos.server.messages.table import MESSAGE_TYPES
 from velocity.py.colonyos.server.protocol.envelope import (
     Envelope,
@@ -18,67 +18,163 @@ from velocity.py.colonyos.server.protocol.envelope import (
     read_envelope,
     success,
 )
-from velocity.py.colonyos.server.protocol.errors import access_denied, bad_request
+from velocity.py.colonyos.server.protocol.errors import RequestError, access_denied, bad_request
 from velocity.py.colonyos.server.protocol.signatures import recover_id
-from velocity.py.colonyos.server.waiting.results import Later, Revocable, hand_over
+from velocity.py.colonyos.server.waiting.results import Later, Revocable
+from velocity.py.colonyos.server.workers import Cost
+
+# The sizes of a body, in bytes, from which its message has at least this cost.
+MODERATE_BODY = 16 << 10
+BULK_BODY = 256 << 10  # even its signature is checked in a thread
 
 
-async def answer(context: Context, body: bytes, is_connected: Callable[[], bool]) -> Reply:
-    """Return the reply to a request. Every error becomes an error reply."""
+class Client(Protocol):
+    """The sender of one request."""
 
-    known_type = ""
+    on_close: Callable[[], None] | None  # called if the connection closes before the reply
 
-    def begin() -> Reply | Revocable | Later:
-        nonlocal known_type
-        envelope = read_envelope(body)
-        known_type = envelope.type if envelope.type in MESSAGE_TYPES else ""
-        kind, request = _authenticate(context, envelope, is_connected, is_subscription=False)
-        result = kind.handle(request)
-        if isinstance(result, Later):
-            return Later(partial(_finish, kind.reply_type, result))
+    def is_connected(self) -> bool:
+        """Any thread may call this."""
+
+    def send(self, reply: Reply) -> None:
+        """Called exactly once, on the event loop, even if the connection has closed."""
+
+
+class Dispatcher:
+    """Used only on the event loop."""
+
+    def __init__(self, context: Context) -> None:
+        self._context = context
+
+    def submit(self, body: bytes, client: Client) -> None:
+        """Answer a request, at once or later. Every error becomes an error reply."""
+        _Exchange(self._context, body, client).begin()
+
+    async def subscribe(
+        self, body: bytes, is_connected: Callable[[], bool]
+    ) -> AsyncGenerator[Reply, None]:
+        """Yield the frames of a subscription. An error becomes the last frame."""
+        context = self._context
+        try:
+            signed = _authenticate(read_envelope(body), is_subscription=True)
+            colony = _admit(context, context.roles.colony_of(signed.caller))
+            results = await context.workers.run(signed.handle, context, is_connected, colony=colony)
+            async with aclosing(results):
+                async for result in results:
+                    yield success(signed.kind.reply_type, result, context.settings.zone)
+        except Exception as error:
+            yield failure(error)
+
+
+class _Signed(NamedTuple):
+    kind: MessageType[Any]
+    envelope: Envelope
+    caller: str
+
+    def handle(self, context: Context, is_connected: Callable[[], bool]) -> Any:
+        request = Request(self.envelope.message(), self.caller, context, is_connected)
+        return self.kind.handle(request)
+
+
+class _Exchange:
+    """A request on its way to its reply. `_read` and `_handle` may run in a thread."""
+
+    _type = _reply_type = ""
+    _is_answered = False
+    _signed: _Signed | None = None
+    _cancel: Callable[[], object] | None = None
+
+    def __init__(self, context: Context, body: bytes, client: Client) -> None:
+        self._context, self._body, self._size, self._client = context, body, len(body), client
+
+    def begin(self) -> None:
+        self._client.on_close = self._abandon
+        if self._size >= BULK_BODY:  # the limit on the bytes of all bodies bounds this queue
+            self._context.workers.call(self._read, self._enqueue, None, Cost.BULK)
+            return
+        try:
+            signed = self._read()
+        except Exception as error:
+            self._finish(error)
+        else:
+            self._enqueue(signed)
+
+    def _read(self) -> _Signed:
+        envelope = read_envelope(self._body)
+        self._type = envelope.type if envelope.type in MESSAGE_TYPES else ""
+        return _authenticate(envelope, is_subscription=False)
+
+    def _enqueue(self, signed: _Signed | Exception) -> None:
+        context, self._body = self._context, b""
+        if isinstance(signed, Exception) or self._is_answered:
+            self._finish(signed)
+            return
+        try:
+            colony = _admit(context, context.roles.colony_of(signed.caller))
+        except Exception as error:
+            self._finish(error)
+            return
+        cost = Cost.BULK if self._size >= BULK_BODY else COSTS.get(self._type, Cost.MODERATE)
+        if self._size >= MODERATE_BODY and cost is Cost.BOUNDED:
+            cost = Cost.MODERATE
+        self._signed, self._reply_type = signed, signed.kind.reply_type
+        context.workers.call(self._handle, self._finish, colony, cost)
+
+    def _handle(self) -> Reply | Revocable | Later | None:
+        if (signed := self._signed) is None:
+            return None
+        result = signed.handle(self._context, self._client.is_connected)
         if isinstance(result, Revocable):
-            return Revocable(success(kind.reply_type, result.value), result.revoke)
-        return success(kind.reply_type, result)
+            return Revocable(self._encode(result.value), result.revoke)
+        return result if isinstance(result, Later) else self._encode(result)
 
-    try:
-        result = await hand_over(context.workers, begin, is_connected)
-        reply = result if isinstance(result, Reply) else await result.resume()
-    except Exception as error:
-        reply = failure(error)
-    return Reply(reply.status, reply.body, known_type)
+    def _finish(self, outcome: Any) -> None:
+        if isinstance(outcome, Revocable):
+            if self._is_answered or not self._client.is_connected():
+                outcome.revoke()
+            outcome = outcome.value
+        if self._is_answered:
+            return
+        try:
+            if isinstance(outcome, Later):
+                self._cancel = outcome.start(self._finish)
+                return
+            reply = self._encode(outcome)
+        except Exception as error:
+            reply = failure(error)
+        self._is_answered = True
+        self._client.on_close = self._cancel = self._signed = None
+        self._client.send(Reply(reply.status, reply.body, self._type))
+
+    def _encode(self, outcome: Any) -> Reply:
+        if isinstance(outcome, Reply):
+            return outcome
+        if isinstance(outcome, Exception):
+            return failure(outcome)
+        return success(self._reply_type, outcome, self._context.settings.zone)
+
+    def _abandon(self) -> None:
+        """Free the request. A call that is still queued then does nothing."""
+        cancel, self._body = self._cancel, b""
+        self._finish(RequestError(HTTPStatus.REQUEST_TIMEOUT, "the client has disconnected"))
+        if cancel is not None:
+            cancel()
 
 
-async def subscribe(
-    context: Context, body: bytes, is_connected: Callable[[], bool]
-) -> AsyncGenerator[Reply, None]:
-    """Yield the frames of a subscription. An error becomes the last frame."""
-
-    def begin() -> tuple[str, AsyncGenerator[Any, None]]:
-        envelope = read_envelope(body)
-        kind, request = _authenticate(context, envelope, is_connected, is_subscription=True)
-        return kind.reply_type, kind.handle(request)
-
-    try:
-        reply_type, results = await context.workers.run(begin)
-        async with aclosing(results):
-            async for result in results:
-                yield success(reply_type, result)
-    except Exception as error:
-        yield failure(error)
-
-
-async def _finish(reply_type: str, later: Later) -> Reply:
-    return success(reply_type, await later.resume())
-
-
-def _authenticate(
-    context: Context, envelope: Envelope, is_connected: Callable[[], bool], is_subscription: bool
-) -> tuple[MessageType[Any], Request]:
+def _authenticate(envelope: Envelope, is_subscription: bool) -> _Signed:
     kind = MESSAGE_TYPES.get(envelope.type)
     if kind is None:
         raise access_denied(f"unknown payloadtype {envelope.type!r:.80}")
-    if isasyncgenfunction(kind.handler) != is_subscription:
+    if kind.is_subscription != is_subscription:
         path = "/api" if is_subscription else "/pubsub"
         raise bad_request(f"{envelope.type} must be sent to {path}")
     caller = "" if kind.role is Role.ANYONE else recover_id(envelope.payload, envelope.signature)
-    return kind, Request(envelope.message(), caller, context, is_connected)
+    return _Signed(kind, envelope, caller)
+
+
+def _admit(context: Context, colony: str | None) -> str | None:
+    """Return the colony. Raises RequestError if it has too many pending calls."""
+    if not context.workers.has_room(colony, context.settings.pending_max):
+        text = "the server is overloaded. Try again later"
+        raise RequestError(HTTPStatus.SERVICE_UNAVAILABLE, text)
+    return colony

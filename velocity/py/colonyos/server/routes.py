@@ -13,7 +13,7 @@ from aiohttp import web
 
 from velocity.py.colonyos.server.bodies import Bodies
 from velocity.py.colonyos.server.context import Context
-from velocity.py.colonyos.server.dispatch import answer
+from velocity.py.colonyos.server.dispatch import Dispatcher
 from velocity.py.colonyos.server.metrics import ServerMetrics
 from velocity.py.colonyos.server.protocol.envelope import Reply, failure
 from velocity.py.colonyos.server.protocol.errors import RequestError
@@ -29,6 +29,16 @@ from velocity.py.monitoring.probes import failure_reason
 _log = logging.getLogger("velocity.colonyos")
 
 Route = Callable[[web.BaseRequest], Awaitable[web.StreamResponse]]
+
+
+class _Client:
+    def __init__(self, is_connected: Callable[[], bool]) -> None:
+        self.is_connected = is_connected
+        self.on_close: Callable[[], None] | None = None
+        self.reply: asyncio.Future[Reply] = asyncio.Future()
+
+    def send(self, reply: Reply) -> None:
+        self.reply.set_result(reply)
 
 
 class Routes:
@@ -68,10 +78,13 @@ class Routes:
         return response_of(reply)
 
     async def _answer(self, body: bytes, is_connected: Callable[[], bool]) -> Reply:
-        if self._context.workers.pending >= self._settings.pending_max:
-            text = "the server is overloaded. Try again later"
-            return failure(RequestError(HTTPStatus.SERVICE_UNAVAILABLE, text))
-        return await answer(self._context, body, is_connected)
+        client = _Client(is_connected)
+        Dispatcher(self._context).submit(body, client)
+        try:
+            return await asyncio.shield(client.reply)
+        finally:
+            if client.on_close is not None:
+                client.on_close()
 
     async def _health(self, request: web.BaseRequest) -> web.StreamResponse:
         """Concurrent requests share one probe, which does not queue behind the workers."""

@@ -36,7 +36,7 @@ LOG_INTERVAL = 60.0  # seconds between the messages about a failing timer
 
 @asynccontextmanager
 async def running_timers(context: Context, metrics: ServerMetrics) -> AsyncIterator[None]:
-    with Workers() as threads:
+    async with Workers(context.adapter.db) as threads:
         timers = _Timers(context, threads)
         tasks = [
             asyncio.create_task(_repeat(name, period, run, metrics.timer_failures))
@@ -124,7 +124,7 @@ class _Timers:
         return {
             **on_each,
             **{
-                name: (period, partial(self._threads.run, self._if_leader, job))
+                name: (period, partial(self._threads.run, self._if_leader, job, colony=name))
                 for name, (period, job) in on_leader.items()
             },
         }

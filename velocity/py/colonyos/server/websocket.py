@@ -14,7 +14,7 @@ from typing import Any, Literal
 from aiohttp import WSMsgType, web
 
 from velocity.py.colonyos.server.context import Context
-from velocity.py.colonyos.server.dispatch import subscribe
+from velocity.py.colonyos.server.dispatch import Dispatcher
 from velocity.py.colonyos.server.protocol.envelope import Reply, failure
 from velocity.py.colonyos.server.protocol.errors import RequestError
 from velocity.py.colonyos.server.responses import refusal, response_of
@@ -110,14 +110,11 @@ class _Session:
         if self._subscriptions >= SUBSCRIPTIONS_MAX:
             text = f"too many subscriptions: the limit is {SUBSCRIPTIONS_MAX} per connection"
             return await self._refuse(HTTPStatus.TOO_MANY_REQUESTS, text)
-        if self._context.workers.pending >= self._context.settings.pending_max:
-            text = "the server is overloaded. Try again later"
-            return await self._refuse(HTTPStatus.SERVICE_UNAVAILABLE, text)
         return True
 
     async def _serve(self, body: bytes) -> None:
         async with aclosing(
-            subscribe(self._context, body, self._connection.is_connected)
+            Dispatcher(self._context).subscribe(body, self._connection.is_connected)
         ) as frames:
             async for frame in frames:
                 if not await self._send(frame):

@@ -1,83 +1,158 @@
-"""The threads that call the database, so that the event loop never waits for a disk or a peer."""
+"""Decides where a call of the database runs: on the event loop, or in its colony's threads."""
 
 from __future__ import annotations
 
 import asyncio
-import threading
+import logging
 from collections.abc import Callable
+from enum import Enum, auto
 from functools import partial
-from queue import SimpleQueue
+from time import monotonic, thread_time
 from typing import Any, TypeVar
 
+from velocity._core.engine import WouldBlock, without_sync_wait
+from velocity.py.api.database import VelocityDB
 from velocity.py.cluster.node.request_scope import RequestScope
+from velocity.py.colonyos.server.group_commit import GroupCommit
+from velocity.py.colonyos.server.thread_pool import Done, Lane, ThreadPool
+from velocity.py.embedded.backend import engine_of
 
 T = TypeVar("T")
 
-THREADS = 32  # concurrent writes share a sync or a Raft round
+_log = logging.getLogger("velocity.colonyos")
+
+THREADS = 64
+NODE_SHARE = 32  # threads per colony on a cluster node, where their writes share a Raft round
+SINGLE_SHARE = 4  # on a single server, where more would only compete for the GIL
+BULK_SHARE = 2  # further threads per colony, for bulk calls
+INLINE_SECONDS_MAX = 0.01  # of CPU time; a large stored document can make a bounded call slow
+PENALTY = 10  # after a slow inline call, its colony uses threads for this many times as long
 
 
-class _Call(asyncio.Future[Any]):
-    function: Callable[[], Any] | None
-
-    def cancel(self, msg: Any = None) -> bool:
-        self.function = None  # frees the request's body, although the call stays in the queue
-        return super().cancel(msg)
+class Cost(Enum):
+    BOUNDED = auto()  # and can be repeated if it has raised WouldBlock
+    MODERATE = auto()
+    BULK = auto()  # grows with the colony's data or with the request
 
 
 class Workers:
-    """A thread pool for one event loop. A call costs less than with `run_in_executor`.
+    """Used only on the event loop. Leaving its `async with` block waits for all calls.
 
-    Leaving its `with` block waits for the calls that have not been cancelled.
+    The colony of a call is "" for the server and its owner, and None for unknown callers.
     """
 
-    def __init__(self) -> None:
-        self.pending = 0  # calls that are queued or running
+    def __init__(self, db: VelocityDB) -> None:
+        self.pending = 0  # calls that are queued, running or waiting for a sync
+        self._pending: dict[str | None, int] = {}  # by colony
         self._loop = asyncio.get_running_loop()
-        self._queue: SimpleQueue[_Call | None] = SimpleQueue()
-        self._threads: list[threading.Thread] = []
+        self._threads = ThreadPool(THREADS)
+        self._is_single = db.config.cluster is None
+        self._share = SINGLE_SHARE if self._is_single else NODE_SHARE
+        is_synced = self._is_single and db.config.sync_writes
+        self._commit = GroupCommit(engine_of(db)) if is_synced else None
+        self._penalized: dict[str | None, float] = {}  # the end of each colony's penalty
+        self._drained: asyncio.Event | None = None
 
-    def run(self, function: Callable[..., T], *arguments: Any) -> asyncio.Future[T]:
-        """Call a function in a thread. Once it has begun, cancellation does not stop it.
+    def has_room(self, colony: str | None, pending_max: int) -> bool:
+        """A colony may have only as many pending calls as it leaves room for."""
+        return self._pending.get(colony, 0) < pending_max - self.pending
 
-        On a cluster node, the function's reads share one read barrier.
+    def call(
+        self, function: Callable[[], Any], done: Done, colony: str | None, cost: Cost = Cost.BOUNDED
+    ) -> None:
+        """Call `function`, and then `done` once all that it has read and written is durable.
+
+        Both may run before this method returns. On a cluster node, the function's reads share one
+        read barrier.
         """
-        if len(self._threads) <= min(self.pending, THREADS - 1):
-            thread = threading.Thread(target=self._work, name="velocity-colonyos")
-            thread.start()
-            self._threads.append(thread)
-        call = _Call(loop=self._loop)
-        call.function = partial(RequestScope().run, function, *arguments)
         self.pending += 1
-        self._queue.put(call)
-        return call
+        self._pending[colony] = self._pending.get(colony, 0) + 1
+        done = partial(self._finish, colony, done)
+        if self._commit is not None and not self._commit.has_failed:
+            done = partial(self._commit.when_durable, done)
+        if not self._is_single:
+            function = partial(RequestScope().run, function)
+        elif cost is Cost.BOUNDED and self._try_inline(function, done, colony):
+            return
+        else:
+            function = partial(without_sync_wait, function, False)
+        share = BULK_SHARE if cost is Cost.BULK else self._share
+        self._threads.submit(Lane(colony, share), function, done)
 
-    def __enter__(self) -> Workers:
+    def run(
+        self,
+        function: Callable[..., T],
+        *arguments: Any,
+        colony: str | None = "",
+        cost: Cost = Cost.MODERATE,
+    ) -> asyncio.Future[T]:
+        """Like `call`, with a future. Once the call has begun, cancellation does not stop it."""
+        future = _Future(loop=self._loop)
+        future.function = partial(function, *arguments)
+        self.call(future.call, future.settle, colony, cost)
+        return future
+
+    async def __aenter__(self) -> Workers:
         return self
 
-    def __exit__(self, *error: object) -> None:
-        for _ in self._threads:
-            self._queue.put(None)
-        for thread in self._threads:
-            thread.join()
+    async def __aexit__(self, *error: object) -> None:
+        try:
+            while self.pending:
+                self._drained = asyncio.Event()
+                await self._drained.wait()
+        finally:
+            self._threads.close()
+            if self._commit is not None:
+                self._commit.close()
 
-    def _work(self) -> None:
-        while (call := self._queue.get()) is not None:
-            self._loop.call_soon_threadsafe(self._finish, call, *_outcome(call))
-            del call  # an idle thread must not keep a reply
+    def _try_inline(self, function: Callable[[], Any], done: Done, colony: str | None) -> bool:
+        if colony in self._penalized:
+            if monotonic() < self._penalized[colony]:
+                return False
+            del self._penalized[colony]
+        began = thread_time()
+        try:
+            outcome = without_sync_wait(function, True)
+        except WouldBlock:
+            return False
+        except Exception as error:
+            outcome = error
+        finally:
+            if (seconds := thread_time() - began) > INLINE_SECONDS_MAX:
+                self._penalized[colony] = monotonic() + PENALTY * seconds
+        done(outcome)
+        del outcome  # the traceback of an error refers to this frame
+        return True
 
-    def _finish(self, call: _Call, result: Any, error: Exception | None) -> None:
+    def _finish(self, colony: str | None, done: Done, outcome: Any) -> None:
         self.pending -= 1
-        if call.cancelled():
+        if left := self._pending.pop(colony) - 1:
+            self._pending[colony] = left
+        if self._drained is not None:
+            self._drained.set()
+        try:
+            done(outcome)
+        except Exception:  # the other calls of the same sync must still finish
+            _log.exception("cannot finish a request")
+
+
+class _Future(asyncio.Future[Any]):
+    function: Callable[[], Any] | None
+
+    def cancel(self, msg: Any = None) -> bool:
+        self.function = None  # frees the arguments, although the call stays in its queue
+        return super().cancel(msg)
+
+    def call(self) -> Any:
+        function = self.function
+        return None if function is None else function()
+
+    def settle(self, outcome: Any) -> None:
+        if self.cancelled():
             return
-        if error is None:
-            call.set_result(result)
-        else:  # a future refuses StopIteration
-            call.set_exception(RuntimeError(error) if isinstance(error, StopIteration) else error)
-
-
-def _outcome(call: _Call) -> tuple[Any, Exception | None]:
-    function, call.function = call.function, None
-    try:
-        return None if function is None else function(), None
-    except Exception as error:
-        return None, error
+        if isinstance(outcome, StopIteration):  # which a future refuses
+            self.set_exception(RuntimeError(outcome))
+        elif isinstance(outcome, Exception):
+            self.set_exception(outcome)
+        else:
+            self.set_result(outcome)

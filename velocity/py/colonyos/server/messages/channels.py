@@ -57,15 +57,16 @@ def read(request: Request, process: Document) -> Entries:
 async def subscribe(request: Request, process: Document) -> AsyncIterator[Entries]:
     """The last frame is empty if the timeout has expired or the process has ended."""
     context, seconds = request.context, request.integer("timeout") or DEFAULT_TIMEOUT
-    with context.subscribers.open(seconds, process["colonyname"], request.caller) as wait:
-        reader = await context.workers.run(_open, request, process, 0)
+    colony = process["colonyname"]
+    with context.subscribers.open(seconds, colony, request.caller) as wait:
+        reader = await context.workers.run(_open, request, process, 0, colony=colony)
         with reader.subscribed(wait):
             for frame in _frames(reader.backlog):
                 yield frame
             while not wait.has_ended:
                 closed_by = reader.owner.closed_by  # first, so that no entry follows it
                 if entries := reader.take_new():
-                    await context.workers.run(_authorize_again, request)
+                    await context.workers.run(_authorize_again, request, colony=colony)
                     for entry in entries:
                         yield [entry.json]
                 elif closed_by is None:

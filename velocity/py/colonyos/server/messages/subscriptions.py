@@ -50,22 +50,18 @@ async def _next_batch(request: Request, colony: str, subscriber: Subscriber) -> 
             return []
         if isinstance(subscriber, ProcessSubscriber) and subscriber.must_read:
             subscriber.must_read = False
-            subscriber.notice(await context.workers.run(_read, request, subscriber.id))
+            subscriber.notice(
+                await context.workers.run(_read, request, subscriber.id, colony=colony)
+            )
     batch, subscriber.queue = subscriber.queue[:BATCH], subscriber.queue[BATCH:]
-    may_be_read = isinstance(subscriber, ProcessSubscriber)
-    return await context.workers.run(_prepare, request, colony, batch, may_be_read)
+    return await context.workers.run(_prepare, request, colony, batch, colony=colony)
 
 
 def _read(request: Request, id: str) -> Document | None:
     return request.adapter.db["processes"].get(id)
 
 
-def _prepare(
-    request: Request, colony: str, documents: list[Document], may_be_read: bool
-) -> list[Process]:
-    """Check that the caller is still a member, and that the documents are durable."""
+def _prepare(request: Request, colony: str, documents: list[Document]) -> list[Process]:
+    """Check that the caller is still a member."""
     request.authorize(Role.MEMBER, colony)
-    db = request.adapter.db
-    if may_be_read and db.config.sync_writes and db.config.cluster is None:
-        db.flush()  # unlike a watch, a read sees a write before its sync has completed
     return [process_of(request.adapter._data, each) for each in documents]

@@ -22,11 +22,10 @@ from velocity.py.colonyos.server.protocol.errors import RequestError
 from velocity.py.colonyos.server.waiting.feed import Feed, Listener
 from velocity.py.colonyos.server.waiting.matching import Demand, Supply
 from velocity.py.colonyos.server.waiting.pool import Pool, Waiter
-from velocity.py.colonyos.server.waiting.results import Later, Revocable, hand_over
+from velocity.py.colonyos.server.waiting.results import Later, Revocable, hand_over, in_task
 from velocity.py.colonyos.server.waiting.returns import Returns
 from velocity.py.colonyos.server.waiting.waits import Wait, Waits
 from velocity.py.colonyos.server.workers import Workers
-from velocity.py.colonyos.types.process import Process
 from velocity.py.records.change_event import ChangeEvent
 
 PoolKey = tuple[str, str]  # a colony's name and an executor type
@@ -78,7 +77,7 @@ class Assigner:
             return found
         if poll.seconds < 0:
             raise _nothing(found.is_paused, HTTPStatus.SERVICE_UNAVAILABLE)
-        return Later(partial(self._wait, poll, found))
+        return in_task(partial(self._wait, poll, found))
 
     def _is_listening(self) -> bool:
         return bool(self._pools)
@@ -100,7 +99,7 @@ class Assigner:
         self._mark = object()
         for key, pool in self._pools.items():
             limit = len(pool.waiters) + 1
-            reading = self._workers.run(self._read_queue, key, limit)
+            reading = self._workers.run(self._read_queue, key, limit, colony=key[0])
             reading.add_done_callback(partial(_offer_queue, pool, limit))
 
     def _look(self, poll: Poll) -> Revocable | _Miss:
@@ -116,25 +115,25 @@ class Assigner:
             return Revocable(process, partial(self._returns.put_back, process))
         return _Miss(profile_of(adapter, colony, id), adapter.are_assignments_paused(colony), mark)
 
-    async def _wait(self, poll: Poll, miss: _Miss) -> Process:
+    async def _wait(self, poll: Poll, miss: _Miss) -> Revocable:
         with self._waits.open(poll.seconds, poll.colony, poll.executor_id) as wait:
             while isinstance(found := await self._wait_in_pool(poll, miss, wait), _Miss):
                 miss = found
             return found
 
-    async def _wait_in_pool(self, poll: Poll, miss: _Miss, wait: Wait) -> Process | _Miss:
+    async def _wait_in_pool(self, poll: Poll, miss: _Miss, wait: Wait) -> Revocable | _Miss:
         """Return a _Miss if the executor has registered again with another profile."""
         waiter = Waiter(Supply.of(miss.profile, poll.cpu, poll.memory), wait)
-        look = partial(self._look, poll)
+        look = partial(self._workers.call, partial(self._look, poll), colony=poll.colony)
         with self._joined((poll.colony, miss.profile.type), waiter) as pool:
             pool.is_paused = miss.is_paused
             if miss.mark is not self._mark:
                 pool.wake(waiter)
             while await wait.until_woken():
                 pool.begin_look(waiter)
-                found: Process | _Miss = await hand_over(self._workers, look, poll.is_connected)
-                if isinstance(found, Process):
-                    pool.end_successful_look(waiter, found.processid)
+                found: Revocable | _Miss = await hand_over(look)
+                if isinstance(found, Revocable):
+                    pool.end_successful_look(waiter, found.value.processid)
                     return found
                 if found.profile != miss.profile:
                     return found._replace(mark=None)

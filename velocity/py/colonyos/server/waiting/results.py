@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Awaitable, Callable
-from contextlib import suppress
 from typing import Any, NamedTuple
 
-from velocity.py.colonyos.server.workers import Workers
+from velocity.py.colonyos.server.thread_pool import Done
 
 
 class Later(NamedTuple):
-    """The handler continues on the event loop, unless the request was cancelled before."""
+    """The handler continues on the event loop, unless the client has gone.
 
-    resume: Callable[[], Awaitable[Any]]
+    `start` receives a function to call with the outcome, and returns one that cancels the wait.
+    """
+
+    start: Callable[[Done], Callable[[], object]]
 
 
 class Revocable(NamedTuple):
@@ -22,36 +25,27 @@ class Revocable(NamedTuple):
     revoke: Callable[[], object]
 
 
-async def hand_over(
-    workers: Workers, function: Callable[[], Any], is_connected: Callable[[], bool]
-) -> Any:
-    """Call a function in a worker thread, and return its result or the value of a Revocable.
+def in_task(resume: Callable[[], Awaitable[Any]]) -> Later:
+    async def run(finish: Done) -> None:
+        try:
+            finish(await resume())
+        except Exception as error:
+            finish(error)
 
-    A Revocable is revoked exactly once if this call is cancelled at any point, or if the connection
-    has closed by the time it returns.
-    """
-    undelivered: list[Revocable] = []
-    is_abandoned = False
+    return Later(lambda finish: asyncio.create_task(run(finish)).cancel)
 
-    def revoke() -> None:
-        with suppress(IndexError):  # pop() decides which thread revokes
-            undelivered.pop().revoke()
 
-    def call() -> Any:
-        result = function()
-        if not isinstance(result, Revocable):
-            return result
-        undelivered.append(result)
-        if is_abandoned:
-            revoke()
-        return result.value
-
+async def hand_over(call: Callable[[Done], None]) -> Any:
+    """Return the result of a call. A Revocable is revoked if this is cancelled at any point."""
+    future = asyncio.get_running_loop().create_future()
+    call(future.set_result)
     try:
-        result = await workers.run(call)
-    except BaseException:
-        is_abandoned = True
-        revoke()
+        outcome = await asyncio.shield(future)
+    except asyncio.CancelledError:
+        future.add_done_callback(
+            lambda f: isinstance(f.result(), Revocable) and f.result().revoke()
+        )
         raise
-    if undelivered and not is_connected():
-        revoke()
-    return result
+    if isinstance(outcome, Exception):
+        raise outcome
+    return outcome
