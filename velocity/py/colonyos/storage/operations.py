@@ -16,7 +16,7 @@ from velocity.py.api.outcomes import finishing
 from velocity.py.colonyos.identifiers import random_id
 from velocity.py.colonyos.storage.holds import Hold, add_hold, release_hold
 from velocity.py.colonyos.storage.step import Step
-from velocity.py.colonyos.storage.store import Store, now
+from velocity.py.colonyos.storage.store import Data, Store, now
 
 T = TypeVar("T")
 Work = Callable[..., None]  # takes the operation, and its arguments by keyword
@@ -45,10 +45,7 @@ class Operation:
 
     def begin(self, step: Step, hold: Hold | None = None) -> Operation:
         """Record the operation in a step. Call `finish` after that step has committed."""
-        record = {"value": self.kind, "arguments": self.arguments, "renewed": now()}
-        step.put("security", self._id, record)
-        if hold is not None:
-            add_hold(step, self._id, hold)
+        _record(step, self._id, self.kind, self.arguments, hold)
         return self
 
     def finish(self) -> None:
@@ -78,6 +75,25 @@ class Operation:
     def _end(self, step: Step) -> None:
         step.delete("security", self._id)
         release_hold(step, self._id)
+
+
+def follow_up(step: Step, kind: str, arguments: dict[str, Any], hold: Hold | None = None) -> None:
+    """Begin an operation that Store._atomically finishes once the step has committed."""
+    id = _PREFIX + random_id()
+    _record(step, id, kind, arguments, hold)
+    step.follow_ups += (lambda store: Operation(store, kind, arguments, id).finish(),)
+
+
+def _record(step: Step, id: str, kind: str, arguments: dict[str, Any], hold: Hold | None) -> None:
+    step.put("security", id, {"value": kind, "arguments": arguments, "renewed": now()})
+    if hold is not None:
+        add_hold(step, id, hold)
+
+
+def in_progress(data: Data, kind: str, **arguments: str) -> list[dict[str, Any]]:
+    """Return all arguments of each unfinished operation of a kind that has these."""
+    wanted = {f"arguments.{name}": value for name, value in arguments.items()}
+    return [each["arguments"] for each in data.security.find({**_RECORDS, "value": kind, **wanted})]
 
 
 def unfinished(store: Store, idle_seconds: float = 0) -> list[Operation]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any
 
 from velocity._core.document import Document
@@ -21,6 +21,7 @@ class Step(Transaction):
     """A transaction whose queries do not conflict with writes to other documents."""
 
     turn: Turn  # set by Store._atomically
+    follow_ups: tuple[Callable[[Any], None], ...] = ()  # called with the store after the commit
 
     def __enter__(self) -> Step:
         super().__enter__()

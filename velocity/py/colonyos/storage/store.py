@@ -191,20 +191,23 @@ class Store:
         try:
             try:
                 with run:
-                    return step(run)
+                    result = step(run)
             except ConflictError:
                 before_commit_wait()
-            return self._repeat(step, run)
+                result, run = self._repeat(step, run)
         finally:
             turn.end()
+        for follow_up in run.follow_ups:
+            follow_up(self)
+        return result
 
-    def _repeat(self, step: Callable[[Step], T], failed: Step) -> T:
+    def _repeat(self, step: Callable[[Step], T], failed: Step) -> tuple[T, Step]:
         with Attempts("the transaction", failed.collections_read, lease=LOCK_LEASE) as attempts:
             while attempts.begin():
                 with suppress(ConflictError), self._begin() as run:
                     run.turn = failed.turn
                     run.turn.may_wait = not attempts.locked  # its holder may wait for that lock
-                    return step(run)
+                    return step(run), run
 
     def _begin(self) -> Step:
         db = self._data.db

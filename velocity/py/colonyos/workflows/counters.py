@@ -37,6 +37,12 @@ def without_other_parents(step: Step, parent: Document, children: list[str]) -> 
     return free
 
 
+def has_unfinished(step: Step, graph_id: str) -> bool:
+    """Return True if a process of the graph is waiting or running. The commit does not check it."""
+    unfinished = {**UNFINISHED_IN_GRAPHS, "processgraphid": graph_id}
+    return step.peek("processes", unfinished, ["state"]) is not None
+
+
 def has_other_active(step: Step, process: Document) -> bool:
     """Return True if another process of the graph is running or ready to be assigned."""
     # A concurrent step may end the last running one and release its child, so look twice.

@@ -2,30 +2,35 @@
 
 The result is that of ProcessGraph.resolve(), but a step reads only its own edges and the counters.
 It walks the graph if that is not known to be resolved, or would stop without having succeeded.
+More children than fit in a batch are released after the step, by an operation.
 """
 
 from __future__ import annotations
 
 import sys
 from datetime import datetime
+from functools import partial
 from typing import Any
 
 from velocity._core.document import Document
 from velocity._core.engine import before_commit_wait
-from velocity._core.errors import NotFoundError
+from velocity._core.errors import ConflictError, NotFoundError
 from velocity.py.colonyos.constants import CANCELLED, FAILED, RUNNING, SUCCESS, WAITING
 from velocity.py.colonyos.processes.documents import list_text
 from velocity.py.colonyos.processes.lazy import list_of
-from velocity.py.colonyos.processes.transitions import failed, put_in_state
 from velocity.py.colonyos.processes.unresolved import RESOLVED
+from velocity.py.colonyos.storage.batches import BATCH
+from velocity.py.colonyos.storage.operations import Operation, follow_up, in_progress, resumable
 from velocity.py.colonyos.storage.step import Step
-from velocity.py.colonyos.storage.store import Data
+from velocity.py.colonyos.storage.store import Data, now
 from velocity.py.colonyos.workflows import counters
+from velocity.py.colonyos.workflows.endings import Ending, end_graph, end_processes, is_ending
 from velocity.py.colonyos.workflows.full_walk import walk_graph
 from velocity.py.colonyos.workflows.graphs import put_graph_in_state
 
 EDGES_INLINE = 64  # a step with more leaves the event loop
 BYTES_INLINE = 256 << 10  # likewise, for the documents that it rewrites
+_RELEASE = "release children"
 
 
 def resolve_graph(data: Data, step: Step, process: Document, moment: datetime) -> None:
@@ -38,14 +43,24 @@ def resolve_graph(data: Data, step: Step, process: Document, moment: datetime) -
     graph = step.peek("processgraphs", {"_id": id}, ["state", RESOLVED]) if id else None
     if graph is None:
         return
+    if graph["state"] in (FAILED, CANCELLED) and is_ending(data, id):
+        if step.get("processes", process.id)["state"] == RUNNING:  # the next attempt skips it
+            raise ConflictError(f"process graph {id!r} ended during the assignment")
+        return
     if graph.get(RESOLVED) and _advance(data, step, graph, process.id, moment):
         step.require_unchanged("processgraphs", graph)
-        return
+    else:
+        _walk(data, step, process, moment)
+
+
+def _walk(data: Data, step: Step, process: Document, moment: datetime) -> None:
+    id = process["processgraphid"]
     try:
         walk_graph(data, step, id, moment)
     except NotFoundError as error:
-        members = step.find_committed("processes", {"processgraphid": id})
-        fail_unfinished(data, step, id, [each.id for each in members], [str(error)], moment)
+        ending = Ending(id, FAILED, moment, str(error))
+        end_processes(data, ending, [process.id], step)  # at once, in case it is being assigned
+        end_graph(data, step, ending)
 
 
 def _advance(data: Data, step: Step, graph: Document, process_id: str, moment: datetime) -> bool:
@@ -53,17 +68,22 @@ def _advance(data: Data, step: Step, graph: Document, process_id: str, moment: d
     process = step.get("processes", process_id)
     state = process["state"]
     if state == FAILED and process["children"]:
-        fail_members(data, step, graph.id, moment)
+        end_graph(data, step, Ending(graph.id, FAILED, moment, overwrites=True))
         return True
     if state == WAITING and not counters.has_other_started(data, step, process):
         return False
-    if state in (SUCCESS, FAILED):
+    if state == SUCCESS and len(process["children"]) > BATCH:
+        _release_later(step, graph.id, process.id)
+    elif state in (SUCCESS, FAILED):
         released = release_children(step, process, process["children"])
         if released is None:
             return False
         is_active = any(each["state"] == WAITING for each in released)
         if not is_active and not counters.has_other_active(step, process):
-            return state == SUCCESS and _succeed(data, step, process, moment)
+            if state == SUCCESS and _succeed(data, step, process, moment):
+                return True
+            if not _resume_releases(data, step, graph.id):
+                return False
     if state == FAILED and graph["state"] != FAILED:
         put_graph_in_state(step, graph.id, FAILED, moment)
     elif graph["state"] not in (RUNNING, FAILED, CANCELLED):
@@ -101,37 +121,55 @@ def release_children(step: Step, parent: Document, ids: list[str]) -> list[Docum
     return released
 
 
-def fail_members(data: Data, step: Step, graph_id: str, moment: datetime) -> None:
-    """Fail a graph and all of its processes, because a parent has. Only their states change."""
+def _release_later(step: Step, graph_id: str, parent_id: str) -> None:
     before_commit_wait()
-    for each in step.find_committed("processes", {"processgraphid": graph_id}):
-        process = step.get("processes", each.id)
-        if process["state"] != FAILED:
-            step.update("processes", each.id, put_in_state(process, FAILED, data.sequence.next()))
-    put_graph_in_state(step, graph_id, FAILED, moment)
+    follow_up(step, _RELEASE, {"graph_id": graph_id, "parent_id": parent_id})
+
+
+def _resume_releases(data: Data, step: Step, graph_id: str) -> bool:
+    """Repeat the graph's unfinished releases after this step. Return False if it has none."""
+    parents = {each["parent_id"] for each in in_progress(data, _RELEASE, graph_id=graph_id)}
+    for id in parents:
+        _release_later(step, graph_id, id)
+    return bool(parents)
+
+
+@resumable(_RELEASE)
+def _release_in_batches(operation: Operation, graph_id: str, parent_id: str) -> None:
+    data = operation.store._data
+    parent = data.processes.get(parent_id)
+    if parent is None:
+        return
+
+    def release(ids: list[str], step: Step) -> bool:
+        step.take_turn(graph_id)
+        current = step.peek("processes", {"_id": parent_id, "state": SUCCESS}, ["state"])
+        if current is None:
+            return False
+        step.require_unchanged("processes", current)
+        return release_children(step, parent, ids) is not None
+
+    def walk_if_stuck(step: Step) -> None:
+        step.take_turn(graph_id)
+        if is_complete and counters.has_other_active(step, parent):
+            return
+        graph = step.get("processgraphs", graph_id)
+        is_unfinished = graph is not None and counters.has_unfinished(step, graph_id)
+        if is_unfinished and not is_ending(data, graph_id):
+            _walk(data, step, parent, now())
+
+    children = parent["children"]
+    batches = (children[at : at + BATCH] for at in range(0, len(children), BATCH))
+    is_complete = all(operation.atomically(partial(release, ids)) for ids in batches)
+    operation.atomically(walk_if_stuck)
 
 
 def fail_for_input(
-    data: Data, step: Step, graph_id: str, ids: list[str], error: Exception, moment: datetime
+    data: Data, step: Step, graph_id: str, ids: list[str] | None, error: Exception, moment: datetime
 ) -> None:
-    """Fail a graph because the input of one of its processes is too large to store."""
-    reasons = [f"the workflow cannot store the input of a process: {error}"]
-    fail_unfinished(data, step, graph_id, ids, reasons, moment)
-
-
-def fail_unfinished(
-    data: Data, step: Step, graph_id: str, ids: list[str], reasons: list[str], moment: datetime
-) -> None:
-    """Fail a graph, and those of the processes that have not finished.
-
-    Unlike resolve_graph, this does not write finished processes, whose outputs may exceed the size
-    of a transaction in a cluster.
-    """
-    for id in ids:
-        process = step.get("processes", id)
-        if process is not None and process["state"] in (WAITING, RUNNING):
-            step.update("processes", id, failed(process, reasons, moment, data.sequence.next()))
-    put_graph_in_state(step, graph_id, FAILED, moment)
+    """Call end_graph, because the input of one of the graph's processes is too large to store."""
+    reason = f"the workflow cannot store the input of a process: {error}"
+    end_graph(data, step, Ending(graph_id, FAILED, moment, reason), ids)
 
 
 def parents_output(step: Step, process: Document) -> dict[str, Any]:

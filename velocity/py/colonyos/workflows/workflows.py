@@ -1,4 +1,4 @@
-"""Atomic progress and cancellation of workflows.
+"""The progress and cancellation of workflows.
 
 These are operations of the ColonyOS server: closing a process also resolves its graph.
 """
@@ -9,8 +9,7 @@ from datetime import datetime
 from typing import Any
 
 from velocity._core.document import Document
-from velocity._core.errors import QueryError, SchemaError
-from velocity.py.colonyos.constants import CANCELLED, FAILED, RUNNING, SUCCESS, WAITING
+from velocity.py.colonyos.constants import CANCELLED, RUNNING, SUCCESS, WAITING
 from velocity.py.colonyos.errors import ProcessStateError
 from velocity.py.colonyos.processes import transitions
 from velocity.py.colonyos.processes.documents import list_text, texts
@@ -30,9 +29,10 @@ from velocity.py.colonyos.storage.store import (
     document_by_id,
     now,
 )
+from velocity.py.colonyos.workflows.counters import has_unfinished
+from velocity.py.colonyos.workflows.endings import Ending, end_graph
 from velocity.py.colonyos.workflows.function_statistics import count_call
-from velocity.py.colonyos.workflows.graph_transitions import fail_unfinished, resolve_graph
-from velocity.py.colonyos.workflows.graphs import put_graph_in_state
+from velocity.py.colonyos.workflows.graph_transitions import resolve_graph
 
 
 class Workflows(Store):
@@ -108,7 +108,8 @@ class Workflows(Store):
     def cancel_process_graph(self, process_graph_id: str) -> None:
         """Set a graph and its `WAITING` and `RUNNING` processes to `CANCELLED`.
 
-        A `FAILED` graph can be cancelled while it has unfinished processes.
+        A `FAILED` graph can be cancelled while it has unfinished processes. A large graph stops its
+        assignments at once, and its processes are cancelled in batches before the call returns.
 
         Args:
             process_graph_id: The graph's id.
@@ -124,17 +125,13 @@ class Workflows(Store):
         def step(run: Step) -> None:
             run.take_turn(process_graph_id)
             graph = run.get("processgraphs", process_graph_id)
-            members = run.find_committed("processes", {"processgraphid": process_graph_id})
-            unfinished = [each for each in members if each["state"] in (WAITING, RUNNING)]
+            unfinished = has_unfinished(run, process_graph_id)
             if graph is not None and graph["state"] not in (WAITING, RUNNING) and not unfinished:
                 state = transitions.STATE_NAMES[graph["state"]]
                 raise ProcessStateError(
                     f"process graph {process_graph_id!r} is {state} and cannot be cancelled"
                 )
-            put_graph_in_state(run, process_graph_id, CANCELLED, moment)
-            for process in unfinished:
-                fields = transitions.cancelled(process, moment, data.sequence.next())
-                run.update("processes", process.id, fields)
+            end_graph(data, run, Ending(process_graph_id, CANCELLED, moment))
 
         self._atomically(step)
 
@@ -150,7 +147,7 @@ class Workflows(Store):
         if seen is None or not (seen["processgraphid"] or counted):  # the graph id is fixed
             return apply_transition(data, process_id, changes)
 
-        def step(run: Step, is_too_large: bool = False) -> Changed | None:
+        def step(run: Step) -> Changed | None:
             if graph_id := seen["processgraphid"]:
                 run.take_turn(graph_id)
             stored = run.get("processes", process_id)
@@ -163,14 +160,8 @@ class Workflows(Store):
             run.update("processes", process_id, fields)
             if counted:
                 count_call(data, run, stored, moment)
-            if is_too_large and fields["state"] == FAILED and (id := stored["processgraphid"]):
-                members = run.find_committed("processes", {"processgraphid": id})
-                fail_unfinished(data, run, id, [each.id for each in members], [], moment)
-            elif fields["state"] != WAITING:
+            if fields["state"] != WAITING:
                 resolve_graph(data, run, stored, moment)
             return stored, fields
 
-        try:
-            return self._atomically(step)
-        except (SchemaError, QueryError):  # failing every process may exceed a Raft log entry
-            return self._atomically(lambda run: step(run, is_too_large=True))
+        return self._atomically(step)
