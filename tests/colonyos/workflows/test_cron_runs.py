@@ -161,7 +161,7 @@ def test_removed_processes_contribute_no_output(adapter):
 
 @pytest.mark.parametrize(
     "state, runs_again",
-    [(WAITING, False), (RUNNING, False), (SUCCESS, True), (FAILED, True), (CANCELLED, False)],
+    [(WAITING, False), (RUNNING, False), (SUCCESS, True), (FAILED, True), (CANCELLED, True)],
 )
 def test_run_crons_waits_for_previous_graph_if_configured(adapter, state, runs_again):
     id = scheduled(adapter, waitforprevprocessgraph=True)
@@ -242,7 +242,7 @@ def test_run_cron_starts_immediately(adapter):
 
 
 @pytest.mark.parametrize(
-    "state, runs_again", [(RUNNING, False), (SUCCESS, True), (CANCELLED, False)]
+    "state, runs_again", [(RUNNING, False), (SUCCESS, True), (CANCELLED, True)]
 )
 def test_run_cron_waits_for_previous_graph_if_configured(adapter, state, runs_again):
     id = scheduled(adapter, waitforprevprocessgraph=True)

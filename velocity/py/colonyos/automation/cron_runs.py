@@ -13,7 +13,7 @@ from typing import Any
 from velocity._core.document import Document
 from velocity._core.errors import NotFoundError, QueryError, SchemaError
 from velocity.py.colonyos.automation.crons import cron_of
-from velocity.py.colonyos.constants import FAILED, SUCCESS, ZERO_TIME
+from velocity.py.colonyos.constants import FAILED, RUNNING, WAITING, ZERO_TIME
 from velocity.py.colonyos.processes.lazy import list_of
 from velocity.py.colonyos.serialization.json_time import utc
 from velocity.py.colonyos.storage.step import Step
@@ -25,6 +25,8 @@ from velocity.py.colonyos.types.graph import ProcessGraph
 from velocity.py.colonyos.types.spec import WorkflowSpec
 from velocity.py.colonyos.workflows.graph_transitions import fail_for_input
 from velocity.py.colonyos.workflows.submission import new_workflow
+
+_UNFINISHED = [WAITING, RUNNING]
 
 
 class CronRuns(Store):
@@ -48,14 +50,7 @@ class CronRuns(Store):
         """
         data = self._data
         moment = clock() if now is None else now
-        due = data.crons.find({"nextrun": {"$lt": utc(moment, "now")}})
-
-        def start(document: Document) -> Iterator[ProcessGraph]:
-            graph = self._run(partial(_look, data, document.id, moment))
-            if graph is not None:
-                yield graph
-
-        return handle_each(in_insertion_order(due), start)
+        return handle_each(due_crons(data, moment), partial(self._start_if_due, moment))
 
     def run_cron(self, cron_id: str, now: datetime | None = None) -> ProcessGraph | None:
         """Start a cron's workflow immediately, and schedule the next run from now.
@@ -66,7 +61,7 @@ class CronRuns(Store):
 
         Returns:
             The graph, or None if `waitforprevprocessgraph` is set and the previous graph is
-            unfinished or cancelled.
+            unfinished.
 
         Raises:
             NotFoundError: If the cron does not exist.
@@ -89,6 +84,11 @@ class CronRuns(Store):
 
         return self._run(step)
 
+    def _start_if_due(self, moment: datetime, cron: Document) -> Iterator[ProcessGraph]:
+        graph = self._run(partial(_look, self._data, cron.id, moment))
+        if graph is not None:
+            yield graph
+
     def _run(
         self, step: Callable[[Exception | None, Step], ProcessGraph | None]
     ) -> ProcessGraph | None:
@@ -100,6 +100,23 @@ class CronRuns(Store):
             return self._atomically(partial(step, None))
         except (SchemaError, QueryError) as error:
             return self._atomically(partial(step, error))
+
+
+def due_crons(data: Data, moment: datetime, suspended: bool = True) -> list[Document]:
+    """Return the crons that are due and do not wait for their previous run, in insertion order.
+
+    `suspended` includes those that a server has suspended.
+    """
+    wanted = {"nextrun": {"$lt": utc(moment, "now")}}
+    due = data.crons.find(wanted if suspended else {"suspended": None, **wanted}).documents
+    awaited = {
+        each.id: each["prevprocessgraphid"]
+        for each in due
+        if each["waitforprevprocessgraph"] and each["nextrun"] != ZERO_TIME
+    }
+    graphs = data.processgraphs.find({"_id": {"$in": list(awaited.values())}}) if awaited else ()
+    unfinished = {each.id for each in graphs if each["state"] in _UNFINISHED}
+    return in_insertion_order(each for each in due if awaited.get(each.id) not in unfinished)
 
 
 def _look(
@@ -134,7 +151,7 @@ def _start(
     """
     moment = utc(local, "now")  # deadlines are added to it, which other zones do on the wall clock
     previous = cron.prevprocessgraphid and step.get("processgraphs", cron.prevprocessgraphid)
-    if previous and cron.waitforprevprocessgraph and previous["state"] not in (SUCCESS, FAILED):
+    if previous and cron.waitforprevprocessgraph and previous["state"] in _UNFINISHED:
         step.rollback()
         return None
     graph = new_workflow(

@@ -19,6 +19,7 @@ from velocity.py.colonyos.constants import ZERO_TIME
 from velocity.py.colonyos.processes.transitions import after
 from velocity.py.colonyos.serialization.json_time import utc
 from velocity.py.colonyos.serialization.json_values import write_json
+from velocity.py.colonyos.storage.groups import group_sizes
 from velocity.py.colonyos.storage.sequence import is_node
 from velocity.py.colonyos.storage.step import Step
 from velocity.py.colonyos.storage.store import Data, Store, check_texts
@@ -88,40 +89,40 @@ class GeneratorRuns(Store):
         """
         data = self._data
         moment = clock() if now is None else utc(now, "now")
-        due = _due(data, moment)
+        return handle_each(due_generators(data, moment), partial(self._submit_due, moment))
 
-        def start(document: Document) -> Iterator[ProcessGraph]:
-            for _ in range(due[document.id][1]):
-                graph = self._atomically(partial(_submit, data, document.id, moment))
-                if graph is None:
-                    return  # another caller has submitted it
-                yield graph
+    def _submit_due(self, moment: datetime, generator: Document) -> Iterator[ProcessGraph]:
+        data = self._data
+        queued = data.generatorargs.count({"generatorid": generator.id})
+        for _ in range(generator_of(generator).due(queued, moment)):
+            graph = self._atomically(partial(_submit, data, generator.id, moment))
+            if graph is None:
+                return  # another caller has submitted it
+            yield graph
 
-        return handle_each(in_insertion_order(each for each, _ in due.values()), start)
 
-
-def _due(data: Data, moment: datetime) -> dict[str, tuple[Document, int]]:
-    """Return each generator that is due, by id, with its number of workflows.
+def due_generators(data: Data, moment: datetime, suspended: bool = True) -> list[Document]:
+    """Return the generators that are due. `suspended` includes those that a server has suspended.
 
     Only generators with arguments are read, and none while nothing has changed or timed out.
     """
     counted = data.db.capabilities.change_count
     changes = (data.generators.change_count, data.generatorargs.change_count) if counted else ()
     until, unchanged = data.generators_idle
-    if counted and changes == unchanged and moment < until:
-        return {}
-    due, until = {}, after(moment, IDLE_MAX)
-    queues = data.generatorargs.aggregate([{"$group": {"_id": "$generatorid", "n": {"$sum": 1}}}])
-    sizes = {each["_id"]: each["n"] for each in queues}
-    for document in data.generators.find({"_id": {"$in": list(sizes)}}):
+    if counted and (suspended, *changes) == unchanged and moment < until:
+        return []
+    due, until = [], after(moment, IDLE_MAX)
+    sizes = group_sizes(data.generatorargs, {}, "generatorid")
+    wanted = {"_id": {"$in": list(sizes)}}
+    for document in data.generators.find(wanted if suspended else {"suspended": None, **wanted}):
         generator = generator_of(document)
-        if workflows := generator.due(sizes[document.id], moment):
-            due[document.id] = document, workflows
+        if generator.due(sizes[document.id], moment):
+            due.append(document)
         elif generator.timeout > 0:
             since = generator.firstpack if generator.lastrun == ZERO_TIME else generator.lastrun
             until = until if since == ZERO_TIME else min(until, after(since, generator.timeout))
-    data.generators_idle = (ZERO_TIME if due else until, changes)
-    return due
+    data.generators_idle = (ZERO_TIME if due else until, (suspended, *changes))
+    return in_insertion_order(due)
 
 
 def _submit(data: Data, id: str, moment: datetime, step: Step) -> ProcessGraph | None:

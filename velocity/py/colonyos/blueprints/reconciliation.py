@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
+from velocity._core.errors import SchemaError
 from velocity.py.colonyos.automation.crons import cron_document
+from velocity.py.colonyos.blueprints.definitions import definition_of_kind
 from velocity.py.colonyos.processes.documents import new_process
 from velocity.py.colonyos.processes.lazy import process_of
 from velocity.py.colonyos.storage.step import Step
@@ -57,6 +59,26 @@ def add_missing_cron(
         waitforprevprocessgraph=True,
     )
     step.insert("crons", *cron_document(data, cron))
+
+
+def is_reconciliation(data: Data, cron: Cron) -> bool:
+    """Return True if a cron only calls the handler of a kind. Anyone can choose such a name."""
+    if not cron.name.startswith("reconcile-") or cron.interval != CRON_INTERVAL:
+        return False
+    try:
+        calls = WorkflowSpec.from_json(cron.workflowspec).functionspecs
+    except SchemaError:
+        return False
+    match calls:
+        case [FunctionSpec(args=[], kwargs={"kind": str(kind), **others}) as call]:
+            definition = definition_of_kind(data, cron.colonyname, kind)
+            if definition is not None and not others and not call.env:
+                handler, called = (
+                    definition.spec.handler,
+                    (call.conditions.executortype, call.funcname),
+                )
+                return called == (handler.executorType, handler.functionName)
+    return False
 
 
 def cron_filter(blueprint: Blueprint) -> dict[str, str]:

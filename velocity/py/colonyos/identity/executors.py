@@ -12,7 +12,7 @@ from typing import Any
 from velocity._core.document import Document
 from velocity._core.errors import DuplicateKeyError, NotFoundError, UniqueError
 from velocity.py.colonyos.constants import APPROVED, PENDING, REJECTED, RUNNING, UNREGISTERED
-from velocity.py.colonyos.identity.unique_ids import change_id, take_id
+from velocity.py.colonyos.identity.unique_ids import change_id, move_automation, take_id
 from velocity.py.colonyos.processes.requeueing import requeue
 from velocity.py.colonyos.storage.heartbeats import last_heartbeat
 from velocity.py.colonyos.storage.step import Step
@@ -387,6 +387,11 @@ def _register(
     if unique_id:
         among = {"colonyname": colony_name, **REGISTERED}
         take_id(step, "executor", fields["executorid"], among, None if old is None else old.id)
+        # Another executor may have taken the id of a removed one.
+        if old is not None and not data.executors.count(
+            {**among, "executorid": old["executorid"], "_id": {"$ne": old.id}}
+        ):
+            move_automation(step, colony_name, old["executorid"], fields["executorid"])
     if old is None:
         step.insert("executors", id, fields)
     else:

@@ -39,3 +39,12 @@ def change_id(kind: str, among: Mapping[str, Any], old: str, new: str, step: Ste
         raise NotFoundError(f"{kind} id {old!r} does not exist in colony {among['colonyname']!r}")
     take_id(step, kind, new, among, found[0].id)
     step.update(f"{kind}s", found[0].id, {f"{kind}id": new})
+    move_automation(step, among["colonyname"], old, new)
+
+
+def move_automation(step: Step, colony_name: str, old: str, new: str) -> None:
+    """Give a member's crons and generators its new id, so that a server keeps starting them."""
+    if old != new:
+        for name in ("crons", "generators"):
+            for each in step.find_committed(name, {"colonyname": colony_name, "initiatorid": old}):
+                step.update(name, each.id, {"initiatorid": new})

@@ -55,6 +55,13 @@ class ServerMetrics:
             for state in STATES:
                 processes.add_metric([state], getattr(self._adapter, f"count_{state}_processes")())
             yield processes
+            suspended = core.GaugeMetricFamily(
+                f"{PREFIX}_suspended", "Crons and generators that cannot run.", labels=["kind"]
+            )
+            for kind in ("cron", "generator"):
+                count = self._adapter.db[f"{kind}s"].count({"suspended": {"$gt": ""}})
+                suspended.add_metric([kind], count)
+            yield suspended
 
     def _request_families(self, core: Any) -> Iterator[Any]:
         counts: Counter[tuple[str, str]] = Counter()

@@ -18,6 +18,7 @@ from datetime import datetime
 from functools import partial
 
 from velocity._core.errors import VelocityError
+from velocity.py.colonyos.server.automation import retry_suspended, run_crons, run_generators
 from velocity.py.colonyos.server.context import Context
 from velocity.py.colonyos.server.metrics import ServerMetrics
 from velocity.py.colonyos.server.workers import Workers
@@ -108,8 +109,15 @@ class _Timers:
         adapter, settings = self._adapter, self._settings
         on_leader: dict[str, tuple[float, Callable[[], object]]] = {
             "timeouts": (settings.timeout_period, adapter.time_out_processes),
-            "crons": (settings.cron_period, lambda: adapter.run_crons(datetime.now(settings.zone))),
-            "generators": (settings.generator_period, adapter.run_generators),
+            "crons": (
+                settings.cron_period,
+                lambda: run_crons(adapter, datetime.now(settings.zone)),
+            ),
+            "generators": (settings.generator_period, partial(run_generators, adapter)),
+            "suspensions": (
+                settings.cleanup_period,
+                lambda: retry_suspended(adapter, datetime.now(settings.zone)),
+            ),
             "operations": (RESUMPTION_PERIOD, adapter.resume_operations),
             "stale executors": (settings.cleanup_period, self._remove_stale_executors),
         }

@@ -119,7 +119,7 @@ class Cron(JSONObject):
         lastrun: The time of the last run.
         workflowspec: A `WorkflowSpec` as a JSON string.
         prevprocessgraphid: The id of the graph that the last run submitted.
-        waitforprevprocessgraph: Whether to wait until that graph has succeeded or failed.
+        waitforprevprocessgraph: Whether to wait until that graph has ended.
         checkerperiod: The server's polling period. Not stored.
     """
 

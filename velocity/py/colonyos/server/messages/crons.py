@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import logging
 from dataclasses import replace
 from datetime import datetime
+from http import HTTPStatus
 
 from velocity.py.colonyos.constants import NOTSET, ZERO_TIME
 from velocity.py.colonyos.server.access import (
@@ -15,9 +17,12 @@ from velocity.py.colonyos.server.access import (
     carried,
     existing,
 )
+from velocity.py.colonyos.server.automation import resolve_initiator
 from velocity.py.colonyos.server.messages.specs import workflow_to_store
-from velocity.py.colonyos.server.protocol.errors import bad_request
+from velocity.py.colonyos.server.protocol.errors import RequestError, bad_request
 from velocity.py.colonyos.types.automation import Cron
+
+_log = logging.getLogger("velocity.colonyos")
 
 messages = MessageTable()
 
@@ -76,7 +81,13 @@ def get_crons(request: Request, colony: str) -> list[Cron]:
 
 @messages.add("runcronmsg", Role.MEMBER, _STORED)
 def run_cron(request: Request, cron: Cron) -> Cron:
-    request.adapter.run_cron(cron.cronid, _now(request))
+    """Clients of ColonyOS expect success if the cron waits for its previous run."""
+    stored = existing(request.adapter._data.crons.get(cron.cronid), "cron", cron.cronid)
+    if reason := resolve_initiator(request.adapter, "cron", stored):
+        raise RequestError(HTTPStatus.CONFLICT, f"cron {cron.name!r:.80} cannot run: {reason}")
+    if request.adapter.run_cron(cron.cronid, _now(request)) is None:
+        text = "did not start cron %.80r of colony %.80r, which waits for workflow %s"
+        _log.info(text, cron.name, cron.colonyname, cron.prevprocessgraphid)
     return request.adapter.get_cron_by_id(cron.cronid) or cron
 
 
