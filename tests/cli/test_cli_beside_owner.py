@@ -86,7 +86,7 @@ def serving(line):
 )
 def test_commands_work_beside_a_server(line, run):
     if "colonyos" in line:
-        pytest.importorskip("aiohttp")
+        pytest.importorskip("uvloop")
         pytest.importorskip("coincurve")
     with serving(line) as (server, ready):
         assert len(ready["addresses"]) == 1

@@ -15,7 +15,7 @@ from velocity.py.cli.colonyos.variables import read_certificate, read_settings
 from velocity.py.cli.program import make_parser
 from velocity.py.colonyos.server.settings import ServerSettings
 
-pytest.importorskip("aiohttp")
+pytest.importorskip("uvloop")
 pytest.importorskip("coincurve")
 
 PARSER = make_parser()
@@ -138,6 +138,8 @@ def test_a_port_in_use_creates_nothing(export, capsys, busy_port):
     assert os.listdir() == []
 
 
-def test_a_missing_extra_is_named(capsys, monkeypatch, busy_port):
-    monkeypatch.setitem(sys.modules, "coincurve", None)
-    assert "velocitydb[colonyos]" in failure_of(capsys, "-d", "data", "--port", busy_port)
+@pytest.mark.parametrize("package", ["coincurve", "httptools", "msgspec", "uvloop", "websockets"])
+def test_a_missing_extra_is_named(capsys, monkeypatch, busy_port, package):
+    monkeypatch.setitem(sys.modules, package, None)
+    message = failure_of(capsys, "-d", "data", "--port", busy_port)
+    assert package in message and 'pip install ".[colonyos]"' in message

@@ -7,9 +7,10 @@ from importlib.util import find_spec
 import pytest
 
 from support.backends import EMBEDDED
+from velocity.py.cli.colonyos.serving import PACKAGES
 
 # They have no wheels for the newest Pythons.
-if not all(map(find_spec, ["aiohttp", "coincurve", "msgspec"])):
+if not all(map(find_spec, PACKAGES)):
     collect_ignore_glob = ["test_*.py"]
 
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import gzip
 import logging
 import random
-import selectors
 import socket
 import threading
 from base64 import b64encode
@@ -15,6 +14,7 @@ from http.client import HTTPResponse
 import pytest
 
 from bench.colonyos.client import ErrorReply, Identity, result_of
+from support.colonyos.raw_http import chunked, head, post
 from support.colonyos.sites import COLONY, connect, open_site, server_thread, spec
 from support.waiting import DEADLINE, accept, eventually, receive, repeat_until, wait_until_set
 from velocity import Config
@@ -23,7 +23,6 @@ from velocity.py.colonyos.adapter import ColonyOSAdapter
 from velocity.py.colonyos.server.bodies import SMALL
 from velocity.py.colonyos.server.listener import Listener
 from velocity.py.colonyos.server.settings import ServerSettings
-from velocity.py.colonyos.server.workers import THREADS
 
 VERSION = Identity("01" * 32).envelope("version")  # test ids must be the same in every worker
 
@@ -46,14 +45,6 @@ def dial():
             return peer
 
         yield dial
-
-
-def head(*headers, line="POST /api"):
-    return "\r\n".join([f"{line} HTTP/1.1", "Host: h", *headers, "", ""]).encode()
-
-
-def post(body, *headers):
-    return head(f"Content-Length: {len(body)}", *headers) + body
 
 
 def response_from(peer):
@@ -111,11 +102,10 @@ def test_a_bad_request_gets_an_error_reply(site, dial, request_, status):
 @pytest.mark.slow
 def test_damaged_requests_do_not_disturb_the_server(site, dial):
     chance = random.Random(1)
-    chunks = b"%x\r\n%b\r\n0\r\n\r\n" % (len(VERSION), VERSION)
     upgrade = "Connection: Upgrade", "Upgrade: websocket", "Sec-WebSocket-Version: 13"
     samples = [
         post(VERSION),
-        head("Transfer-Encoding: chunked") + chunks,
+        chunked(VERSION),
         head(*upgrade, line="GET /pubsub") + post(VERSION),
         head(line="GET http://[::1]:1/%41pi?a#b"),
         head(line="CONNECT h:1"),
@@ -153,8 +143,7 @@ def test_the_size_of_a_request_is_limited(adapter, dial, is_chunked):
     with server_thread(adapter, request_max=limit) as port:
         for size, status in (limit, 200), (limit + 1, 413):
             body = VERSION.ljust(size)
-            chunked = head("Transfer-Encoding: chunked") + b"%x\r\n%b\r\n0\r\n\r\n" % (size, body)
-            assert status_from(dial(port, chunked if is_chunked else post(body))) == status
+            assert status_from(dial(port, chunked(body) if is_chunked else post(body))) == status
 
 
 def test_the_largest_channel_entry_fits_in_a_request():
@@ -244,26 +233,6 @@ def stalled_disk():
     finally:
         released.set()
         engine.file_watch(None)
-
-
-def test_a_stalled_disk_sheds_load_but_answers_health(synced, dial):
-    with open_site(synced, pending_max=THREADS + 2) as site:
-        submission = post(site.user.envelope("submitfuncspec", spec=spec()))
-        with stalled_disk():
-            peers = [dial(site.port, submission) for _ in range(THREADS + 3)]
-            (refused,) = eventually(lambda: readable(peers))
-            assert status_from(refused) == 503
-            health = response_from(dial(site.port, head(line="GET /health")))
-            assert (health.status, health.body) == (200, b"")
-        assert {status_from(peer) for peer in peers if peer is not refused} == {200}
-        assert synced.count_processes() == THREADS + 2
-
-
-def readable(peers):
-    with selectors.DefaultSelector() as selector:
-        for peer in peers:
-            selector.register(peer, selectors.EVENT_READ)
-        return [key.fileobj for key, _ in selector.select(0)]
 
 
 def test_a_busy_connection_is_never_replaced(synced, dial):

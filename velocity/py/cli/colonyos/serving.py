@@ -12,6 +12,8 @@ from velocity.py.cli.serving.options import add_server_options
 from velocity.py.formats.errors import InputError
 from velocity.py.runtime.extras import missing_extra
 
+PACKAGES = ("coincurve", "httptools", "msgspec", "uvloop", "websockets")  # of the extra
+
 
 def add_action(actions: Any) -> None:
     parser = add_command(
@@ -56,7 +58,7 @@ def add_action(actions: Any) -> None:
 
 
 def run_serve(options: argparse.Namespace) -> int:
-    for package in ("aiohttp", "coincurve", "msgspec"):
+    for package in PACKAGES:
         if find_spec(package) is None:
             raise InputError(missing_extra("the ColonyOS server", package, "colonyos"))
     from velocity.py.cli.colonyos.startup import run_server  # imports those packages

@@ -42,6 +42,7 @@ async def serving(
 def _add_gauges(metrics: ServerMetrics, context: Context, connections: Connections) -> None:
     add = metrics.add_gauge
     add("connections", "Number of open connections.", lambda: len(connections))
+    add("body_bytes", "Bytes that large requests hold in memory.", lambda: connections.bodies.total)
     add("pending_calls", "Number of queued or running calls.", lambda: context.workers.pending)
     add("waiting_executors", "Number of open long polls.", lambda: len(context.long_polls))
     add("subscriptions", "Number of open subscriptions.", lambda: len(context.subscribers))

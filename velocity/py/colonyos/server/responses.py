@@ -2,34 +2,45 @@
 
 from __future__ import annotations
 
+from email.utils import formatdate
+from functools import lru_cache
 from http import HTTPStatus
-
-from aiohttp import web
+from time import time
 
 from velocity.py.colonyos.server.protocol.envelope import Reply, failure
 from velocity.py.colonyos.server.protocol.errors import RequestError
 
-_COMMON = {"Access-Control-Allow-Origin": "*", "Server": "velocity"}
-_JSON = {**_COMMON, "Content-Type": "application/json"}
-_PREFLIGHT = {
-    **_COMMON,
-    "Access-Control-Allow-Methods": "GET, HEAD, POST, OPTIONS",
-    "Access-Control-Allow-Headers": "Origin, Content-Length, Content-Type",
-    "Access-Control-Max-Age": "43200",
-}
+CONTINUE = b"HTTP/1.1 100 Continue\r\n\r\n"
+
+# Header lines.
+JSON = b"Content-Type: application/json\r\n"
+CLOSE = b"Connection: close\r\n"
+KEEP_ALIVE = b"Connection: keep-alive\r\n"
+PREFLIGHT = (
+    b"Access-Control-Allow-Methods: GET, HEAD, POST, OPTIONS\r\n"
+    b"Access-Control-Allow-Headers: Origin, Content-Length, Content-Type\r\n"
+    b"Access-Control-Max-Age: 43200\r\n"
+)
 
 
-def response_of(reply: Reply) -> web.Response:
-    return web.Response(status=reply.status, body=reply.body, headers=_JSON)
+def refusal(status: HTTPStatus, message: str) -> Reply:
+    return failure(RequestError(status, message))
 
 
-def refusal(status: HTTPStatus, message: str) -> web.Response:
-    return response_of(failure(RequestError(status, message)))
+def encode_response(reply: Reply, headers: bytes, has_body: bool) -> bytes:
+    status, body = reply.status, reply.body
+    start = _first_lines(status, int(time()))
+    if not body and status is HTTPStatus.NO_CONTENT:
+        return b"%b%b\r\n" % (start, headers)
+    content = body if has_body else b""
+    return b"%b%bContent-Length: %d\r\n\r\n%b" % (start, headers, len(body), content)
 
 
-def empty_response() -> web.Response:
-    return web.Response(headers=_COMMON)
-
-
-def preflight_response() -> web.Response:
-    return web.Response(status=HTTPStatus.NO_CONTENT, headers=_PREFLIGHT)
+@lru_cache(maxsize=16)
+def _first_lines(status: HTTPStatus, second: int) -> bytes:
+    return (
+        f"HTTP/1.1 {status.value} {status.phrase}\r\n"
+        f"Date: {formatdate(second, usegmt=True)}\r\n"
+        "Server: velocity\r\n"
+        "Access-Control-Allow-Origin: *\r\n"
+    ).encode()

@@ -4,108 +4,113 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from http import HTTPStatus
 from time import perf_counter
-from typing import Any
+from urllib.parse import unquote
 
-from aiohttp import web
+from httptools import HttpParserInvalidURLError, parse_url
 
-from velocity.py.colonyos.server.bodies import Bodies
 from velocity.py.colonyos.server.context import Context
 from velocity.py.colonyos.server.dispatch import Dispatcher
+from velocity.py.colonyos.server.http_connection import Connection, Handler
 from velocity.py.colonyos.server.metrics import ServerMetrics
 from velocity.py.colonyos.server.protocol.envelope import Reply, failure
-from velocity.py.colonyos.server.protocol.errors import RequestError
-from velocity.py.colonyos.server.responses import (
-    empty_response,
-    preflight_response,
-    refusal,
-    response_of,
-)
+from velocity.py.colonyos.server.request_reader import HTTPRequest
+from velocity.py.colonyos.server.responses import JSON, PREFLIGHT, refusal
 from velocity.py.colonyos.server.websocket import WebSockets
 from velocity.py.monitoring.probes import failure_reason
 
 _log = logging.getLogger("velocity.colonyos")
 
-Route = Callable[[web.BaseRequest], Awaitable[web.StreamResponse]]
-
-
-class _Client:
-    def __init__(self, is_connected: Callable[[], bool]) -> None:
-        self.is_connected = is_connected
-        self.on_close: Callable[[], None] | None = None
-        self.reply: asyncio.Future[Reply] = asyncio.Future()
-
-    def send(self, reply: Reply) -> None:
-        self.reply.set_result(reply)
-
 
 class Routes:
     def __init__(self, context: Context, metrics: ServerMetrics) -> None:
         self._context, self._metrics, self._settings = context, metrics, context.settings
-        self._bodies = Bodies(context.settings)
+        self._dispatcher = Dispatcher(context)
         self._probe: asyncio.Future[str | None] | None = None
-        self._routes: dict[str, dict[str, Route]] = {
-            "/api": {"POST": self._api},
-            "/pubsub": {"GET": WebSockets(context).handle},
-            "/health": {"GET": self._health, "HEAD": self._health},
+        self._routes: dict[str, dict[bytes, Handler]] = {
+            "/api": {b"POST": self._api},
+            "/pubsub": {b"GET": WebSockets(context, self._dispatcher).handle},
+            "/health": {b"GET": self._health, b"HEAD": self._health},
         }
-        metrics.add_gauge(
-            "body_bytes", "Bytes that large requests hold in memory.", lambda: self._bodies.total
-        )
 
-    def handle(self, request: web.BaseRequest) -> Awaitable[web.StreamResponse]:
-        route = self._routes.get(request.path, {}).get(request.method, self._other)
-        return route(request)
-
-    async def _api(self, request: web.BaseRequest) -> web.StreamResponse:
-        began = perf_counter()
-        connection: Any = request.protocol
-        try:
-            body = await self._bodies.read(request)
-        except RequestError as error:
-            reply = failure(error)
+    def handle(self, request: HTTPRequest, connection: Connection) -> None:
+        path = "/api" if request.target == b"/api" else _path_of(request)
+        route = self._routes.get(path, {}).get(request.method, self._other)
+        if request.error is None or route == self._api:
+            route(request, connection)
         else:
-            try:
-                reply = await self._answer(body, connection.is_connected)
-            finally:
-                self._bodies.release(len(body))
-        type, seconds = reply.request_type or "unknown", perf_counter() - began
-        self._metrics.record(type, reply.status, seconds)
-        if self._settings.verbose:
-            _log.info("%s %s %d %.1f ms", request.remote, type, reply.status, seconds * 1000)
-        return response_of(reply)
+            connection.respond(failure(request.error))
 
-    async def _answer(self, body: bytes, is_connected: Callable[[], bool]) -> Reply:
-        client = _Client(is_connected)
-        Dispatcher(self._context).submit(body, client)
-        try:
-            return await asyncio.shield(client.reply)
-        finally:
-            if client.on_close is not None:
-                client.on_close()
+    def _api(self, request: HTTPRequest, connection: Connection) -> None:
+        client = _Client(connection, self._metrics, self._settings.verbose)
+        if request.error is None:
+            self._dispatcher.submit(request.body, client)
+        else:
+            client.send(failure(request.error))
 
-    async def _health(self, request: web.BaseRequest) -> web.StreamResponse:
+    def _health(self, request: HTTPRequest, connection: Connection) -> None:
+        connection.run(self._report_health(connection))
+
+    async def _report_health(self, connection: Connection) -> None:
         """Concurrent requests share one probe, which does not queue behind the workers."""
         if self._probe is None or self._probe.done():
             admin = self._context.adapter.db._backend.admin
             self._probe = asyncio.ensure_future(asyncio.to_thread(failure_reason, admin, True))
         if reason := await asyncio.shield(self._probe):
-            return refusal(HTTPStatus.SERVICE_UNAVAILABLE, reason)
-        return empty_response()
+            connection.respond(refusal(HTTPStatus.SERVICE_UNAVAILABLE, reason))
+        else:
+            connection.respond(Reply(HTTPStatus.OK, b""), headers=b"")
 
-    async def _other(self, request: web.BaseRequest) -> web.StreamResponse:
-        if request.method == "OPTIONS":
-            return preflight_response()
-        if methods := self._routes.get(request.path):
-            text = f"the method for {request.path} must be {' or '.join(methods)}"
-            response = refusal(HTTPStatus.METHOD_NOT_ALLOWED, text)
-            response.headers["Allow"] = ", ".join(methods)
+    def _other(self, request: HTTPRequest, connection: Connection) -> None:
+        if request.method == b"OPTIONS":
+            connection.respond(Reply(HTTPStatus.NO_CONTENT, b""), PREFLIGHT)
+            return
+        path, headers = _path_of(request), JSON
+        if methods := self._routes.get(path):
+            text = f"the method for {path} must be {b' or '.join(methods).decode()}"
+            reply = refusal(HTTPStatus.METHOD_NOT_ALLOWED, text)
+            headers += b"Allow: %b\r\n" % b", ".join(methods)
         else:
             text = f"the path must be one of {', '.join(self._routes)}"
-            response = refusal(HTTPStatus.NOT_FOUND, text)
+            reply = refusal(HTTPStatus.NOT_FOUND, text)
         if self._settings.verbose:
-            line = f"{request.method} {request.path!a:.80} {response.status}"
-            _log.info("%s %s", request.remote, line)
-        return response
+            _log.info(
+                "%s %s %.80a %d", connection.host, request.method.decode(), path, reply.status
+            )
+        connection.respond(reply, headers)
+
+
+class _Client:
+    """The sender of one request to /api. Only requests that are answered are recorded."""
+
+    def __init__(self, connection: Connection, metrics: ServerMetrics, is_verbose: bool) -> None:
+        self.on_close: Callable[[], None] | None = None
+        self._connection, self._metrics, self._is_verbose = connection, metrics, is_verbose
+        self._began, self._has_left = perf_counter(), False
+        connection.on_close = self._leave
+
+    def is_connected(self) -> bool:
+        return self._connection.is_connected()
+
+    def send(self, reply: Reply) -> None:
+        if self._has_left:
+            return
+        type, seconds = reply.request_type or "unknown", perf_counter() - self._began
+        self._metrics.record(type, reply.status, seconds)
+        if self._is_verbose:
+            _log.info("%s %s %d %.1f ms", self._connection.host, type, reply.status, seconds * 1000)
+        self._connection.respond(reply)
+
+    def _leave(self) -> None:
+        self._has_left = True
+        if self.on_close is not None:
+            self.on_close()
+
+
+def _path_of(request: HTTPRequest) -> str:
+    try:
+        return unquote(parse_url(request.target).path or b"/")
+    except HttpParserInvalidURLError:
+        return ""

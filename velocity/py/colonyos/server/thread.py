@@ -9,6 +9,8 @@ from concurrent.futures import Future
 from contextlib import AbstractAsyncContextManager, contextmanager
 from typing import TypeVar
 
+import uvloop
+
 T = TypeVar("T")
 
 
@@ -26,7 +28,7 @@ def in_thread(server: AbstractAsyncContextManager[T]) -> Iterator[T]:
 
     def run() -> None:
         try:
-            asyncio.run(serve())
+            uvloop.run(serve())
         except BaseException as error:
             errors.append(error) if started.done() else started.set_exception(error)
 

@@ -7,59 +7,51 @@ rights therefore holds one only until the deadline for its first request.
 from __future__ import annotations
 
 import asyncio
-from contextlib import aclosing, suppress
+from contextlib import aclosing
 from http import HTTPStatus
-from typing import Any, Literal
-
-from aiohttp import WSMsgType, web
+from typing import Any
 
 from velocity.py.colonyos.server.context import Context
 from velocity.py.colonyos.server.dispatch import Dispatcher
+from velocity.py.colonyos.server.http_connection import Connection
 from velocity.py.colonyos.server.protocol.envelope import Reply, failure
 from velocity.py.colonyos.server.protocol.errors import RequestError
-from velocity.py.colonyos.server.responses import refusal, response_of
+from velocity.py.colonyos.server.request_reader import HTTPRequest
 from velocity.py.colonyos.server.waiting.waits import Wait
+from velocity.py.colonyos.server.websocket_stream import WebSocketStream, handshake_response
 
 FRAME_MAX = 16 << 10  # bytes, from a client
 SUBSCRIPTIONS_MAX = 100  # per socket
 SMALL_FRAME = 64 << 10  # bytes; such frames are sent however much others have not read
-CLOSE_TIMEOUT = 1.0  # seconds to wait for the client's close frame
 
 
 class WebSockets:
-    def __init__(self, context: Context) -> None:
-        self.context = context
+    def __init__(self, context: Context, dispatcher: Dispatcher) -> None:
+        self.context, self.dispatcher = context, dispatcher
         self.unsent = 0  # bytes of the frames that wait for their clients
 
-    async def handle(self, request: web.BaseRequest) -> web.StreamResponse:
-        session = _Session(self, request.protocol)
-        try:
-            is_handshake = session.socket.can_prepare(request).ok
-        except ValueError:  # a key that is not ASCII
-            is_handshake = False
-        if not is_handshake:
-            return refusal(HTTPStatus.BAD_REQUEST, "/pubsub requires a WebSocket handshake")
+    def handle(self, request: HTTPRequest, connection: Connection) -> None:
+        """Raises RequestError if the request is not a valid handshake."""
+        connection.run(self._serve(connection, handshake_response(request)))
+
+    async def _serve(self, connection: Connection, response: bytes) -> None:
+        session = _Session(self, connection)
         try:
             with self.context.new_sockets.open(self.context.settings.request_timeout) as wait:
-                await session.socket.prepare(request)
+                session.socket.open(response)
                 session.start(wait)
                 has_request = await wait.until_woken()
             await session.finish(has_request)
-        except RequestError as error:
-            return response_of(failure(error))
         finally:
             await session.cancel_tasks()
-        await session.close()
-        return session.socket
+        await session.socket.close()
 
 
 class _Session:
     """One socket, with a task that reads it and a task for each subscription."""
 
-    def __init__(self, owner: WebSockets, connection: Any) -> None:
-        self.socket: web.WebSocketResponse[Literal[False]] = web.WebSocketResponse(
-            timeout=CLOSE_TIMEOUT, compress=False, max_msg_size=FRAME_MAX, decode_text=False
-        )
+    def __init__(self, owner: WebSockets, connection: Connection) -> None:
+        self.socket = WebSocketStream(connection, FRAME_MAX, owner.context.settings)
         self._owner, self._context, self._connection = owner, owner.context, connection
         self._tasks: set[asyncio.Task[None]] = set()
         self._subscriptions = 0
@@ -80,12 +72,6 @@ class _Session:
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)
 
-    async def close(self) -> None:
-        try:
-            await asyncio.wait_for(self.socket.close(), self._context.settings.request_timeout)
-        except asyncio.TimeoutError:
-            self._connection.disconnect()
-
     def _spawn(self, coroutine: Any) -> None:
         task = asyncio.create_task(coroutine)
         self._tasks.add(task)
@@ -93,15 +79,12 @@ class _Session:
 
     async def _read(self, first_frame: Wait) -> None:
         try:
-            with suppress(ConnectionError):  # from answering a ping
-                async for message in self.socket:
-                    first_frame.wake()
-                    if message.type not in (WSMsgType.TEXT, WSMsgType.BINARY):
-                        return
-                    if not await self._admit():
-                        return
-                    self._subscriptions += 1
-                    self._spawn(self._serve(message.data))
+            async for message in self.socket.messages():
+                first_frame.wake()
+                if not await self._admit():
+                    return
+                self._subscriptions += 1
+                self._spawn(self._serve(message))
         finally:
             first_frame.wake()
             self._finished.set()
@@ -114,7 +97,7 @@ class _Session:
 
     async def _serve(self, body: bytes) -> None:
         async with aclosing(
-            Dispatcher(self._context).subscribe(body, self._connection.is_connected)
+            self._owner.dispatcher.subscribe(body, self._connection.is_connected)
         ) as frames:
             async for frame in frames:
                 if not await self._send(frame):
@@ -128,22 +111,14 @@ class _Session:
         return await self._send(failure(RequestError(status, message)))
 
     async def _send(self, frame: Reply) -> bool:
-        """Return False if this was the last frame. A client that does not read is disconnected."""
+        """Return False if this was the last frame."""
         size, settings = len(frame.body), self._context.settings
         if size > SMALL_FRAME and self._owner.unsent + size > settings.bodies_max:
             text = "too many bytes are waiting for subscribers. Subscribe again later"
             return await self._refuse(HTTPStatus.SERVICE_UNAVAILABLE, text)
-        loop = asyncio.get_running_loop()
         self._owner.unsent += size
         try:
             async with self._sending:
-                timer = loop.call_later(settings.request_timeout, self._connection.disconnect)
-                try:
-                    await self.socket.send_frame(frame.body, WSMsgType.TEXT)
-                finally:
-                    timer.cancel()
-        except ConnectionError:
-            return False
+                return await self.socket.send(frame.body) and frame.status == HTTPStatus.OK
         finally:
             self._owner.unsent -= size
-        return frame.status == HTTPStatus.OK
