@@ -161,7 +161,7 @@ def _start(
         WorkflowSpec.from_json(cron.workflowspec),
         cron.initiatorid,
         cron.initiatorname,
-        _output(step, previous) if previous and error is None else [],
+        _output(data, step, previous) if previous and error is None else [],
         moment,
     )
     if error is not None:
@@ -176,19 +176,20 @@ def _start(
     return graph
 
 
-def _output(step: Step, graph: Document) -> list[Any]:
+def _output(data: Data, step: Step, graph: Document) -> list[Any]:
     """Concatenate the outputs of a graph's leaves, in traversal order.
 
     Missing processes are skipped, because retention may remove them before their graph.
+    The commit does not check them, or the executors of a large graph would starve its cron.
     """
-    output: list[Any] = []
-    met: set[str] = set()
-    left = graph["rootprocessids"][::-1]
+    members = data.processes.find({"processgraphid": graph.id}, fields=["children"])
+    unvisited = {each.id: each["children"] for each in members}
+    leaves, left = [], graph["rootprocessids"][::-1]
     while left:
         id = left.pop()
-        process = None if id in met else step.get("processes", id)
-        met.add(id)
-        if process is not None:
-            left += process["children"][::-1]
-            output += [] if process["children"] else list_of(process["out"])
-    return output
+        if children := unvisited.pop(id, None):
+            left += children[::-1]
+        elif children is not None:
+            leaves.append(id)
+    found = step.peek_many("processes", leaves, ["out"])
+    return [value for id in leaves if id in found for value in list_of(found[id]["out"])]

@@ -11,6 +11,7 @@ from velocity.py.colonyos.storage.documents import (
     by_id,
     count_where,
     first_where,
+    insert_large_once,
     remove_where,
 )
 from velocity.py.colonyos.storage.store import (
@@ -20,7 +21,6 @@ from velocity.py.colonyos.storage.store import (
     checked,
     checked_count,
     id_or_new,
-    insert_once,
 )
 from velocity.py.colonyos.types.automation import Cron
 
@@ -55,7 +55,7 @@ class Crons(Store):
         data = self._data
         id, fields = cron_document(data, cron)
         what = f"a cron named {cron.name!r} in colony {cron.colonyname!r} or with id {id!r}"
-        insert_once(data.crons, id, fields, what)
+        insert_large_once(self, "crons", id, fields, what)
         cron.cronid = id
 
     def update_cron(

@@ -32,7 +32,7 @@ from velocity.py.colonyos.workflows.submission import new_workflow
 
 IDLE_MAX = 60  # seconds for which unchanged change counts are trusted
 ARGS_MAX = 15 << 20  # bytes of JSON in one workflow, so that its roots fit in a document
-CLUSTER_ARGS_MAX = 7 << 20  # bytes of JSON in all roots, which share one Raft log entry
+CLUSTER_ARGS_MAX = 7 << 20  # bytes of JSON in all roots, which every node must receive
 SMALL_ARG = 512  # bytes that are accepted without parsing the workflow
 
 

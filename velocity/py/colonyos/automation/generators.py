@@ -15,6 +15,7 @@ from velocity.py.colonyos.storage.documents import (
     by_id,
     count_where,
     first_where,
+    insert_large_once,
     update_by_id,
 )
 from velocity.py.colonyos.storage.step import Step
@@ -26,7 +27,6 @@ from velocity.py.colonyos.storage.store import (
     checked,
     checked_count,
     id_or_new,
-    insert_once,
     now,
 )
 from velocity.py.colonyos.types.automation import Generator
@@ -59,7 +59,7 @@ class Generators(Store):
         data = self._data
         id, fields = generator_document(data, generator)
         fields.update(firstpack=ZERO_TIME, lastrun=ZERO_TIME)
-        insert_once(data.generators, id, fields, f"{_named(generator)} or with id {id!r}")
+        insert_large_once(self, "generators", id, fields, f"{_named(generator)} or with id {id!r}")
         generator.generatorid = id
 
     def update_generator(self, generator: Generator) -> None:

@@ -6,9 +6,9 @@ from collections.abc import Mapping
 from typing import Any
 
 from velocity._core.document import Document
-from velocity._core.errors import NotFoundError
+from velocity._core.errors import DuplicateKeyError, NotFoundError, UniqueError
 from velocity.py.api.collection import Collection
-from velocity.py.colonyos.storage.store import check_text, check_texts, document_by_id
+from velocity.py.colonyos.storage.store import Store, check_text, check_texts, document_by_id
 
 Texts = Mapping[str, str]
 
@@ -49,6 +49,14 @@ def remove_where(collection: Collection, wanted: Texts) -> None:
     """Atomically remove the documents with these field values."""
     check_texts(**wanted)
     collection.delete_where(wanted)
+
+
+def insert_large_once(store: Store, name: str, id: str, fields: dict[str, Any], what: str) -> None:
+    """Like insert_once, but in a transaction, which can exceed the size of a Raft log entry."""
+    try:
+        store._atomically(lambda step: step.insert(name, id, fields))
+    except (DuplicateKeyError, UniqueError):
+        raise DuplicateKeyError(f"{what} already exists") from None
 
 
 def update_by_id(collection: Collection, id: str, fields: Mapping[str, Any], what: str) -> None:
