@@ -1,29 +1,32 @@
-"""A minimal ColonyOS client that signs with coincurve and keeps its connection."""
+"""A minimal ColonyOS client that signs with libsecp256k1 and keeps its connection."""
 
 from __future__ import annotations
 
 import json
+import secrets
 from base64 import b64decode, b64encode
 from hashlib import sha3_256
 from http.client import HTTPConnection
 from typing import Any
 
-from coincurve import PrivateKey
+from bench.colonyos.signing import key_pair
 
 
 class Identity:
     """A private key in hexadecimal, which is new by default, and its id."""
 
     def __init__(self, key: str | None = None) -> None:
-        self._key = PrivateKey.from_hex(key) if key else PrivateKey()
-        self.key = self._key.to_hex()
-        self.id = sha3_256(self._key.public_key.format(False).hex().encode()).hexdigest()
+        self.key = key or secrets.token_hex(32)
+        self._sign, public_key = key_pair(bytes.fromhex(self.key))
+        self.id = sha3_256(public_key.hex().encode()).hexdigest()
+
+    def sign(self, payload: bytes) -> str:
+        return self._sign(sha3_256(payload).digest()).hex()
 
     def envelope(self, type: str, /, **fields: Any) -> bytes:
         """Return a signed request. `type` omits the suffix "msg"."""
         payload = b64encode(json.dumps({"msgtype": f"{type}msg", **fields}).encode())
-        signature = self._key.sign_recoverable(sha3_256(payload).digest(), hasher=None)
-        envelope = {"payload": payload.decode(), "signature": signature.hex()}
+        envelope = {"payload": payload.decode(), "signature": self.sign(payload)}
         return json.dumps({"payloadtype": f"{type}msg", **envelope}).encode()
 
 

@@ -6,7 +6,7 @@ from contextlib import closing
 
 import pytest
 
-pytest.importorskip("coincurve")
+pytest.importorskip("httptools")
 
 from bench.colonyos.end_to_end.__main__ import KEY_VARIABLE, main  # noqa: E402
 from bench.colonyos.end_to_end.servers import Server, own_server  # noqa: E402

@@ -87,7 +87,6 @@ def serving(line):
 def test_commands_work_beside_a_server(line, run):
     if "colonyos" in line:
         pytest.importorskip("uvloop")
-        pytest.importorskip("coincurve")
     with serving(line) as (server, ready):
         assert len(ready["addresses"]) == 1
         assert run("put people a {}").out == "1\n"

@@ -11,12 +11,12 @@ from datetime import datetime, timedelta, timezone
 import pytest
 
 from velocity.py.cli import main
+from velocity.py.cli.colonyos.serving import PACKAGES
 from velocity.py.cli.colonyos.variables import read_certificate, read_settings
 from velocity.py.cli.program import make_parser
 from velocity.py.colonyos.server.settings import ServerSettings
 
 pytest.importorskip("uvloop")
-pytest.importorskip("coincurve")
 
 PARSER = make_parser()
 
@@ -138,7 +138,7 @@ def test_a_port_in_use_creates_nothing(export, capsys, busy_port):
     assert os.listdir() == []
 
 
-@pytest.mark.parametrize("package", ["coincurve", "httptools", "msgspec", "uvloop", "websockets"])
+@pytest.mark.parametrize("package", PACKAGES)
 def test_a_missing_extra_is_named(capsys, monkeypatch, busy_port, package):
     monkeypatch.setitem(sys.modules, package, None)
     message = failure_of(capsys, "-d", "data", "--port", busy_port)

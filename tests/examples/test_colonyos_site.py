@@ -10,7 +10,7 @@ import pytest
 
 from support.waiting import DEADLINE
 
-pytest.importorskip("coincurve")
+pytest.importorskip("httptools")
 
 SHOWN = """\
 Submitted a workflow of 4 processes.

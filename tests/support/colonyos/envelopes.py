@@ -5,9 +5,7 @@ from __future__ import annotations
 import json
 from base64 import b64decode, b64encode
 from contextlib import contextmanager
-from hashlib import sha3_256
 
-from coincurve import PrivateKey
 from websocket import create_connection
 
 from support.waiting import DEADLINE
@@ -18,8 +16,7 @@ _NESTING_MAX = 128  # of Rust's serde_json
 def signed(identity, type: str, text: bytes) -> dict:
     """Return the envelope of any payload. `type` omits the suffix "msg"."""
     payload = b64encode(text)
-    key = PrivateKey.from_hex(identity.key)
-    signature = key.sign_recoverable(sha3_256(payload).digest(), hasher=None).hex()
+    signature = identity.sign(payload)
     return {"payloadtype": f"{type}msg", "payload": payload.decode(), "signature": signature}
 
 

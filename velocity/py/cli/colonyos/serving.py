@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import sys
 from importlib.util import find_spec
 from typing import Any
 
@@ -12,7 +13,8 @@ from velocity.py.cli.serving.options import add_server_options
 from velocity.py.formats.errors import InputError
 from velocity.py.runtime.extras import missing_extra
 
-PACKAGES = ("coincurve", "httptools", "msgspec", "uvloop", "websockets")  # of the extra
+_SECP256K1 = "btclib_secp256k1" if sys.version_info >= (3, 14) else "coincurve"
+PACKAGES = (_SECP256K1, "httptools", "msgspec", "uvloop", "websockets")  # of the extra
 
 
 def add_action(actions: Any) -> None:

@@ -8,14 +8,13 @@ from __future__ import annotations
 
 import os
 import re
+import secrets
 from contextlib import suppress
 from pathlib import Path
 
-from coincurve import PrivateKey
-
 from velocity._core.errors import ConfigError, DuplicateKeyError, NotFoundError
 from velocity.py.colonyos.adapter import ColonyOSAdapter
-from velocity.py.colonyos.server.protocol.signatures import id_of
+from velocity.py.colonyos.server.protocol.keys import id_of_key
 from velocity.py.runtime.files import sync_directory, sync_file
 
 KEY_FILE = "colonyos-server.key"
@@ -56,10 +55,10 @@ def _own_id(key: Path, candidate: Path) -> str:
         return id
     if (id := _id_in(candidate)) is None:
         candidate.unlink(missing_ok=True)  # a crash has left it incomplete
-        new = PrivateKey()
+        new = secrets.token_bytes(32)
         with open(os.open(candidate, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w") as file:
-            file.write(f"{new.to_hex()}\n")
-        id = id_of(new.public_key)
+            file.write(f"{new.hex()}\n")
+        id = id_of_key(new)
     with candidate.open("rb") as written:
         sync_file(written.fileno(), candidate)
     sync_directory(candidate.parent)
@@ -70,5 +69,5 @@ def _id_in(path: Path) -> str | None:
     """Return the id of the key in a file, or None if the file is absent or has no valid key."""
     with suppress(FileNotFoundError, ValueError):
         if re.fullmatch(r"[0-9a-fA-F]{64}", text := path.read_text("utf-8-sig").strip()):
-            return id_of(PrivateKey.from_hex(text).public_key)
+            return id_of_key(bytes.fromhex(text))
     return None
