@@ -61,7 +61,7 @@ def read_envelope(body: bytes) -> Envelope:
     return Envelope(sent.payloadtype, sent.payload.encode(), sent.signature)
 
 
-def success(type: str, result: Any, zone: tzinfo = timezone.utc) -> Reply:
+def success(type: str, result: Any, zone: tzinfo) -> Reply:
     return Reply(_OK, _enveloped(type, encode_result(result, zone), False))
 
 
