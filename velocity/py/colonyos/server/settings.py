@@ -14,7 +14,7 @@ class ServerSettings:
     host: str = "127.0.0.1"
     port: int = 50080
     tls: bool = False
-    zone: tzinfo = timezone.utc  # of the cron expressions that name none
+    zone: tzinfo = timezone.utc  # of replies, and of the cron expressions that name none
     timeout_period: float = 1.0
     cron_period: float = 1.0
     generator_period: float = 1.0
