@@ -123,8 +123,8 @@ def test_a_process_that_arrives_after_the_first_look_is_found(site):
     with held_once(site.adapter, "assign_process", after=True) as reached:
         client = site.send_poll(site.executor)
         wait_until_set(reached)
-        mark, id = site.context.assigner._mark, site.submit()
-        eventually(lambda: site.context.assigner._mark is not mark)
+        mark, id = site.context.assigner._pools.mark, site.submit()
+        eventually(lambda: site.context.assigner._pools.mark is not mark)
     assert client.receive()["processid"] == id
 
 

@@ -150,5 +150,6 @@ def lost_history(site: WaitingSite) -> Iterator[None]:
 
     with held_once(reader, "_open_watch", after=False) as reached:
         reader._watch._poll = fail
+        site.on_loop(feed.read_soon)
         wait_until_set(reached)
         yield

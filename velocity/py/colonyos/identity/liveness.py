@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from datetime import datetime
 from functools import partial
+from itertools import islice
 
 from velocity._core.document import Document
 from velocity._core.errors import QueryError
@@ -22,6 +23,8 @@ from velocity.py.colonyos.storage.step import Step
 from velocity.py.colonyos.storage.store import Data, Store, check_texts, checked_int
 from velocity.py.colonyos.storage.store import now as clock
 from velocity.py.colonyos.types.identity import Executor
+
+LOOKUP_BATCH = 1000  # ids in one query
 
 
 class Liveness(Store):
@@ -99,6 +102,20 @@ class Liveness(Store):
                 removed.append(executor_of(data, stored))
                 removed[-1].state = UNREGISTERED
         return removed
+
+
+def expiring_executors(store: Store, ids: Iterable[str]) -> set[tuple[str, str]]:
+    """Return the colony name and id of each executor with one of the ids that can become stale.
+
+    One that has never polled cannot. Programs that only submit work use such executors' keys, and
+    a first heartbeat would have them removed after their next pause.
+    """
+    found, remaining = set(), iter(ids)
+    while batch := list(islice(remaining, LOOKUP_BATCH)):
+        wanted = {"executorid": {"$in": batch}, "lastheardfromtime": {"$gt": ZERO_TIME}}
+        for each in store._data.executors.find({**wanted, **REGISTERED}):
+            found.add((each["colonyname"], each["executorid"]))
+    return found
 
 
 def _write(data: Data, executors: set[tuple[str, str]]) -> None:

@@ -31,10 +31,6 @@ def profile_of(store: Store, colony_name: str, executor_id: str) -> Profile:
     return Profile(colony_name, executor["executortype"], executor["executorname"], location)
 
 
-def is_claimable(process: Document) -> bool:
-    return all(process[name] == value for name, value in CLAIMABLE.items())
-
-
 def find_claimable(store: Store, colony_name: str, type: str, limit: int) -> list[Document]:
     """Return processes that wait for an executor of this type, in any order."""
     wanted = {"colonyname": colony_name, "executortype": type, **CLAIMABLE}

@@ -7,6 +7,7 @@ from contextlib import asynccontextmanager, closing
 
 from velocity.py.colonyos.adapter import ColonyOSAdapter
 from velocity.py.colonyos.scheduling.pauses import PAUSED
+from velocity.py.colonyos.server.callers import Callers
 from velocity.py.colonyos.server.roles import Roles
 from velocity.py.colonyos.server.settings import ServerSettings
 from velocity.py.colonyos.server.waiting.assigner import Assigner
@@ -17,6 +18,9 @@ from velocity.py.colonyos.server.waiting.subscriptions import Subscriptions
 from velocity.py.colonyos.server.waiting.waits import Waits
 from velocity.py.colonyos.server.workers import Workers
 
+# The seconds by which a busy server may be late to notice a write that no request to it has made.
+PROCESSES_DELAY, NODE_PROCESSES_DELAY, PAUSES_DELAY = 0.05, 0.002, 0.1
+
 
 class Context:
     def __init__(
@@ -24,8 +28,10 @@ class Context:
     ) -> None:
         self.adapter, self.settings, self.workers = adapter, settings, workers
         self.roles = Roles(adapter)
-        processes = Feed(lambda: adapter.db["processes"].watch())
-        pauses = Feed(lambda: adapter.db["security"].watch({"_id": PAUSED}))
+        self.callers = Callers()
+        delay = PROCESSES_DELAY if adapter.db.config.cluster is None else NODE_PROCESSES_DELAY
+        self.process_feed = processes = Feed(lambda: adapter.db["processes"].watch(), delay)
+        pauses = Feed(lambda: adapter.db["security"].watch({"_id": PAUSED}), PAUSES_DELAY)
         self.feeds = (processes, pauses)
         self.long_polls = Waits("waiting executors", settings.long_polls_max)
         self.assigner = Assigner(adapter, workers, returns, processes, pauses, self.long_polls)

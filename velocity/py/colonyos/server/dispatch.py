@@ -57,7 +57,7 @@ class Dispatcher:
         context = self._context
         try:
             signed = _authenticate(read_envelope(body), is_subscription=True)
-            colony = _admit(context, context.roles.colony_of(signed.caller))
+            colony = _admit(context, signed.caller)
             results = await context.workers.run(signed.handle, context, is_connected, colony=colony)
             async with aclosing(results):
                 async for result in results:
@@ -110,7 +110,7 @@ class _Exchange:
             self._finish(signed)
             return
         try:
-            colony = _admit(context, context.roles.colony_of(signed.caller))
+            colony = _admit(context, signed.caller)
         except Exception as error:
             self._finish(error)
             return
@@ -145,6 +145,8 @@ class _Exchange:
         self._is_answered = True
         self._client.on_close = self._cancel = self._signed = None
         self._client.send(Reply(reply.status, reply.body, self._type))
+        if reply.status is HTTPStatus.OK:
+            self._context.process_feed.read_soon()
 
     def _encode(self, outcome: Any) -> Reply:
         if isinstance(outcome, Reply):
@@ -172,8 +174,13 @@ def _authenticate(envelope: Envelope, is_subscription: bool) -> _Signed:
     return _Signed(kind, envelope, caller)
 
 
-def _admit(context: Context, colony: str | None) -> str | None:
-    """Return the colony. Raises RequestError if it has too many pending calls."""
+def _admit(context: Context, caller: str) -> str | None:
+    """Note the caller's heartbeat, and return its colony.
+
+    Raises RequestError if the colony has too many pending calls.
+    """
+    context.callers.add(caller)
+    colony = context.roles.colony_of(caller)
     if not context.workers.has_room(colony, context.settings.pending_max):
         text = "the server is overloaded. Try again later"
         raise RequestError(HTTPStatus.SERVICE_UNAVAILABLE, text)

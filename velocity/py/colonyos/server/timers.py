@@ -18,6 +18,7 @@ from datetime import datetime
 from functools import partial
 
 from velocity._core.errors import VelocityError
+from velocity.py.colonyos.identity.liveness import expiring_executors
 from velocity.py.colonyos.server.automation import retry_suspended, run_crons, run_generators
 from velocity.py.colonyos.server.context import Context
 from velocity.py.colonyos.server.metrics import ServerMetrics
@@ -160,21 +161,31 @@ class _Timers:
                 each.interrupt(f"{text}. {OUTCOME_TEXT['not-applied']}")
 
     async def beat(self) -> None:
-        is_serving = False
+        context, is_serving = self._context, False
+        callers = context.callers.take() | {id for _, id in context.subscribers.callers()}
         try:
-            if await self._threads.run(self._unready):
-                return
-            await self._threads.run(
-                self._adapter.write_heartbeats, self._context.long_polls.callers()
+            is_serving = await self._threads.run(
+                self._write_heartbeats, context.long_polls.callers(), callers
             )
-            is_serving = True
         finally:
-            self._uptime.confirm(time.time()) if is_serving else self._uptime.interrupt()
+            if is_serving:
+                self._uptime.confirm(time.time())
+            else:
+                self._uptime.interrupt()
+                context.callers.put_back(callers)
+
+    def _write_heartbeats(self, polling: set[tuple[str, str]], callers: set[str]) -> bool:
+        """Return False in an outage."""
+        if self._unready():
+            return False
+        self._adapter.write_heartbeats(polling | expiring_executors(self._adapter, callers))
+        return True
 
     def _remove_stale_executors(self) -> None:
         """Executors cannot be heard during an outage, so it does not count as their silence."""
         age = self._settings.stale_executor_age
-        if self._uptime.seconds(time.time()) >= age:
-            for each in self._adapter.remove_stale_executors(age, keep_busy=True):
+        stored_age = age + 2 * self._heartbeat_period  # any server may have one left to write
+        if self._uptime.seconds(time.time()) >= stored_age:
+            for each in self._adapter.remove_stale_executors(stored_age, keep_busy=True):
                 text = "removed executor %.80r of colony %.80r, which was silent for %g s"
                 _log.info(text, each.executorname, each.colonyname, age)

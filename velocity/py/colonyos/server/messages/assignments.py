@@ -5,6 +5,7 @@ from __future__ import annotations
 from velocity.py.colonyos.processes.candidates import RESOURCE_MAX
 from velocity.py.colonyos.resources import millicores, size_bytes
 from velocity.py.colonyos.server.access import COLONY, MessageTable, Request, Role
+from velocity.py.colonyos.server.protocol.envelope import Reply
 from velocity.py.colonyos.server.protocol.errors import bad_request
 from velocity.py.colonyos.server.waiting.assigner import Poll
 from velocity.py.colonyos.server.waiting.results import Later, Revocable
@@ -13,7 +14,7 @@ messages = MessageTable()
 
 
 @messages.add("assignprocessmsg", Role.EXECUTOR, COLONY)
-def assign_process(request: Request, colony: str) -> Revocable | Later:
+def assign_process(request: Request, colony: str) -> Revocable | Later | Reply:
     seconds = request.integer("timeout")
     if seconds == 0:
         raise bad_request("timeout cannot be zero. Use a negative timeout to return at once")

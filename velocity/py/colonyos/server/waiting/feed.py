@@ -3,6 +3,9 @@
 The watch is open only while somebody listens, so that a busy server with no waiting requests does
 not pay for it. Listeners therefore cannot assume that it is open: whenever it opens, they read what
 they may have missed. The same step recovers from any failure of the watch.
+
+The event loop reads the watch itself after a request, so the server's own writes need no other
+thread. A thread reports all other writes, and rests after each report.
 """
 
 from __future__ import annotations
@@ -12,7 +15,6 @@ import logging
 import threading
 from collections.abc import Callable
 from contextlib import suppress
-from functools import partial
 from typing import Any, NamedTuple
 
 from velocity._core.errors import VelocityError
@@ -23,11 +25,12 @@ _log = logging.getLogger("velocity.colonyos")
 
 IDLE_CHECK_PERIOD = 2.0  # seconds
 RETRY_DELAY = 0.25  # seconds
-BACKLOG_MAX = 256  # calls that the event loop has not run yet; further changes stay in the log
+WAIT_SLICE = 2.0  # seconds between checks that an idle watch is still valid
+BATCH = 256  # changes per pass of the event loop
 
 
 class Listener(NamedTuple):
-    """Callbacks. `wants` runs in the watch's thread, and the others on the event loop."""
+    """Callbacks, which run on the event loop."""
 
     is_listening: Callable[[], bool]
     wants: Callable[[ChangeEvent], bool]
@@ -37,12 +40,12 @@ class Listener(NamedTuple):
 
 
 class Feed:
-    """Used only on the event loop."""
+    """Used only on the event loop. `rest` is the most seconds by which a report is delayed."""
 
-    def __init__(self, open_watch: Callable[[], Watch]) -> None:
+    def __init__(self, open_watch: Callable[[], Watch], rest: float) -> None:
         self.listeners: list[Listener] = []
         self.is_open = False
-        self._open_watch = open_watch
+        self._open_watch, self._rest = open_watch, rest
         self._reader: _Reader | None = None
         self._timer: asyncio.TimerHandle | None = None
         self._was_needed = self._is_closed = False
@@ -51,9 +54,14 @@ class Feed:
         """Open the watch in the background, unless it is open. Call this for each new wait."""
         self._was_needed = True
         if self._reader is None and not self._is_closed:
-            self._reader = _Reader(self, self._open_watch)
+            self._reader = _Reader(self, self._open_watch, self._rest)
             self._reader.start()
             self._stop_if_idle()
+
+    def read_soon(self) -> None:
+        """Deliver the durable changes in the next pass of the event loop, if the watch is open."""
+        if self._reader is not None:
+            self._reader.read_soon()
 
     async def close(self) -> None:
         self._is_closed = True
@@ -86,53 +94,73 @@ class Feed:
 
 
 class _Reader(threading.Thread):
-    """Reads a watch, and opens another whenever it fails."""
+    """Waits for a watch to become readable, and opens another whenever it fails."""
 
-    def __init__(self, feed: Feed, open_watch: Callable[[], Watch]) -> None:
+    def __init__(self, feed: Feed, open_watch: Callable[[], Watch], rest: float) -> None:
         super().__init__(name="velocity-colonyos-watch", daemon=True)
-        self._feed, self._open_watch = feed, open_watch
+        self._feed, self._open_watch, self._rest = feed, open_watch, rest
         self._loop = asyncio.get_running_loop()
         self._watch: Watch | None = None
         self._stopping = threading.Event()
-        self._room = threading.Semaphore(BACKLOG_MAX)
+        self._will_read = self._is_failing = False
 
     def stop(self) -> None:
         self._stopping.set()
         if self._watch is not None:
             self._watch.close()
 
+    def read_soon(self) -> None:
+        if not self._will_read:
+            self._will_read = True
+            self._loop.call_soon(self._read)
+
     def run(self) -> None:
-        is_failing = False
         while not self._stopping.is_set():
             try:
                 with self._open_watch() as self._watch:
-                    is_failing = False
+                    self._is_failing = False
                     self._post(self._feed.set_open, True)
-                    self._read(self._watch)
+                    self._report_changes(self._watch)
             except Exception as error:
-                if not is_failing and not self._stopping.is_set():
-                    is_bug = not isinstance(error, VelocityError)
-                    _log.warning("reopening a change stream: %s", error, exc_info=is_bug)
-                is_failing = True
-                self._post(self._feed.set_open, False)
-                self._stopping.wait(RETRY_DELAY)
+                self._log_failure(error)
+            self._post(self._feed.set_open, False)
+            self._stopping.wait(RETRY_DELAY)
 
-    def _read(self, watch: Watch) -> None:
-        if self._stopping.is_set():  # stop() may have run before the watch existed
+    def _report_changes(self, watch: Watch) -> None:
+        # stop() may have run before the watch existed.
+        while not watch.closed and not self._stopping.is_set():
+            if watch._reader.wait(watch._reader.sequence, WAIT_SLICE):
+                self._post(self.read_soon)
+                self._stopping.wait(self._rest)
+
+    def _read(self) -> None:
+        """Runs on the event loop."""
+        self._will_read, watch = False, self._watch
+        if watch is None or not self._feed.is_open:
             return
-        for event in watch:
-            for listener in self._feed.listeners:
-                if listener.wants(event):
-                    self._post(listener.on_change, event)
+        try:
+            for _ in range(BATCH):
+                if (event := watch.next(0)) is None:
+                    return
+                for listener in self._feed.listeners:
+                    if listener.wants(event):
+                        listener.on_change(event)
+        except Exception as error:
+            self._log_failure(error)
+            watch.close()
+        else:
+            self.read_soon()
 
-    def _post(self, function: Callable[[Any], None], argument: Any) -> None:
-        while not self._room.acquire(timeout=RETRY_DELAY):
-            if self._stopping.is_set():
-                return
+    def _log_failure(self, error: Exception) -> None:
+        if not self._is_failing and not self._stopping.is_set():
+            trace = None if isinstance(error, VelocityError) else error
+            _log.warning("reopening a change stream: %s", error, exc_info=trace)
+        self._is_failing = True
+
+    def _post(self, function: Callable[..., None], *arguments: Any) -> None:
         with suppress(RuntimeError):  # the event loop is closed
-            self._loop.call_soon_threadsafe(self._call, partial(function, argument))
+            self._loop.call_soon_threadsafe(self._call, function, *arguments)
 
-    def _call(self, function: Callable[[], None]) -> None:
-        self._room.release()
+    def _call(self, function: Callable[..., None], *arguments: Any) -> None:
         if not self._stopping.is_set():
-            function()
+            function(*arguments)

@@ -8,16 +8,18 @@ early. An executor that arrives later looks anyway.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
 
 from velocity.py.colonyos.server.waiting.matching import Demand, Matcher, Supply
-from velocity.py.colonyos.server.waiting.waits import Wait
+
+PoolKey = tuple[str, str]  # a colony's name and an executor type
 
 
 @dataclass(eq=False)
 class Waiter:
     supply: Supply
-    wait: Wait
+    wake: Callable[[], None]
     demand: Demand | None = None  # of the process that it is responsible for
 
 
@@ -67,4 +69,21 @@ class Pool:
     def wake(self, waiter: Waiter) -> None:
         self._idle.discard(waiter)
         self._looking.discard(waiter)
-        waiter.wait.wake()
+        waiter.wake()
+
+
+class Pools(dict[PoolKey, Pool]):
+    """The pools that have waiting executors."""
+
+    mark = object()  # replaced whenever a process may have become available
+
+    def join(self, key: PoolKey, waiter: Waiter) -> Pool:
+        if key not in self:
+            self[key] = Pool()
+        self[key].add(waiter)
+        return self[key]
+
+    def leave(self, key: PoolKey, waiter: Waiter) -> None:
+        self[key].remove(waiter)
+        if not self[key].waiters:
+            del self[key]

@@ -6,9 +6,20 @@ import asyncio
 from collections.abc import Iterator
 from contextlib import contextmanager
 from http import HTTPStatus
+from math import ceil
+from time import monotonic
+from typing import Protocol
 
 from velocity.py.colonyos.server.protocol.errors import RequestError
 from velocity.py.colonyos.server.waiting.quota import Owner, Quota
+
+TICK = 0.1  # seconds; timeouts are rounded up, so that many share one wake-up of the server
+
+
+class Endable(Protocol):
+    def end(self) -> None: ...
+
+    def interrupt(self, outage: str) -> None: ...
 
 
 class Wait:
@@ -46,28 +57,47 @@ class Waits:
     def __init__(self, what: str, limit: int) -> None:
         self.is_stopped = False
         self._quota = Quota(what, limit)
-        self._callers: dict[Wait, Owner] = {}
+        self._callers: dict[Endable, tuple[Owner, int]] = {}  # with the tick at which each ends
+        self._ticks: dict[int, tuple[asyncio.TimerHandle, set[Endable]]] = {}
 
     def __len__(self) -> int:
         return len(self._callers)
 
     def callers(self) -> set[tuple[str, str]]:
         """Return the colony name and the id of each caller that is waiting."""
-        return {(colony, caller) for colony, caller in self._callers.values()}
+        return {(colony, caller) for (colony, caller), _ in self._callers.values()}
 
-    @contextmanager
-    def open(self, seconds: float, *owner: str) -> Iterator[Wait]:
+    def add(self, wait: Endable, seconds: float, *owner: str) -> None:
         """Raises RequestError at the limit, or after stop()."""
         self.check_running()
         self._quota.take(owner)
+        now = monotonic()
+        tick = ceil((now + seconds) / TICK)
+        self._callers[wait] = owner, tick
+        if tick not in self._ticks:
+            timer = asyncio.get_running_loop().call_later(tick * TICK - now, self._time_out, tick)
+            self._ticks[tick] = timer, set()
+        self._ticks[tick][1].add(wait)
+
+    def remove(self, wait: Endable) -> None:
+        owner, tick = self._callers.pop(wait)
+        self._quota.release(owner)
+        if tick in self._ticks:
+            timer, waits = self._ticks[tick]
+            waits.discard(wait)
+            if not waits:
+                timer.cancel()
+                del self._ticks[tick]
+
+    @contextmanager
+    def open(self, seconds: float, *owner: str) -> Iterator[Wait]:
+        """Add a Wait for the duration of the block."""
         wait = Wait()
-        self._callers[wait] = owner
-        timer = asyncio.get_running_loop().call_later(seconds, wait.end)
+        self.add(wait, seconds, *owner)
         try:
             yield wait
         finally:
-            timer.cancel()
-            self._quota.release(self._callers.pop(wait))
+            self.remove(wait)
 
     def check_running(self) -> None:
         if self.is_stopped:
@@ -75,10 +105,14 @@ class Waits:
 
     def interrupt(self, outage: str) -> None:
         """Answer the open waits with 503 and this message."""
-        for wait in self._callers:
+        for wait in list(self._callers):
             wait.interrupt(outage)
 
     def stop(self) -> None:
         self.is_stopped = True
-        for wait in self._callers:
+        for wait in list(self._callers):
+            wait.end()
+
+    def _time_out(self, tick: int) -> None:
+        for wait in self._ticks.pop(tick)[1]:
             wait.end()
