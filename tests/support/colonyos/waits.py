@@ -53,11 +53,18 @@ class WaitingSite:
             executor or self.executor, "assignprocess", colonyname=COLONY, timeout=timeout
         )
 
-    def send_poll(self, executor, timeout=LONG, colonyname=COLONY, **fields) -> Client:
+    def send(self, identity, type, /, **fields) -> Client:
+        """Send a request on a new connection, without waiting for its reply."""
         client = self.connect()
-        fields = {"colonyname": colonyname, "timeout": timeout, **fields}
-        client.send(executor.envelope("assignprocess", **fields))
+        client.send(identity.envelope(type, **fields))
         return client
+
+    def send_poll(self, executor, timeout=LONG, colonyname=COLONY, **fields) -> Client:
+        fields = {"colonyname": colonyname, "timeout": timeout, **fields}
+        return self.send(executor, "assignprocess", **fields)
+
+    def pending(self) -> int:
+        return self.on_loop(lambda: self.context.workers.pending)
 
     def poll(self, executor, **fields) -> Client:
         """Return a client whose long poll is idle."""
