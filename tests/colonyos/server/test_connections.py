@@ -187,6 +187,12 @@ def test_a_message_may_follow_the_handshake_at_once_and_in_fragments(adapter, st
         eventually(lambda: not len(site.context.subscribers))
 
 
+def test_a_handshake_requires_a_known_version(dial):
+    peers = [dial().send(HANDSHAKE.replace(b"13", version)) for version in (b"8", b"14")]
+    assert [peer.status() for peer in peers] == [101, 400]
+    peers[0].send(frame(ABNF.OPCODE_CLOSE))
+
+
 def test_the_fragments_of_a_message_share_its_limit(dial):
     fragments = frame(ABNF.OPCODE_TEXT, fin=0) + frame(ABNF.OPCODE_CONT, bytes(1000), 0) * 1000
     peer = dial().send(HANDSHAKE + fragments)

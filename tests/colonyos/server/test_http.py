@@ -87,6 +87,8 @@ def begin_upload(dial, port, size):
         (head(f"Content-Length: {1 << 40}"), 413),
         (head(f"Content-Length: {1 << 40}", "Expect: 100-continue"), 413),
         (head("Content-Length: -1"), 400),
+        (head("Host: second", line="GET /health"), 400),
+        (b"GET /health HTTP/1.1\r\n\r\n", 400),
         (head("Content-Length: 1", "Transfer-Encoding: chunked"), 400),
         (head(*(f"H{n}: v" for n in range(100))), 400),
         (head("Long: " + "v" * 9000), 400),

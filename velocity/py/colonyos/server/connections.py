@@ -97,6 +97,7 @@ class Connections:
         return task
 
     def _accept(self) -> None:
+        """uvloop's own server accepts one client per iteration, too few when the loop is busy."""
         for _ in range(ACCEPTS_MAX):
             try:
                 client, address = self._listener.accept()

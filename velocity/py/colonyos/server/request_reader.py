@@ -78,7 +78,12 @@ class RequestReader:
         if self._header_count > HEADERS_MAX or len(name) > LINE_MAX or len(value) > LINE_MAX:
             raise bad_request(INVALID)
         headers, name = self._request.headers, name.lower()
-        headers[name] = b"%b, %b" % (headers[name], value) if name in headers else value
+        if name not in headers:
+            headers[name] = value
+        elif name == b"host":
+            raise bad_request(INVALID)
+        else:
+            headers[name] += b", " + value
 
     def on_headers_complete(self) -> None:
         request, parser = self._request, self._parser

@@ -21,17 +21,19 @@ from velocity.py.colonyos.server.settings import ServerSettings
 
 SLICE = 2048  # bytes that are parsed per iteration of the event loop
 CLOSE_TIMEOUT = 1.0  # seconds to wait for the client's close frame
-HANDSHAKE_HEADERS = (b"connection", b"upgrade", b"sec-websocket-key", b"sec-websocket-version")
+HANDSHAKE_HEADERS = (b"connection", b"upgrade", b"sec-websocket-key")
+VERSIONS = (b"7", b"8", b"13")  # they have the same frames, but websockets accepts only the last
 
 
 def handshake_response(request: HTTPRequest) -> bytes:
     """Raises RequestError if the request is not a valid handshake."""
     with suppress(InvalidHandshake, UnicodeDecodeError):
-        headers = Headers()
+        headers = Headers({"Sec-WebSocket-Version": "13"})
         for name in HANDSHAKE_HEADERS:
             headers[name.decode()] = request.headers.get(name, b"").strip().decode("ascii")
         response = ServerProtocol().accept(Request("/pubsub", headers))
-        if response.status_code == HTTPStatus.SWITCHING_PROTOCOLS:
+        version = request.headers.get(b"sec-websocket-version", b"").strip()
+        if response.status_code == HTTPStatus.SWITCHING_PROTOCOLS and version in VERSIONS:
             return response.serialize()
     raise bad_request("/pubsub requires a WebSocket handshake")
 
