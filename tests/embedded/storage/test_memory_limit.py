@@ -42,6 +42,22 @@ def test_memory_usage_stays_within_the_limit(size, store):
     assert count * size > LIMIT / 4  # most of it is documents
 
 
+@pytest.mark.parametrize("exists", [False, True])
+def test_reading_documents_before_writing_them_requires_no_more_memory(exists, store):
+    db = store.open(max_memory=LIMIT)
+    users, ids = db.create_collection("users"), [f"u{n:04}" for n in range(3000)]
+    users.create_index("n")
+    for id in ids if exists else ids[:1]:
+        users.insert(id, {"n": 0})
+    assert users.find_one({}, "_id").id == ids[0]  # builds the tree of ids
+    with db.transaction() as transaction:
+        transaction.get_many("users", ids)
+        for id in ids:
+            transaction.put("users", id, {"n": 1})
+    assert (users.count({"n": 0}), users.count({"n": 1})) == (0, len(ids))
+    assert [each.id for each in users.find({}, sort="_id")] == ids
+
+
 def test_rejected_write_changes_nothing(store):
     db = store.open(max_memory=LIMIT)
     users = db.create_collection("users")

@@ -184,7 +184,8 @@ static int64_t block_growth(const vel_engine *e, const write_plan *plans, size_t
     for (const write_plan *p = plans; p < plans + count; p++) {
         if (!p->writes || p->deletes) continue;
         growth += (int64_t)slab_class_size(block_size(e, p->record.size));
-        if (p->old.ref && !p->previous) growth -= (int64_t)slab_block_size(&e->slab, p->old.ref);
+        if (p->old.ref && !p->was_written)
+            growth -= (int64_t)slab_block_size(&e->slab, p->old.ref);
     }
     return growth;
 }

@@ -165,7 +165,7 @@ VEL_INLINE void plan_begin(write_plan *p) {
     p->old_stamp = 0;
     p->address = 0;
     p->previous = 0;
-    p->writes = p->deletes = p->present = false;
+    p->was_written = p->writes = p->deletes = p->present = false;
 }
 
 /* Fill p with the document as it is before the operation. */
@@ -174,6 +174,7 @@ VEL_INLINE vel_status load_current(planner *b, const vel_write *w, write_plan *p
         uint32_t previous = p->previous;
         *p = b->plans[previous - 1];
         p->previous = previous;
+        p->was_written |= p->writes;
         p->writes = p->deletes = false;
         return VEL_OK;
     }
@@ -395,12 +396,6 @@ static index_body stored_body(const planner *b, const write_plan *p) {
     return (index_body){plan_body(b->e, p), p->record.body_size};
 }
 
-/* Whether an earlier operation of the batch has written the document. */
-VEL_INLINE bool was_written(const planner *b, const write_plan *p) {
-    while (p->previous && !b->plans[p->previous - 1].writes) p = &b->plans[p->previous - 1];
-    return p->previous != 0;
-}
-
 /* Plan the operation's index changes. `before`: the plan as load_current left it. */
 static vel_status plan_indexes(planner *b, size_t i, const write_plan *before) {
     const vel_write *w = &b->writes[i];
@@ -409,8 +404,8 @@ static vel_status plan_indexes(planner *b, size_t i, const write_plan *before) {
     index_body changes = {b->merged.size ? given_body(b, &b->merged) : NULL, b->merged.size};
     index_write x = {w->collection, (uint32_t)i, w->hash, w->id, w->id_size,
                      stored_body(b, before), stored_body(b, p), changes, !before->present,
-                     p->previous != 0, before->old.ref != 0, b->collision, false, false,
-                     was_written(b, p) ? 0 : before->old.ref};
+                     p->was_written, before->old.ref != 0, b->collision, false, false,
+                     p->was_written ? 0 : before->old.ref};
     return index_plan(b->e, &x, b->now, b->nonblock, b->error);
 }
 

@@ -17,6 +17,7 @@ typedef struct write_plan {
     int64_t old_stamp;         /* its commit timestamp; 0 if absent or expired */
     uint64_t address;          /* log address of the new record */
     uint32_t previous;         /* index + 1 of the previous operation on the same id; 0: none */
+    bool was_written;          /* an earlier operation has written the id, not only checked it */
     bool writes, deletes;
     bool present;              /* the document exists after the operation */
 } write_plan;

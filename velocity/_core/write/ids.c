@@ -84,9 +84,10 @@ vel_status ids_reserve_all(vel_engine *e, const vel_write *writes, const write_p
     vel_status status = insert_new_ids(e, writes, plans, count);
     /* An id that a batch deletes and puts again is removed and reinserted at publication. */
     size_t repeated = 0;
-    for (size_t i = 0; i < count; i++) repeated += plans[i].writes && plans[i].previous;
+    for (size_t i = 0; i < count; i++) repeated += plans[i].writes && plans[i].was_written;
     for (size_t i = 0; !status && repeated && i < count; i++) {
-        if (!plans[i].writes || !plans[i].previous || !ids_has_tree(writes[i].collection)) continue;
+        if (!plans[i].writes || !plans[i].was_written || !ids_has_tree(writes[i].collection))
+            continue;
         if ((status = tree_reserve(e, writes[i].collection, repeated)))
             ids_release_all(writes, plans, count);
     }

@@ -105,7 +105,7 @@ VEL_INLINE void ids_publish(const vel_write *w, const write_plan *p, bool existe
     if (existed != p->deletes) return;
     if (ids_buffered_only(c))
         write_buffer_add(c->ids.write_buffer, c->ids.keyspace, w->id, w->id_size, !existed);
-    else if (vel_unlikely(ids_has_tree(c)) && (existed || p->previous))
+    else if (vel_unlikely(ids_has_tree(c)) && (existed || p->was_written))
         ids_change(c, w->id, w->id_size, p->deletes);
     if (!existed) ids_count_added(c);
 }
