@@ -194,11 +194,8 @@ def test_timeout_check_reads_only_overdue_processes(adapter, scaled):
     for due in range(2):
         processes = QueryRecorder(adapter._data.processes)
         data = SimpleNamespace(processes=processes)
-        assert (
-            len(list(timeouts._ran_too_long(data, moment)))
-            == len(list(timeouts._waited_too_long(data, moment)))
-            == due
-        )
+        found = [len(processes.find(each).documents) for each in timeouts._overdue(data, moment)]
+        assert sum(found[:-1]) == found[-1] == due  # running, and waiting
         for filter, sort, limit in processes.queries:
             if "maxwaittime" not in filter:  # the wait deadline index has running processes too
                 plan = processes.collection.explain(filter, sort=sort, limit=limit)

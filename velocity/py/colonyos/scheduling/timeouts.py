@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from datetime import datetime
+from itertools import chain
 from typing import Any
 
 from velocity._core.document import Document
@@ -27,7 +28,7 @@ from velocity.py.colonyos.storage.collections import (
 )
 from velocity.py.colonyos.storage.store import Data
 from velocity.py.colonyos.storage.store import now as time_now
-from velocity.py.colonyos.storage.timers import handle_each
+from velocity.py.colonyos.storage.timers import Due, handle_each
 from velocity.py.colonyos.types.process import Process
 from velocity.py.colonyos.workflows.workflows import Workflows
 
@@ -61,6 +62,10 @@ class Timeouts(Workflows):
         Args:
             now: A timezone-aware datetime. Defaults to the current time.
         """
+        return handle_each(*self._due_timeouts([], now))
+
+    def _due_timeouts(self, skipped: list[str], now: datetime | None = None) -> Due[Process]:
+        """`skipped` has names of colonies."""
         data = self._data
         moment = time_now() if now is None else utc(now, "now")
         close_unused_backlogs(data)
@@ -75,7 +80,9 @@ class Timeouts(Workflows):
                 copy_written(process, changed[1])
                 yield process
 
-        return handle_each([*_ran_too_long(data, moment), *_waited_too_long(data, moment)], handle)
+        others = {"colonyname": {"$nin": skipped}} if skipped else {}
+        found = (data.processes.find(each | others) for each in _overdue(data, moment))
+        return list(chain.from_iterable(found)), handle
 
 
 def _oldest_of_each_time(data: Data) -> Iterator[tuple[int, datetime]]:
@@ -95,21 +102,17 @@ def _oldest_of_each_time(data: Data) -> Iterator[tuple[int, datetime]]:
         yield group["_id"], group["oldest"]
 
 
-def _ran_too_long(data: Data, moment: datetime) -> Iterator[Document]:
-    """Yield the running processes that may be past their deadline."""
+def _overdue(data: Data, moment: datetime) -> Iterator[dict[str, Any]]:
+    """Yield filters for the processes that may be past their deadline."""
     for longest, oldest in _oldest_of_each_time(data):
         latest = transitions.after(moment, -longest)
         if oldest < latest:
-            wanted = {**RUNS_FOR_A_TIME, "maxexectime": longest, "starttime": {"$lt": latest}}
-            yield from data.processes.find(wanted)
+            yield {**RUNS_FOR_A_TIME, "maxexectime": longest, "starttime": {"$lt": latest}}
     past = {**RUNS_TO_A_DEADLINE, "$and": [{"execdeadline": {"$lt": moment}}]}
-    yield from data.processes.find({**past, "execdeadlineset": True})
-    yield from data.processes.find({**past, "execdeadlineset": False, "maxexectime": {"$lte": 0}})
-
-
-def _waited_too_long(data: Data, moment: datetime) -> Iterator[Document]:
+    yield {**past, "execdeadlineset": True}
+    yield {**past, "execdeadlineset": False, "maxexectime": {"$lte": 0}}
     past = {**MAY_WAIT_FOR_A_TIME, "waitdeadline": {"$lt": moment}}
-    yield from data.processes.find({**past, "$and": [{"state": WAITING}]})
+    yield {**past, "$and": [{"state": WAITING}]}
 
 
 def _after_timeout(process: Document, moment: datetime, number: int) -> dict[str, Any]:

@@ -100,7 +100,7 @@ Handler = Callable[[Request, T], Any]
 class MessageType(Generic[T]):
     """A handler is one of two kinds.
 
-    A plain function returns the reply, or a type of waiting/results.py. See messages/costs.py.
+    A plain function returns the reply, or a type of results.py. See messages/costs.py.
     An asynchronous generator runs on the event loop and yields the frames of a subscription.
     """
 

@@ -21,7 +21,7 @@ from velocity.py.colonyos.automation.generator_runs import due_generators
 from velocity.py.colonyos.blueprints.reconciliation import is_reconciliation
 from velocity.py.colonyos.constants import ZERO_TIME
 from velocity.py.colonyos.storage.store import now
-from velocity.py.colonyos.storage.timers import handle_each
+from velocity.py.colonyos.storage.timers import Due, handle_each
 from velocity.py.colonyos.types.graph import ProcessGraph
 
 _log = logging.getLogger("velocity.colonyos")
@@ -31,7 +31,12 @@ _KEY_ID = re.compile(r"[0-9a-fA-F]{64}")  # any other initiator has been set thr
 
 def run_crons(adapter: ColonyOSAdapter, moment: datetime, suspended: bool = False) -> None:
     """Start the crons that are due. `suspended` includes the suspended ones."""
+    handle_each(*cron_work(adapter, moment, suspended))
 
+
+def cron_work(
+    adapter: ColonyOSAdapter, moment: datetime, suspended: bool = False
+) -> Due[ProcessGraph]:
     def start(document: Document) -> Iterator[ProcessGraph]:
         cron = cron_of(document)
         if cron.nextrun == ZERO_TIME and cron.next_run(moment) == ZERO_TIME:
@@ -39,17 +44,21 @@ def run_crons(adapter: ColonyOSAdapter, moment: datetime, suspended: bool = Fals
         yield from adapter._start_if_due(moment, document)
 
     due = due_crons(adapter._data, moment, suspended)
-    handle_each(due, partial(_start_or_suspend, adapter, "cron", start))
+    return due, partial(_start_or_suspend, adapter, "cron", start)
 
 
 def run_generators(adapter: ColonyOSAdapter, suspended: bool = False) -> None:
     """Like run_crons, for generators."""
+    handle_each(*generator_work(adapter, suspended))
+
+
+def generator_work(adapter: ColonyOSAdapter, suspended: bool = False) -> Due[ProcessGraph]:
     moment = now()
     due, start = (
         due_generators(adapter._data, moment, suspended),
         partial(adapter._submit_due, moment),
     )
-    handle_each(due, partial(_start_or_suspend, adapter, "generator", start))
+    return due, partial(_start_or_suspend, adapter, "generator", start)
 
 
 def retry_suspended(adapter: ColonyOSAdapter, moment: datetime) -> None:

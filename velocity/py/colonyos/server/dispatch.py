@@ -20,7 +20,7 @@ from velocity.py.colonyos.server.protocol.envelope import (
 )
 from velocity.py.colonyos.server.protocol.errors import RequestError, access_denied, bad_request
 from velocity.py.colonyos.server.protocol.signatures import recover_id
-from velocity.py.colonyos.server.waiting.results import Later, Revocable
+from velocity.py.colonyos.server.results import Later, Revocable
 from velocity.py.colonyos.server.workers import Cost
 
 # The sizes of a body, in bytes, from which its message has at least this cost.
@@ -90,7 +90,7 @@ class _Exchange:
     def begin(self) -> None:
         self._client.on_close = self._abandon
         if self._size >= BULK_BODY:  # the limit on the bytes of all bodies bounds this queue
-            self._context.workers.call(self._read, self._enqueue, None, Cost.BULK)
+            self._context.workers.call(self._read, self._enqueue, None, Cost.READING)
             return
         try:
             signed = self._read()

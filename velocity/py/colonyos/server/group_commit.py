@@ -13,10 +13,10 @@ from typing import Any
 
 from velocity._core.engine import Engine, sync_progress, wait_synced
 from velocity._core.errors import StorageError
+from velocity.py.colonyos.server.results import Revocable
 from velocity.py.colonyos.server.thread_pool import Done, Lane, ThreadPool
-from velocity.py.colonyos.server.waiting.results import Revocable
 
-_LANE = Lane(None, 1)
+_LANE = Lane("sync", 1)
 
 
 class GroupCommit:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import threading
 from collections import Counter, deque
-from collections.abc import Callable
+from collections.abc import Callable, Hashable
 from queue import SimpleQueue
 from typing import Any, NamedTuple
 
@@ -15,7 +15,7 @@ Done = Callable[[Any], None]  # receives an outcome: a result or an Exception
 class Lane(NamedTuple):
     """Identifies a queue."""
 
-    owner: str | None
+    name: Hashable
     threads_max: int
 
 

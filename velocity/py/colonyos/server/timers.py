@@ -1,6 +1,6 @@
 """The periodic work of a server: timeouts, crons, generators, stale executors and retention.
 
-Each timer runs in its own thread. In a cluster, every node writes its executors' heartbeats and
+No timer waits for another one. In a cluster, every node writes its executors' heartbeats and
 watches for outages, and only the leader runs the other timers. The adapter keeps them exactly-once
 even with two leaders.
 
@@ -19,7 +19,8 @@ from functools import partial
 
 from velocity._core.errors import VelocityError
 from velocity.py.colonyos.identity.liveness import expiring_executors
-from velocity.py.colonyos.server.automation import retry_suspended, run_crons, run_generators
+from velocity.py.colonyos.server.automation import cron_work, generator_work, retry_suspended
+from velocity.py.colonyos.server.colony_timer import ColonyTimer
 from velocity.py.colonyos.server.context import Context
 from velocity.py.colonyos.server.metrics import ServerMetrics
 from velocity.py.colonyos.server.workers import Workers
@@ -33,13 +34,15 @@ LATENESS_MAX = 5.0  # seconds by which a round of heartbeats may be late without
 OUTAGE_PERIOD = 0.5  # seconds between two checks of a node on which requests are waiting
 RESUMPTION_PERIOD = 2.0  # seconds between two checks for interrupted operations
 RETENTION_BATCH = 500  # processes, graphs or log lines in one transaction
+COLONY_THREADS = 8  # for the timeouts, crons and generators of all colonies
 LOG_INTERVAL = 60.0  # seconds between the messages about a failing timer
 
 
 @asynccontextmanager
 async def running_timers(context: Context, metrics: ServerMetrics) -> AsyncIterator[None]:
-    async with Workers(context.adapter.db) as threads:
-        timers = _Timers(context, threads)
+    db = context.adapter.db
+    async with Workers(db) as threads, Workers(db, COLONY_THREADS) as colony_threads:
+        timers = _Timers(context, threads, colony_threads)
         tasks = [
             asyncio.create_task(_repeat(name, period, run, metrics.timer_failures))
             for name, (period, run) in timers.by_name().items()
@@ -50,6 +53,7 @@ async def running_timers(context: Context, metrics: ServerMetrics) -> AsyncItera
             for task in tasks:
                 task.cancel()
             await asyncio.wait(tasks)
+            await timers.stop()
             with suppress(VelocityError):  # after a restart, no executor is stale for a while
                 await timers.beat()
 
@@ -98,23 +102,26 @@ class Uptime:
 
 
 class _Timers:
-    def __init__(self, context: Context, threads: Workers) -> None:
+    def __init__(self, context: Context, threads: Workers, colony_threads: Workers) -> None:
         self._context, self._threads = context, threads
         self._adapter, self._settings = context.adapter, context.settings
         self._heartbeat_period = min(HEARTBEAT_PERIOD_MAX, self._settings.stale_executor_age / 4)
         self._uptime = Uptime(self._heartbeat_period + LATENESS_MAX)
         self._unready_since: float | None = None
+        adapter, zone = self._adapter, self._settings.zone
+        by_colony = partial(ColonyTimer, colony_threads, may_run=self._is_leader)
+        self._timeouts = by_colony(adapter._due_timeouts)
+        self._crons = by_colony(lambda _: cron_work(adapter, datetime.now(zone)))
+        self._generators = by_colony(lambda _: generator_work(adapter))
+
+    async def stop(self) -> None:
+        for each in (self._timeouts, self._crons, self._generators):
+            await each.stop()
 
     def by_name(self) -> dict[str, tuple[float, Callable[[], Awaitable[object]]]]:
         """Return the period of each timer, and a function that runs it once."""
         adapter, settings = self._adapter, self._settings
         on_leader: dict[str, tuple[float, Callable[[], object]]] = {
-            "timeouts": (settings.timeout_period, adapter.time_out_processes),
-            "crons": (
-                settings.cron_period,
-                lambda: run_crons(adapter, datetime.now(settings.zone)),
-            ),
-            "generators": (settings.generator_period, partial(run_generators, adapter)),
             "suspensions": (
                 settings.cleanup_period,
                 lambda: retry_suspended(adapter, datetime.now(settings.zone)),
@@ -132,6 +139,9 @@ class _Timers:
             on_each["outages"] = OUTAGE_PERIOD, self._interrupt_waits_in_outage
         return {
             **on_each,
+            "timeouts": (settings.timeout_period, self._timeouts.run),
+            "crons": (settings.cron_period, self._crons.run),
+            "generators": (settings.generator_period, self._generators.run),
             **{
                 name: (period, partial(self._threads.run, self._if_leader, job, colony=name))
                 for name, (period, job) in on_leader.items()
@@ -139,9 +149,12 @@ class _Timers:
         }
 
     def _if_leader(self, job: Callable[[], object]) -> None:
-        db, cluster = self._adapter.db, self._adapter.db.config.cluster
-        if cluster is None or (db.cluster.leader() == cluster.node_id and not self._unready()):
+        if self._is_leader():
             job()
+
+    def _is_leader(self) -> bool:
+        db, cluster = self._adapter.db, self._adapter.db.config.cluster
+        return cluster is None or (db.cluster.leader() == cluster.node_id and not self._unready())
 
     def _unready(self) -> str | None:
         """Return the reason for which /health fails, if it does."""

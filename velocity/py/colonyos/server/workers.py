@@ -33,6 +33,7 @@ class Cost(Enum):
     BOUNDED = auto()  # and can be repeated if it has raised WouldBlock
     MODERATE = auto()
     BULK = auto()  # grows with the colony's data or with the request
+    READING = auto()  # of a large request, whose colony is not known yet
 
 
 class Workers:
@@ -41,11 +42,11 @@ class Workers:
     The colony of a call is "" for the server and its owner, and None for unknown callers.
     """
 
-    def __init__(self, db: VelocityDB) -> None:
+    def __init__(self, db: VelocityDB, threads: int = THREADS) -> None:
         self.pending = 0  # calls that are queued, running or waiting for a sync
         self._pending: dict[str | None, int] = {}  # by colony
         self._loop = asyncio.get_running_loop()
-        self._threads = ThreadPool(THREADS)
+        self._threads = ThreadPool(threads)
         self._is_single = db.config.cluster is None
         self._share = SINGLE_SHARE if self._is_single else NODE_SHARE
         is_synced = self._is_single and db.config.sync_writes
@@ -76,8 +77,13 @@ class Workers:
             return
         else:
             function = partial(without_sync_wait, function, False)
-        share = BULK_SHARE if cost is Cost.BULK else self._share
-        self._threads.submit(Lane(colony, share), function, done)
+        if colony is None:
+            lane = Lane(cost, 1)
+        elif cost is Cost.BULK:
+            lane = Lane((colony, cost), BULK_SHARE)
+        else:
+            lane = Lane(colony, self._share)
+        self._threads.submit(lane, function, done)
 
     def run(
         self,

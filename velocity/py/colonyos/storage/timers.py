@@ -11,6 +11,8 @@ from velocity._core.errors import UnavailableError, VelocityError
 D = TypeVar("D")
 T = TypeVar("T")
 
+Due = tuple[list[Document], Callable[[Document], Iterator[T]]]  # and how to handle each
+
 
 def handle_each(due: Iterable[D], handle: Callable[[D], Iterator[T]]) -> list[T]:
     """Handle each item, and return all results.
@@ -18,18 +20,22 @@ def handle_each(due: Iterable[D], handle: Callable[[D], Iterator[T]]) -> list[T]
     An error does not stop the others, and the first is raised at the end. UnavailableError is
     raised at once, because each of the others would wait for the same timeout.
     """
-    results: list[T] = []
+    return [each for each in handle_in_steps(due, handle) if each is not None]
+
+
+def handle_in_steps(due: Iterable[D], handle: Callable[[D], Iterator[T]]) -> Iterator[T | None]:
+    """Like handle_each, but lazily. Yields each result, and None after each item."""
     failed: VelocityError | None = None
     for document in due:
         try:
-            results.extend(handle(document))
+            yield from handle(document)
         except UnavailableError:
             raise
         except VelocityError as error:
             failed = failed or error
+        yield None
     if failed is not None:
         raise failed
-    return results
 
 
 def in_insertion_order(documents: Iterable[Document]) -> list[Document]:

@@ -7,8 +7,8 @@ from velocity.py.colonyos.resources import millicores, size_bytes
 from velocity.py.colonyos.server.access import COLONY, MessageTable, Request, Role
 from velocity.py.colonyos.server.protocol.envelope import Reply
 from velocity.py.colonyos.server.protocol.errors import bad_request
+from velocity.py.colonyos.server.results import Later, Revocable
 from velocity.py.colonyos.server.waiting.assigner import Poll
-from velocity.py.colonyos.server.waiting.results import Later, Revocable
 
 messages = MessageTable()
 

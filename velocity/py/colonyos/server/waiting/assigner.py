@@ -16,12 +16,12 @@ from velocity.py.colonyos.scheduling.long_polls import (
     profile_of,
 )
 from velocity.py.colonyos.server.protocol.envelope import Reply
+from velocity.py.colonyos.server.results import Later, Revocable
 from velocity.py.colonyos.server.thread_pool import Done
 from velocity.py.colonyos.server.waiting.feed import Feed, Listener
 from velocity.py.colonyos.server.waiting.long_poll import LongPoll, Miss, nothing
 from velocity.py.colonyos.server.waiting.matching import Demand, Supply
 from velocity.py.colonyos.server.waiting.pool import Pool, PoolKey, Pools
-from velocity.py.colonyos.server.waiting.results import Later, Revocable
 from velocity.py.colonyos.server.waiting.returns import Returns
 from velocity.py.colonyos.server.waiting.waits import Waits
 from velocity.py.colonyos.server.workers import Workers

@@ -10,10 +10,10 @@ from typing import NamedTuple
 
 from velocity.py.colonyos.server.protocol.envelope import Reply, failure
 from velocity.py.colonyos.server.protocol.errors import RequestError
+from velocity.py.colonyos.server.results import Revocable
 from velocity.py.colonyos.server.thread_pool import Done
 from velocity.py.colonyos.server.waiting.matching import Supply
 from velocity.py.colonyos.server.waiting.pool import PoolKey, Pools, Waiter
-from velocity.py.colonyos.server.waiting.results import Revocable
 from velocity.py.colonyos.server.waiting.waits import Waits
 
 

@@ -1,0 +1,156 @@
+"""A colony's requests and timers go on while another colony, or a stranger, floods the server."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import threading
+from contextlib import contextmanager
+from unittest.mock import patch
+
+import pytest
+
+from bench.colonyos.client import Identity
+from support.colonyos.sites import COLONY, spec, status_of
+from support.colonyos.waits import error_of, held_once, waiting_site
+from support.waiting import DEADLINE, eventually, wait_until_set
+from velocity._core.engine import before_commit_wait
+from velocity.colonyos import FAILED, WAITING
+from velocity.py.colonyos.server import workers
+from velocity.py.colonyos.server.access import Request
+from velocity.py.colonyos.server.colony_timer import ColonyTimer
+from velocity.py.colonyos.server.dispatch import BULK_BODY, MODERATE_BODY
+from velocity.py.colonyos.server.messages.costs import COSTS
+from velocity.py.colonyos.server.messages.table import MESSAGE_TYPES
+from velocity.py.colonyos.server.thread_pool import Lane, ThreadPool
+
+FLOOD = workers.THREADS + 6
+LOOP = "velocity-colonyos-loop"
+
+
+@pytest.fixture
+def site(adapter, monkeypatch):
+    monkeypatch.setattr(workers, "INLINE_SECONDS_MAX", DEADLINE)
+    with waiting_site(adapter, pending_max=2 * FLOOD) as site:
+        yield site
+
+
+@contextmanager
+def observed(slow=None):
+    """Yield the name of each handler's thread. Those for `slow` last until the block ends."""
+    authorize, released, threads = Request.authorize, threading.Event(), []
+
+    def observe(request, *arguments):
+        if slow is not None and request.caller == slow.id:
+            before_commit_wait()
+            wait_until_set(released)
+        threads.append(threading.current_thread().name)
+        authorize(request, *arguments)
+
+    with patch.object(Request, "authorize", observe):
+        try:
+            yield threads
+        finally:
+            released.set()
+
+
+@pytest.mark.parametrize("is_stranger", [False, True])
+@pytest.mark.parametrize("type", ["getprocesshist", "getcolonystats", "getpausestatus"])
+def test_a_flood_takes_neither_all_threads_nor_all_pending_calls(site, type, is_stranger):
+    site.add_colony("busy")
+    caller = Identity() if is_stranger else site.add_user("user", "busy")
+    named = COLONY if is_stranger else "busy"
+    with observed(slow=caller):
+        clients = [site.send(caller, type, colonyname=named) for _ in range(FLOOD)]
+        eventually(lambda: site.pending() == FLOOD)
+        assert status_of(site, caller, type, colonyname=named) == 503
+        assert error_of(site.socket().subscribe(caller, "subscribeprocesses").receive).status == 503
+        assert status_of(site, site.user, type, colonyname=COLONY) == 200
+        assert status_of(site, site.owner, "removeallprocesses", colonyname=COLONY) == 200
+        assert status_of(site, site.server_owner, "getcolonies") == 200
+        assert site.submit(args=["x" * BULK_BODY]) == site.assign()["processid"]
+    statuses = {each.connection.getresponse().status for each in clients}
+    assert statuses == {403 if is_stranger else 200}
+
+
+def test_queues_are_served_in_turn():
+    async def order():
+        pool, done = ThreadPool(1), asyncio.Queue()
+        for name in "aaaabbc":
+            pool.submit(Lane(name, 1), name.upper, done.put_nowait)
+        try:
+            return [await asyncio.wait_for(done.get(), DEADLINE) for _ in range(7)]
+        finally:
+            pool.close()
+
+    assert "".join(asyncio.run(order())) == "AABCABA"
+
+
+def test_only_small_bounded_messages_run_on_the_event_loop(site):
+    assert COSTS.keys() <= MESSAGE_TYPES.keys()
+
+    def runs_inline():  # a background thread of the engine may hold a lock
+        with observed() as threads:
+            site.submit()
+            site.call(site.executor, "closesuccessful", processid=site.assign()["processid"])
+        return threads == [LOOP] * 3
+
+    eventually(runs_inline)
+    with observed() as threads:
+        site.submit(args=["x" * MODERATE_BODY])
+        site.call(site.user, "getprocesses", colonyname=COLONY, count=1)
+    assert LOOP not in threads
+
+
+def test_a_slow_inline_call_moves_only_its_colony_to_threads(site, monkeypatch):
+    site.add_colony("other")
+    other = site.add_user("user", "other")
+    monkeypatch.setattr(workers, "INLINE_SECONDS_MAX", 0)
+    monkeypatch.setattr(workers, "PENALTY", 1e9)
+    site.submit()
+    with observed() as threads:
+        site.submit()
+        site.call(other, "getpausestatus", colonyname="other")
+    assert [each == LOOP for each in threads[:2]] == [False, True]
+
+
+def test_a_write_waits_for_a_lock_in_a_thread_and_happens_once(site):
+    db = site.adapter.db
+    site.submit()
+    with db._backend.lock_collections([db["processes"]]):
+        submission = site.send(site.user, "submitfuncspec", spec=spec())
+        poll = site.send_poll(site.executor)
+        eventually(lambda: site.pending() == 2)
+        assert status_of(site, site.user, "getpausestatus", colonyname=COLONY) == 200
+    assert submission.receive()["processid"] != poll.receive()["processid"]
+    assert (site.adapter.count_processes(), site.adapter.count_running_processes()) == (2, 1)
+
+
+def make_due(site, timer, user, colony):
+    workflow = json.dumps({"colonyname": colony, "functionspecs": [spec(colony)]})
+    fields = {"colonyname": colony, "name": "due", "workflowspec": workflow}
+    if timer == "timeout":
+        site.call(user, "submitfuncspec", spec=spec(colony, maxwaittime=1))
+    elif timer == "cron":
+        site.call(user, "addcron", cron={**fields, "interval": 1})
+    else:
+        id = site.call(user, "addgenerator", generator={**fields, "trigger": 1})["generatorid"]
+        site.call(user, "packgenerator", generatorid=id, arg="a")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("timer", ["timeout", "cron", "generator"])
+def test_a_timer_serves_a_colony_while_it_is_busy_with_another(adapter, timer):
+    def was_served(colony):
+        state = FAILED if timer == "timeout" else WAITING
+        return adapter.db["processes"].count({"colonyname": colony, "state": state})
+
+    with waiting_site(adapter, **{f"{timer}_period": 0.02}) as site:
+        site.add_colony("busy")
+        with held_once(ColonyTimer, "_take_turn", after=False) as reached:
+            make_due(site, timer, site.add_user("user", "busy"), "busy")
+            wait_until_set(reached)
+            make_due(site, timer, site.user, COLONY)
+            eventually(lambda: was_served(COLONY))
+            assert not was_served("busy")
+        eventually(lambda: was_served("busy"))
