@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
-from datetime import timedelta
+from datetime import datetime, timedelta
 
 import pytest
 
@@ -62,9 +62,13 @@ def age(adapter, hours, *collections):
     """Backdate all documents in the collections by the given number of hours."""
     for name in collections:
         collection = adapter._db[name]
-        field = "submissiontime" if name in ("processes", "processgraphs") else "added"
         for document in list(collection.values()):
-            collection.update(document.id, {field: document[field] - timedelta(hours=hours)})
+            times = {
+                field: value - timedelta(hours=hours)
+                for field, value in document.items()
+                if isinstance(value, datetime) and value.year > 1
+            }
+            collection.update(document.id, times)
 
 
 def test_successful_processes_are_removed_with_their_attributes(adapter):
@@ -109,18 +113,17 @@ def test_old_process_is_removed_with_its_recent_attributes(adapter):
     assert adapter.get_process_by_id(id) is None and adapter.get_attributes(id) == []
 
 
-def test_old_attributes_of_recent_successful_process_are_removed(adapter):
+def test_old_attributes_of_recent_successful_process_are_kept(adapter):
     id = add_process(adapter, SUCCESS)
     age(adapter, 2, "attributes")
     add_attribute(adapter, id)
     adapter.apply_retention_policy(HOUR)
     assert adapter.get_process_by_id(id) is not None
-    assert [each.key for each in adapter.get_attributes(id)] == ["extra"]
+    assert [each.key for each in adapter.get_attributes(id)] == ["key", "extra"]
 
 
-def test_attribute_added_later_is_retained_by_its_own_state(adapter):
-    process = add_process(adapter, SUCCESS)
-    waiting = add_attribute(adapter, process, WAITING, "waiting")
+def test_attribute_without_process_is_retained_by_its_own_state(adapter):
+    waiting = add_attribute(adapter, "nobody", WAITING, "waiting")
     success = add_attribute(adapter, "nobody", SUCCESS, "success")
     failed = add_attribute(adapter, "nobody", FAILED, "failed")
     age(adapter, 2, "attributes")
@@ -141,7 +144,7 @@ def test_only_old_successful_graphs_are_removed(adapter):
     assert adapter.get_process_graph_by_id(young) is not None
 
 
-def test_logs_are_removed_by_age_regardless_of_process_state(adapter):
+def test_old_logs_of_a_failed_process_are_removed(adapter):
     failed = add_process(adapter, FAILED)
     for colony in ("", "a", "b", "z"):
         for hours in (3, 2, 0):

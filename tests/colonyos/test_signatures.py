@@ -16,7 +16,8 @@ from velocity.py.colonyos import ColonyOSAdapter
 
 ADAPTER = {
     "core, security": """
-close(); initialize(); drop(); apply_retention_policy(retention_period: int, *, batch_size=None)
+close(); initialize(); drop()
+apply_retention_policy(retention_period: int, *, batch_size=None, unsuccessful=False)
 set_server_id(old_server_id, new_server_id); get_server_id() -> str
 change_colony_id(colony_name, old_colony_id, new_colony_id)
 change_user_id(colony_name, old_user_id, new_user_id, *, unique_id=False)

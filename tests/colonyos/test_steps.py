@@ -59,10 +59,9 @@ def test_finding_document_previously_read_as_missing_conflicts(data):
 
 def test_remove_deletes_all_matches(data):
     with begin_step(data.db) as step:
-        assert sorted(step.remove("users", {"sequence": {"$gt": ord("a")}})) == ["b", "c"]
+        step.remove("users", {"sequence": {"$gt": ord("a")}})
         assert step.get("users", "b") is None
-        assert step.remove("users", {"colonyname": "c"}) == ["a"]  # the others are already removed
-        assert step.remove("users") == []
+        assert step.discard("users", "a") and not step.discard("users", "c")
         assert len(data.users) == 3
         step.insert("users", "b", data.users["b"].fields | {"email": "again"})
     assert {each.id: each["email"] for each in data.users.values()} == {"b": "again"}
@@ -79,7 +78,7 @@ def test_remove_tolerates_concurrent_update_and_delete(data):
 
 def test_remove_keeps_concurrently_inserted_document(data):
     step = begin_step(data.db)
-    step.remove("users")
+    step.remove("users", {})
     data.users.insert("d", data.users["a"].fields | {"name": "d"})
     step.commit()
     assert list(data.users) == ["d"]

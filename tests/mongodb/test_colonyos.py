@@ -15,8 +15,8 @@ from support.colonyos.records import STAYS, belongings, empty, fill_colony, reco
 from support.mongodb import TIMEOUT, new_database
 from velocity.py.colonyos import RUNNING, ColonyOSAdapter, WorkflowSpec
 from velocity.py.colonyos.processes.candidates import QUEUE_ORDER, candidates
+from velocity.py.colonyos.storage.batches import BATCH
 from velocity.py.colonyos.storage.collections import LAYOUTS
-from velocity.py.colonyos.storage.pieces import PIECE
 from velocity.py.mongodb.definitions import catalog
 
 
@@ -58,11 +58,11 @@ def names(commands):
 def fill_large_colony(adapter):
     fill_colony(adapter, COLONY)
     fill_colony(adapter, "other")
-    ids = [f"p{number}" for number in range(2 * PIECE)]
+    ids = [f"p{number}" for number in range(4 * BATCH)]
     adapter.db["processes"].put_many((id, record("processes", colonyname=COLONY)) for id in ids)
     adapter.db["attributes"].put_many(
         (id, record("attributes", targetid=id, targetcolonyname=colony))
-        for id, colony in zip(ids, [COLONY] * 7 * (PIECE // 4) + ["foreign"] * (PIECE // 4))
+        for id, colony in zip(ids, [COLONY] * 15 * (BATCH // 4) + ["foreign"] * (BATCH // 4))
     )
 
 
@@ -151,7 +151,7 @@ def test_removal_finishes_in_small_batches_despite_busy_writers(adapter, url):
     assert {name for name in before if before[name] & after[name]} == STAYS
     assert adapter.db["attributes"].count({"targetcolonyname": "foreign"}) == 0
     assert belongings(adapter, "other") == other
-    assert 1 < max(len(command.get("deletes", ())) for command in commands) <= PIECE
+    assert 1 < max(len(command.get("deletes", ())) for command in commands) <= BATCH
 
 
 def test_removal_can_be_repeated_after_a_crash(adapter, url):
@@ -160,7 +160,7 @@ def test_removal_can_be_repeated_after_a_crash(adapter, url):
     with clients(url, "crash_in_removal") as [program]:
         output_of(program, CRASHED)
     left = belongings(adapter, COLONY)
-    assert left["colonies"] and 0 < len(left["processes"]) < 2 * PIECE and not left["executors"]
+    assert left["colonies"] and 0 < len(left["processes"]) < 4 * BATCH and not left["executors"]
     adapter.remove_colony_by_name(COLONY)
     assert {name for name, ids in belongings(adapter, COLONY).items() if ids} == STAYS
     assert adapter.db["attributes"].count({"targetcolonyname": "foreign"}) == 0

@@ -1,136 +1,154 @@
-"""Retention: removes old logs and old successful work."""
+"""Retention: removes the work that ended long ago, and old logs."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import suppress
 from datetime import datetime
-from functools import partial
+from functools import lru_cache
 from typing import Any
 
-from velocity._core.errors import QueryError
+from velocity._core.document import Document
+from velocity._core.errors import NotFoundError, QueryError
+from velocity.py.api.collection import Collection
 from velocity.py.api.outcomes import finishing
-from velocity.py.colonyos.constants import RUNNING, SUCCESS, WAITING
-from velocity.py.colonyos.processes.attributes import (
-    remove_attributes_in_state,
-    remove_attributes_of,
-)
-from velocity.py.colonyos.storage.collections import Index
-from velocity.py.colonyos.storage.pieces import remove_in_pieces
+from velocity.py.colonyos.constants import CANCELLED, FAILED, RUNNING, SUCCESS
+from velocity.py.colonyos.storage.batches import BATCH, index_order
+from velocity.py.colonyos.storage.deletion import DELETIONS_MAX, Target, try_deletion
+from velocity.py.colonyos.storage.removals import Sweep
 from velocity.py.colonyos.storage.step import Step
-from velocity.py.colonyos.storage.store import Data, Store, add_indexes, ago, checked_count
+from velocity.py.colonyos.storage.store import (
+    Data,
+    Store,
+    ago,
+    checked,
+    checked_count,
+    document_by_id,
+)
 
-# Created by the first removal in batches, so that other databases do not maintain it.
-OLD_WORK = Index("retention", ("submissiontime",), where={"state": SUCCESS})
+_UNUSED_INDEX = "retention"  # which version 0.2.0 created
+_REMEMBERED_MAX = 4096  # graphs or processes in one sweep
 
 
 class Retention(Store):
     """The retention policy."""
 
     def apply_retention_policy(
-        self, retention_period: int, *, batch_size: int | None = None
+        self, retention_period: int, *, batch_size: int | None = None, unsuccessful: bool = False
     ) -> None:
-        """Remove old logs, and old processes, graphs and attributes in the state `SUCCESS`.
+        """Remove old logs, and old processes and graphs in the state `SUCCESS`.
 
-        The age of logs and attributes counts from when they were added, and that of processes and
-        graphs from submission. A process is removed with its attributes, but not while its graph
-        or another process of it is `WAITING` or `RUNNING`. Files are never removed. On a database
-        without the capability `long_batches`, the logs are removed afterwards, in several batches.
+        The age of a process or a graph counts from its end or, without an end time, from its start
+        or submission. A process is removed with its attributes, but not before its graph and all
+        processes of that graph have ended as long ago. The age of a log line counts from when it
+        was added or from that end, whichever is later. Files are never removed.
 
         Args:
             retention_period: The minimum age in seconds. 0 removes all such data up to now.
-            batch_size: If given, each transaction removes at most this many graphs, processes or
-                log lines, and attributes are removed only with their process. The first such call
-                creates two indexes, with which later calls read only old data.
+            batch_size: The maximum number of graphs, processes or log lines that a batch selects.
+                Without it, the call also reads all attributes, and removes the old ones in the
+                state `SUCCESS` that have no process.
+            unsuccessful: If True, also remove what is `FAILED` or `CANCELLED`.
 
         Raises:
             QueryError: If the period is negative, or `batch_size` is not positive.
         """
         data = self._data
         until = ago(seconds=checked_count(retention_period, "retention_period"))
-        if batch_size is not None:
-            if not checked_count(batch_size, "batch_size"):
-                raise QueryError("batch_size must be a positive integer, got 0")
-            self._remove_in_batches(data, until, batch_size)
-            return
-        if data.db.capabilities.long_batches:
-            self._atomically(lambda step: _remove_all(step, data, until))
-            return
-        self._atomically(lambda step: _remove_work(step, data, until))
-        with finishing("Some old data was removed. Repeat the call"):
-            for filter in _old_logs(data, until):
-                remove_in_pieces(data.db, "logs", filter)
-
-    def _remove_in_batches(self, data: Data, until: datetime, size: int) -> None:
-        for name in ("processgraphs", "processes"):
-            add_indexes(data.db[name], [OLD_WORK])
-            kept: int | None = 0
-            while kept is not None:
-                kept = self._atomically(partial(_remove_batch, data, name, until, size, kept))
-        for filter in _old_logs(data, until):
-            while lines := data.logs.find(filter, limit=size).documents:
-                data.logs.delete_many([each.id for each in lines])
+        if batch_size is not None and not checked_count(batch_size, "batch_size"):
+            raise QueryError("batch_size must be a positive integer, got 0")
+        others = [FAILED, CANCELLED] if checked(unsuccessful, bool, "unsuccessful") else []
+        _drop_unused_indexes(data)
+        expired = _Expired(data, until, [SUCCESS, *others])
+        targets = [*expired.work(), *expired.logs()]
+        if batch_size is None:
+            targets.append(expired.attributes())
+            if try_deletion(self, lambda deletion: deletion.add_all(targets)):
+                return
+        sweep = Sweep(self, size=min(batch_size or BATCH, DELETIONS_MAX))
+        with finishing("Some old data may have been removed. Repeat the call"):
+            for target in targets:
+                sweep.remove(target)
 
 
-def _remove_batch(
-    data: Data, name: str, until: datetime, size: int, kept: int, step: Step
-) -> int | None:
-    """Remove old graphs or processes, skipping the first `kept`.
+class _Expired:
+    """Selects what one sweep removes."""
 
-    Returns the number to skip in the next batch, or None after the last one.
-    """
-    old = {"state": SUCCESS, "submissiontime": {"$lte": until}}
-    found = data.db[name].find(old, "submissiontime", size, kept)
-    unused = [each for each in found if not _is_awaited(data, each.get("processgraphid", ""))]
-    for document in unused:
-        step.remember(name, document)
-        step.delete(name, document.id)
-    if name == "processes":
-        remove_attributes_of(step, [each.id for each in unused])
-    if not unused:
-        step.rollback()
-    return kept + len(found.documents) - len(unused) if found.has_more else None
+    def __init__(self, data: Data, until: datetime, states: list[int]) -> None:
+        self._data, self._until, self._states = data, until, states
+        self._old = {"$lte": until}
+        self._is_graph_over = lru_cache(_REMEMBERED_MAX)(self._read_graph)
+        self._logging: list[str] = []  # processes whose lines stay, which later pages exclude
+
+    def work(self) -> Iterator[Target]:
+        """Yield ranges of the indexes `listing`. A finished process's `order` is its end time."""
+        graphs, processes = self._data.processgraphs, self._data.processes
+        times = dict.fromkeys(("submissiontime", "starttime", "endtime"), self._old)
+        for state in self._states:
+            for colony in _groups(graphs, {"state": state}):
+                yield Target("processgraphs", {**colony, **times}, self._graphs)
+        for state in self._states:
+            for colony in _groups(processes, {"state": state}):
+                for type in _groups(processes, colony):
+                    old = {**type, "order": self._old, **times}
+                    yield Target("processes", old, self._processes, ("processgraphid",))
+
+    def logs(self) -> Iterator[Target]:
+        for colony in _groups(self._data.logs, {}, ["colonyname", "added", "sequence"]):
+            old = {**colony, "added": self._old, "processid": {"$nin": self._logging}}
+            yield Target("logs", old, self._lines, ("processid",))
+
+    def attributes(self) -> Target:
+        old = {"added": self._old, "state": {"$in": self._states}}
+        return Target("attributes", old, self._orphans, ("targetid",))
+
+    def _graphs(self, _: Step, found: list[Document]) -> list[Document]:
+        return [each for each in found if self._is_graph_over(each.id)]
+
+    def _processes(self, _: Step, found: list[Document]) -> list[Document]:
+        return [each for each in found if self._is_graph_over(each["processgraphid"])]
+
+    def _orphans(self, step: Step, found: list[Document]) -> list[Document]:
+        return [each for each in found if step.get("processes", each["targetid"]) is None]
+
+    def _lines(self, _: Step, found: list[Document]) -> list[Document]:
+        ids = list({each["processid"] for each in found})
+        fields = ["state", "endtime", "processgraphid"]
+        kept = {
+            each.id
+            for each in self._data.processes.find({"_id": {"$in": ids}}, fields=fields)
+            if not (self._is_over(each) and self._is_graph_over(each["processgraphid"]))
+        }
+        if len(self._logging) < _REMEMBERED_MAX:
+            self._logging.extend(kept)
+        return [each for each in found if each["processid"] not in kept]
+
+    def _is_over(self, work: Document) -> bool:
+        return bool(work["state"] > RUNNING and work["endtime"] <= self._until)
+
+    def _read_graph(self, id: str) -> bool:
+        """Return True if the graph is missing or over. Other branches of a failed one continue."""
+        graph = document_by_id(self._data.processgraphs, id) if id else None
+        if graph is None:
+            return True
+        recent = [{"state": {"$lte": RUNNING}}, {"endtime": {"$gt": self._until}}]
+        members = {"processgraphid": id, "$or": recent}
+        return self._is_over(graph) and self._data.processes.find_one(members, "sequence") is None
 
 
-def _remove_all(step: Step, data: Data, until: datetime) -> None:
-    _remove_work(step, data, until)
-    for filter in _old_logs(data, until):
-        step.remove("logs", filter)
+def _groups(
+    collection: Collection, filter: dict[str, Any], order: list[str] | None = None
+) -> Iterator[dict[str, Any]]:
+    """Yield the filter with each value of the next field of its index, reading one entry each."""
+    order = order or list(index_order(collection.name, filter))
+    name, above = order[0], {"$gte": ""}
+    while found := collection.find({**filter, name: above}, order, 1, fields=[name]).documents:
+        yield {**filter, name: found[0][name]}
+        above = {"$gt": found[0][name]}
 
 
-def _remove_work(step: Step, data: Data, until: datetime) -> None:
-    old = {"$lte": until}
-    remove_attributes_in_state(step, data, {"added": old}, SUCCESS)
-    found = step.find_committed("processes", {"state": SUCCESS, "submissiontime": old})
-    processes = [each for each in found if not _is_awaited(data, each["processgraphid"])]
-    remove_attributes_of(step, [each.id for each in processes])
-    for process in processes:
-        step.delete("processes", process.id)
-    for graph in step.find_committed("processgraphs", {"state": SUCCESS, "submissiontime": old}):
-        step.delete("processgraphs", graph.id)
-
-
-def _is_awaited(data: Data, graph_id: str) -> bool:
-    """Return True if the graph is unfinished, so that it still needs its processes' states."""
-    graph = data.processgraphs.get(graph_id) if graph_id else None
-    if graph is None or graph["state"] == SUCCESS:
-        return False
-    if graph["state"] in (WAITING, RUNNING):
-        return True
-    # Other branches of a failed graph continue, and each of their steps reads all its processes.
-    members = data.processes.find({"processgraphid": graph_id}, fields=["state"])
-    return any(each["state"] in (WAITING, RUNNING) for each in members)
-
-
-def _old_logs(data: Data, until: datetime) -> Iterator[dict[str, Any]]:
-    """Yield a filter for each colony that has old logs, reading only its oldest index entry."""
-    above = "$gte"
-    name = ""
-    while True:
-        oldest = data.logs.find_one(
-            {"colonyname": {above: name}}, sort=["colonyname", "added", "sequence"]
-        )
-        if oldest is None:
-            return
-        above, name = "$gt", oldest["colonyname"]
-        if oldest["added"] <= until:
-            yield {"colonyname": name, "added": {"$lte": until}}
+def _drop_unused_indexes(data: Data) -> None:
+    for collection in (data.processes, data.processgraphs):
+        if any(index.name == _UNUSED_INDEX for index in collection.indexes):
+            with suppress(NotFoundError):  # another call has dropped it
+                collection.drop_index(_UNUSED_INDEX)

@@ -3,12 +3,17 @@
 from __future__ import annotations
 
 from velocity._core.errors import DuplicateKeyError, NotFoundError
-from velocity.py.colonyos.scheduling.pauses import PAUSED
+from velocity.py.colonyos.identity.colony_removal import COLLECTIONS
 from velocity.py.colonyos.storage.collections import LAYOUTS
+from velocity.py.colonyos.storage.deletion import Deletion, Target, try_deletion
+from velocity.py.colonyos.storage.holds import Hold, set_paused_names
+from velocity.py.colonyos.storage.removals import begin_removal
 from velocity.py.colonyos.storage.step import Step
-from velocity.py.colonyos.storage.store import Store, check_texts
+from velocity.py.colonyos.storage.store import Store, check_texts, now
 
 SERVER_ID = "server"  # the id of the document that holds the server's id
+_NAMES = dict.fromkeys((*COLLECTIONS, *reversed(LAYOUTS)))  # colonies last
+_EVERYTHING = [Target(name, {}) for name in _NAMES if name != "security"]
 
 
 class Security(Store):
@@ -55,14 +60,17 @@ class Security(Store):
         Its counters are kept, so sequence numbers are never reused.
         """
 
-        def step(run: Step) -> None:
-            for name in LAYOUTS:
-                if name != "security":
-                    run.remove(name)
-            run.delete("security", SERVER_ID)
-            run.delete("security", PAUSED)
+        def fill(deletion: Deletion) -> None:
+            deletion.add_all(_EVERYTHING)
+            _reset(deletion.step)
 
-        self._atomically(step)
+        def begin(step: Step) -> None:
+            _reset(step)
+            filters = {each.collection: each.filter for each in _EVERYTHING}
+            begin_removal(step, filters, Hold(until=now()))
+
+        if not try_deletion(self, fill):
+            self._atomically(begin)
 
     def is_enabled(self) -> bool:
         """Return True. Exists for compatibility with the ColonyOS interface."""
@@ -80,3 +88,8 @@ class Security(Store):
     def unlock(self) -> None:
         """Do nothing, like `lock`."""
         _ = self._data
+
+
+def _reset(step: Step) -> None:
+    step.delete("security", SERVER_ID)
+    set_paused_names(step, [])

@@ -14,6 +14,9 @@ from velocity.py.colonyos.storage.documents import (
     insert_large_once,
     remove_where,
 )
+from velocity.py.colonyos.storage.removals import (
+    remove_matching,
+)
 from velocity.py.colonyos.storage.store import (
     Data,
     Store,
@@ -149,7 +152,7 @@ class Crons(Store):
         Args:
             colony_name: The colony's name.
         """
-        remove_where(self._data.crons, {"colonyname": colony_name})
+        remove_matching(self, "crons", colonyname=colony_name)
 
 
 def cron_document(data: Data, cron: Cron) -> tuple[str, dict[str, Any]]:

@@ -4,6 +4,9 @@ from __future__ import annotations
 
 from velocity._core.document import Document
 from velocity.py.colonyos.storage.documents import all_where, count_where, remove_where
+from velocity.py.colonyos.storage.removals import (
+    remove_matching,
+)
 from velocity.py.colonyos.storage.store import (
     Data,
     Store,
@@ -67,7 +70,7 @@ class GeneratorArgs(Store):
         Args:
             generator_id: The generator's id.
         """
-        remove_where(self._data.generatorargs, {"generatorid": generator_id})
+        remove_matching(self, "generatorargs", generatorid=generator_id)
 
     def remove_all_generator_args_by_colony_name(self, colony_name: str) -> None:
         """Remove all generator arguments of a colony.
@@ -75,7 +78,7 @@ class GeneratorArgs(Store):
         Args:
             colony_name: The colony's name.
         """
-        remove_where(self._data.generatorargs, {"colonyname": colony_name})
+        remove_matching(self, "generatorargs", colonyname=colony_name)
 
 
 def arg_fields(data: Data, arg: GeneratorArg) -> dict[str, str | int]:

@@ -10,6 +10,7 @@ from typing import Any
 from velocity._core.document import Document
 from velocity._core.errors import DuplicateKeyError, UniqueError
 from velocity.py.colonyos.constants import ZERO_TIME
+from velocity.py.colonyos.storage.deletion import Target
 from velocity.py.colonyos.storage.documents import (
     all_where,
     by_id,
@@ -18,7 +19,10 @@ from velocity.py.colonyos.storage.documents import (
     insert_large_once,
     update_by_id,
 )
-from velocity.py.colonyos.storage.step import Step
+from velocity.py.colonyos.storage.removals import (
+    remove_all,
+    remove_one,
+)
 from velocity.py.colonyos.storage.store import (
     Data,
     Store,
@@ -157,7 +161,7 @@ class Generators(Store):
         """
         _ = self._data
         check_text(generator_id, "generator_id")
-        self._atomically(lambda step: _remove(step, _id=generator_id))
+        remove_one(self, Target("generators", {"_id": generator_id}))
 
     def remove_generator_by_name(self, colony_name: str, generator_name: str) -> None:
         """Remove the generator of that name in the colony, and all arguments in its queue.
@@ -168,7 +172,7 @@ class Generators(Store):
         """
         _ = self._data
         check_texts(colony_name=colony_name, generator_name=generator_name)
-        self._atomically(lambda step: _remove(step, colonyname=colony_name, name=generator_name))
+        remove_all(self, {"generators": {"colonyname": colony_name, "name": generator_name}})
 
     def remove_all_generators_by_colony_name(self, colony_name: str) -> None:
         """Remove the colony's generators and all arguments in their queues.
@@ -178,7 +182,7 @@ class Generators(Store):
         """
         _ = self._data
         check_text(colony_name, "colony_name")
-        self._atomically(lambda step: remove_generators_of(step, colony_name))
+        remove_all(self, {"generators": {"colonyname": colony_name}})
 
 
 def generator_document(data: Data, generator: Generator) -> tuple[str, dict[str, Any]]:
@@ -187,16 +191,6 @@ def generator_document(data: Data, generator: Generator) -> tuple[str, dict[str,
     id = id_or_new(generator.generatorid, "generator.generatorid")
     fields = {**_fields(generator), "sequence": data.sequence.next()}
     return id, fields
-
-
-def remove_generators_of(step: Step, colony_name: str) -> None:
-    """Remove the colony's generators and all arguments in their queues."""
-    _remove(step, colonyname=colony_name)
-
-
-def _remove(step: Step, **wanted: str) -> None:
-    for id in step.remove("generators", wanted):
-        step.remove("generatorargs", {"generatorid": id})
 
 
 def generator_of(document: Document) -> Generator:

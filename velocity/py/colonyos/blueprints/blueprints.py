@@ -20,6 +20,9 @@ from velocity.py.colonyos.storage.documents import (
     remove_where,
     update_by_id,
 )
+from velocity.py.colonyos.storage.removals import (
+    remove_matching,
+)
 from velocity.py.colonyos.storage.store import (
     Data,
     Store,
@@ -167,7 +170,7 @@ class Blueprints(Store):
         Args:
             namespace: The colony name in the metadata.
         """
-        remove_where(self._data.blueprints, {"namespace": namespace})
+        remove_matching(self, "blueprints", namespace=namespace)
 
     def count_blueprints(self) -> int:
         """Return the number of blueprints."""

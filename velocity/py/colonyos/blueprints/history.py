@@ -5,7 +5,10 @@ from __future__ import annotations
 from typing import Any
 
 from velocity._core.document import Document
-from velocity.py.colonyos.storage.documents import all_where, remove_where
+from velocity.py.colonyos.storage.documents import all_where
+from velocity.py.colonyos.storage.removals import (
+    remove_matching,
+)
 from velocity.py.colonyos.storage.store import (
     Data,
     Store,
@@ -72,7 +75,7 @@ class BlueprintHistories(Store):
         Args:
             blueprint_id: The blueprint's id.
         """
-        remove_where(self._data.blueprinthistory, {"blueprintid": blueprint_id})
+        remove_matching(self, "blueprinthistory", blueprintid=blueprint_id)
 
 
 def history_document(data: Data, history: BlueprintHistory) -> tuple[str, dict[str, Any]]:

@@ -12,6 +12,9 @@ from typing import Any
 from velocity._core.document import Document
 from velocity.py.colonyos.storage.documents import all_where, by_id, count_where, remove_where
 from velocity.py.colonyos.storage.groups import last_of_groups
+from velocity.py.colonyos.storage.removals import (
+    remove_matching,
+)
 from velocity.py.colonyos.storage.sequence import FILES, add_to_counter
 from velocity.py.colonyos.storage.store import (
     Data,
@@ -175,7 +178,7 @@ class Files(Store):
             label: The label.
             name: The file's name.
         """
-        remove_where(self._data.files, {"colonyname": colony_name, "label": label, "name": name})
+        remove_matching(self, "files", colonyname=colony_name, label=label, name=name)
 
     def remove_files_by_colony_name(self, colony_name: str) -> None:
         """Remove every revision of every file of the colony.
@@ -183,7 +186,7 @@ class Files(Store):
         Args:
             colony_name: The colony's name.
         """
-        remove_where(self._data.files, {"colonyname": colony_name})
+        remove_matching(self, "files", colonyname=colony_name)
 
     def remove_files_by_label(self, colony_name: str, label: str) -> None:
         """Remove all revisions with exactly this label.
@@ -192,7 +195,7 @@ class Files(Store):
             colony_name: The colony's name.
             label: The label.
         """
-        remove_where(self._data.files, {"colonyname": colony_name, "label": label})
+        remove_matching(self, "files", colonyname=colony_name, label=label)
 
     def remove_files_by_name(self, colony_name: str, name: str) -> None:
         """Remove every revision of that name under any label.
@@ -201,7 +204,7 @@ class Files(Store):
             colony_name: The colony's name.
             name: The file's name.
         """
-        remove_where(self._data.files, {"colonyname": colony_name, "name": name})
+        remove_matching(self, "files", colonyname=colony_name, name=name)
 
 
 def file_document(file: File) -> tuple[str, dict[str, Any]]:

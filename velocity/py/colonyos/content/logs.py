@@ -14,7 +14,10 @@ from typing import Any
 from velocity._core.document import Document
 from velocity._core.errors import ConsistencyError
 from velocity.py.colonyos.processes.holders import held
-from velocity.py.colonyos.storage.documents import by_id, count_where, remove_where
+from velocity.py.colonyos.storage.documents import by_id, count_where
+from velocity.py.colonyos.storage.removals import (
+    remove_matching,
+)
 from velocity.py.colonyos.storage.step import Step
 from velocity.py.colonyos.storage.store import (
     Data,
@@ -188,7 +191,7 @@ class Logs(Store):
         Args:
             colony_name: The colony's name.
         """
-        remove_where(self._data.logs, {"colonyname": colony_name})
+        remove_matching(self, "logs", colonyname=colony_name)
 
     def remove_logs_by_process_id(self, process_id: str) -> None:
         """Remove a process's log lines.
@@ -196,11 +199,11 @@ class Logs(Store):
         Args:
             process_id: The process's id.
         """
-        remove_where(self._data.logs, {"processid": process_id})
+        remove_matching(self, "logs", processid=process_id)
 
     def remove_all_logs(self) -> None:
         """Remove the log lines of all colonies."""
-        self._data.logs.delete_where({})
+        remove_matching(self, "logs")
 
 
 def log_fields(data: Data, log: Log, added: datetime) -> dict[str, Any]:

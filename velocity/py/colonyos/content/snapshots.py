@@ -13,6 +13,9 @@ from velocity.py.colonyos.constants import ZERO_TIME
 from velocity.py.colonyos.content.file_labels import at_or_below, is_at_or_below
 from velocity.py.colonyos.identifiers import random_id
 from velocity.py.colonyos.storage.documents import all_where, count_where, first_where, remove_where
+from velocity.py.colonyos.storage.removals import (
+    remove_matching,
+)
 from velocity.py.colonyos.storage.sequence import FILES, counter
 from velocity.py.colonyos.storage.step import Step
 from velocity.py.colonyos.storage.store import (
@@ -159,7 +162,7 @@ class Snapshots(Store):
         Args:
             colony_name: The colony's name.
         """
-        remove_where(self._data.snapshots, {"colonyname": colony_name})
+        remove_matching(self, "snapshots", colonyname=colony_name)
 
     def remove_all_snapshots_by_colony_name(self, colony_name: str) -> None:
         """Remove a colony's snapshots, like `remove_snapshots_by_colony_name`.
@@ -167,7 +170,7 @@ class Snapshots(Store):
         Args:
             colony_name: The colony's name.
         """
-        remove_where(self._data.snapshots, {"colonyname": colony_name})
+        remove_matching(self, "snapshots", colonyname=colony_name)
 
 
 def snapshot_document(data: Data, snapshot: Snapshot) -> tuple[str, dict[str, Any]]:

@@ -1,4 +1,4 @@
-"""Colonies, which are unique by name, and their cascading removal.
+"""Colonies, which are unique by name.
 
 Ids are not unique: a lookup by id returns the oldest colony.
 """
@@ -8,14 +8,8 @@ from __future__ import annotations
 from typing import Any
 
 from velocity._core.document import Document
-from velocity._core.errors import DuplicateKeyError, NotFoundError, UniqueError
-from velocity.py.api.database import VelocityDB
-from velocity.py.api.outcomes import finishing
-from velocity.py.colonyos.automation.generators import remove_generators_of
-from velocity.py.colonyos.processes.removal import remove_processes
-from velocity.py.colonyos.scheduling.pauses import set_paused
-from velocity.py.colonyos.storage.pieces import remove_in_pieces
-from velocity.py.colonyos.storage.step import Step
+from velocity._core.errors import DuplicateKeyError, UniqueError
+from velocity.py.colonyos.identity.colony_removal import remove_colony
 from velocity.py.colonyos.storage.store import (
     Data,
     Store,
@@ -27,13 +21,6 @@ from velocity.py.colonyos.storage.store import (
 )
 from velocity.py.colonyos.types.identity import Colony
 from velocity.py.values.ids import new_id
-
-# The collections that are removed by colony name. Generators, processes and attributes are handled
-# separately, and blueprints belong to a namespace.
-_ACTORS = ("crons", "executors", "users")
-_RECORDS = (
-    "processgraphs", "generatorargs", "functions", "locations", "snapshots", "files", "logs",
-)  # fmt: skip
 
 
 class Colonies(Store):
@@ -123,9 +110,8 @@ class Colonies(Store):
         generators and their arguments, crons, logs, files and snapshots. Data that is added
         concurrently may remain, as if it had been added afterwards.
 
-        On a database without the capability `long_batches`, such as MongoDB, the removal is not
-        atomic. The colony's own record is removed last, so repeat the call after an error or a
-        crash.
+        A large colony is removed in batches. Its own record is removed last, so the name stays
+        taken until then.
 
         Args:
             colony_name: The colony's name.
@@ -134,19 +120,10 @@ class Colonies(Store):
 
         Raises:
             NotFoundError: If the colony does not exist.
-            ConflictError: If the removal is not atomic, and other clients keep adding data faster
-                than it is removed.
         """
-        data = self._data
+        _ = self._data
         check_text(colony_name, "colony_name")
-        if data.db.capabilities.long_batches:
-            self._atomically(lambda step: _remove_all(step, colony_name, blueprints))
-            return
-        if data.colonies.find_one({"name": colony_name}) is None:
-            raise _missing(colony_name)
-        with finishing(f"Colony {colony_name!r} may be partly removed. Repeat the call"):
-            _remove_data_in_pieces(data.db, colony_name)
-            self._atomically(lambda step: _remove_record(step, colony_name, blueprints))
+        remove_colony(self, colony_name, bool(blueprints))
 
 
 def colony_document(data: Data, colony: Colony) -> tuple[str, dict[str, Any]]:
@@ -155,54 +132,6 @@ def colony_document(data: Data, colony: Colony) -> tuple[str, dict[str, Any]]:
     id = id_or_new(colony.colonyid, "colony.colonyid")
     fields = {"colonyid": id, "name": colony.name, "sequence": data.sequence.next()}
     return new_id(), fields
-
-
-def _remove_all(step: Step, colony_name: str, blueprints: bool) -> None:
-    _remove_record(step, colony_name, blueprints)
-    for name in _ACTORS + _RECORDS:
-        step.remove(name, {"colonyname": colony_name})
-    remove_generators_of(step, colony_name)
-    remove_processes(step, {"colonyname": colony_name})
-    step.remove("attributes", {"targetcolonyname": colony_name})
-
-
-def _remove_record(step: Step, colony_name: str, blueprints: bool) -> None:
-    found = step.find_committed("colonies", {"name": colony_name})
-    if not found:
-        raise _missing(colony_name)
-    step.delete("colonies", found[0].id)
-    set_paused(step, colony_name, False)
-    if blueprints:
-        step.remove("blueprintdefinitions", {"namespace": colony_name})
-        for id in step.remove("blueprints", {"namespace": colony_name}):
-            step.remove("blueprinthistory", {"blueprintid": id})
-
-
-def _remove_data_in_pieces(db: VelocityDB, colony_name: str) -> None:
-    """Remove what creates and claims processes first, so that the colony's activity ends.
-
-    An argument or attribute with another colony's name can be found only through its owner, so it
-    is removed first. The others outlive their owner, so no process runs without its environment.
-    """
-    own, foreign = {"colonyname": colony_name}, {"$ne": colony_name}
-
-    def foreign_args(ids: list[str]) -> None:
-        remove_in_pieces(db, "generatorargs", {"generatorid": {"$in": ids}, "colonyname": foreign})
-
-    def foreign_attributes(ids: list[str]) -> None:
-        remove_in_pieces(db, "attributes", {"targetid": {"$in": ids}, "targetcolonyname": foreign})
-
-    remove_in_pieces(db, "generators", own, before=foreign_args)
-    for name in _ACTORS:
-        remove_in_pieces(db, name, own)
-    remove_in_pieces(db, "processes", own, before=foreign_attributes)
-    remove_in_pieces(db, "attributes", {"targetcolonyname": colony_name})
-    for name in _RECORDS:
-        remove_in_pieces(db, name, own)
-
-
-def _missing(colony_name: str) -> NotFoundError:
-    return NotFoundError(f"colony {colony_name!r} does not exist")
 
 
 def _colony(document: Document) -> Colony:

@@ -11,9 +11,9 @@ from typing import Any
 
 from velocity._core.document import Document
 from velocity._core.errors import DuplicateKeyError, NotFoundError, UniqueError
-from velocity.py.colonyos.constants import APPROVED, PENDING, REJECTED, RUNNING, UNREGISTERED
+from velocity.py.colonyos.constants import APPROVED, PENDING, REJECTED, UNREGISTERED
+from velocity.py.colonyos.identity.handover import hand_over, remove_executors
 from velocity.py.colonyos.identity.unique_ids import change_id, move_automation, take_id
-from velocity.py.colonyos.processes.requeueing import requeue
 from velocity.py.colonyos.storage.heartbeats import last_heartbeat
 from velocity.py.colonyos.storage.step import Step
 from velocity.py.colonyos.storage.store import (
@@ -243,10 +243,10 @@ class Executors(Store):
 
             def change(step: Step) -> None:
                 change_id("executor", among, old_executor_id, new_executor_id, step)
-                _move_running(step, old, new_executor_id)
+                hand_over(step, data, _held_by(old), new_executor_id)
 
             def move_late_claims(step: Step) -> None:
-                moved = _move_running(step, old, new_executor_id)
+                moved = hand_over(step, data, _held_by(old), new_executor_id)
                 if not moved or data.executors.count({**old, **REGISTERED}):
                     step.rollback()
 
@@ -289,16 +289,9 @@ class Executors(Store):
         Args:
             colony_name: The colony's name.
         """
-        data = self._data
+        _ = self._data
         check_text(colony_name, "colony_name")
-        wanted = {"colonyname": colony_name}
-
-        def step(run: Step) -> None:
-            run.remove("executors", wanted)
-            requeue(run, data, wanted)
-            run.remove("functions", wanted)
-
-        self._atomically(step)
+        remove_executors(self, colony_name)
 
     def count_executors(self) -> int:
         """Return the number of executors in all colonies, except `UNREGISTERED` ones."""
@@ -410,7 +403,7 @@ def requeue_late_claims(data: Data, executor: Document, step: Step) -> None:
     """Requeue the processes that an executor claimed while it was being removed."""
     same_id = {"colonyname": executor["colonyname"], "executorid": executor["executorid"]}
     # Found first: a process that a new executor with this id claims afterwards is its own.
-    if not requeue(step, data, _held_by(executor)) or data.executors.count(
+    if not hand_over(step, data, _held_by(executor)) or data.executors.count(
         {**same_id, **REGISTERED}
     ):
         step.rollback()
@@ -418,16 +411,8 @@ def requeue_late_claims(data: Data, executor: Document, step: Step) -> None:
 
 def _release(step: Step, data: Data, executor: Document) -> None:
     if executor["state"] != UNREGISTERED:  # otherwise another executor may have its id
-        requeue(step, data, _held_by(executor))
+        hand_over(step, data, _held_by(executor))
     step.remove("functions", _named(executor["colonyname"], executor["executorname"]))
-
-
-def _move_running(step: Step, executor: dict[str, str], id: str) -> int:
-    """Assign an executor's running processes to another id, and count them."""
-    found = step.find_committed("processes", {**_held_by(executor), "state": RUNNING})
-    for process in found:
-        step.update("processes", process.id, {"assignedexecutorid": id})
-    return len(found)
 
 
 def _held_by(executor: Document | dict[str, str]) -> dict[str, str]:

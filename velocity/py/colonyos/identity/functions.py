@@ -7,6 +7,9 @@ from typing import Any
 from velocity._core.document import Document
 from velocity._core.errors import NotFoundError
 from velocity.py.colonyos.serialization.json_values import read_json, write_json
+from velocity.py.colonyos.storage.removals import (
+    remove_matching,
+)
 from velocity.py.colonyos.storage.store import (
     Data,
     Store,
@@ -202,9 +205,7 @@ class Functions(Store):
             colony_name: The colony's name.
             executor_name: The executor's name.
         """
-        data = self._data
-        check_texts(colony_name=colony_name, executor_name=executor_name)
-        data.functions.delete_where({"colonyname": colony_name, "executorname": executor_name})
+        remove_matching(self, "functions", colonyname=colony_name, executorname=executor_name)
 
     def remove_functions_by_colony_name(self, colony_name: str) -> None:
         """Remove all functions of a colony.
@@ -212,13 +213,11 @@ class Functions(Store):
         Args:
             colony_name: The colony's name.
         """
-        data = self._data
-        check_text(colony_name, "colony_name")
-        data.functions.delete_where({"colonyname": colony_name})
+        remove_matching(self, "functions", colonyname=colony_name)
 
     def remove_functions(self) -> None:
         """Remove every function of every colony."""
-        self._atomically(lambda step: step.remove("functions"))
+        remove_matching(self, "functions")
 
     def _named(self, colony_name: str, executor_name: str, name: str) -> dict[str, str]:
         _ = self._data

@@ -9,6 +9,9 @@ from __future__ import annotations
 from typing import Any
 
 from velocity._core.document import Document
+from velocity.py.colonyos.storage.removals import (
+    remove_matching,
+)
 from velocity.py.colonyos.storage.store import (
     Data,
     Store,
@@ -101,9 +104,7 @@ class Locations(Store):
         Args:
             colony_name: The colony's name.
         """
-        data = self._data
-        check_text(colony_name, "colony_name")
-        data.locations.delete_where({"colonyname": colony_name})
+        remove_matching(self, "locations", colonyname=colony_name)
 
 
 def location_document(data: Data, location: Location) -> tuple[str, dict[str, Any]]:

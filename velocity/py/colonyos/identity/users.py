@@ -12,6 +12,9 @@ from typing import Any
 from velocity._core.document import Document
 from velocity._core.errors import DuplicateKeyError, UniqueError
 from velocity.py.colonyos.identity.unique_ids import change_id, take_id
+from velocity.py.colonyos.storage.removals import (
+    remove_matching,
+)
 from velocity.py.colonyos.storage.step import Step
 from velocity.py.colonyos.storage.store import (
     Data,
@@ -154,9 +157,7 @@ class Users(Store):
         Args:
             colony_name: The colony's name.
         """
-        data = self._data
-        check_text(colony_name, "colony_name")
-        data.users.delete_where({"colonyname": colony_name})
+        remove_matching(self, "users", colonyname=colony_name)
 
 
 def user_document(data: Data, user: User) -> tuple[str, dict[str, Any]]:

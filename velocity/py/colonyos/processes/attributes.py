@@ -10,7 +10,8 @@ An attribute of an earlier release has a positive number instead, and the higher
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+import json
+from collections.abc import Iterable, Mapping
 from datetime import datetime
 from functools import partial
 from typing import Any
@@ -19,6 +20,13 @@ from velocity._core.document import Document
 from velocity._core.errors import DuplicateKeyError, NotFoundError
 from velocity.py.colonyos.identifiers import attribute_id
 from velocity.py.colonyos.processes.holders import held
+from velocity.py.colonyos.storage.deletion import Target, try_deletion
+from velocity.py.colonyos.storage.operations import Operation, follow_up, resumable
+from velocity.py.colonyos.storage.removals import (
+    Sweep,
+    remove_all,
+    remove_matching,
+)
 from velocity.py.colonyos.storage.step import Step
 from velocity.py.colonyos.storage.store import (
     Data,
@@ -34,7 +42,6 @@ from velocity.py.colonyos.storage.store import (
 )
 from velocity.py.colonyos.types.process import Attribute
 
-_CHUNK = 1000  # ids in one query
 _FEW = 16  # enough attributes for most processes; a small limit keeps the query in the core
 _NEW_PROCESS = ~0  # the state mark while a process has not changed state, or does not exist
 _OUTSIDE_GRAPHS = {"targetprocessgraphid": ""}
@@ -232,7 +239,7 @@ class Attributes(Store):
         _ = self._data
         check_text(process_graph_id, "process_graph_id")
         wanted = {"targetprocessgraphid": process_graph_id}
-        self._atomically(lambda step: step.remove("attributes", wanted))
+        remove_all(self, {"attributes": wanted})
 
     def remove_all_attributes_in_process_graphs_by_colony_name(self, colony_name: str) -> None:
         """Remove a colony's attributes in graphs.
@@ -264,7 +271,7 @@ class Attributes(Store):
         check_text(target_id, "target_id")
         checked_int(attribute_type, "attribute_type")
         wanted = {"targetid": target_id, "attributetype": attribute_type}
-        self._atomically(lambda step: step.remove("attributes", wanted))
+        remove_all(self, {"attributes": wanted})
 
     def remove_all_attributes_by_target_id(self, target_id: str) -> None:
         """Remove all attributes of a process.
@@ -274,24 +281,26 @@ class Attributes(Store):
         """
         _ = self._data
         check_text(target_id, "target_id")
-        self._atomically(lambda step: remove_attributes_of(step, [target_id]))
+        remove_all(self, {"attributes": {"targetid": target_id}})
 
     def remove_all_attributes(self) -> None:
         """Remove every attribute of every colony."""
-        self._atomically(lambda step: step.remove("attributes"))
+        remove_matching(self, "attributes")
 
     def _remove(self, colony_name: str, where: Mapping[str, Any]) -> None:
         _ = self._data
         check_text(colony_name, "colony_name")
         wanted = {"targetcolonyname": colony_name, **where}
-        self._atomically(lambda step: step.remove("attributes", wanted))
+        remove_all(self, {"attributes": wanted})
 
     def _remove_in_state(self, colony_name: str, where: Mapping[str, Any], state: int) -> None:
         data = self._data
         check_text(colony_name, "colony_name")
         checked_int(state, "state")
         wanted = {"targetcolonyname": colony_name, **where}
-        self._atomically(lambda step: remove_attributes_in_state(step, data, wanted, state))
+        if not try_deletion(self, lambda each: each.add_all([_in_state(data, wanted, state)])):
+            arguments = {"filter": json.dumps(wanted), "state": state}
+            self._atomically(lambda step: follow_up(step, "remove attributes", arguments))
 
 
 def attribute_document(
@@ -353,24 +362,25 @@ def attributes_of(data: Data, target_id: str, process: Document | None) -> list[
     return [_attribute(each, process) for each in found]
 
 
-def remove_attributes_of(step: Step, target_ids: Sequence[str]) -> None:
-    """Remove all attributes of these targets."""
-    for at in range(0, len(target_ids), _CHUNK):
-        chunk = list(target_ids[at : at + _CHUNK])
-        step.remove("attributes", {"targetid": {"$in": chunk}})
+@resumable("remove attributes")
+def _remove_in_batches(operation: Operation, filter: str, state: int) -> None:
+    target = _in_state(operation.store._data, json.loads(filter), state)
+    Sweep(operation.store, operation.check, operation.start_time()).remove(target)
 
 
-def remove_attributes_in_state(
-    step: Step, data: Data, filter: Mapping[str, Any], state: int
-) -> None:
-    """Remove the matching attributes whose effective state is `state`."""
-    found = data.attributes.find(filter).documents
-    for attribute, process in zip(found, _processes(data, found)):
-        if effective_state(attribute, process) == state:
-            step.remember("attributes", attribute)
-            if process is not None:
-                step.remember("processes", process)
-            step.delete("attributes", attribute.id)
+def _in_state(data: Data, filter: dict[str, Any], state: int) -> Target:
+    """Return the matching attributes whose effective state is `state`."""
+
+    def select(step: Step, found: list[Document]) -> list[Document]:
+        selected = []
+        for attribute, process in zip(found, _processes(data, found)):
+            if effective_state(attribute, process) == state:
+                selected.append(attribute)
+                if process is not None:
+                    step.remember("processes", process)
+        return selected
+
+    return Target("attributes", filter, select, ("targetid", "state", "statesequence"))
 
 
 def _processes(data: Data, attributes: Iterable[Document]) -> list[Document | None]:

@@ -1,20 +1,19 @@
-"""Removes processes atomically, together with their attributes and nothing else."""
+"""Removes processes together with their attributes and nothing else."""
 
 from __future__ import annotations
-
-from collections.abc import Mapping
-from typing import Any
 
 from velocity._core.errors import NotFoundError
 from velocity.py.colonyos.constants import CANCELLED, FAILED, RUNNING, SUCCESS, WAITING
 from velocity.py.colonyos.errors import ProcessStateError
-from velocity.py.colonyos.processes.attributes import remove_attributes_of
 from velocity.py.colonyos.processes.holders import check_outside_graphs
+from velocity.py.colonyos.storage.deletion import Target
+from velocity.py.colonyos.storage.holds import Hold
+from velocity.py.colonyos.storage.removals import (
+    remove_one,
+    remove_work,
+)
 from velocity.py.colonyos.storage.step import Step
-from velocity.py.colonyos.storage.store import Store, check_text, check_texts, checked
-
-_OUTSIDE_GRAPHS = {"processgraphid": ""}
-_IN_GRAPHS = {"processgraphid": {"$gt": ""}}
+from velocity.py.colonyos.storage.store import Store, check_text, checked
 
 
 class ProcessRemoval(Store):
@@ -34,7 +33,7 @@ class ProcessRemoval(Store):
         _ = self._data
         check_text(process_id, "process_id")
 
-        def step(run: Step) -> None:
+        def check(run: Step) -> None:
             if strict:
                 process = run.get("processes", process_id)
                 if process is None:
@@ -42,13 +41,12 @@ class ProcessRemoval(Store):
                 check_outside_graphs(process, "remove")
                 if process["state"] == RUNNING:
                     raise ProcessStateError(f"cannot remove a running process: {process_id!r}")
-            remove_processes(run, {"_id": process_id})
 
-        self._atomically(step)
+        remove_one(self, Target("processes", {"_id": process_id}), check)
 
     def remove_all_processes(self) -> None:
         """Remove all processes and their attributes. Graphs remain."""
-        self._remove_processes({})
+        remove_work(self, Hold())
 
     def remove_all_processes_by_colony_name(self, colony_name: str) -> None:
         """Remove a colony's processes outside graphs, and their attributes.
@@ -56,8 +54,7 @@ class ProcessRemoval(Store):
         Args:
             colony_name: The colony's name.
         """
-        matching = {"colonyname": colony_name, **_OUTSIDE_GRAPHS}
-        self._remove_processes(matching, colony_name=colony_name)
+        self._remove_processes(Hold(colony_name, graph_id=""))
 
     def remove_all_waiting_processes_by_colony_name(self, colony_name: str) -> None:
         """Remove a colony's `WAITING` processes outside graphs, and their attributes.
@@ -65,7 +62,7 @@ class ProcessRemoval(Store):
         Args:
             colony_name: The colony's name.
         """
-        self._remove_processes_in_state(colony_name, WAITING, _OUTSIDE_GRAPHS)
+        self._remove_processes(Hold(colony_name, graph_id="", state=WAITING))
 
     def remove_all_running_processes_by_colony_name(self, colony_name: str) -> None:
         """Remove a colony's `RUNNING` processes outside graphs, and their attributes.
@@ -73,7 +70,7 @@ class ProcessRemoval(Store):
         Args:
             colony_name: The colony's name.
         """
-        self._remove_processes_in_state(colony_name, RUNNING, _OUTSIDE_GRAPHS)
+        self._remove_processes(Hold(colony_name, graph_id="", state=RUNNING))
 
     def remove_all_successful_processes_by_colony_name(self, colony_name: str) -> None:
         """Remove a colony's `SUCCESS` processes outside graphs, and their attributes.
@@ -81,7 +78,7 @@ class ProcessRemoval(Store):
         Args:
             colony_name: The colony's name.
         """
-        self._remove_processes_in_state(colony_name, SUCCESS, _OUTSIDE_GRAPHS)
+        self._remove_processes(Hold(colony_name, graph_id="", state=SUCCESS))
 
     def remove_all_failed_processes_by_colony_name(self, colony_name: str) -> None:
         """Remove a colony's `FAILED` processes outside graphs, and their attributes.
@@ -89,7 +86,7 @@ class ProcessRemoval(Store):
         Args:
             colony_name: The colony's name.
         """
-        self._remove_processes_in_state(colony_name, FAILED, _OUTSIDE_GRAPHS)
+        self._remove_processes(Hold(colony_name, graph_id="", state=FAILED))
 
     def remove_all_cancelled_processes_by_colony_name(self, colony_name: str) -> None:
         """Remove a colony's `CANCELLED` processes outside graphs, and their attributes.
@@ -97,7 +94,7 @@ class ProcessRemoval(Store):
         Args:
             colony_name: The colony's name.
         """
-        self._remove_processes_in_state(colony_name, CANCELLED, _OUTSIDE_GRAPHS)
+        self._remove_processes(Hold(colony_name, graph_id="", state=CANCELLED))
 
     def remove_all_processes_by_process_graph_id(self, process_graph_id: str) -> None:
         """Remove a graph's processes and their attributes. The graph remains.
@@ -105,11 +102,10 @@ class ProcessRemoval(Store):
         Args:
             process_graph_id: The graph's id.
         """
-        if process_graph_id == "":  # the value for processes outside graphs, not a graph's id
-            _ = self._data
-            return
-        matching = {"processgraphid": process_graph_id}
-        self._remove_processes(matching, process_graph_id=process_graph_id)
+        _ = self._data
+        check_text(process_graph_id, "process_graph_id")
+        if process_graph_id:  # "" is the value for processes outside graphs
+            remove_work(self, Hold(graph_id=process_graph_id))
 
     def remove_all_processes_in_process_graphs_by_colony_name(self, colony_name: str) -> None:
         """Remove a colony's processes in graphs, and their attributes. The graphs remain.
@@ -117,7 +113,7 @@ class ProcessRemoval(Store):
         Args:
             colony_name: The colony's name.
         """
-        self._remove_processes({"colonyname": colony_name, **_IN_GRAPHS}, colony_name=colony_name)
+        self._remove_processes(Hold(colony_name, in_graphs=True))
 
     def remove_all_processes_in_process_graphs_by_colony_name_with_state(
         self, colony_name: str, state: int
@@ -129,30 +125,10 @@ class ProcessRemoval(Store):
             state: The state to match.
         """
         _ = self._data
-        self._remove_processes_in_state(colony_name, checked(state, int, "state"), _IN_GRAPHS)
+        checked(state, int, "state")
+        self._remove_processes(Hold(colony_name, in_graphs=True, state=state))
 
-    def _remove_processes(self, filter: Mapping[str, Any], **texts: str) -> None:
-        """Remove the processes that match a filter on immutable fields."""
+    def _remove_processes(self, work: Hold) -> None:
         _ = self._data
-        check_texts(**texts)
-        self._atomically(lambda step: remove_processes(step, filter))
-
-    def _remove_processes_in_state(
-        self, colony_name: str, state: int, where: Mapping[str, Any]
-    ) -> None:
-        _ = self._data
-        check_text(colony_name, "colony_name")
-        matching = {"state": state, "colonyname": colony_name, **where}
-
-        def step(run: Step) -> None:
-            found = [each.id for each in run.find_committed("processes", matching)]
-            for id in found:
-                run.delete("processes", id)
-            remove_attributes_of(run, found)
-
-        self._atomically(step)
-
-
-def remove_processes(step: Step, filter: Mapping[str, Any]) -> None:
-    """Remove the processes that match a filter on immutable fields."""
-    remove_attributes_of(step, step.remove("processes", filter))
+        check_text(work.colony, "colony_name")
+        remove_work(self, work)

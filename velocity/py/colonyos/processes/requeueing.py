@@ -12,26 +12,28 @@ from velocity.py.colonyos.storage.step import Step
 from velocity.py.colonyos.storage.store import Data
 
 
-def requeue(step: Step, data: Data, filter: Mapping[str, Any]) -> int:
-    """Requeue the matching running processes at their original positions, and count them.
+def requeue(step: Step, data: Data, filter: Mapping[str, Any]) -> None:
+    """Requeue the few running processes that match."""
+    for process in step.find_committed("processes", {**filter, "state": RUNNING}):
+        step.update("processes", process.id, requeued(data, process))
 
-    They keep prioritytime, retries and deadlines. Their attributes become PENDING.
+
+def requeued(data: Data, process: Document) -> dict[str, Any]:
+    """Return the fields that put a running process back at its original position.
+
+    It keeps prioritytime, retries and deadlines. Its attributes become PENDING.
     """
-    found = step.find_committed("processes", {**filter, "state": RUNNING})
-    for process in found:
-        waiting = {
-            "state": WAITING,
-            "isassigned": False,
-            "assignedexecutorid": "",
-            "starttime": ZERO_TIME,
-            "endtime": ZERO_TIME,
-            "execdeadline": exec_deadline(process),  # it may depend on starttime, which is cleared
-            "execdeadlineset": True,
-            "order": process["prioritytime"],
-            "statesequence": data.sequence.next(),
-        }
-        step.update("processes", process.id, waiting)
-    return len(found)
+    return {
+        "state": WAITING,
+        "isassigned": False,
+        "assignedexecutorid": "",
+        "starttime": ZERO_TIME,
+        "endtime": ZERO_TIME,
+        "execdeadline": exec_deadline(process),  # it may depend on starttime, which is cleared
+        "execdeadlineset": True,
+        "order": process["prioritytime"],
+        "statesequence": data.sequence.next(),
+    }
 
 
 def exec_deadline(process: Mapping[str, Any] | Document) -> datetime:

@@ -13,9 +13,9 @@ from typing import Any
 from velocity._core.document import Document
 from velocity.py.api.outcomes import finishing
 from velocity.py.colonyos.constants import RUNNING, WAITING
+from velocity.py.colonyos.storage.collections import RESOLVED as RESOLVED
 from velocity.py.colonyos.storage.store import Data
 
-RESOLVED = "resolved"
 _EDGE_FIELDS = frozenset(("parents", "children", "waitforparents"))
 
 

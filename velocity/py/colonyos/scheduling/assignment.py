@@ -6,6 +6,7 @@ process in a graph requires a transaction, because the graph changes too.
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Sequence
 from functools import partial
 from typing import Any, NamedTuple
 
@@ -14,8 +15,8 @@ from velocity._core.errors import NotFoundError, PermissionDeniedError, QueryErr
 from velocity.py.colonyos.constants import APPROVED, FAILED, REJECTED, UNREGISTERED
 from velocity.py.colonyos.processes.candidates import (
     ANY_COUNTS,
-    QUEUE_ORDER,
     RESOURCE_MAX,
+    candidates,
 )
 from velocity.py.colonyos.processes.claims import Claim
 from velocity.py.colonyos.processes.lazy import process_of
@@ -23,9 +24,10 @@ from velocity.py.colonyos.processes.queue import CLAIMS_MAX, ProcessQueue
 from velocity.py.colonyos.processes.requeueing import requeue
 from velocity.py.colonyos.processes.search import Search
 from velocity.py.colonyos.processes.transitions import claimed
-from velocity.py.colonyos.scheduling.pauses import is_paused
+from velocity.py.colonyos.scheduling.held import first_not_held
 from velocity.py.colonyos.scheduling.rivals import Choice
 from velocity.py.colonyos.storage.heartbeats import Heartbeat, heartbeat_of, was_removed
+from velocity.py.colonyos.storage.holds import PAUSED, Hold, holds_in, paused_names
 from velocity.py.colonyos.storage.step import Step
 from velocity.py.colonyos.storage.store import Data, check_text, checked, now
 from velocity.py.colonyos.types.process import Process
@@ -98,11 +100,13 @@ class Assignment(ProcessQueue):
                 cached = None  # a heartbeat is written once per second
         if cached is None:
             cached = self._cache_executor(data, key, (cpu, memory, storage))
-        if is_paused(data, colony_name):
+        pauses = data.security.get(PAUSED)
+        if pauses is not None and colony_name in paused_names(pauses):
             cached.heartbeat.record(data, None)
             return None
-        document = cached.claim.take((data.sequence.next(),))
-        if document is False:  # the first belongs to a graph, or the claim has no plan yet
+        has_holds = pauses is not None and holds_in(pauses, colony_name)
+        document: Any = False if has_holds else cached.claim.take((data.sequence.next(),))
+        if document is False:  # the first may be held or in a graph, or the claim has no plan yet
             document = self._assign_in_step(data, key, (cpu, memory, storage))
             if document is not None and data.unwritten is None:  # the step wrote the heartbeat
                 return process_of(data, document)
@@ -171,8 +175,9 @@ def _assign(
     executor = _executor(data, colony_name, executor_id, approved)
     step.remember("executors", executor)
     profile = executor["executortype"], executor["executorname"], executor["locationname"]
-    for where in Search(data, colony_name, *profile, (*sizes, *ANY_COUNTS)).filters():
-        first = partial(data.processes.find_one, where, QUEUE_ORDER)
+    holds = holds_in(step.peek("security", {"_id": PAUSED}, ["holds"]), colony_name)
+    for where in _filters(data, colony_name, profile, (*sizes, *ANY_COUNTS), holds):
+        first = partial(first_not_held, data, where, holds)
         if (process := choice.next(data, step, where, first)) is not None:
             break
     else:
@@ -189,6 +194,19 @@ def _assign(
     resolve_graph(data, step, process, moment)
     assigned: Document = step.get("processes", process.id)
     return assigned
+
+
+def _filters(
+    data: Data,
+    colony: str,
+    profile: tuple[str, str, str],
+    sizes: tuple[int, ...],
+    holds: Sequence[Hold],
+) -> Iterable[dict[str, Any]]:
+    if not holds:
+        return Search(data, colony, *profile, sizes).filters()
+    type, name, location = profile  # a search may be narrowed to a process that is held
+    return [candidates(colony, type, (None, name), location, *sizes)]
 
 
 def _fail(data: Data, graph_id: str, error: Exception, step: Step) -> None:

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import takewhile
 from typing import Any
 
 from velocity._core.document import Document
 from velocity.py.api.collection import Collection
+from velocity.py.colonyos.storage.collections import LAYOUTS
 
 BATCH = 256  # documents
 BATCH_BYTES = 1 << 20  # of the documents that one transaction rewrites
@@ -22,8 +24,8 @@ def pages(
 ) -> Iterator[list[Document]]:
     """Yield the matches in the order of `keys`, with only those fields and `fields`.
 
-    `keys` must be unique together, and follow the filter's equalities in an index. Each page then
-    starts where the previous one ended, so documents that remain are not read again.
+    `keys` must follow the filter's equalities in an index, and rarely repeat. Each page then starts
+    where the previous one ended, so documents that remain are not read again.
     """
     projection = [name for name in dict.fromkeys((*keys, *fields)) if name != "_id"]
     ranges = [(filter, 0)]  # a stack of filters, each with the number of keys that it fixes
@@ -31,13 +33,36 @@ def pages(
         where, fixed = ranges.pop()
         found = collection.find(where, list(keys[fixed:]), size, fields=projection)
         if found.has_more:
-            last = found.documents[-1].to_dict("_id")
-            for at in range(fixed, len(keys)):
-                above = {**filter.get(keys[at], {}), "$gt": last[keys[at]]}
-                same = {name: last[name] for name in keys[:at]}
-                ranges.append(({**filter, **same, keys[at]: above}, at))
+            last = {name: _key(found.documents[-1], name) for name in keys}
+            for at, name in enumerate(keys[fixed:], fixed):
+                rest = {**filter, **{each: last[each] for each in keys[:at]}}
+                above = "$gt"
+                if name == keys[-1] != "_id":
+                    above = "$gte"
+                    seen = [each.id for each in found if each[name] == last[name]]
+                    if where.get(name, {}).get(above) == last[name]:
+                        seen += where["_id"]["$nin"]
+                    rest["_id"] = {"$nin": seen}
+                ranges.append(({**rest, name: {**filter.get(name, {}), above: last[name]}}, at))
         if found.documents:
             yield found.documents
+
+
+def _key(document: Document, name: str) -> Any:
+    return document.id if name == "_id" else document[name]
+
+
+def index_order(collection: str, filter: Mapping[str, Any]) -> Sequence[str]:
+    """Return the keys for `pages`: the rest of the index that starts with the most equalities."""
+    equal = {name for name, value in filter.items() if not isinstance(value, (dict, list))}
+    usable = [None, *({name: {"$gt": ""}} for name in equal if filter[name])]
+    best, keys = (0, 0), ["_id"]
+    for index in LAYOUTS[collection].indexes:
+        fixed = len(list(takewhile(equal.__contains__, index.fields)))
+        rank = fixed, -len(index.fields)
+        if rank > best and index.where in usable:
+            best, keys = rank, [name for name in index.fields if name not in equal] or ["_id"]
+    return keys
 
 
 def within_bytes(documents: Iterable[Document]) -> Iterator[Document]:

@@ -74,6 +74,7 @@ RUNS_FOR_A_TIME = {"state": 1, "execdeadlineset": False, "maxexectime": {"$gt": 
 RUNS_TO_A_DEADLINE = {"state": 1, "execdeadline": {"$gt": ZERO_TIME}}
 # The processes that the counters of workflows count; see workflows/counters.py.
 UNFINISHED_IN_GRAPHS = {"processgraphid": {"$gt": ""}, "state": {"$lte": 1}}
+RESOLVED = "resolved"  # a field of graphs; see processes/unresolved.py
 
 # The levels of a served site. Its clients may use any node, and expect to read their own writes.
 SITE_LEVELS = {"logs": Consistency.STRONG, "blueprinthistory": Consistency.STRONG}

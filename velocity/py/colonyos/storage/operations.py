@@ -9,9 +9,12 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import suppress
+from datetime import datetime
+from functools import partial
 from typing import Any, TypeVar
 
 from velocity._core.document import Document
+from velocity._core.engine import before_commit_wait
 from velocity.py.api.outcomes import finishing
 from velocity.py.colonyos.identifiers import random_id
 from velocity.py.colonyos.storage.holds import Hold, add_hold, release_hold
@@ -37,23 +40,17 @@ class _FinishedError(Exception):
 
 
 class Operation:
-    """A handle on an operation. Its arguments must be values that a document can store."""
+    """A handle on an operation that has begun."""
 
-    def __init__(self, store: Store, kind: str, arguments: dict[str, Any], id: str = "") -> None:
-        self.store, self.kind, self.arguments = store, kind, arguments
-        self._id = id or _PREFIX + random_id()
-
-    def begin(self, step: Step, hold: Hold | None = None) -> Operation:
-        """Record the operation in a step. Call `finish` after that step has committed."""
-        _record(step, self._id, self.kind, self.arguments, hold)
-        return self
+    def __init__(self, store: Store, kind: str, arguments: dict[str, Any], id: str) -> None:
+        self.store, self._kind, self._arguments, self._id = store, kind, arguments, id
 
     def finish(self) -> None:
         """Run the operation's function, and then remove its record and its hold."""
         progress = "The operation has begun. A server or resume_operations() will finish it"
         with finishing(progress), suppress(_FinishedError):
-            _kinds[self.kind](self, **self.arguments)
-            self.atomically(self._end)
+            _kinds[self._kind](self, **self._arguments)
+            self.atomically(partial(end_operation, self._id.removeprefix(_PREFIX)))
 
     def atomically(self, batch: Callable[[Step], T]) -> T:
         """Run one batch as a transaction, retrying on a conflict."""
@@ -72,22 +69,34 @@ class Operation:
         if _idle_seconds(record) >= RENEWAL_PERIOD:
             step.update("security", self._id, {"renewed": now()})
 
-    def _end(self, step: Step) -> None:
-        step.delete("security", self._id)
-        release_hold(step, self._id)
+    def start_time(self) -> datetime:
+        """Return when the operation began, by the clock of `Document.created`."""
+        record = self.store._data.security.get(self._id)
+        if record is None:
+            raise _FinishedError
+        start: datetime = record.created
+        return start
 
 
-def follow_up(step: Step, kind: str, arguments: dict[str, Any], hold: Hold | None = None) -> None:
-    """Begin an operation that Store._atomically finishes once the step has committed."""
-    id = _PREFIX + random_id()
-    _record(step, id, kind, arguments, hold)
-    step.follow_ups += (lambda store: Operation(store, kind, arguments, id).finish(),)
+def follow_up(
+    step: Step, kind: str, arguments: dict[str, Any], hold: Hold | None = None, key: str = ""
+) -> None:
+    """Begin an operation that Store._atomically finishes once the step has committed.
 
-
-def _record(step: Step, id: str, kind: str, arguments: dict[str, Any], hold: Hold | None) -> None:
+    A document must be able to store the arguments. Operations with the same `key` are one.
+    """
+    before_commit_wait()
+    id = _PREFIX + (key or random_id())
     step.put("security", id, {"value": kind, "arguments": arguments, "renewed": now()})
     if hold is not None:
         add_hold(step, id, hold)
+    step.follow_ups += (lambda store: Operation(store, kind, arguments, id).finish(),)
+
+
+def end_operation(key: str, step: Step) -> None:
+    """Remove an operation's record and its hold, if they exist."""
+    step.delete("security", _PREFIX + key)
+    release_hold(step, _PREFIX + key)
 
 
 def in_progress(data: Data, kind: str, **arguments: str) -> list[dict[str, Any]]:

@@ -94,18 +94,17 @@ class Step(Transaction):
         self._ops.append(("insert", self._handle(collection), id, fields, None, None))
         self._written.setdefault(collection, {})[id] = Document(id, fields)._as_version(1)
 
-    def remove(self, collection: str, filter: Mapping[str, Any] | None = None) -> list[str]:
-        """Delete the current matches, or all documents, and return their ids.
+    def remove(self, collection: str, filter: Mapping[str, Any]) -> None:
+        """Delete the few documents that match a filter on immutable fields, without a check."""
+        for each in self._db.collection(collection).find(filter, fields=[]):
+            self.discard(collection, each.id)
 
-        Use only filters on immutable fields. The commit does not check that the documents still
-        match, so concurrent writers cannot starve a large step.
-        """
-        handle = self._db.collection(collection)
-        found = list(handle) if filter is None else [each.id for each in handle.find(filter)]
-        ids = [id for id in found if not self._has_deleted(collection, id)]
-        for id in ids:
-            self._delete(collection, id)
-        return ids
+    def discard(self, collection: str, id: str) -> bool:
+        """Delete a document without reading it. Return False if this step has already done so."""
+        if self._has_deleted(collection, id):
+            return False
+        self._delete(collection, id)
+        return True
 
 
 class DirectStep(Step, DirectTransaction):

@@ -5,7 +5,6 @@ A graph stores only its roots. Membership and edges are stored in the processes.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from datetime import datetime
 from typing import Any
 
@@ -22,9 +21,14 @@ from velocity.py.colonyos.constants import (
 from velocity.py.colonyos.errors import ProcessStateError
 from velocity.py.colonyos.processes.documents import texts
 from velocity.py.colonyos.processes.finders import checked_limit
-from velocity.py.colonyos.processes.removal import remove_processes
 from velocity.py.colonyos.processes.transitions import after
 from velocity.py.colonyos.processes.unresolved import RESOLVED
+from velocity.py.colonyos.storage.deletion import Target
+from velocity.py.colonyos.storage.holds import Hold
+from velocity.py.colonyos.storage.removals import (
+    remove_one,
+    remove_work,
+)
 from velocity.py.colonyos.storage.step import Step
 from velocity.py.colonyos.storage.store import (
     Data,
@@ -190,16 +194,14 @@ class ProcessGraphs(Store):
         _ = self._data
         check_text(process_graph_id, "process_graph_id")
 
-        def step(run: Step) -> None:
+        def check(run: Step) -> None:
             graph = run.get("processgraphs", process_graph_id)
             if strict and graph is None:
                 raise NotFoundError(f"process graph {process_graph_id!r} does not exist")
             if strict and graph["state"] == RUNNING:
                 raise ProcessStateError(f"cannot remove running process graph {process_graph_id!r}")
-            if graph is not None:
-                _remove(run, [process_graph_id])
 
-        self._atomically(step)
+        remove_one(self, Target("processgraphs", {"_id": process_graph_id}), check)
 
     def remove_all_process_graphs_by_colony_name(self, colony_name: str) -> None:
         """Remove a colony's graphs and all their processes.
@@ -207,7 +209,7 @@ class ProcessGraphs(Store):
         Args:
             colony_name: The colony's name.
         """
-        self._remove_graphs({"colonyname": colony_name}, colony_name)
+        self._remove_graphs(colony_name, None)
 
     def remove_all_waiting_process_graphs_by_colony_name(self, colony_name: str) -> None:
         """Remove a colony's `WAITING` graphs and all their processes, in any state.
@@ -215,7 +217,7 @@ class ProcessGraphs(Store):
         Args:
             colony_name: The colony's name.
         """
-        self._remove_graphs({"state": WAITING, "colonyname": colony_name}, colony_name)
+        self._remove_graphs(colony_name, WAITING)
 
     def remove_all_running_process_graphs_by_colony_name(self, colony_name: str) -> None:
         """Remove a colony's `RUNNING` graphs and all their processes, in any state.
@@ -223,7 +225,7 @@ class ProcessGraphs(Store):
         Args:
             colony_name: The colony's name.
         """
-        self._remove_graphs({"state": RUNNING, "colonyname": colony_name}, colony_name)
+        self._remove_graphs(colony_name, RUNNING)
 
     def remove_all_successful_process_graphs_by_colony_name(self, colony_name: str) -> None:
         """Remove a colony's `SUCCESS` graphs and all their processes, in any state.
@@ -231,7 +233,7 @@ class ProcessGraphs(Store):
         Args:
             colony_name: The colony's name.
         """
-        self._remove_graphs({"state": SUCCESS, "colonyname": colony_name}, colony_name)
+        self._remove_graphs(colony_name, SUCCESS)
 
     def remove_all_failed_process_graphs_by_colony_name(self, colony_name: str) -> None:
         """Remove a colony's `FAILED` graphs and all their processes, in any state.
@@ -239,7 +241,7 @@ class ProcessGraphs(Store):
         Args:
             colony_name: The colony's name.
         """
-        self._remove_graphs({"state": FAILED, "colonyname": colony_name}, colony_name)
+        self._remove_graphs(colony_name, FAILED)
 
     def remove_all_cancelled_process_graphs_by_colony_name(self, colony_name: str) -> None:
         """Remove a colony's `CANCELLED` graphs and all their processes, in any state.
@@ -247,16 +249,12 @@ class ProcessGraphs(Store):
         Args:
             colony_name: The colony's name.
         """
-        self._remove_graphs({"state": CANCELLED, "colonyname": colony_name}, colony_name)
+        self._remove_graphs(colony_name, CANCELLED)
 
-    def _remove_graphs(self, filter: Mapping[str, Any], colony_name: str) -> None:
+    def _remove_graphs(self, colony_name: str, state: int | None) -> None:
         _ = self._data
         check_text(colony_name, "colony_name")
-
-        def step(run: Step) -> None:
-            _remove(run, [each.id for each in run.find_committed("processgraphs", filter)])
-
-        self._atomically(step)
+        remove_work(self, Hold(colony_name, state=state, collection="processgraphs"))
 
 
 def _graphs(data: Data, colony_name: str, state: int, count: int) -> list[ProcessGraph]:
@@ -315,10 +313,3 @@ def put_graph_in_state(step: Step, id: str, state: int, moment: datetime) -> Non
     if state in (SUCCESS, FAILED, CANCELLED):
         fields["endtime"] = moment
     step.update("processgraphs", id, fields)
-
-
-def _remove(step: Step, ids: list[str]) -> None:
-    """Remove graphs with their processes."""
-    for id in ids:
-        step.delete("processgraphs", id)
-        remove_processes(step, {"processgraphid": id})

@@ -1,0 +1,110 @@
+"""Deletes documents together with their dependents, in one transaction of a bounded size.
+
+Only ids and a few small fields are read, so the size of the documents does not matter.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from typing import Any, NamedTuple
+
+from velocity._core.document import Document
+from velocity._core.errors import ConflictError
+from velocity.py.colonyos.storage.collections import RESOLVED
+from velocity.py.colonyos.storage.step import Step
+from velocity.py.colonyos.storage.store import Store
+from velocity.py.records.enums import Consistency
+
+DELETIONS_MAX = 2000  # in one transaction
+TRANSITION_TIMES = ("starttime", "endtime")
+
+Filters = dict[str, dict[str, Any]]  # by collection
+
+_OWNER_FIELDS = {
+    "processgraphs": {"processes": "processgraphid"},
+    "processes": {"attributes": "targetid"},
+    "generators": {"generatorargs": "generatorid"},
+    "blueprints": {"blueprinthistory": "blueprintid"},
+}
+
+
+class Target(NamedTuple):
+    """The documents to delete: the matches of a filter that `select` returns."""
+
+    collection: str
+    filter: dict[str, Any]
+    select: Callable[[Step, list[Document]], list[Document]] = lambda _, found: found
+    fields: tuple[str, ...] = ()  # that `select` reads
+    cascade: bool = True
+
+    def projection(self) -> list[str]:
+        """Return the fields that a removal reads."""
+        times = TRANSITION_TIMES if "state" in self.filter else ()
+        return sorted({"colonyname", "processgraphid", *self.fields, *times})
+
+
+class _TooLargeError(Exception):
+    """The work does not fit in one transaction."""
+
+
+class Deletion:
+    """The deletions of one step, which conflicts with any write to their documents."""
+
+    def __init__(self, store: Store, step: Step) -> None:
+        self.step, self._store, self._room = step, store, DELETIONS_MAX
+
+    def add_all(self, targets: Iterable[Target]) -> None:
+        for target in targets:
+            collection = self._store.db[target.collection]
+            found = collection.find(target.filter, limit=self._room + 1, fields=target.projection())
+            self.add(target, found.documents)
+
+    def add(self, target: Target, found: list[Document]) -> None:
+        """Delete some of a target's matches."""
+        if len(found) > self._room:
+            raise _TooLargeError
+        name, step, ids = target.collection, self.step, []
+        is_checked = not is_eventual(self._store, name)
+        selected = target.select(step, found)
+        unresolve_graphs(self._store, step, selected)
+        for document in selected:
+            if is_checked:
+                step.require_unchanged(name, document)
+            if step.discard(name, document.id):
+                ids.append(document.id)
+        self._room -= len(ids)
+        if ids:
+            self.add_all(Target(*each) for each in dependents(target, {"$in": ids}).items())
+
+
+def try_deletion(store: Store, fill: Callable[[Deletion], object]) -> bool:
+    """Make one attempt. Return False, having changed nothing, if it is too large or conflicts."""
+    try:
+        with store._begin() as step:
+            fill(Deletion(store, step))
+            if step.follow_ups:
+                raise _TooLargeError
+    except (_TooLargeError, ConflictError):
+        return False
+    return True
+
+
+def dependents(target: Target, owner: str | dict[str, Any]) -> Filters:
+    """Return what is deleted with a target's documents. `owner` is a condition on their ids."""
+    fields = _OWNER_FIELDS.get(target.collection, {}) if target.cascade else {}
+    return {name: {field: owner} for name, field in fields.items()}
+
+
+def unresolve_graphs(store: Store, step: Step, deleted: list[Document]) -> None:
+    """Have the next step of each graph that loses a member walk it."""
+    if ids := list({each.get("processgraphid", "") for each in deleted} - {""}):
+        for graph in store._data.processgraphs.find(
+            {"_id": {"$in": ids}, RESOLVED: True}, fields=[]
+        ):
+            if step.contains("processgraphs", graph.id):
+                step.update("processgraphs", graph.id, {RESOLVED: False})
+
+
+def is_eventual(store: Store, name: str) -> bool:
+    """Return True if a cluster would not commit the collection's writes with the others."""
+    return store.db[name].consistency == Consistency.EVENTUAL

@@ -1,0 +1,144 @@
+"""Removes any number of documents.
+
+A removal is first tried as one transaction. If that is too large or conflicts, it becomes an
+operation that removes a page at a time. A page that fails is split. A single document that fails is
+deleted alone, in the step that begins the removal of its dependents, so none is ever orphaned.
+"""
+
+from __future__ import annotations
+
+import json
+import math
+from collections.abc import Callable
+from dataclasses import dataclass
+from datetime import datetime
+from functools import partial
+from typing import Any
+
+from velocity._core.document import Document
+from velocity.py.colonyos.constants import WAITING
+from velocity.py.colonyos.storage.batches import BATCH, index_order, pages
+from velocity.py.colonyos.storage.deletion import (
+    TRANSITION_TIMES,
+    Deletion,
+    Filters,
+    Target,
+    dependents,
+    is_eventual,
+    try_deletion,
+    unresolve_graphs,
+)
+from velocity.py.colonyos.storage.holds import Hold
+from velocity.py.colonyos.storage.operations import Operation, follow_up, resumable
+from velocity.py.colonyos.storage.step import Step
+from velocity.py.colonyos.storage.store import Store, check_texts, now
+
+PARTS = 4  # into which a page is split
+
+
+def remove_matching(store: Store, name: str, /, **wanted: str) -> None:
+    """Remove the documents that have these field values, without dependents. Raises SchemaError."""
+    _ = store._data
+    check_texts(**wanted)
+    remove_all(store, {name: wanted}, cascade=False)
+
+
+def remove_work(store: Store, work: Hold) -> None:
+    """Remove processes or graphs, and keep them from being assigned until they are gone."""
+    may_wait = work.collection == "processgraphs" or work.state in (None, WAITING)
+    remove_all(store, {work.collection: work.filter()}, work if may_wait else None)
+
+
+def remove_all(
+    store: Store, filters: Filters, hold: Hold | None = None, cascade: bool = True
+) -> None:
+    """Remove the documents that match now, in the order of the collections."""
+    targets = [Target(*each, cascade=cascade) for each in filters.items()]
+    if not try_deletion(store, lambda deletion: deletion.add_all(targets)):
+        held = hold and hold._replace(until=now())
+        store._atomically(lambda step: begin_removal(step, filters, held, cascade))
+
+
+def remove_one(
+    store: Store, target: Target, check: Callable[[Step], None] = lambda _: None
+) -> None:
+    """Remove the document that a target specifies by id, unless `check` raises in that step."""
+
+    def fill(deletion: Deletion) -> None:
+        check(deletion.step)
+        deletion.add_all([target])
+
+    if not try_deletion(store, fill):
+        Sweep(store, check).remove_alone(target, target.filter["_id"])
+
+
+def begin_removal(step: Step, filters: Filters, hold: Hold | None, cascade: bool = True) -> None:
+    """Have the documents that match when the step commits removed after it."""
+    follow_up(step, "remove", {"filters": json.dumps(filters), "cascade": cascade}, hold)
+
+
+@resumable("remove")
+def _remove(operation: Operation, filters: str, cascade: bool) -> None:
+    sweep = Sweep(operation.store, operation.check, operation.start_time())
+    for name, filter in json.loads(filters).items():
+        sweep.remove(Target(name, filter, cascade=cascade))
+
+
+@dataclass
+class Sweep:
+    """Removes documents in batches. Each step calls `check` first."""
+
+    store: Store
+    check: Callable[[Step], None] = lambda _: None
+    until: datetime | None = None  # what is added later, or reaches a target's state later, stays
+    size: int = BATCH
+
+    def remove(self, target: Target) -> None:
+        name, filter = target.collection, target.filter
+        keys = index_order(name, filter)
+        for page in pages(self.store.db[name], filter, keys, target.projection(), self.size):
+            if due := [each for each in page if self._is_due(each)]:
+                self._remove_page(target, due)
+
+    def remove_alone(self, target: Target, id: str) -> None:
+        """Delete a document if it still matches, and then its dependents."""
+        self.store._atomically(partial(self._delete_alone, target, id))
+
+    def _is_due(self, document: Document) -> bool:
+        until = self.until
+        return until is None or (
+            document.created <= until
+            and all(document.get(name, until) <= until for name in TRANSITION_TIMES)
+        )
+
+    def _remove_page(self, target: Target, page: list[Document]) -> None:
+        def fill(deletion: Deletion) -> None:
+            if is_eventual(self.store, target.collection):
+                self.store._atomically(self.check)
+            else:
+                self.check(deletion.step)
+            deletion.add(target, page)
+
+        if try_deletion(self.store, fill):
+            return
+        if len(page) == 1:
+            self.remove_alone(target, page[0].id)
+            return
+        size = math.ceil(len(page) / PARTS)
+        for at in range(0, len(page), size):
+            self._remove_page(target, page[at : at + size])
+
+    def _delete_alone(self, target: Target, id: str, step: Step) -> None:
+        self.check(step)
+        name = target.collection
+        wanted: dict[str, Any] = {**target.filter, "_id": id}
+        found = self.store.db[name].find(wanted, fields=target.projection()).documents
+        if not (found and self._is_due(found[0]) and target.select(step, found)):
+            return
+        if "state" in wanted:  # the other fields are immutable, so writers need not conflict
+            step.require_unchanged(name, found[0])
+        step.discard(name, id)
+        unresolve_graphs(self.store, step, found)
+        if rest := dependents(target, id):
+            hold = Hold(found[0]["colonyname"], id) if "processes" in rest else None
+            begin_removal(step, rest, hold)
