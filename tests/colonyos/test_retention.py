@@ -257,3 +257,61 @@ def test_running_workflow_can_finish_after_retention(adapter):
     adapter.close_successful(adapter.assign_process("c", "e").processid)
     adapter.apply_retention_policy(0)
     assert adapter.count_processes() == 0
+
+
+WORK = ("processes", "processgraphs", "attributes", "logs")
+
+
+def sizes(adapter):
+    return [len(adapter.db[name]) for name in WORK]
+
+
+@pytest.mark.parametrize("batch_size", [None, 2])
+def test_long_job_keeps_its_result_attributes_and_logs_from_its_end(adapter, batch_size):
+    id = add_process(adapter, RUNNING)
+    for process in [id, "removed", ""] * 3:
+        adapter.add_log(process, "c", "e", 0, "m")
+    age(adapter, 2, *WORK)
+    adapter.apply_retention_policy(HOUR, batch_size=batch_size)
+    adapter.close_successful(id)
+    adapter.apply_retention_policy(HOUR, batch_size=batch_size)
+    assert sizes(adapter) == [1, 0, 1, 3]
+    age(adapter, 2, *WORK)
+    adapter.apply_retention_policy(HOUR, batch_size=batch_size)
+    assert sizes(adapter) == [0, 0, 0, 0]
+
+
+@pytest.mark.parametrize("first_fails", [False, True])
+def test_workflow_stays_complete_until_its_last_process_is_old(adapter, first_fails):
+    adapter.add_executor(Executor("e", "t", "e", "c"))
+    conditions = Conditions(colonyname="c", executortype="t")
+    specs = [FunctionSpec(nodename=name, conditions=conditions) for name in "ab"]
+    adapter.add_workflow("c", WorkflowSpec(functionspecs=specs))
+    first, last = (adapter.assign_process("c", "e").processid for _ in specs)
+    adapter.add_log(first, "c", "e", 0, "m")
+    (adapter.close_failed if first_fails else adapter.close_successful)(first, [])
+    age(adapter, 2, *WORK)
+    adapter.apply_retention_policy(HOUR, unsuccessful=True)
+    adapter.close_successful(last)
+    adapter.apply_retention_policy(HOUR, unsuccessful=True)
+    assert sizes(adapter) == [2, 1, 0, 1]
+    adapter.apply_retention_policy(0, unsuccessful=True)
+    assert sizes(adapter) == [0, 0, 0, 0]
+
+
+def test_failed_and_cancelled_work_is_removed_on_request(adapter):
+    for state in (WAITING, RUNNING, SUCCESS, FAILED, CANCELLED):
+        add_process(adapter, state)
+        add_graph(adapter, state)
+    adapter.apply_retention_policy(HOUR, unsuccessful=True)
+    assert sizes(adapter) == [5, 5, 5, 0]
+    adapter.apply_retention_policy(0, unsuccessful=True)
+    for left in (adapter.get_processes(), adapter.get_process_graphs("c")):
+        assert {each.state for each in left} == {WAITING, RUNNING}
+
+
+def test_index_of_the_previous_version_is_dropped(adapter):
+    processes = adapter.db["processes"]
+    processes.create_index("submissiontime", where={"state": SUCCESS}, name="retention")
+    adapter.apply_retention_policy(HOUR)
+    assert "retention" not in [each.name for each in processes.indexes]

@@ -86,7 +86,9 @@ class ColonyOSAdapter(
     """The ColonyOS database interface, implemented on VelocityDB.
 
     The adapter is a context manager and is thread-safe. Each method is atomic unless it says
-    otherwise. Lists are in insertion order unless another order is given. Changing or removing an
+    otherwise, except that a large removal runs in batches; see `resume_operations`.
+
+    Lists are in insertion order unless another order is given. Changing or removing an
     object that does not exist does nothing, unless the method raises `NotFoundError`. An `add_*`
     method replaces an empty id with a new one, and sets it on the object that you pass.
 
@@ -115,3 +117,4 @@ class ColonyOSAdapter(
         defer_heartbeats: bool = False,
     ) -> None:
         super().__init__(config, consistency=consistency, defer_heartbeats=defer_heartbeats)
+        self._resume_after_restart()

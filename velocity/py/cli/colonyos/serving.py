@@ -50,6 +50,11 @@ def add_action(actions: Any) -> None:
     api.add_argument(
         "--api-tls-key", metavar="FILE", help="its private key (default: $COLONIES_TLSKEY)"
     )
+    api.add_argument(
+        "--retention-unsuccessful",
+        action="store_true",
+        help="apply retention to failed and cancelled jobs too",
+    )
     api.add_argument("--verbose", action="store_true", help="log one line per request")
     parser.add_argument(
         "--sync-writes",

@@ -38,7 +38,9 @@ def read_settings(options: argparse.Namespace, tls: bool) -> ServerSettings:
         "generator_period": _read(_milliseconds, "COLONIES_GENERATOR_CHECKER_PERIOD"),
         "cleanup_period": _read(_seconds, "COLONIES_CLEANUP_INTERVAL"),
         "stale_executor_age": _read(_seconds, "COLONIES_STALE_EXECUTOR_DURATION"),
-        "retention": _retention(),
+        "retention": _retention(options.retention_unsuccessful),
+        "retention_unsuccessful": options.retention_unsuccessful
+        or _read(_flag, "COLONIES_RETENTION_UNSUCCESSFUL"),
         "allow_reregistration": _read(_flag, "COLONIES_ALLOW_EXECUTOR_REREGISTER"),
         "verbose": options.verbose or _read(_flag, "COLONIES_VERBOSE"),
     }
@@ -117,8 +119,10 @@ def _id(text: str) -> str:
     return text.lower()
 
 
-def _retention() -> int | None:
+def _retention(is_required: bool) -> int | None:
     if not _read(_flag, "COLONIES_RETENTION"):
+        if is_required:
+            raise InputError("--retention-unsuccessful requires COLONIES_RETENTION=true")
         return None
     if (age := _read(_seconds, "COLONIES_RETENTION_POLICY")) is None:
         raise InputError("COLONIES_RETENTION=true requires COLONIES_RETENTION_POLICY, in seconds")

@@ -6,7 +6,6 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, closing
 
 from velocity.py.colonyos.adapter import ColonyOSAdapter
-from velocity.py.colonyos.scheduling.pauses import PAUSED
 from velocity.py.colonyos.server.callers import Callers
 from velocity.py.colonyos.server.roles import Roles
 from velocity.py.colonyos.server.settings import ServerSettings
@@ -17,6 +16,7 @@ from velocity.py.colonyos.server.waiting.returns import Returns
 from velocity.py.colonyos.server.waiting.subscriptions import Subscriptions
 from velocity.py.colonyos.server.waiting.waits import Waits
 from velocity.py.colonyos.server.workers import Workers
+from velocity.py.colonyos.storage.holds import PAUSED
 
 # The seconds by which a busy server may be late to notice a write that no request to it has made.
 PROCESSES_DELAY, NODE_PROCESSES_DELAY, PAUSES_DELAY = 0.05, 0.002, 0.1

@@ -21,6 +21,7 @@ class ServerSettings:
     cleanup_period: float = 60.0  # of stale executors and of retention
     stale_executor_age: int = 600
     retention: int | None = None  # the age at which logs and successful work are removed
+    retention_unsuccessful: bool = False  # also remove failed and cancelled work
     allow_reregistration: bool = False
     verbose: bool = False
     request_max: int = 64 << 20  # bytes; 1,000 of JSON for each process of the largest workflow

@@ -131,7 +131,10 @@ class _Timers:
         }
         if settings.retention is not None:
             retain = partial(
-                adapter.apply_retention_policy, settings.retention, batch_size=RETENTION_BATCH
+                adapter.apply_retention_policy,
+                settings.retention,
+                batch_size=RETENTION_BATCH,
+                unsuccessful=settings.retention_unsuccessful,
             )
             on_leader["retention"] = settings.cleanup_period, retain
         on_each = {"heartbeats": (self._heartbeat_period, self.beat)}

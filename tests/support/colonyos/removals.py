@@ -1,0 +1,99 @@
+"""Data that is too large for one transaction, and a way to act between two batches.
+
+As a program, it prints what removals examine. Counting must begin before the first engine opens.
+"""
+
+from __future__ import annotations
+
+import itertools
+import json
+import os
+import signal
+import sys
+from contextlib import contextmanager, suppress
+
+from support.colonyos.processes import COLONY, TYPE, spec
+from support.colonyos.records import record
+from velocity import Config
+from velocity._core import engine
+from velocity.colonyos import FAILED, RUNNING, SUCCESS, WAITING, ColonyOSAdapter, Executor, Process
+from velocity.py.colonyos.storage.deletion import DELETIONS_MAX
+from velocity.py.colonyos.storage.operations import Operation
+from velocity.py.colonyos.storage.store import now
+
+MANY = DELETIONS_MAX // 2 + 50  # processes, with an attribute each
+
+
+def load_processes(adapter, count=MANY, **fields):
+    def process():
+        made = Process.create(spec(env={"key": "value"}))
+        for name, value in {"submissiontime": now(), **fields}.items():
+            setattr(made, name, value)
+        return made
+
+    adapter.load(process() for _ in range(count))
+
+
+def put_records(adapter, name, count=DELETIONS_MAX + 1, **fields):
+    order = "sequencenr" if name == "files" else "sequence"
+    adapter.db[name].put_many((f"{n}", record(name, **fields, **{order: n})) for n in range(count))
+
+
+@contextmanager
+def before_batch(number, action):
+    """Call `action` when this thread is about to run that batch of an operation."""
+    numbers, previous = itertools.count(1), sys.getprofile()
+
+    def profile(frame, event, _):
+        if event == "call" and frame.f_code is Operation.check.__code__ and next(numbers) == number:
+            action()
+
+    sys.setprofile(profile)
+    try:
+        yield
+    finally:
+        sys.setprofile(previous)
+    assert next(numbers) > number, "the call had fewer batches"
+
+
+def interrupt(call, *arguments, batch=2):
+    """Leave an operation unfinished."""
+    with suppress(SystemExit), before_batch(batch, sys.exit):
+        call(*arguments)
+
+
+def examined(count):
+    """Each removal has to skip as many documents as it removes."""
+    engine.work_count_start()
+    adapter, counts = ColonyOSAdapter(Config(storage_mode="memory-only")), {}
+
+    def measure(name, call, *arguments, **options):
+        before = engine.work_examined()
+        call(*arguments, **options)
+        counts[name] = engine.work_examined() - before
+
+    adapter.add_executor(Executor("e", TYPE, "e", COLONY))
+    for state in (WAITING, FAILED):
+        load_processes(adapter, count, state=state, processgraphid="g", endtime=now())
+        load_processes(adapter, count, state=state, endtime=now())
+    for id in ("other", "e"):
+        load_processes(adapter, count, state=RUNNING, assignedexecutorid=id)
+    load_processes(adapter, count, state=SUCCESS, endtime=now())
+    put_records(adapter, "logs", 2 * count, colonyname=COLONY, added=now())
+    measure("idle", adapter.apply_retention_policy, 3600, batch_size=100, unsuccessful=True)
+    measure("retention", adapter.apply_retention_policy, 0, batch_size=100)
+    measure("waiting", adapter.remove_all_waiting_processes_by_colony_name, COLONY)
+    measure("failed", adapter.remove_all_failed_processes_by_colony_name, COLONY)
+    measure("executor", adapter.remove_executor_by_name, COLONY, "e")
+    measure("attributes", adapter.remove_all_attributes_by_colony_name_with_state, COLONY, RUNNING)
+    measure("graph", adapter.remove_all_processes_by_process_graph_id, "g")
+    measure("drop", adapter.drop)
+    return counts
+
+
+if __name__ == "__main__":
+    if sys.argv[1] == "examined":
+        print(json.dumps(examined(int(sys.argv[2]))))
+    else:
+        with before_batch(3, lambda: os.kill(os.getpid(), signal.SIGKILL)):
+            ColonyOSAdapter(Config(sys.argv[2])).remove_colony_by_name(COLONY)
