@@ -135,3 +135,13 @@ def test_a_cron_is_rejected_if_its_processes_could_not_store_the_initiator(site)
     cron = {"colonyname": colony, "interval": 9, "workflowspec": workflow}
     assert status_of(site, site.add_user("u" * 710, colony), "addcron", cron=cron) == 400
     assert status_of(site, site.add_user("u" * 600, colony), "addcron", cron=cron) == 200
+
+
+def test_a_process_begins_a_new_wait_when_its_executor_is_removed(site):
+    id = site.call(site.user, "submitfuncspec", spec=spec(maxwaittime=600))["processid"]
+    site.call(site.executor, "assignprocess", colonyname=COLONY, timeout=-1)
+    moment, hour = datetime.now(timezone.utc), timedelta(hours=1)
+    site.adapter.db["processes"].update(id, {"waitdeadline": moment - hour})  # it has run for long
+    site.call(site.owner, "removeexecutor", colonyname=COLONY, executorname="executor")
+    assert site.adapter.handle_timeouts(moment) == 0
+    assert site.adapter.handle_timeouts(moment + hour) == 1

@@ -12,7 +12,7 @@ from typing import Any
 from velocity._core.document import Document, FromDocument, object_of
 from velocity.py.colonyos.constants import ENV
 from velocity.py.colonyos.processes.attributes import attributes_of
-from velocity.py.colonyos.processes.requeueing import exec_deadline
+from velocity.py.colonyos.processes.transitions import exec_deadline
 from velocity.py.colonyos.resources import millicores_text, size_text
 from velocity.py.colonyos.serialization.json_values import read_own_json
 from velocity.py.colonyos.storage.store import Data

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from datetime import datetime, timedelta, timezone
 from typing import Any
 
 from velocity._core.document import Document
 from velocity.py.colonyos.constants import RUNNING, WAITING, ZERO_TIME
+from velocity.py.colonyos.processes.transitions import exec_deadline, wait_deadline
 from velocity.py.colonyos.storage.step import Step
-from velocity.py.colonyos.storage.store import Data
+from velocity.py.colonyos.storage.store import Data, now
 
 
 def requeue(step: Step, data: Data, filter: Mapping[str, Any]) -> None:
@@ -21,9 +21,9 @@ def requeue(step: Step, data: Data, filter: Mapping[str, Any]) -> None:
 def requeued(data: Data, process: Document) -> dict[str, Any]:
     """Return the fields that put a running process back at its original position.
 
-    It keeps prioritytime, retries and deadlines. Its attributes become PENDING.
+    It keeps prioritytime and retries, and begins a new wait. Its attributes become PENDING.
     """
-    return {
+    waiting = {
         "state": WAITING,
         "isassigned": False,
         "assignedexecutorid": "",
@@ -34,15 +34,6 @@ def requeued(data: Data, process: Document) -> dict[str, Any]:
         "order": process["prioritytime"],
         "statesequence": data.sequence.next(),
     }
-
-
-def exec_deadline(process: Mapping[str, Any] | Document) -> datetime:
-    """Return the execution deadline: the stored one if set, else starttime plus maxexectime."""
-    start: datetime = process["starttime"]
-    deadline: datetime = process["execdeadline"]
-    if process["execdeadlineset"] or process["maxexectime"] <= 0 or start == ZERO_TIME:
-        return deadline
-    try:
-        return start + timedelta(seconds=process["maxexectime"])
-    except OverflowError:
-        return datetime.max.replace(tzinfo=timezone.utc)
+    if process["maxwaittime"] > 0:
+        waiting["waitdeadline"] = wait_deadline(now(), process["maxwaittime"])
+    return waiting

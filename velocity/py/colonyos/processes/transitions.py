@@ -7,6 +7,7 @@ newer.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from datetime import datetime, timedelta, timezone
 from functools import lru_cache
 from typing import Any
@@ -21,7 +22,6 @@ from velocity.py.colonyos.constants import (
     ZERO_TIME,
 )
 from velocity.py.colonyos.errors import ProcessStateError
-from velocity.py.colonyos.processes.requeueing import exec_deadline
 
 STATE_NAMES = ("WAITING", "RUNNING", "SUCCESS", "FAILED", "CANCELLED")
 
@@ -122,6 +122,15 @@ def sort_key(
     if state == WAITING:
         return prioritytime
     return starttime if state == RUNNING else endtime
+
+
+def exec_deadline(process: Mapping[str, Any] | Document) -> datetime:
+    """Return the execution deadline: the stored one if set, else starttime plus maxexectime."""
+    start: datetime = process["starttime"]
+    deadline: datetime = process["execdeadline"]
+    if process["execdeadlineset"] or process["maxexectime"] <= 0 or start == ZERO_TIME:
+        return deadline
+    return after(start, process["maxexectime"])
 
 
 def wait_deadline(moment: datetime, maxwaittime: int) -> datetime:

@@ -18,8 +18,8 @@ from velocity.py.colonyos.constants import NOTSET, RUNNING, WAITING, ZERO_TIME
 from velocity.py.colonyos.processes import transitions
 from velocity.py.colonyos.processes.lazy import process_of
 from velocity.py.colonyos.processes.lifecycle import copy_written
-from velocity.py.colonyos.processes.requeueing import exec_deadline
 from velocity.py.colonyos.processes.search import close_unused_backlogs
+from velocity.py.colonyos.processes.transitions import exec_deadline
 from velocity.py.colonyos.serialization.json_time import utc
 from velocity.py.colonyos.storage.collections import (
     MAY_WAIT_FOR_A_TIME,
