@@ -194,7 +194,8 @@ upgrade: build $(VENV)/.test $(VENV)/.mongodb build/release-0.1.0/.built build/r
 	VELOCITY_OLD_PYTHON=$(CURDIR)/build/release-0.1.0/.venv/bin/python \
 	VELOCITY_0_2_PYTHON=$(CURDIR)/build/release-0.2.0/.venv/bin/python \
 		$(PYTEST) tests/procedures/test_rolling_upgrade.py tests/procedures/test_old_queue_clients.py \
-		tests/procedures/test_old_native_types.py tests/procedures/test_old_placement.py $(ARGS)
+		tests/procedures/test_old_native_types.py tests/procedures/test_old_placement.py \
+		tests/procedures/test_old_workflows.py $(ARGS)
 	VELOCITY_0_2_PYTHON=$(CURDIR)/build/release-0.2.0/.venv/bin/python \
 		$(SHARDED) tests/mongodb/test_old_clients.py $(ARGS)
 
