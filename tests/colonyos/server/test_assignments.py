@@ -16,8 +16,8 @@ from bench.colonyos.client import ErrorReply
 from support.colonyos.sites import COLONY, connect, spec
 from support.colonyos.waits import LONG, error_of, held_once, lost_history, waiting_site
 from support.waiting import DEADLINE, eventually, wait_until_set
-from velocity import UnavailableError
-from velocity.colonyos import RUNNING, WAITING, Executor
+from velocity import Config, UnavailableError
+from velocity.colonyos import RUNNING, WAITING, ColonyOSAdapter, Executor
 from velocity.py.colonyos.server.waiting import feed, returns
 
 
@@ -54,6 +54,28 @@ def test_the_number_of_ranks_is_unlimited(site, count):
     assert site.assign()["processid"] == stored
     client = site.poll(site.executor)
     assert site.submit(conditions={count: 2**40}) == client.receive()["processid"]
+
+
+def test_a_small_executor_gets_the_processes_behind_many_large_ones(tmp_path):
+    config = Config(tmp_path, storage_mode="persistent", sync_writes=True)
+    with ColonyOSAdapter(config) as adapter, waiting_site(adapter) as site:
+        large = [spec(nodename=str(n), conditions={"mem": f"{n}Gi"}) for n in range(2, 200)]
+        workflow = {"colonyname": COLONY, "functionspecs": large}
+        site.call(site.user, "submitworkflowspec", spec=workflow)
+        clients = [site.poll(site.executor, availablemem="1Gi") for _ in range(8)]
+        assert adapter._data.backlogs
+        assert {site.submit() for _ in clients} == {each.receive()["processid"] for each in clients}
+        ids = {site.submit() for _ in range(20)}
+        clients = [site.send_poll(site.executor, -1, availablemem="1Gi") for _ in ids]
+        assert ids == {each.receive()["processid"] for each in clients}
+
+
+def test_a_submission_does_not_wait_for_the_thread_of_the_watch(adapter, monkeypatch):
+    monkeypatch.setattr("velocity.py.colonyos.server.context.PROCESSES_DELAY", LONG)
+    with waiting_site(adapter) as site:
+        for _ in range(3):
+            client = site.poll(site.executor)
+            assert site.submit() == client.receive()["processid"]
 
 
 def test_a_pause_holds_processes_until_the_colony_is_resumed(site):

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from http import HTTPStatus
 
 from velocity.py.colonyos.server.protocol.errors import RequestError
@@ -16,33 +15,29 @@ class Quota:
     """A total, of which one colony or one caller can take only a share. Not thread-safe."""
 
     def __init__(self, what: str, total: int) -> None:
-        self._what, self._total = what, total
-        self._used: Counter[Owner] = Counter()
+        self._what = what
+        self._limits = [(scope, (total * quarters + 3) // 4) for scope, quarters in SHARES]
+        self._used: dict[Owner, int] = {}
 
     @property
     def used(self) -> int:
-        return self._used[()]
+        return self._used.get((), 0)
 
     def take(self, owner: Owner, amount: int = 1) -> None:
         """Raises RequestError if a limit would be exceeded."""
-        keys = _prefixes(owner)
-        for key in keys:
-            scope, quarters = SHARES[len(key)]
-            limit = (self._total * quarters + 3) // 4
-            if self._used[key] + amount > limit:
+        used = {}
+        for length in range(len(owner) + 1):
+            key, (scope, limit) = owner[:length], self._limits[length]
+            used[key] = self._used.get(key, 0) + amount
+            if used[key] > limit:
                 raise RequestError(
                     HTTPStatus.TOO_MANY_REQUESTS,
                     f"too many {self._what}: the limit is {limit} per {scope}. Try again later",
                 )
-        for key in keys:
-            self._used[key] += amount
+        self._used.update(used)
 
     def release(self, owner: Owner, amount: int = 1) -> None:
-        for key in _prefixes(owner):
-            self._used[key] -= amount
-            if not self._used[key]:
-                del self._used[key]
-
-
-def _prefixes(owner: Owner) -> list[Owner]:
-    return [owner[:length] for length in range(len(owner) + 1)]
+        for length in range(len(owner) + 1):
+            key = owner[:length]
+            if left := self._used.pop(key, 0) - amount:
+                self._used[key] = left
