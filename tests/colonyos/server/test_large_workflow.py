@@ -55,7 +55,7 @@ class Executors:
         self._ended.set()
         self._pool.shutdown()
         for run in self._runs:
-            run.result()
+            run.result(DEADLINE)
 
     def wait_for(self, count) -> None:
         """Wait until so many tasks are closed. The deadline applies to each."""

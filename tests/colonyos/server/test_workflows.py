@@ -6,8 +6,9 @@ from functools import partial
 
 from support.colonyos.sites import COLONY, spec, status_of
 from support.colonyos.work import assign, chain, process, running
-from velocity.colonyos import CANCELLED, FAILED, NOTSET, RUNNING, SUCCESS, WAITING
-from velocity.py.colonyos.server.messages.specs import WORKFLOW_MAX
+from velocity.colonyos import CANCELLED, FAILED, NOTSET, RUNNING, SUCCESS, WAITING, FunctionSpec
+from velocity.py.colonyos.server.messages.specs import ITEMS_MAX, WORKFLOW_MAX
+from velocity.py.colonyos.server.settings import ServerSettings
 
 
 def start(site, *names):
@@ -42,14 +43,29 @@ def test_every_process_of_a_workflow_is_in_its_colony(site):
 
 def test_an_invalid_workflow_is_rejected(site):
     many = [{"nodename": str(n)} for n in range(WORKFLOW_MAX + 1)]
+    dependent = spec(conditions={"dependencies": ["a"] * (ITEMS_MAX + 1)})
     for given in (
         chain(),
         chain("a", "a"),
         chain("a", priority=50_001),
         {"colonyname": COLONY, "functionspecs": many},
+        {"colonyname": COLONY, "functionspecs": [spec(nodename="a"), dependent]},
     ):
         assert status_of(site, site.user, "submitworkflowspec", spec=given) == 400
     assert site.adapter.count_processes() == 0
+
+
+def test_the_largest_workflow_fits_a_request_with_all_fields():
+    one = FunctionSpec.from_dict(spec(args=["x" * 400], conditions={"dependencies": ["parent"]}))
+    assert len(one.to_json()) * WORKFLOW_MAX * 4 / 3 < ServerSettings.request_max
+
+
+def test_a_list_draws_a_limited_number_of_nodes(site, monkeypatch):
+    monkeypatch.setattr("velocity.py.colonyos.server.messages.workflows.WORKFLOW_MAX", 3)
+    for _ in range(3):
+        start(site, "a", "b")
+    found = site.call(site.user, "getprocessgraphs", colonyname=COLONY, count=9)
+    assert [len(each["nodes"]) for each in found] == [2, 2, 0]
 
 
 def test_a_workflow_is_cancelled_and_removed_as_a_whole(site):

@@ -130,7 +130,7 @@ class Assignment(ProcessQueue):
                 )
                 if document is None or document["state"] != FAILED:
                     return document
-            except (SchemaError, QueryError) as error:  # too large for a document or a Raft entry
+            except (SchemaError, QueryError) as error:  # too large for a document
                 if not with_input:
                     raise
                 self._atomically(partial(_fail, data, with_input[0]["processgraphid"], error))
@@ -210,8 +210,7 @@ def _filters(
 
 
 def _fail(data: Data, graph_id: str, error: Exception, step: Step) -> None:
-    members = step.find_committed("processes", {"processgraphid": graph_id})
-    fail_for_input(data, step, graph_id, [each.id for each in members], error, now())
+    fail_for_input(data, step, graph_id, None, error, now())
 
 
 def _executor(data: Data, colony_name: str, executor_id: str, approved: bool) -> Document:
