@@ -77,3 +77,9 @@ def test_the_thread_waits_for_its_syncs_again_after_an_error(synced):
         without_sync_wait(before_commit_wait, True)
     with fault("sync", errno.EIO), pytest.raises(velocity.StorageError):
         WRITES["put"](synced)
+
+
+@pytest.mark.parametrize("size", [100, 100_000, 2_000_000])
+def test_an_inline_call_reads_a_document_that_is_in_memory(synced, size):
+    synced["c"].put("b", {"text": "x" * size})
+    assert len(without_sync_wait(lambda: synced["c"]["b"], True)["text"]) == size

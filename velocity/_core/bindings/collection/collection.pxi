@@ -262,7 +262,7 @@ cdef class CollectionBase:
             return default
         if status == VEL_E_TOO_LARGE and size >= HELD_MIN:
             return self._read_held(id, default, hash)
-        if status == VEL_E_TOO_LARGE and (size < SHARED_MIN or self._waiting is not None):
+        if status == VEL_E_TOO_LARGE and (size < SHARED_MIN or self._declines_waits()):
             document = self._read_larger(bytes, id_size, hash, size, start)
             if document is not None:
                 return document
