@@ -6,6 +6,7 @@ import asyncio
 import json
 import threading
 from contextlib import contextmanager
+from functools import partial
 from unittest.mock import patch
 
 import pytest
@@ -16,7 +17,7 @@ from support.colonyos.waits import error_of, held_once, waiting_site
 from support.waiting import DEADLINE, eventually, wait_until_set
 from velocity._core.engine import before_commit_wait
 from velocity.colonyos import FAILED, WAITING
-from velocity.py.colonyos.server import workers
+from velocity.py.colonyos.server import time_shares, workers
 from velocity.py.colonyos.server.access import Request
 from velocity.py.colonyos.server.colony_timer import ColonyTimer
 from velocity.py.colonyos.server.dispatch import BULK_BODY, MODERATE_BODY
@@ -29,8 +30,7 @@ LOOP = "velocity-colonyos-loop"
 
 
 @pytest.fixture
-def site(adapter, monkeypatch):
-    monkeypatch.setattr(workers, "INLINE_SECONDS_MAX", DEADLINE)
+def site(adapter):
     with waiting_site(adapter, pending_max=2 * FLOOD) as site:
         yield site
 
@@ -102,16 +102,51 @@ def test_only_small_bounded_messages_run_on_the_event_loop(site):
     assert LOOP not in threads
 
 
-def test_a_slow_inline_call_moves_only_its_colony_to_threads(site, monkeypatch):
-    site.add_colony("other")
-    other = site.add_user("user", "other")
-    monkeypatch.setattr(workers, "INLINE_SECONDS_MAX", 0)
-    monkeypatch.setattr(workers, "PENALTY", 1e9)
-    site.submit()
-    with observed() as threads:
-        site.submit()
-        site.call(other, "getpausestatus", colonyname="other")
-    assert [each == LOOP for each in threads[:2]] == [False, True]
+class Clock:
+    """The wall time and the CPU time of one thread."""
+
+    now = used = 0.0
+
+    def sleep(self, seconds):
+        self.now += seconds
+
+    def work(self, seconds):
+        self.now += seconds
+        self.used += seconds
+
+
+@pytest.fixture
+def clock(monkeypatch):
+    clock = Clock()
+    monkeypatch.setattr(time_shares, "monotonic", lambda: clock.now)
+    monkeypatch.setattr(time_shares, "thread_time", lambda: clock.used)
+    monkeypatch.setattr(time_shares, "sleep", clock.sleep)
+    return clock
+
+
+def test_colonies_take_turns_on_the_event_loop(clock):
+    async def order():
+        queues, done = time_shares.InlineQueues(), asyncio.Queue()
+
+        def call(name):
+            clock.work(0.6 * time_shares.TURN)
+            done.put_nowait(name)
+
+        for name in "aaaaaabbbc":
+            queues.run(name, partial(call, name))
+        return [await asyncio.wait_for(done.get(), DEADLINE) for _ in range(10)]
+
+    assert "".join(asyncio.run(order())) == "aabbcaabaa"
+
+
+@pytest.mark.parametrize(("active", "share"), [("a", 1), ("ab", time_shares.BULK_CPU_SHARE)])
+def test_bulk_calls_pause_only_while_another_colony_is_active(clock, active, share):
+    pacer = time_shares.BulkPacer()
+    for _ in range(1000):
+        for colony in active:
+            pacer.note_call(colony)
+        pacer.run("a", partial(clock.work, 0.1))
+    assert clock.used / clock.now == pytest.approx(share, rel=0.05)
 
 
 def test_a_write_waits_for_a_lock_in_a_thread_and_happens_once(site):

@@ -7,7 +7,6 @@ import logging
 from collections.abc import Callable
 from enum import Enum, auto
 from functools import partial
-from time import monotonic, thread_time
 from typing import Any, TypeVar
 
 from velocity._core.engine import WouldBlock, without_sync_wait
@@ -15,6 +14,7 @@ from velocity.py.api.database import VelocityDB
 from velocity.py.cluster.node.request_scope import RequestScope
 from velocity.py.colonyos.server.group_commit import GroupCommit
 from velocity.py.colonyos.server.thread_pool import Done, Lane, ThreadPool
+from velocity.py.colonyos.server.time_shares import BulkPacer, InlineQueues
 from velocity.py.embedded.backend import engine_of
 
 T = TypeVar("T")
@@ -25,8 +25,6 @@ THREADS = 64
 NODE_SHARE = 32  # threads per colony on a cluster node, where their writes share a Raft round
 SINGLE_SHARE = 4  # on a single server, where more would only compete for the GIL
 BULK_SHARE = 2  # further threads per colony, for bulk calls
-INLINE_SECONDS_MAX = 0.01  # of CPU time; a large stored document can make a bounded call slow
-PENALTY = 10  # after a slow inline call, its colony uses threads for this many times as long
 
 
 class Cost(Enum):
@@ -51,7 +49,7 @@ class Workers:
         self._share = SINGLE_SHARE if self._is_single else NODE_SHARE
         is_synced = self._is_single and db.config.sync_writes
         self._commit = GroupCommit(engine_of(db)) if is_synced else None
-        self._penalized: dict[str | None, float] = {}  # the end of each colony's penalty
+        self._inline, self._pacer = InlineQueues(), BulkPacer()
         self._drained: asyncio.Event | None = None
 
     def has_room(self, colony: str | None, pending_max: int) -> bool:
@@ -71,19 +69,12 @@ class Workers:
         done = partial(self._finish, colony, done)
         if self._commit is not None and not self._commit.has_failed:
             done = partial(self._commit.when_durable, done)
-        if not self._is_single:
-            function = partial(RequestScope().run, function)
-        elif cost is Cost.BOUNDED and self._try_inline(function, done, colony):
-            return
+        if cost is not Cost.READING:
+            self._pacer.note_call(colony)
+        if cost is Cost.BOUNDED and self._is_single:
+            self._inline.run(colony, partial(self._call_inline, function, done, colony))
         else:
-            function = partial(without_sync_wait, function, False)
-        if colony is None:
-            lane = Lane(cost, 1)
-        elif cost is Cost.BULK:
-            lane = Lane((colony, cost), BULK_SHARE)
-        else:
-            lane = Lane(colony, self._share)
-        self._threads.submit(lane, function, done)
+            self._call_in_thread(function, done, colony, cost)
 
     def run(
         self,
@@ -111,24 +102,29 @@ class Workers:
             if self._commit is not None:
                 self._commit.close()
 
-    def _try_inline(self, function: Callable[[], Any], done: Done, colony: str | None) -> bool:
-        if colony in self._penalized:
-            if monotonic() < self._penalized[colony]:
-                return False
-            del self._penalized[colony]
-        began = thread_time()
+    def _call_inline(self, function: Callable[[], Any], done: Done, colony: str | None) -> None:
         try:
-            outcome = without_sync_wait(function, True)
+            result = without_sync_wait(function, True)
         except WouldBlock:
-            return False
+            self._call_in_thread(function, done, colony, Cost.BOUNDED)
         except Exception as error:
-            outcome = error
-        finally:
-            if (seconds := thread_time() - began) > INLINE_SECONDS_MAX:
-                self._penalized[colony] = monotonic() + PENALTY * seconds
-        done(outcome)
-        del outcome  # the traceback of an error refers to this frame
-        return True
+            done(error)
+        else:
+            done(result)
+
+    def _call_in_thread(
+        self, function: Callable[[], Any], done: Done, colony: str | None, cost: Cost
+    ) -> None:
+        if self._is_single:
+            function = partial(without_sync_wait, function, False)
+        else:
+            function = partial(RequestScope().run, function)
+        if colony is None or cost is Cost.BULK:
+            lane = Lane((colony, cost), 1 if colony is None else BULK_SHARE)
+            function = partial(self._pacer.run, colony, function)
+        else:
+            lane = Lane(colony, self._share)
+        self._threads.submit(lane, function, done)
 
     def _finish(self, colony: str | None, done: Done, outcome: Any) -> None:
         self.pending -= 1
