@@ -30,8 +30,8 @@ def run_client(colony: Colony, executor: Identity, count: int) -> Figures:
             latencies[name].append(time.perf_counter() - start)
             return result
 
-        for number in range(count):
-            timed("submit", colony.submit_request(number))
+        for _ in range(count):
+            timed("submit", colony.submit_request())
         for _ in range(count):
             process = timed("assign", colony.assign_request(executor, 60))
             timed("close", colony.close_request(executor, process))

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Iterator
 from contextlib import closing, contextmanager
+from itertools import count
 from typing import Any
 
 from bench.colonyos.client import Client, Identity
@@ -15,6 +16,7 @@ class Colony:
     def __init__(self, server: Server, client: Client) -> None:
         self.server, self.client = server, client
         self.owner, self.user = Identity(), Identity()
+        self._numbers = count()
         self.name = f"bench-{self.owner.id[:12]}"
         client.call(
             server.owner, "addcolony", colony={"colonyid": self.owner.id, "name": self.name}
@@ -30,8 +32,9 @@ class Colony:
         self.client.call(self.owner, "approveexecutor", **named)
         return identity
 
-    def submit_request(self, number: int) -> bytes:
-        return self.user.envelope("submitfuncspec", spec=self._spec(number))
+    def submit_request(self) -> bytes:
+        """Each one differs, so that no server can reuse the check of a signature."""
+        return self.user.envelope("submitfuncspec", spec=self._spec(next(self._numbers)))
 
     def workflow_request(self, parents: Iterable[Iterable[int]]) -> bytes:
         """*parents* has the numbers of each task's parents."""

@@ -53,9 +53,9 @@ class Pollers:
                     key.data.client.send(key.data.request)
         return None
 
-    def run_process(self, number: int) -> float:
+    def run_process(self) -> float:
         """Submit a process and close it. Return the seconds until it was assigned."""
-        request, start = self._colony.submit_request(number), time.perf_counter()
+        request, start = self._colony.submit_request(), time.perf_counter()
         self._colony.client.send(request)
         assignment = self.wait(TIMEOUT)
         delay = time.perf_counter() - start
@@ -83,6 +83,6 @@ def measure(server: Server, executors: int, timeout: int, seconds: float, count:
         pollers.wait(seconds)
         load = (server.cpu_seconds() - cpu) / seconds
         colony.client.close()  # it may have been idle for long
-        delay = median(pollers.run_process(number) for number in range(count))
+        delay = median(pollers.run_process() for _ in range(count))
         colony.check(count)
     return Result(load, delay)
