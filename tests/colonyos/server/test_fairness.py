@@ -14,7 +14,7 @@ import pytest
 from bench.colonyos.client import Identity
 from support.colonyos.sites import COLONY, spec, status_of
 from support.colonyos.waits import error_of, held_once, waiting_site
-from support.waiting import DEADLINE, eventually, wait_until_set
+from support.waiting import eventually, run_async, wait_until_set
 from velocity._core.engine import before_commit_wait
 from velocity.colonyos import FAILED, WAITING
 from velocity.py.colonyos.server import time_shares, workers
@@ -73,17 +73,24 @@ def test_a_flood_takes_neither_all_threads_nor_all_pending_calls(site, type, is_
     assert statuses == {403 if is_stranger else 200}
 
 
+def test_the_large_message_of_a_stranger_is_not_decoded(site):
+    fields = {"colonyname": COLONY, "invalid": float("nan"), "padding": "x" * BULK_BODY}
+    for known in (site.user, site.executor, site.owner, site.server_owner):
+        assert status_of(site, known, "getcolony", **fields) == 400
+    assert status_of(site, Identity(), "getcolony", **fields) == 403
+
+
 def test_queues_are_served_in_turn():
     async def order():
         pool, done = ThreadPool(1), asyncio.Queue()
         for name in "aaaabbc":
             pool.submit(Lane(name, 1), name.upper, done.put_nowait)
         try:
-            return [await asyncio.wait_for(done.get(), DEADLINE) for _ in range(7)]
+            return [await done.get() for _ in range(7)]
         finally:
             pool.close()
 
-    assert "".join(asyncio.run(order())) == "AABCABA"
+    assert "".join(run_async(order())) == "AABCABA"
 
 
 def test_only_small_bounded_messages_run_on_the_event_loop(site):
@@ -134,9 +141,9 @@ def test_colonies_take_turns_on_the_event_loop(clock):
 
         for name in "aaaaaabbbc":
             queues.run(name, partial(call, name))
-        return [await asyncio.wait_for(done.get(), DEADLINE) for _ in range(10)]
+        return [await done.get() for _ in range(10)]
 
-    assert "".join(asyncio.run(order())) == "aabbcaabaa"
+    assert "".join(run_async(order())) == "aabbcaabaa"
 
 
 @pytest.mark.parametrize(("active", "share"), [("a", 1), ("ab", time_shares.BULK_CPU_SHARE)])

@@ -123,6 +123,9 @@ class _Exchange:
     def _handle(self) -> Reply | Revocable | Later | None:
         if (signed := self._signed) is None:
             return None
+        is_large = len(signed.envelope.payload) >= BULK_BODY
+        if is_large and not self._context.roles.is_known(signed.caller):
+            raise access_denied("the caller is unknown")  # decoding would hold the GIL for long
         result = signed.handle(self._context, self._client.is_connected)
         if isinstance(result, Revocable):
             return Revocable(self._encode(result.value), result.revoke)

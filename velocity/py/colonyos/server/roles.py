@@ -6,6 +6,7 @@ a revocation applies at once, whichever process or node has made it.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import suppress
 from operator import itemgetter
 from time import monotonic
@@ -65,18 +66,22 @@ class Roles:
         if monotonic() < expiry:
             return colony_name
         with suppress(VelocityError):  # for example, a snapshot is replacing the replica
-            return self._first_colony(caller)
+            return self._first_colony(caller, _local)
         return None
 
-    def _first_colony(self, caller: str) -> str | None:
+    def is_known(self, caller: str) -> bool:
+        """Return False if the caller has no role anywhere. On a node, this waits for a majority."""
+        return self._first_colony(caller, lambda collection: collection) is not None
+
+    def _first_colony(self, caller: str, view: Callable[[Collection], Collection]) -> str | None:
         """The oldest record counts, because any colony can add an id that it has seen."""
         data = self._adapter._data
-        if _local(data.security).get(SERVER_ID, {}).get("value") == caller:
+        if view(data.security).get(SERVER_ID, {}).get("value") == caller:
             return ""
         records = (
-            _local(data.executors).find_one({"executorid": caller, **REGISTERED}, "sequence"),
-            _local(data.users).find_one({"userid": caller}, "sequence"),
-            _local(data.colonies).find_one({"colonyid": caller}, "sequence"),
+            view(data.executors).find_one({"executorid": caller, **REGISTERED}, "sequence"),
+            view(data.users).find_one({"userid": caller}, "sequence"),
+            view(data.colonies).find_one({"colonyid": caller}, "sequence"),
         )
         first = min(filter(None, records), key=itemgetter("sequence"), default=None)
         return None if first is None else str(first.get("colonyname", first.get("name")))
