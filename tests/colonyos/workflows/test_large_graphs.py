@@ -16,6 +16,13 @@ from velocity.py.colonyos.storage.operations import Operation
 from velocity.py.colonyos.workflows.submission import INPUTS_MAX
 
 
+@pytest.fixture(autouse=True)
+def one_case_without_an_engine(request, backend):
+    runs_everywhere = request.function is test_running_processes_do_not_disturb_a_cancellation
+    if not backend.has_engine and not runs_everywhere:
+        pytest.skip(f"{backend.name} lacks an engine, so thousands of calls would take minutes")
+
+
 @contextmanager
 def crash_after(batches):
     """Abandon the block's operation after so many of its transactions."""
