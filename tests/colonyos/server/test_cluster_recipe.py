@@ -17,6 +17,7 @@ from support.cluster.clusters import free_ports
 from support.colonyos.programs import add_colony, environment
 from support.colonyos.sites import COLONY, connect, spec
 from support.manual import blocks_of, read_page
+from support.processes.programs import Program
 from support.waiting import DEADLINE, eventually
 
 
@@ -38,7 +39,7 @@ def test_the_site_survives_the_loss_of_its_first_server(tmp_path: Path):
     subprocess.run(init, check=True, timeout=DEADLINE, **options)
     with ExitStack() as stack:
         for command in reversed(commands):
-            first = stack.enter_context(subprocess.Popen(command, **options))
+            first = stack.enter_context(Program(command, **options))
             stack.callback(first.kill)
         for port in ports:
             eventually(partial(reply, port, Identity(), "version"), every=0.2)
