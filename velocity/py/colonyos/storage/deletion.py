@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable
 from typing import Any, NamedTuple
 
 from velocity._core.document import Document
-from velocity._core.errors import ConflictError
+from velocity._core.errors import ConflictError, ConsistencyError
 from velocity.py.colonyos.storage.collections import RESOLVED
 from velocity.py.colonyos.storage.step import Step
 from velocity.py.colonyos.storage.store import Store
@@ -78,13 +78,16 @@ class Deletion:
 
 
 def try_deletion(store: Store, fill: Callable[[Deletion], object]) -> bool:
-    """Make one attempt. Return False, having changed nothing, if it is too large or conflicts."""
+    """Make one attempt. Return False, having changed nothing, if it is too large or conflicts.
+
+    It also fails if a client of a cluster would have to write to an eventual collection.
+    """
     try:
         with store._begin() as step:
             fill(Deletion(store, step))
             if step.follow_ups:
                 raise _TooLargeError
-    except (_TooLargeError, ConflictError):
+    except (_TooLargeError, ConflictError, ConsistencyError):
         return False
     return True
 

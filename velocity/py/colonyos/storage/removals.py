@@ -113,19 +113,23 @@ class Sweep:
 
     def _remove_page(self, target: Target, page: list[Document]) -> None:
         def fill(deletion: Deletion) -> None:
-            if is_eventual(self.store, target.collection):
-                self.store._atomically(self.check)
-            else:
-                self.check(deletion.step)
+            self.check(deletion.step)
             deletion.add(target, page)
 
+        def select(step: Step) -> list[str]:
+            self.check(step)
+            return [each.id for each in target.select(step, page)]
+
+        if is_eventual(self.store, target.collection) and not dependents(target, ""):
+            self.store.db[target.collection].delete_many(self.store._atomically(select))
+            return
         if try_deletion(self.store, fill):
             return
         if len(page) == 1:
             self.remove_alone(target, page[0].id)
             return
         size = math.ceil(len(page) / PARTS)
-        for at in range(0, len(page), size):
+        for at in reversed(range(0, len(page), size)):  # or claims at the head would hit every part
             self._remove_page(target, page[at : at + size])
 
     def _delete_alone(self, target: Target, id: str, step: Step) -> None:
