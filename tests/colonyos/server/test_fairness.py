@@ -6,18 +6,20 @@ import asyncio
 import json
 import threading
 from contextlib import contextmanager
+from datetime import datetime, timezone
 from functools import partial
 from unittest.mock import patch
 
 import pytest
 
 from bench.colonyos.client import Identity
+from support.colonyos.removals import interrupt, put_records
 from support.colonyos.sites import COLONY, spec, status_of
 from support.colonyos.waits import error_of, held_once, waiting_site
 from support.waiting import eventually, run_async, wait_until_set
 from velocity._core.engine import before_commit_wait
-from velocity.colonyos import FAILED, WAITING
-from velocity.py.colonyos.server import time_shares, workers
+from velocity.colonyos import APPROVED, FAILED, WAITING
+from velocity.py.colonyos.server import time_shares, timers, workers
 from velocity.py.colonyos.server.access import Request
 from velocity.py.colonyos.server.colony_timer import ColonyTimer
 from velocity.py.colonyos.server.dispatch import BULK_BODY, MODERATE_BODY
@@ -26,6 +28,7 @@ from velocity.py.colonyos.server.messages.table import MESSAGE_TYPES
 from velocity.py.colonyos.server.thread_pool import Lane, ThreadPool
 
 FLOOD = workers.THREADS + 6
+PAST = datetime(2001, 1, 1, tzinfo=timezone.utc)
 LOOP = "velocity-colonyos-loop"
 
 
@@ -107,6 +110,17 @@ def test_only_small_bounded_messages_run_on_the_event_loop(site):
         site.submit(args=["x" * MODERATE_BODY])
         site.call(site.user, "getprocesses", colonyname=COLONY, count=1)
     assert LOOP not in threads
+
+
+def test_the_first_write_after_a_restart_does_not_wait_on_the_event_loop(site):
+    db, sequence = site.adapter.db, site.adapter._data.sequence
+    sequence.ready.clear()
+    sequence._next = sequence._end
+    with db._backend.lock_collections([db["processes"]]):
+        submission = site.send(site.user, "submitfuncspec", spec=spec())
+        eventually(lambda: sequence.ready)
+        assert status_of(site, site.user, "getpausestatus", colonyname=COLONY) == 200
+    assert submission.receive()
 
 
 class Clock:
@@ -196,3 +210,38 @@ def test_a_timer_serves_a_colony_while_it_is_busy_with_another(adapter, timer):
             eventually(lambda: was_served(COLONY))
             assert not was_served("busy")
         eventually(lambda: was_served("busy"))
+
+
+def old_log(site, colony):
+    site.adapter.add_log("p", colony, "executor", 0, "")
+    site.adapter.db["logs"].update_where({"colonyname": colony}, {"added": PAST})
+    return lambda: site.adapter.db["logs"].count({"colonyname": colony})
+
+
+def stale_executor(site, colony):
+    own = {"executorid": site.add_executor("stale", colony).id, "state": APPROVED}
+    site.adapter.db["executors"].update_where(own, {"lastheardfromtime": PAST})
+    return lambda: site.adapter.db["executors"].count(own)
+
+
+def interrupted_removal(site, colony):
+    adapter, record = site.adapter, {"arguments.colony": colony}
+    put_records(adapter, "functions", colonyname=colony)
+    interrupt(adapter.remove_executors_by_colony_name, colony)
+    adapter.db["security"].update_where(record, {"renewed": PAST})
+    return lambda: adapter.db["security"].count(record)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("add", [old_log, stale_executor, interrupted_removal])
+def test_cleanup_serves_a_colony_while_it_is_busy_with_another(adapter, add, monkeypatch):
+    monkeypatch.setattr(timers, "RESUMPTION_PERIOD", 0.02)
+    with waiting_site(adapter, cleanup_period=0.02, retention=3600, stale_executor_age=1) as site:
+        site.add_colony("busy")
+        with held_once(ColonyTimer, "_take_turn", after=False) as reached:
+            busy_remains = add(site, "busy")
+            wait_until_set(reached)
+            other_remains = add(site, COLONY)
+            eventually(lambda: not other_remains())
+            assert busy_remains()
+        eventually(lambda: not busy_remains())

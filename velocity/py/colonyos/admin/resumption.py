@@ -8,15 +8,17 @@ from collections.abc import Iterator
 from velocity._core.errors import VelocityError
 from velocity.py.colonyos.storage.operations import Operation, unfinished
 from velocity.py.colonyos.storage.store import Store, checked_count
-from velocity.py.colonyos.storage.timers import handle_each
+from velocity.py.colonyos.storage.timers import Due, handle_each
 
 _log = logging.getLogger("velocity.colonyos")
+
+IDLE_SECONDS = 5
 
 
 class Resumption(Store):
     """Operations that take several transactions."""
 
-    def resume_operations(self, idle_seconds: int = 5) -> int:
+    def resume_operations(self, idle_seconds: int = IDLE_SECONDS) -> int:
         """Finish the bulk removals and other batched operations that were interrupted.
 
         A server calls this periodically. So does an adapter, once, when it opens a data directory
@@ -29,8 +31,10 @@ class Resumption(Store):
             The number of operations that were resumed.
         """
         _ = self._data
-        due = unfinished(self, checked_count(idle_seconds, "idle_seconds"))
-        return len(handle_each(due, _finish))
+        return len(handle_each(*self._due_operations(checked_count(idle_seconds, "idle_seconds"))))
+
+    def _due_operations(self, idle_seconds: int = IDLE_SECONDS) -> Due[Operation]:
+        return unfinished(self, idle_seconds), _finish
 
     def _resume_after_restart(self) -> None:
         """A failure, such as a full disk, must not keep the database from opening."""

@@ -25,6 +25,7 @@ from velocity.py.colonyos.storage.store import (
     checked_count,
     document_by_id,
 )
+from velocity.py.colonyos.storage.timers import Due
 
 _UNUSED_INDEX = "retention"  # which version 0.2.0 created
 _REMEMBERED_MAX = 4096  # graphs or processes in one sweep
@@ -53,13 +54,10 @@ class Retention(Store):
         Raises:
             QueryError: If the period is negative, or `batch_size` is not positive.
         """
-        data = self._data
-        until = ago(seconds=checked_count(retention_period, "retention_period"))
+        _ = self._data
         if batch_size is not None and not checked_count(batch_size, "batch_size"):
             raise QueryError("batch_size must be a positive integer, got 0")
-        others = [FAILED, CANCELLED] if checked(unsuccessful, bool, "unsuccessful") else []
-        _drop_unused_indexes(data)
-        expired = _Expired(data, until, [SUCCESS, *others])
+        expired = self._expired(retention_period, unsuccessful)
         targets = [*expired.work(), *expired.logs()]
         if batch_size is None:
             targets.append(expired.attributes())
@@ -69,6 +67,17 @@ class Retention(Store):
         with finishing("Some old data may have been removed. Repeat the call"):
             for target in targets:
                 sweep.remove(target)
+
+    def _due_retention(self, period: int, batch_size: int, unsuccessful: bool) -> Due[None]:
+        """Return targets, each within one colony."""
+        expired = self._expired(period, unsuccessful)
+        return [*expired.work(), *expired.logs()], Sweep(self, size=batch_size).remove_in_steps
+
+    def _expired(self, period: int, unsuccessful: bool) -> _Expired:
+        until = ago(seconds=checked_count(period, "retention_period"))
+        others = [FAILED, CANCELLED] if checked(unsuccessful, bool, "unsuccessful") else []
+        _drop_unused_indexes(self._data)
+        return _Expired(self._data, until, [SUCCESS, *others])
 
 
 class _Expired:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from datetime import datetime
 from functools import partial
 from itertools import islice
@@ -22,6 +22,7 @@ from velocity.py.colonyos.storage.heartbeats import last_heartbeat
 from velocity.py.colonyos.storage.step import Step
 from velocity.py.colonyos.storage.store import Data, Store, check_texts, checked_int
 from velocity.py.colonyos.storage.store import now as clock
+from velocity.py.colonyos.storage.timers import Due, handle_each
 from velocity.py.colonyos.types.identity import Executor
 
 LOOKUP_BATCH = 1000  # ids in one query
@@ -77,6 +78,11 @@ class Liveness(Store):
         Raises:
             QueryError: If `seconds` is negative.
         """
+        return handle_each(*self._due_stale_executors(seconds, now, keep_busy))
+
+    def _due_stale_executors(
+        self, seconds: float, now: datetime | None, keep_busy: bool
+    ) -> Due[Executor]:
         data = self._data
         moment = clock() if now is None else utc(now, "now")
         if not isinstance(seconds, float):
@@ -94,14 +100,15 @@ class Liveness(Store):
             unregister(step, data, stored)
             return stored
 
-        removed = []
-        for found in data.executors.find(silent, "sequence"):
+        def handle(found: Document) -> Iterator[Executor]:
             stored = self._atomically(partial(remove, found.id))
             if stored is not None:
                 self._atomically(partial(requeue_late_claims, data, stored))
-                removed.append(executor_of(data, stored))
-                removed[-1].state = UNREGISTERED
-        return removed
+                removed = executor_of(data, stored)
+                removed.state = UNREGISTERED
+                yield removed
+
+        return data.executors.find(silent, "sequence").documents, handle
 
 
 def expiring_executors(store: Store, ids: Iterable[str]) -> set[tuple[str, str]]:

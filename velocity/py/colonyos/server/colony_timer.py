@@ -18,9 +18,14 @@ class ColonyTimer:
     """`find` returns what is due. It may omit the colonies in its argument, which are busy."""
 
     def __init__(
-        self, workers: Workers, find: Callable[[list[str]], Due[Any]], may_run: Callable[[], bool]
+        self,
+        workers: Workers,
+        find: Callable[[list[str]], Due[Any]],
+        may_run: Callable[[], bool],
+        colony_of: Callable[[Any], str],
     ) -> None:
         self._workers, self._find, self._may_run = workers, find, may_run
+        self._colony_of = colony_of
         self._tasks: dict[str, asyncio.Task[None]] = {}  # by colony
 
     async def run(self) -> None:
@@ -40,10 +45,10 @@ class ColonyTimer:
     def _plan(self, busy: list[str]) -> dict[str, Iterator[object]]:
         if not self._may_run():
             return {}
-        documents, handle = self._find(busy)
+        items, handle = self._find(busy)
         by_colony = defaultdict(list)
-        for document in documents:
-            by_colony[document["colonyname"]].append(document)
+        for item in items:
+            by_colony[self._colony_of(item)].append(item)
         for colony in busy:
             by_colony.pop(colony, None)
         return {colony: handle_in_steps(its, handle) for colony, its in by_colony.items()}

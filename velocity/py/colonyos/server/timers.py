@@ -12,11 +12,14 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import asynccontextmanager, suppress
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from datetime import datetime
 from functools import partial
+from operator import attrgetter
+from typing import Any
 
+from velocity._core.document import Document
 from velocity._core.errors import VelocityError
 from velocity.py.colonyos.identity.liveness import expiring_executors
 from velocity.py.colonyos.server.automation import cron_work, generator_work, retry_suspended
@@ -24,6 +27,7 @@ from velocity.py.colonyos.server.colony_timer import ColonyTimer
 from velocity.py.colonyos.server.context import Context
 from velocity.py.colonyos.server.metrics import ServerMetrics
 from velocity.py.colonyos.server.workers import Workers
+from velocity.py.colonyos.storage.timers import Due
 from velocity.py.monitoring.probes import failure_reason
 from velocity.py.wire.errors import OUTCOME_TEXT
 
@@ -34,15 +38,15 @@ LATENESS_MAX = 5.0  # seconds by which a round of heartbeats may be late without
 OUTAGE_PERIOD = 0.5  # seconds between two checks of a node on which requests are waiting
 RESUMPTION_PERIOD = 2.0  # seconds between two checks for interrupted operations
 RETENTION_BATCH = 500  # processes, graphs or log lines in one transaction
-COLONY_THREADS = 8  # for the timeouts, crons and generators of all colonies
+COLONY_THREADS = 8  # of one timer, for all colonies
+RETENTION_THREADS = 2  # fewer, because it is not urgent and competes with requests for the GIL
 LOG_INTERVAL = 60.0  # seconds between the messages about a failing timer
 
 
 @asynccontextmanager
 async def running_timers(context: Context, metrics: ServerMetrics) -> AsyncIterator[None]:
-    db = context.adapter.db
-    async with Workers(db) as threads, Workers(db, COLONY_THREADS) as colony_threads:
-        timers = _Timers(context, threads, colony_threads)
+    async with AsyncExitStack() as stack:
+        timers = _Timers(context, stack)
         tasks = [
             asyncio.create_task(_repeat(name, period, run, metrics.timer_failures))
             for name, (period, run) in timers.by_name().items()
@@ -53,7 +57,6 @@ async def running_timers(context: Context, metrics: ServerMetrics) -> AsyncItera
             for task in tasks:
                 task.cancel()
             await asyncio.wait(tasks)
-            await timers.stop()
             with suppress(VelocityError):  # after a restart, no executor is stale for a while
                 await timers.beat()
 
@@ -102,58 +105,57 @@ class Uptime:
 
 
 class _Timers:
-    def __init__(self, context: Context, threads: Workers, colony_threads: Workers) -> None:
-        self._context, self._threads = context, threads
+    def __init__(self, context: Context, stack: AsyncExitStack) -> None:
+        """The stack ends the work that is in progress."""
+        self._context, self._stack = context, stack
+        self._threads = stack.push_async_exit(Workers(context.adapter.db))
         self._adapter, self._settings = context.adapter, context.settings
         self._heartbeat_period = min(HEARTBEAT_PERIOD_MAX, self._settings.stale_executor_age / 4)
         self._uptime = Uptime(self._heartbeat_period + LATENESS_MAX)
         self._unready_since: float | None = None
-        adapter, zone = self._adapter, self._settings.zone
-        by_colony = partial(ColonyTimer, colony_threads, may_run=self._is_leader)
-        self._timeouts = by_colony(adapter._due_timeouts)
-        self._crons = by_colony(lambda _: cron_work(adapter, datetime.now(zone)))
-        self._generators = by_colony(lambda _: generator_work(adapter))
-
-    async def stop(self) -> None:
-        for each in (self._timeouts, self._crons, self._generators):
-            await each.stop()
 
     def by_name(self) -> dict[str, tuple[float, Callable[[], Awaitable[object]]]]:
         """Return the period of each timer, and a function that runs it once."""
-        adapter, settings = self._adapter, self._settings
-        on_leader: dict[str, tuple[float, Callable[[], object]]] = {
-            "suspensions": (
-                settings.cleanup_period,
-                lambda: retry_suspended(adapter, datetime.now(settings.zone)),
-            ),
-            "operations": (RESUMPTION_PERIOD, adapter.resume_operations),
-            "stale executors": (settings.cleanup_period, self._remove_stale_executors),
+        adapter, settings, by_colony = self._adapter, self._settings, self._by_colony
+        crons = by_colony(lambda _: cron_work(adapter, datetime.now(settings.zone)))
+        # An operation does not record its colony, so each counts as one.
+        operations = by_colony(lambda _: adapter._due_operations(), colony_of=attrgetter("_id"))
+        suspensions = partial(self._threads.run, self._retry_suspended)
+        timers = {
+            "heartbeats": (self._heartbeat_period, self.beat),
+            "timeouts": (settings.timeout_period, by_colony(adapter._due_timeouts)),
+            "crons": (settings.cron_period, crons),
+            "generators": (settings.generator_period, by_colony(lambda _: generator_work(adapter))),
+            "suspensions": (settings.cleanup_period, suspensions),
+            "operations": (RESUMPTION_PERIOD, operations),
+            "stale executors": (settings.cleanup_period, by_colony(self._stale_executors)),
         }
         if settings.retention is not None:
-            retain = partial(
-                adapter.apply_retention_policy,
-                settings.retention,
-                batch_size=RETENTION_BATCH,
-                unsuccessful=settings.retention_unsuccessful,
+            policy = settings.retention, RETENTION_BATCH, settings.retention_unsuccessful
+            retention = by_colony(
+                lambda _: adapter._due_retention(*policy),
+                RETENTION_THREADS,
+                colony_of=lambda target: target.filter["colonyname"],
             )
-            on_leader["retention"] = settings.cleanup_period, retain
-        on_each = {"heartbeats": (self._heartbeat_period, self.beat)}
+            timers["retention"] = settings.cleanup_period, retention
         if adapter.db.config.cluster is not None:
-            on_each["outages"] = OUTAGE_PERIOD, self._interrupt_waits_in_outage
-        return {
-            **on_each,
-            "timeouts": (settings.timeout_period, self._timeouts.run),
-            "crons": (settings.cron_period, self._crons.run),
-            "generators": (settings.generator_period, self._generators.run),
-            **{
-                name: (period, partial(self._threads.run, self._if_leader, job, colony=name))
-                for name, (period, job) in on_leader.items()
-            },
-        }
+            timers["outages"] = OUTAGE_PERIOD, self._interrupt_waits_in_outage
+        return timers
 
-    def _if_leader(self, job: Callable[[], object]) -> None:
+    def _by_colony(
+        self,
+        find: Callable[[list[str]], Due[Any]],
+        threads: int = COLONY_THREADS,
+        colony_of: Callable[[Any], str] = lambda document: document["colonyname"],
+    ) -> Callable[[], Awaitable[object]]:
+        workers = self._stack.push_async_exit(Workers(self._adapter.db, threads))
+        timer = ColonyTimer(workers, find, self._is_leader, colony_of)
+        self._stack.push_async_callback(timer.stop)
+        return timer.run
+
+    def _retry_suspended(self) -> None:
         if self._is_leader():
-            job()
+            retry_suspended(self._adapter, datetime.now(self._settings.zone))
 
     def _is_leader(self) -> bool:
         db, cluster = self._adapter.db, self._adapter.db.config.cluster
@@ -197,11 +199,16 @@ class _Timers:
         self._adapter.write_heartbeats(polling | expiring_executors(self._adapter, callers))
         return True
 
-    def _remove_stale_executors(self) -> None:
+    def _stale_executors(self, _: list[str]) -> Due[None]:
         """Executors cannot be heard during an outage, so it does not count as their silence."""
         age = self._settings.stale_executor_age
         stored_age = age + 2 * self._heartbeat_period  # any server may have one left to write
-        if self._uptime.seconds(time.time()) >= stored_age:
-            for each in self._adapter.remove_stale_executors(stored_age, keep_busy=True):
+        found, remove = self._adapter._due_stale_executors(stored_age, None, keep_busy=True)
+
+        def handle(executor: Document) -> Iterator[None]:
+            for each in remove(executor):
                 text = "removed executor %.80r of colony %.80r, which was silent for %g s"
                 _log.info(text, each.executorname, each.colonyname, age)
+                yield
+
+        return found if self._uptime.seconds(time.time()) >= stored_age else [], handle

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import json
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from datetime import datetime
 from functools import partial
@@ -94,11 +94,17 @@ class Sweep:
     size: int = BATCH
 
     def remove(self, target: Target) -> None:
+        for _ in self.remove_in_steps(target):
+            pass
+
+    def remove_in_steps(self, target: Target) -> Iterator[None]:
+        """Yield after each page."""
         name, filter = target.collection, target.filter
         keys = index_order(name, filter)
         for page in pages(self.store.db[name], filter, keys, target.projection(), self.size):
             if due := [each for each in page if self._is_due(each)]:
                 self._remove_page(target, due)
+            yield
 
     def remove_alone(self, target: Target, id: str) -> None:
         """Delete a document if it still matches, and then its dependents."""

@@ -13,7 +13,7 @@ import weakref
 from collections import deque
 from time import time_ns
 
-from velocity._core.engine import after_fork, detect_fork
+from velocity._core.engine import after_fork, before_commit_wait, detect_fork
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.embedded.backend import EmbeddedBackend
@@ -47,6 +47,9 @@ class Sequence:
                 self._make_ready()
 
     def _make_ready(self) -> None:
+        # An inline call could not leave the event loop after it had reserved a block.
+        if self._next == self._end or self._lock.locked():
+            before_commit_wait()
         with self._lock:
             if self._next == self._end:
                 if counter(self._counters, _NODES):  # such as a restored backup of a cluster

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from velocity._core.document import Document
 from velocity._core.errors import UnavailableError, VelocityError
@@ -11,7 +11,7 @@ from velocity._core.errors import UnavailableError, VelocityError
 D = TypeVar("D")
 T = TypeVar("T")
 
-Due = tuple[list[Document], Callable[[Document], Iterator[T]]]  # and how to handle each
+Due = tuple[list[Any], Callable[[Any], Iterator[T]]]  # items, and how to handle each
 
 
 def handle_each(due: Iterable[D], handle: Callable[[D], Iterator[T]]) -> list[T]:
