@@ -97,7 +97,9 @@ def test_only_an_executor_that_can_run_a_process_looks_for_it(site, conditions):
         site.poll(site.executor, availablecpu="1000m", availablemem="1Gi")
     client = site.poll(big, availablecpu="2000m", availablemem="2Gi")
     site.poll(site.executor, availablecpu="1000m", availablemem="1Gi")
-    with patch.object(site.adapter, "assign_process", wraps=site.adapter.assign_process) as looks:
+    with patch.object(
+        site.adapter, "_assign_document", wraps=site.adapter._assign_document
+    ) as looks:
         assert site.submit(conditions=conditions) == client.receive()["processid"]
         site.settle(4)
     assert looks.call_count == 1
@@ -133,7 +135,7 @@ def test_an_executor_that_changed_its_type_passes_the_process_on(site):
 
 def test_an_executor_that_takes_another_process_passes_its_own_on(site):
     first, second = site.poll(site.executor), site.poll(site.add_executor("second"))
-    with held_once(site.adapter, "assign_process", after=False) as reached:
+    with held_once(site.adapter, "_assign_document", after=False) as reached:
         general = site.submit()
         wait_until_set(reached)
         urgent = site.submit(priority=1, conditions={"executornames": ["executor"]})
@@ -142,7 +144,7 @@ def test_an_executor_that_takes_another_process_passes_its_own_on(site):
 
 def test_a_process_that_arrives_after_the_first_look_is_found(site):
     site.poll(site.add_executor("other", executortype="other"))
-    with held_once(site.adapter, "assign_process", after=True) as reached:
+    with held_once(site.adapter, "_assign_document", after=True) as reached:
         client = site.send_poll(site.executor)
         wait_until_set(reached)
         mark, id = site.context.assigner._pools.mark, site.submit()
@@ -153,7 +155,7 @@ def test_a_process_that_arrives_after_the_first_look_is_found(site):
 def test_a_process_that_arrives_during_a_later_look_is_found(site):
     client = site.poll(site.executor)
     (pool,) = site.context.assigner._pools.values()
-    with held_once(site.adapter, "assign_process", after=True) as reached:
+    with held_once(site.adapter, "_assign_document", after=True) as reached:
         site.on_loop(lambda: pool.wake(*pool.waiters))
         wait_until_set(reached)
         id = site.submit()
@@ -173,7 +175,7 @@ def test_a_closed_connection_leaves_the_queue_of_executors(site):
 def test_a_claim_for_a_client_that_has_gone_is_undone(site, waits_first, in_workflow):
     client = site.poll(site.executor) if waits_first else None
     limited = spec(maxexectime=LONG, maxwaittime=LONG, env={"k": "v"})
-    with held_once(site.adapter, "assign_process", after=True) as reached:
+    with held_once(site.adapter, "_assign_document", after=True) as reached:
         if in_workflow:
             workflow = {"colonyname": COLONY, "functionspecs": [limited]}
             graph = site.call(site.user, "submitworkflowspec", spec=workflow)
@@ -208,7 +210,7 @@ def test_undoing_a_claim_is_retried_and_wakes_the_next_executor(site, monkeypatc
     monkeypatch.setattr(returns, "undo_assignment", fail_once)
     monkeypatch.setattr(returns, "RETRY_DELAY", 0.01)
     first, second = site.poll(site.executor), site.poll(site.add_executor("second"))
-    with held_once(site.adapter, "assign_process", after=True) as reached:
+    with held_once(site.adapter, "_assign_document", after=True) as reached:
         id = site.submit()
         wait_until_set(reached)
         first.close()
@@ -231,7 +233,7 @@ def test_a_claim_that_outlasts_the_shutdown_is_undone(adapter):
         id = site.submit()
 
         def hold():
-            with held_once(adapter, "assign_process", after=True) as reached:
+            with held_once(adapter, "_assign_document", after=True) as reached:
                 site.send_poll(site.executor)
                 wait_until_set(reached)
                 release.set()

@@ -5,7 +5,8 @@ from __future__ import annotations
 import asyncio
 import json
 import threading
-from contextlib import contextmanager
+import tracemalloc
+from contextlib import contextmanager, suppress
 from datetime import datetime, timezone
 from functools import partial
 from unittest.mock import patch
@@ -13,18 +14,24 @@ from unittest.mock import patch
 import pytest
 
 from bench.colonyos.client import Identity
+from support.colonyos.raw_http import post
 from support.colonyos.removals import interrupt, put_records
 from support.colonyos.sites import COLONY, spec, status_of
 from support.colonyos.waits import error_of, held_once, waiting_site
 from support.waiting import eventually, run_async, wait_until_set
 from velocity._core.engine import before_commit_wait
 from velocity.colonyos import APPROVED, FAILED, WAITING
-from velocity.py.colonyos.server import time_shares, timers, workers
+from velocity.py.colonyos.processes import attributes
+from velocity.py.colonyos.server import bodies, time_shares, timers, workers
 from velocity.py.colonyos.server.access import Request
 from velocity.py.colonyos.server.colony_timer import ColonyTimer
 from velocity.py.colonyos.server.dispatch import BULK_BODY, MODERATE_BODY
 from velocity.py.colonyos.server.messages.costs import COSTS
 from velocity.py.colonyos.server.messages.table import MESSAGE_TYPES
+from velocity.py.colonyos.server.protocol.envelope import Envelope, read_envelope
+from velocity.py.colonyos.server.protocol.errors import RequestError
+from velocity.py.colonyos.server.request_reader import RequestReader
+from velocity.py.colonyos.server.settings import ServerSettings
 from velocity.py.colonyos.server.thread_pool import Lane, ThreadPool
 
 FLOOD = workers.THREADS + 6
@@ -81,6 +88,79 @@ def test_the_large_message_of_a_stranger_is_not_decoded(site):
     for known in (site.user, site.executor, site.owner, site.server_owner):
         assert status_of(site, known, "getcolony", **fields) == 400
     assert status_of(site, Identity(), "getcolony", **fields) == 403
+
+
+def test_a_colony_cannot_hold_all_bytes_of_large_requests(adapter):
+    padding = "x" * BULK_BODY  # a third larger in base64
+    with waiting_site(adapter, bodies_max=5 * BULK_BODY) as site:
+        site.add_colony("busy")
+        executor, fields = site.add_executor("e", "busy"), {"colonyname": "busy", "pad": padding}
+        polls = [site.poll(executor, **fields) for _ in range(2)]
+        assert status_of(site, executor, "getcolony", **fields) == 503
+        assert all(site.submit(args=[padding]) for _ in range(3))
+        polls[0].close()
+        eventually(lambda: status_of(site, executor, "getcolony", **fields) == 200)
+
+
+def test_a_new_upload_displaces_the_oldest_slow_one(clock, monkeypatch):
+    monkeypatch.setattr(bodies, "monotonic", lambda: clock.now)
+    budget = bodies.Bodies(ServerSettings(bodies_max=2 * bodies.SMALL))
+    request = post(bytes(2 * bodies.SMALL))
+
+    def send(reader, data):
+        reader.unparsed += data
+        return reader.read()
+
+    oldest, slow, early, late = (RequestReader(budget) for _ in range(4))
+    assert send(oldest, request[:-1]) is send(slow, request[:-1]) is None
+    assert send(early, request).error.status == 503
+    clock.sleep(bodies.SLOW_UPLOAD)
+    assert send(late, request).error is send(slow, request[-1:]).error is None
+    assert send(oldest, request[-1:]).error.status == 503
+    assert budget.total == 2 * bodies.SMALL
+
+
+@pytest.mark.parametrize("key", [b"padding", b"Payload"])
+@pytest.mark.parametrize(
+    "padding",
+    [
+        b"[%b0]" % (b"[]," * 10**5),
+        b"[%b0]" % ((b"[" * 90 + b"]" * 90 + b",") * 900),
+        b'"%b"' % (rb"\ud800" * 10**5),
+    ],
+    ids=["wide", "deep", "escapes"],
+)
+def test_the_padding_of_an_envelope_is_not_decoded(key, padding):
+    body = b'{"%b": %b}' % (key, padding)
+    tracemalloc.start()
+    try:
+        with suppress(RequestError):
+            read_envelope(body)
+        assert tracemalloc.get_traced_memory()[1] < 2 * len(body)
+    finally:
+        tracemalloc.stop()
+
+
+def test_a_large_envelope_may_have_other_fields_and_letter_cases():
+    sent = {"PayloadType": "a", "PAYLOAD": "b" * BULK_BODY, "payload": None, "other": [1, {}]}
+    assert read_envelope(json.dumps(sent).encode()) == Envelope("a", b"b" * BULK_BODY, "")
+
+
+@pytest.mark.parametrize("waits", [False, True])
+def test_many_attributes_are_read_in_a_thread(site, waits, monkeypatch):
+    convert, threads = attributes._attribute, set()
+
+    def observe(*arguments):
+        threads.add(threading.current_thread().name)
+        return convert(*arguments)
+
+    monkeypatch.setattr(attributes, "_attribute", observe)
+    env = dict.fromkeys(map(str, range(attributes.MANY)), "v")
+    receive = site.poll(site.executor).receive if waits else site.assign
+    id = site.submit(env=env)
+    assert receive()["spec"]["env"] == env
+    assert site.call(site.user, "getprocess", processid=id)["spec"]["env"] == env
+    assert threads == {"velocity-colonyos"}
 
 
 def test_queues_are_served_in_turn():

@@ -87,6 +87,22 @@ class Assignment(ProcessQueue):
                 any id other than that of an `APPROVED` executor of the colony.
         """
         data = self._open or self._data  # _data raises if the adapter is closed
+        found = self._assign_document(
+            data, colony_name, executor_id, cpu, memory, storage, approved
+        )
+        return None if found is None else process_of(data, found)
+
+    def _assign_document(
+        self,
+        data: Data,
+        colony_name: str,
+        executor_id: str,
+        cpu: int,
+        memory: int,
+        storage: int,
+        approved: bool,
+    ) -> Any:
+        """Return the assigned process's document, or None."""
         key: tuple[Any, ...] = (colony_name, executor_id, approved)
         if not cpu is memory is storage is RESOURCE_MAX:
             key += (cpu, memory, storage, type(cpu), type(memory), type(storage))
@@ -109,14 +125,14 @@ class Assignment(ProcessQueue):
         if document is False:  # the first may be held or in a graph, or the claim has no plan yet
             document = self._assign_in_step(data, key, (cpu, memory, storage))
             if document is not None and data.unwritten is None:  # the step wrote the heartbeat
-                return process_of(data, document)
+                return document
         elif approved and document is not None and was_removed(data, cached.executor):
             # The removal may have looked for its processes before this claim.
             own = {"_id": document.id, "statesequence": document["statesequence"]}
             self._atomically(lambda step: requeue(step, data, own))
             return None
         cached.heartbeat.record(data, document)
-        return None if document is None else process_of(data, document)
+        return document
 
     def _assign_in_step(
         self, data: Data, key: tuple[Any, ...], sizes: tuple[int, int, int]

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing
+from functools import partial
 from http import HTTPStatus
 from typing import Any, NamedTuple, Protocol
 
 from velocity.py.colonyos.server.access import MessageType, Request, Role
+from velocity.py.colonyos.server.bodies import SMALL, BodyShares
 from velocity.py.colonyos.server.context import Context
 from velocity.py.colonyos.server.messages.costs import COSTS
 from velocity.py.colonyos.server.messages.table import MESSAGE_TYPES
@@ -45,10 +47,11 @@ class Dispatcher:
 
     def __init__(self, context: Context) -> None:
         self._context = context
+        self._shares = BodyShares(context.settings.bodies_max)
 
     def submit(self, body: bytes, client: Client) -> None:
         """Answer a request, at once or later. Every error becomes an error reply."""
-        _Exchange(self._context, body, client).begin()
+        _Exchange(self._context, self._shares, body, client).begin()
 
     async def subscribe(
         self, body: bytes, is_connected: Callable[[], bool]
@@ -80,11 +83,13 @@ class _Exchange:
     """A request on its way to its reply. `_read` and `_handle` may run in a thread."""
 
     _type = _reply_type = ""
-    _is_answered = False
+    _is_answered = _has_share = False
+    _colony: str | None = None
     _signed: _Signed | None = None
     _cancel: Callable[[], object] | None = None
 
-    def __init__(self, context: Context, body: bytes, client: Client) -> None:
+    def __init__(self, context: Context, shares: BodyShares, body: bytes, client: Client) -> None:
+        self._shares = shares
         self._context, self._body, self._size, self._client = context, body, len(body), client
 
     def begin(self) -> None:
@@ -110,7 +115,10 @@ class _Exchange:
             self._finish(signed)
             return
         try:
-            colony = _admit(context, signed.caller)
+            self._colony = colony = _admit(context, signed.caller)
+            if self._size > SMALL:
+                self._shares.take(colony, self._size)
+                self._has_share = True
         except Exception as error:
             self._finish(error)
             return
@@ -128,13 +136,24 @@ class _Exchange:
             raise access_denied("the caller is unknown")  # decoding would hold the GIL for long
         result = signed.handle(self._context, self._client.is_connected)
         if isinstance(result, Revocable):
-            return Revocable(self._encode(result.value), result.revoke)
+            return result if result.load else Revocable(self._encode(result.value), result.revoke)
         return result if isinstance(result, Later) else self._encode(result)
+
+    def _load(self, load: Callable[[], Any], revoke: Callable[[], object]) -> Revocable:
+        try:
+            return Revocable(self._encode(load()), revoke)
+        except Exception:
+            revoke()
+            raise
 
     def _finish(self, outcome: Any) -> None:
         if isinstance(outcome, Revocable):
             if self._is_answered or not self._client.is_connected():
                 outcome.revoke()
+            elif outcome.load:
+                load = partial(self._load, outcome.load, outcome.revoke)
+                self._context.workers.call(load, self._finish, self._colony, Cost.BULK)
+                return
             outcome = outcome.value
         if self._is_answered:
             return
@@ -146,6 +165,8 @@ class _Exchange:
         except Exception as error:
             reply = failure(error)
         self._is_answered = True
+        if self._has_share:
+            self._shares.release(self._colony, self._size)
         self._client.on_close = self._cancel = self._signed = None
         self._client.send(Reply(reply.status, reply.body, self._type))
         if reply.status is HTTPStatus.OK:
@@ -169,7 +190,7 @@ class _Exchange:
 def _authenticate(envelope: Envelope, is_subscription: bool) -> _Signed:
     kind = MESSAGE_TYPES.get(envelope.type)
     if kind is None:
-        raise access_denied(f"unknown payloadtype {envelope.type!r:.80}")
+        raise access_denied(f"unknown payloadtype {envelope.type[:80]!r:.80}")
     if kind.is_subscription != is_subscription:
         path = "/api" if is_subscription else "/pubsub"
         raise bad_request(f"{envelope.type} must be sent to {path}")

@@ -50,12 +50,16 @@ class RequestReader:
             while not self.ready and offset < len(data):
                 offset += self._parse(data[offset : offset + SLICE])
         except RequestError as error:
-            self._discard_body()
-            self._request.error = RequestError(error.status, str(error))  # without its frames
-            self._request.is_last = True
-            self.ready.append(self._request)
+            self.refuse(error)
         self.unparsed = data[offset:]
         return self.ready.pop(0) if self.ready else None
+
+    def refuse(self, error: RequestError) -> None:
+        """Fail the request that is arriving. It is the last one."""
+        self._discard_body()
+        self._request.error = RequestError(error.status, str(error))  # without its frames
+        self._request.is_last = True
+        self.ready.append(self._request)
 
     def expects_continue(self) -> bool:
         expectation = self._request.headers.get(b"expect", b"").strip().lower()
@@ -104,7 +108,7 @@ class RequestReader:
     def on_body(self, part: bytes) -> None:
         assert self.body is not None
         self._unreported, size = 0, len(self.body)
-        self._bodies.grow(size, size + len(part))
+        self._bodies.grow(self, size, size + len(part))
         self.body += part
 
     def on_message_complete(self) -> None:
@@ -147,10 +151,12 @@ class RequestReader:
     def _take_request(self) -> HTTPRequest:
         request, self._request = self._request, HTTPRequest()
         request.body, self.body = bytes(self.body or b""), None
+        self._bodies.end_upload(self)
         self._header_count = self._unreported = 0
         return request
 
     def _discard_body(self) -> None:
         if self.body is not None:
+            self._bodies.end_upload(self)
             self._bodies.release(len(self.body))
             self.body = None

@@ -22,3 +22,4 @@ class Revocable(NamedTuple):
 
     value: Any
     revoke: Callable[[], object]
+    load: Callable[[], Any] | None = None  # returns the whole value, if that needs a thread

@@ -5,8 +5,10 @@ from __future__ import annotations
 from typing import Any
 
 from velocity._core.document import Document
+from velocity._core.engine import before_commit_wait
 from velocity.py.colonyos.adapter import ColonyOSAdapter
 from velocity.py.colonyos.constants import CANCELLED, FAILED, NOTSET, RUNNING, SUCCESS, WAITING
+from velocity.py.colonyos.processes.attributes import has_many_attributes
 from velocity.py.colonyos.processes.documents import pool
 from velocity.py.colonyos.processes.lazy import list_of, process_of
 from velocity.py.colonyos.resources import millicores, millicores_text, size_bytes, size_text
@@ -68,6 +70,8 @@ def _normalize(conditions: Conditions) -> None:
 
 @messages.add("getprocessmsg", Role.MEMBER, PROCESS_DOCUMENT)
 def get_process(request: Request, process: Document) -> Process:
+    if has_many_attributes(request.adapter._data, process.id):
+        before_commit_wait()
     return process_of(request.adapter._data, process)
 
 
