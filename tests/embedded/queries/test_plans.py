@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from itertools import permutations
 
 import pytest
 
@@ -40,6 +41,24 @@ def test_query_without_an_index_scans(jobs, mode):
     rare = jobs.explain({"n": {"$lt": 40}}, limit=1)["documents_examined"]
     assert 1 <= rare <= (400 if in_rounds else 361)  # as many as come before the first of the 40
     assert jobs.explain(sort="n", limit=10)["documents_examined"] == 400
+
+
+@pytest.mark.parametrize("nested", [False, True])
+def test_the_tighter_of_two_bounds_limits_the_range(jobs, nested):
+    def where(bounds):
+        return {"$and": [{"n": dict([each])} for each in bounds]} if nested else {"n": dict(bounds)}
+
+    jobs.create_index("n")
+    for bounds in permutations({"$gte": 0, "$gt": 200, "$lt": 204, "$lte": 399}.items()):
+        assert jobs.explain(where(bounds), sort="n")["keys_examined"] == 3
+        for values, expected in [
+            ({"$gte": 7, "$gt": 0, "$lt": 399, "$lte": 8}, [7, 8]),  # with the cached plan
+            ({"$gte": 7, "$gt": 7, "$lt": 9, "$lte": 9}, [8]),
+            ({"$gte": 7, "$gt": "", "$lt": 9, "$lte": 9}, []),
+        ]:
+            other = where([(name, values[name]) for name, _ in bounds])
+            assert ns(jobs.find(other, sort="n")) == expected
+            assert jobs.explain(other, sort="n")["returned"] == len(expected)
 
 
 def test_equality_range_and_order_by_one_compound_index(jobs):

@@ -7,8 +7,9 @@ filter. The filter has already been validated (filter.pyx), so nothing is reject
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from datetime import date
+from operator import ge, le
 from typing import Any
 
 from velocity._core.filter import pattern_prefix
@@ -30,6 +31,20 @@ class Bound:
 
     def __init__(self, value: Any, included: bool, origin: Origin | None = None) -> None:
         self.value, self.included, self.origin = value, included, origin
+
+
+def _tighter(
+    first: Bound | None, second: Bound | None, is_within: Callable[[Any, Any], bool]
+) -> Bound | None:
+    """Return the bound that excludes more. Either is correct, since the filter checks both."""
+    if first is None or second is None:
+        return first or second
+    if second.origin is None or type(first.value) is not type(second.value):
+        return first  # a plan with a derived bound cannot be cached
+    try:
+        return second if is_within(second.value, first.value) else first
+    except TypeError:  # a naive and an aware time
+        return first
 
 
 class Limits:
@@ -62,11 +77,12 @@ class Limits:
             return self._with(self.exact and other.exact and not other.usable)
         if other.equal is not None or not self.usable or (self.all_types and not other.all_types):
             return other._with(self.exact and other.exact and not self.usable)
-        if (self.low and self.high) or self.all_types is not other.all_types:
+        is_indivisible = self.low and self.high and (self.together or other.together)
+        if is_indivisible or self.all_types is not other.all_types:
             return self._with(False)
         clash = (self.low and other.low) or (self.high and other.high)
         exact = self.exact and other.exact and not clash
-        low, high = self.low or other.low, self.high or other.high
+        low, high = _tighter(self.low, other.low, ge), _tighter(self.high, other.high, le)
         return Limits(None, low, high, exact, all_types=self.all_types)
 
     def _with(self, exact: bool) -> Limits:
