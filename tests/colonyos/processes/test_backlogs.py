@@ -12,11 +12,16 @@ import pytest
 
 from support.cluster.clusters import Cluster
 from support.colonyos.processes import COLONY, TYPE, add, claim, spec
+from support.colonyos.sites import open_site
 from support.threads import run_threads
+from support.waiting import eventually
 from velocity import Config
+from velocity._core.engine import WouldBlock, without_sync_wait
 from velocity.colonyos import ColonyOSAdapter, Executor, WorkflowSpec
 from velocity.py.colonyos.processes import backlog, demands, search
 from velocity.py.colonyos.storage.collections import CLAIMABLE
+from velocity.py.colonyos.storage.holds import Hold, add_hold
+from velocity.py.colonyos.storage.store import now
 
 EXECUTORS = {"a": "", "b": "Home"}  # with their locations
 LARGE = {"cpu": "9000m"}
@@ -120,6 +125,46 @@ def test_a_backlog_that_is_far_behind_is_replaced(blocked, writes, size):
     assert claim(blocked, cpu=1).processid == process.processid
     assert claim(blocked, cpu=1) is None
     assert blocked._data.backlogs not in ({}, old)
+
+
+@pytest.mark.parametrize("collection", ["processes", "processgraphs"])
+@pytest.mark.parametrize("held", [3, 300])
+def test_a_search_passes_held_processes(blocked, collection, held):
+    def submit(count):
+        specs = [spec(nodename=str(n)) for n in range(count)]
+        return blocked.add_workflow(COLONY, WorkflowSpec(COLONY, specs)).processids
+
+    blocked.add_executor(Executor("a", TYPE, "a", COLONY))
+    submit(held)
+    hold = Hold(COLONY, until=now(), collection=collection)
+    blocked._atomically(lambda step: add_hold(step, "id", hold))
+    for id in [*submit(2), add(blocked).processid]:
+        assert blocked.assign_process(COLONY, "a", 1).processid == id
+    assert blocked.assign_process(COLONY, "a", 1) is None
+
+
+@pytest.mark.parametrize(("lag_max", "added"), [(0, 0), (3600, 10)], ids=["lag", "merge"])
+def test_long_updates_leave_the_event_loop(blocked, monkeypatch, lag_max, added):
+    monkeypatch.setattr(backlog, "QUICK_LAG_MAX", lag_max)
+    for _ in range(added):
+        add(blocked, conditions=LARGE)
+    with pytest.raises(WouldBlock):
+        without_sync_wait(lambda: claim(blocked, cpu=1), True)
+    assert add(blocked).processid == claim(blocked, cpu=1).processid
+
+
+@pytest.mark.slow
+def test_a_follower_frees_its_backlogs(tmp_path, monkeypatch):
+    monkeypatch.setattr(search, "UNUSED_MAX", 0)
+    with Cluster(tmp_path) as cluster:
+        adapters = {name: ColonyOSAdapter(db) for name, db in cluster.nodes.items()}
+        adapter = next(it for name, it in adapters.items() if it.db.cluster.leader() != name)
+        for _ in range(5):
+            add(adapter, conditions=LARGE)
+        assert claim(adapter, cpu=1) is None
+        assert adapter._data.backlogs
+        with open_site(adapter, cleanup_period=0.05):
+            eventually(lambda: not adapter._data.backlogs)
 
 
 def test_an_unused_backlog_is_freed(blocked, monkeypatch):

@@ -14,6 +14,7 @@ from velocity import Config
 from velocity._core import engine
 from velocity.colonyos import ColonyOSAdapter, Executor, Process, WorkflowSpec
 from velocity.py.colonyos.processes.documents import new_process
+from velocity.py.colonyos.storage.holds import Hold, add_hold, release_hold
 from velocity.py.colonyos.storage.store import now
 
 LARGE = 10**6
@@ -49,6 +50,10 @@ def examined_by_polls(polling, submitting):
         graph = submitting.add_workflow(COLONY, WorkflowSpec(COLONY, [spec(nodename="only")]))
         yield poll(n, graph.rootprocessids[0])
         assert submitting.assign_process(COLONY, "e")
+    submitting._atomically(lambda step: add_hold(step, "id", Hold(COLONY, "another graph")))
+    yield poll(1, None)
+    yield poll(1, add(submitting).processid)
+    submitting._atomically(lambda step: release_hold(step, "id"))
 
 
 def main(where, length, directory):

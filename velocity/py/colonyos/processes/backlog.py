@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Sequence
+from functools import lru_cache
 from math import inf
 from time import monotonic
 from typing import Any
@@ -17,7 +18,12 @@ from velocity._core.engine import WouldBlock, before_commit_wait
 from velocity._core.errors import VelocityError
 from velocity.py.api.collection import Collection
 from velocity.py.colonyos.constants import WAITING
-from velocity.py.colonyos.processes.candidates import is_claimable, sizes_of
+from velocity.py.colonyos.processes.candidates import (
+    QUEUE_ORDER,
+    SIZE_FIELDS,
+    is_claimable,
+    sizes_of,
+)
 from velocity.py.colonyos.processes.demands import DemandIndex, Entry, Key, keys_of_process
 from velocity.py.colonyos.storage.collections import CLAIMABLE
 from velocity.py.runtime.threads import released_on_fork
@@ -25,6 +31,8 @@ from velocity.py.runtime.threads import released_on_fork
 PAGE = 2048  # processes that are read at once
 LENGTH_MIN = 32  # a shorter backlog saves less than it costs
 QUICK_CHANGES_MAX = 256  # more are not applied on an event loop
+QUICK_LAG_MAX = 0.25  # seconds; likewise, because the stream reads the writes of the whole site
+_FIELDS = [*QUEUE_ORDER, "processgraphid", "executornames", "locationname", *SIZE_FIELDS]
 
 
 class Backlog:
@@ -44,10 +52,10 @@ class Backlog:
 
     def first(self, keys: frozenset[Key], limits: Sequence[int], count: int) -> list[Entry] | None:
         """Return the first matches in the whole queue, or None if the backlog has closed."""
-        self.used_at = monotonic()
-        if self._lock.locked():
+        if monotonic() - self.used_at > QUICK_LAG_MAX or self._lock.locked():
             before_commit_wait()
         with self._lock:
+            self.used_at = monotonic()
             try:
                 self._apply_changes()
                 if self._changes.closed:
@@ -94,7 +102,7 @@ class Backlog:
         last = self._processes.find(waiting, "order", 1, PAGE - 1).documents
         horizon = last[0]["order"] if last else inf
         page = {**waiting, **CLAIMABLE, "order": {**order, "$lte": horizon}}
-        for process in self._processes.find(page, "order"):
+        for process in self._processes.find(page, "order", fields=_FIELDS):
             self._index.put(_entry(process))
         self._horizon = horizon
 
@@ -105,6 +113,12 @@ def _entry(process: Document) -> Entry:
         process["sequence"],
         process.id,
         bool(process["processgraphid"]),
-        tuple(keys_of_process(process["executornames"], process["locationname"])),
-        sizes_of(process),
+        _shared(tuple(keys_of_process(process["executornames"], process["locationname"]))),
+        _shared(sizes_of(process)),
     )
+
+
+@lru_cache(256)
+def _shared(values: tuple[Any, ...]) -> tuple[Any, ...]:
+    """Return an equal tuple that another entry already has, to save memory."""
+    return values

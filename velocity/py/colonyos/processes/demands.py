@@ -13,6 +13,8 @@ from itertools import islice
 from operator import le
 from typing import NamedTuple
 
+from velocity._core.engine import before_commit_wait
+
 RUN_MAX = 2048  # entries; the bitmaps of a run grow with the square of its length
 RECENT_MAX = 64  # entries that are in no run yet
 
@@ -116,6 +118,7 @@ class DemandIndex:
 
     def _make_runs(self) -> None:
         """Merge the recent entries with the runs that are less than half full."""
+        before_commit_wait()
         entries = list(self._recent.values())
         self._recent.clear()
         for run in [each for each in self._runs if each.present.bit_count() < RUN_MAX // 2]:

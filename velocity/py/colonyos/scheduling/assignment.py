@@ -6,18 +6,13 @@ process in a graph requires a transaction, because the graph changes too.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
 from functools import partial
 from typing import Any, NamedTuple
 
 from velocity._core.document import Document
 from velocity._core.errors import NotFoundError, PermissionDeniedError, QueryError, SchemaError
 from velocity.py.colonyos.constants import APPROVED, FAILED, REJECTED, UNREGISTERED
-from velocity.py.colonyos.processes.candidates import (
-    ANY_COUNTS,
-    RESOURCE_MAX,
-    candidates,
-)
+from velocity.py.colonyos.processes.candidates import ANY_COUNTS, RESOURCE_MAX
 from velocity.py.colonyos.processes.claims import Claim
 from velocity.py.colonyos.processes.lazy import process_of
 from velocity.py.colonyos.processes.queue import CLAIMS_MAX, ProcessQueue
@@ -27,7 +22,7 @@ from velocity.py.colonyos.processes.transitions import claimed
 from velocity.py.colonyos.scheduling.held import first_not_held
 from velocity.py.colonyos.scheduling.rivals import Choice
 from velocity.py.colonyos.storage.heartbeats import Heartbeat, heartbeat_of, was_removed
-from velocity.py.colonyos.storage.holds import PAUSED, Hold, holds_in, paused_names
+from velocity.py.colonyos.storage.holds import PAUSED, holds_in, paused_names
 from velocity.py.colonyos.storage.step import Step
 from velocity.py.colonyos.storage.store import Data, check_text, checked, now
 from velocity.py.colonyos.types.process import Process
@@ -192,7 +187,7 @@ def _assign(
     step.remember("executors", executor)
     profile = executor["executortype"], executor["executorname"], executor["locationname"]
     holds = holds_in(step.peek("security", {"_id": PAUSED}, ["holds"]), colony_name)
-    for where in _filters(data, colony_name, profile, (*sizes, *ANY_COUNTS), holds):
+    for where in Search(data, colony_name, *profile, (*sizes, *ANY_COUNTS)).filters():
         first = partial(first_not_held, data, where, holds)
         if (process := choice.next(data, step, where, first)) is not None:
             break
@@ -210,19 +205,6 @@ def _assign(
     resolve_graph(data, step, process, moment)
     assigned: Document = step.get("processes", process.id)
     return assigned
-
-
-def _filters(
-    data: Data,
-    colony: str,
-    profile: tuple[str, str, str],
-    sizes: tuple[int, ...],
-    holds: Sequence[Hold],
-) -> Iterable[dict[str, Any]]:
-    if not holds:
-        return Search(data, colony, *profile, sizes).filters()
-    type, name, location = profile  # a search may be narrowed to a process that is held
-    return [candidates(colony, type, (None, name), location, *sizes)]
 
 
 def _fail(data: Data, graph_id: str, error: Exception, step: Step) -> None:

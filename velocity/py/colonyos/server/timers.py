@@ -22,6 +22,7 @@ from typing import Any
 from velocity._core.document import Document
 from velocity._core.errors import VelocityError
 from velocity.py.colonyos.identity.liveness import expiring_executors
+from velocity.py.colonyos.processes.search import close_unused_backlogs
 from velocity.py.colonyos.server.automation import cron_work, generator_work, retry_suspended
 from velocity.py.colonyos.server.colony_timer import ColonyTimer
 from velocity.py.colonyos.server.context import Context
@@ -140,6 +141,9 @@ class _Timers:
             timers["retention"] = settings.cleanup_period, retention
         if adapter.db.config.cluster is not None:
             timers["outages"] = OUTAGE_PERIOD, self._interrupt_waits_in_outage
+            # Timeouts do this too, but only on the leader.
+            free = partial(self._threads.run, close_unused_backlogs, adapter._data)
+            timers["backlogs"] = settings.cleanup_period, free
         return timers
 
     def _by_colony(
