@@ -15,9 +15,10 @@ from support.colonyos.work import chain
 from support.python_calls import python_calls
 from support.waiting import eventually
 from velocity.colonyos import Cron, Executor, Generator, User
-from velocity.py.colonyos.server.automation import retry_suspended, run_crons, run_generators
+from velocity.py.colonyos.server.automation import cron_work, generator_work, retry_suspended
 from velocity.py.colonyos.server.metrics import ServerMetrics
 from velocity.py.colonyos.storage.store import now
+from velocity.py.colonyos.storage.timers import handle_each
 
 WORKFLOW = json.dumps(chain("a", maxwaittime=5))
 FIELDS = {"colonyname": COLONY, "name": "n", "workflowspec": WORKFLOW}
@@ -31,7 +32,7 @@ def later():
 def add_both(site, caller):
     """Add a cron and a generator that are due, and return the cron's id."""
     id = site.call(caller, "addcron", cron=FIELDS | {"interval": 1})["cronid"]
-    run_crons(site.adapter, now())
+    handle_each(*cron_work(site.adapter, now()))
     generator = site.call(caller, "addgenerator", generator=FIELDS | {"trigger": 1})
     site.call(caller, "packgenerator", generatorid=generator["generatorid"], arg="a")
     return id
@@ -39,8 +40,8 @@ def add_both(site, caller):
 
 def tick(adapter):
     """Run the timers once, and return the initiators of all workflows."""
-    run_crons(adapter, later())
-    run_generators(adapter)
+    handle_each(*cron_work(adapter, later()))
+    handle_each(*generator_work(adapter))
     return [each.initiatorid for each in adapter.get_process_graphs(COLONY)]
 
 
@@ -65,6 +66,13 @@ def test_those_of_a_removed_user_are_suspended_until_the_id_returns(site, adapte
     retry_suspended(adapter, later())
     assert suspended(adapter) == {"cron": 0, "generator": 0}
     assert tick(adapter) == [site.user.id] * 3
+
+
+def test_a_retry_starts_no_others(site, adapter):
+    add_both(site, site.user)
+    retry_suspended(adapter, later())
+    assert adapter.count_processes() == 0
+    assert len(tick(adapter)) == 2
 
 
 def test_the_timers_suspend_and_resume(adapter):

@@ -29,14 +29,11 @@ _log = logging.getLogger("velocity.colonyos")
 _KEY_ID = re.compile(r"[0-9a-fA-F]{64}")  # any other initiator has been set through the adapter
 
 
-def run_crons(adapter: ColonyOSAdapter, moment: datetime, suspended: bool = False) -> None:
-    """Start the crons that are due. `suspended` includes the suspended ones."""
-    handle_each(*cron_work(adapter, moment, suspended))
-
-
 def cron_work(
     adapter: ColonyOSAdapter, moment: datetime, suspended: bool = False
 ) -> Due[ProcessGraph]:
+    """Return the crons that are due. `suspended` includes the suspended ones."""
+
     def start(document: Document) -> Iterator[ProcessGraph]:
         cron = cron_of(document)
         if cron.nextrun == ZERO_TIME and cron.next_run(moment) == ZERO_TIME:
@@ -45,11 +42,6 @@ def cron_work(
 
     due = due_crons(adapter._data, moment, suspended)
     return due, partial(_start_or_suspend, adapter, "cron", start)
-
-
-def run_generators(adapter: ColonyOSAdapter, suspended: bool = False) -> None:
-    """Like run_crons, for generators."""
-    handle_each(*generator_work(adapter, suspended))
 
 
 def generator_work(adapter: ColonyOSAdapter, suspended: bool = False) -> Due[ProcessGraph]:
@@ -62,8 +54,9 @@ def generator_work(adapter: ColonyOSAdapter, suspended: bool = False) -> Due[Pro
 
 
 def retry_suspended(adapter: ColonyOSAdapter, moment: datetime) -> None:
-    run_crons(adapter, moment, suspended=True)
-    run_generators(adapter, suspended=True)
+    """The others are left to their timers, which share the work fairly among colonies."""
+    for due, handle in (cron_work(adapter, moment, True), generator_work(adapter, True)):
+        handle_each([each for each in due if each.get("suspended")], handle)
 
 
 def resolve_initiator(adapter: ColonyOSAdapter, kind: str, document: Document) -> str | None:
