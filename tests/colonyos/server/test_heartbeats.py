@@ -10,7 +10,7 @@ from support.colonyos.clustered_site import ClusteredSite, start_site
 from support.colonyos.sites import COLONY, TYPE, spec
 from support.colonyos.waits import error_of, waiting_site
 from support.waiting import eventually
-from velocity.colonyos import RUNNING, ZERO_TIME
+from velocity.colonyos import RUNNING, ZERO_TIME, Executor
 from velocity.py.colonyos.server import timers
 
 PAST = datetime(2001, 1, 1, tzinfo=timezone.utc)
@@ -53,11 +53,15 @@ def test_a_subscription_counts_while_it_is_open(site):
         eventually(lambda: last_heard(site.adapter) > PAST)
 
 
-def test_an_executor_that_only_submits_cannot_become_stale(site):
-    for each in (site.add_executor("submitter"), site.executor):
-        site.call(each, "submitfuncspec", spec=spec())
-    eventually(lambda: last_heard(site.adapter) > PAST)
-    assert last_heard(site.adapter, "submitter") == ZERO_TIME
+def test_an_executor_that_only_submits_is_heard_but_cannot_become_stale(site):
+    def submitter():
+        return site.adapter.get_executor_by_name(COLONY, "submitter")
+
+    site.call(site.add_executor("submitter"), "submitfuncspec", spec=spec())
+    eventually(lambda: submitter().lastheardfromtime > PAST)
+    assert [each.executorname for each in site.adapter.remove_stale_executors(0)] == ["executor"]
+    site.adapter.add_executor(Executor("new", TYPE, "submitter", COLONY), replace=True)
+    assert submitter().lastheardfromtime == ZERO_TIME
 
 
 def test_many_requests_share_one_write_which_a_shutdown_does_not_lose(adapter, monkeypatch):

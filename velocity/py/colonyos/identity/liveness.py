@@ -18,7 +18,7 @@ from velocity.py.colonyos.identity.executors import (
 )
 from velocity.py.colonyos.processes.transitions import after
 from velocity.py.colonyos.serialization.json_time import utc
-from velocity.py.colonyos.storage.heartbeats import last_heartbeat
+from velocity.py.colonyos.storage.heartbeats import LAST_REQUEST, last_heartbeat
 from velocity.py.colonyos.storage.step import Step
 from velocity.py.colonyos.storage.store import Data, Store, check_texts, checked_int
 from velocity.py.colonyos.storage.store import now as clock
@@ -111,18 +111,23 @@ class Liveness(Store):
         return data.executors.find(silent, "sequence").documents, handle
 
 
-def expiring_executors(store: Store, ids: Iterable[str]) -> set[tuple[str, str]]:
-    """Return the colony name and id of each executor with one of the ids that can become stale.
+def write_callers(store: Liveness, polling: set[tuple[str, str]], callers: Iterable[str]) -> None:
+    """Like write_heartbeats, and also for each executor whose id is among the callers.
 
-    One that has never polled cannot. Programs that only submit work use such executors' keys, and
-    a first heartbeat would have them removed after their next pause.
+    One that has never polled must not become stale, because programs that only submit work use
+    such executors' keys. Its heartbeat is therefore stored in another field.
     """
-    found, remaining = set(), iter(ids)
+    executors, remaining = store._data.executors, iter(callers)
+    alive, submitters = set(polling), []
     while batch := list(islice(remaining, LOOKUP_BATCH)):
-        wanted = {"executorid": {"$in": batch}, "lastheardfromtime": {"$gt": ZERO_TIME}}
-        for each in store._data.executors.find({**wanted, **REGISTERED}):
-            found.add((each["colonyname"], each["executorid"]))
-    return found
+        for each in executors.find({"executorid": {"$in": batch}, **REGISTERED}):
+            if each["lastheardfromtime"] > ZERO_TIME:
+                alive.add((each["colonyname"], each["executorid"]))
+            else:
+                submitters.append(each.id)
+    store.write_heartbeats(alive)
+    if submitters:
+        executors.update_where({"_id": {"$in": submitters}}, {LAST_REQUEST: clock()})
 
 
 def _write(data: Data, executors: set[tuple[str, str]]) -> None:

@@ -21,7 +21,7 @@ from typing import Any
 
 from velocity._core.document import Document
 from velocity._core.errors import VelocityError
-from velocity.py.colonyos.identity.liveness import expiring_executors
+from velocity.py.colonyos.identity.liveness import write_callers
 from velocity.py.colonyos.processes.search import close_unused_backlogs
 from velocity.py.colonyos.server.automation import cron_work, generator_work, retry_suspended
 from velocity.py.colonyos.server.colony_timer import ColonyTimer
@@ -200,7 +200,7 @@ class _Timers:
         """Return False in an outage."""
         if self._unready():
             return False
-        self._adapter.write_heartbeats(polling | expiring_executors(self._adapter, callers))
+        write_callers(self._adapter, polling, callers)
         return True
 
     def _stale_executors(self, _: list[str]) -> Due[None]:

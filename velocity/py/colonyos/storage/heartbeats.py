@@ -16,13 +16,14 @@ from typing import TYPE_CHECKING
 from velocity._core.codec import decode_time
 from velocity._core.document import Document
 from velocity._core.errors import VelocityError
-from velocity.py.colonyos.constants import UNREGISTERED
+from velocity.py.colonyos.constants import UNREGISTERED, ZERO_TIME
 
 if TYPE_CHECKING:
     from velocity.py.colonyos.storage.store import Data
 
 WRITE_INTERVAL = 10**9  # nanoseconds
 HEARTBEATS_MAX = 100_000  # in memory; beyond that the stored times are used
+LAST_REQUEST = "lastrequest"  # the field with the heartbeat of an executor that has never polled
 
 
 class Heartbeat:
@@ -77,6 +78,8 @@ def heartbeat_of(data: Data, executor: Document) -> Heartbeat:
 def last_heartbeat(data: Data, executor: Document) -> datetime:
     """Return the time of the executor's last request."""
     last: datetime = executor["lastheardfromtime"]
+    if last == ZERO_TIME and executor.get(LAST_REQUEST, last) > executor["commissiontime"]:
+        last = executor.get(LAST_REQUEST, last)
     heartbeat = data.heartbeats.get(executor.id)
     if (
         heartbeat is None
