@@ -21,8 +21,7 @@ from support.colonyos.waits import error_of, held_once, waiting_site
 from support.waiting import eventually, run_async, wait_until_set
 from velocity._core.engine import before_commit_wait
 from velocity.colonyos import APPROVED, FAILED, WAITING
-from velocity.py.colonyos.processes import attributes
-from velocity.py.colonyos.server import bodies, time_shares, timers, workers
+from velocity.py.colonyos.server import bodies, results, time_shares, timers, workers
 from velocity.py.colonyos.server.access import Request
 from velocity.py.colonyos.server.colony_timer import ColonyTimer
 from velocity.py.colonyos.server.dispatch import BULK_BODY, MODERATE_BODY
@@ -36,6 +35,10 @@ from velocity.py.colonyos.server.thread_pool import Lane, ThreadPool
 
 FLOOD = workers.THREADS + 6
 PAST = datetime(2001, 1, 1, tzinfo=timezone.utc)
+LARGE = {
+    "env": dict.fromkeys(map(str, range(results.MANY_ATTRIBUTES)), "v"),
+    "args": ["x" * results.LARGE_PROCESS],
+}
 LOOP = "velocity-colonyos-loop"
 
 
@@ -147,20 +150,30 @@ def test_a_large_envelope_may_have_other_fields_and_letter_cases():
 
 
 @pytest.mark.parametrize("waits", [False, True])
-def test_many_attributes_are_read_in_a_thread(site, waits, monkeypatch):
-    convert, threads = attributes._attribute, set()
+@pytest.mark.parametrize("field", LARGE)
+def test_a_large_process_is_loaded_in_a_thread(site, field, waits, monkeypatch):
+    load, threads = results.process_of, set()
 
     def observe(*arguments):
         threads.add(threading.current_thread().name)
-        return convert(*arguments)
+        return load(*arguments)
 
-    monkeypatch.setattr(attributes, "_attribute", observe)
-    env = dict.fromkeys(map(str, range(attributes.MANY)), "v")
+    monkeypatch.setattr(results, "process_of", observe)
     receive = site.poll(site.executor).receive if waits else site.assign
-    id = site.submit(env=env)
-    assert receive()["spec"]["env"] == env
-    assert site.call(site.user, "getprocess", processid=id)["spec"]["env"] == env
+    id = site.submit(**{field: LARGE[field]})
+    assert receive()["spec"][field] == LARGE[field]
+    assert site.call(site.user, "getprocess", processid=id)["spec"][field] == LARGE[field]
     assert threads == {"velocity-colonyos"}
+
+
+def test_a_claim_is_undone_if_its_client_leaves_while_the_process_is_loaded(site):
+    site.submit(**LARGE)
+    with held_once(results, "process_of", after=True) as reached:
+        poll = site.send_poll(site.executor)
+        wait_until_set(reached)
+        poll.close()
+        site.call(site.user, "version")
+    eventually(site.adapter.count_waiting_processes)
 
 
 def test_queues_are_served_in_turn():

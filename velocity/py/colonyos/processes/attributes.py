@@ -42,7 +42,6 @@ from velocity.py.colonyos.storage.store import (
 )
 from velocity.py.colonyos.types.process import Attribute
 
-MANY = 256  # attributes, which take too long to read on an event loop
 _FEW = 16  # enough attributes for most processes; a small limit keeps the query in the core
 _NEW_PROCESS = ~0  # the state mark while a process has not changed state, or does not exist
 _OUTSIDE_GRAPHS = {"targetprocessgraphid": ""}
@@ -361,12 +360,6 @@ def attributes_of(data: Data, target_id: str, process: Document | None) -> list[
     if found.has_more:
         found = data.attributes.find(wanted, "sequence")
     return [_attribute(each, process) for each in found]
-
-
-def has_many_attributes(data: Data, target_id: str) -> bool:
-    if not len(data.possible_attributes):
-        return False
-    return data.attributes.count({"targetid": target_id}) >= MANY
 
 
 @resumable("remove attributes")

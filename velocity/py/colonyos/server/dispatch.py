@@ -22,7 +22,7 @@ from velocity.py.colonyos.server.protocol.envelope import (
 )
 from velocity.py.colonyos.server.protocol.errors import RequestError, access_denied, bad_request
 from velocity.py.colonyos.server.protocol.signatures import recover_id
-from velocity.py.colonyos.server.results import Later, Revocable
+from velocity.py.colonyos.server.results import LargeProcess, Later, Revocable
 from velocity.py.colonyos.server.workers import Cost
 
 # The sizes of a body, in bytes, from which its message has at least this cost.
@@ -80,7 +80,7 @@ class _Signed(NamedTuple):
 
 
 class _Exchange:
-    """A request on its way to its reply. `_read` and `_handle` may run in a thread."""
+    """A request on its way to its reply. `_read`, `_handle` and `_load` may run in a thread."""
 
     _type = _reply_type = ""
     _is_answered = _has_share = False
@@ -128,33 +128,37 @@ class _Exchange:
         self._signed, self._reply_type = signed, signed.kind.reply_type
         context.workers.call(self._handle, self._finish, colony, cost)
 
-    def _handle(self) -> Reply | Revocable | Later | None:
+    def _handle(self) -> Any:
         if (signed := self._signed) is None:
             return None
         is_large = len(signed.envelope.payload) >= BULK_BODY
         if is_large and not self._context.roles.is_known(signed.caller):
             raise access_denied("the caller is unknown")  # decoding would hold the GIL for long
-        result = signed.handle(self._context, self._client.is_connected)
-        if isinstance(result, Revocable):
-            return result if result.load else Revocable(self._encode(result.value), result.revoke)
-        return result if isinstance(result, Later) else self._encode(result)
+        return self._prepare(signed.handle(self._context, self._client.is_connected))
 
-    def _load(self, load: Callable[[], Any], revoke: Callable[[], object]) -> Revocable:
+    def _prepare(self, result: Any) -> Any:
+        """Encode a result, unless it needs more work."""
+        if isinstance(result, Revocable):
+            return Revocable(self._prepare(result.value), result.revoke)
+        return result if isinstance(result, (Later, LargeProcess)) else self._encode(result)
+
+    def _load(self, large: LargeProcess, revoke: Callable[[], object] | None) -> Any:
         try:
-            return Revocable(self._encode(load()), revoke)
+            reply = None if self._is_answered else self._encode(large.load())
         except Exception:
-            revoke()
+            if revoke is not None:
+                revoke()
             raise
+        return reply if revoke is None else Revocable(reply, revoke)
 
     def _finish(self, outcome: Any) -> None:
-        if isinstance(outcome, Revocable):
-            if self._is_answered or not self._client.is_connected():
-                outcome.revoke()
-            elif outcome.load:
-                load = partial(self._load, outcome.load, outcome.revoke)
-                self._context.workers.call(load, self._finish, self._colony, Cost.BULK)
-                return
-            outcome = outcome.value
+        outcome, revoke = outcome if isinstance(outcome, Revocable) else (outcome, None)
+        if isinstance(outcome, LargeProcess):
+            load = partial(self._load, outcome, revoke)
+            self._context.workers.call(load, self._finish, self._colony, Cost.BULK)
+            return
+        if revoke is not None and (self._is_answered or not self._client.is_connected()):
+            revoke()
         if self._is_answered:
             return
         try:

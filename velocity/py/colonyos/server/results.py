@@ -2,10 +2,19 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable
+from functools import partial
 from typing import Any, NamedTuple
 
+from velocity._core.document import Document
+from velocity.py.colonyos.processes.lazy import process_of
 from velocity.py.colonyos.server.thread_pool import Done
+from velocity.py.colonyos.storage.store import Data
+from velocity.py.colonyos.types.process import Process
+
+LARGE_PROCESS = 256 << 10  # bytes
+MANY_ATTRIBUTES = 256
 
 
 class Later(NamedTuple):
@@ -22,4 +31,20 @@ class Revocable(NamedTuple):
 
     value: Any
     revoke: Callable[[], object]
-    load: Callable[[], Any] | None = None  # returns the whole value, if that needs a thread
+
+
+class LargeProcess(NamedTuple):
+    """A process that is loaded and encoded as a bulk call."""
+
+    processid: str
+    load: Callable[[], Process]
+
+
+def process_result(data: Data, document: Document) -> Process | LargeProcess:
+    """An inline call may use this even after its first write."""
+    if sys.getsizeof(document) >= LARGE_PROCESS or (
+        len(data.possible_attributes)
+        and data.attributes.count({"targetid": document.id}) >= MANY_ATTRIBUTES
+    ):
+        return LargeProcess(document.id, partial(process_of, data, document))
+    return process_of(data, document)

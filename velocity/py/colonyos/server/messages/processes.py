@@ -5,12 +5,10 @@ from __future__ import annotations
 from typing import Any
 
 from velocity._core.document import Document
-from velocity._core.engine import before_commit_wait
 from velocity.py.colonyos.adapter import ColonyOSAdapter
 from velocity.py.colonyos.constants import CANCELLED, FAILED, NOTSET, RUNNING, SUCCESS, WAITING
-from velocity.py.colonyos.processes.attributes import has_many_attributes
 from velocity.py.colonyos.processes.documents import pool
-from velocity.py.colonyos.processes.lazy import list_of, process_of
+from velocity.py.colonyos.processes.lazy import list_of
 from velocity.py.colonyos.resources import millicores, millicores_text, size_bytes, size_text
 from velocity.py.colonyos.server.access import COLONY, MessageTable, Request, Role, Target
 from velocity.py.colonyos.server.messages.listings import count_of, for_state
@@ -21,6 +19,7 @@ from velocity.py.colonyos.server.messages.targets import (
     require_running,
 )
 from velocity.py.colonyos.server.protocol.errors import bad_request
+from velocity.py.colonyos.server.results import LargeProcess, process_result
 from velocity.py.colonyos.types.process import Process
 from velocity.py.colonyos.types.spec import Conditions, FunctionSpec
 
@@ -69,10 +68,8 @@ def _normalize(conditions: Conditions) -> None:
 
 
 @messages.add("getprocessmsg", Role.MEMBER, PROCESS_DOCUMENT)
-def get_process(request: Request, process: Document) -> Process:
-    if has_many_attributes(request.adapter._data, process.id):
-        before_commit_wait()
-    return process_of(request.adapter._data, process)
+def get_process(request: Request, process: Document) -> Process | LargeProcess:
+    return process_result(request.adapter._data, process)
 
 
 @messages.add("getprocessesmsg", Role.MEMBER, COLONY)

@@ -10,15 +10,14 @@ from typing import NamedTuple
 
 from velocity._core.document import Document
 from velocity.py.colonyos.adapter import ColonyOSAdapter
-from velocity.py.colonyos.processes.attributes import has_many_attributes
 from velocity.py.colonyos.processes.candidates import RESOURCE_MAX, is_claimable
-from velocity.py.colonyos.processes.lazy import process_of, stored_process
+from velocity.py.colonyos.processes.lazy import stored_process
 from velocity.py.colonyos.scheduling.long_polls import (
     find_claimable,
     profile_of,
 )
 from velocity.py.colonyos.server.protocol.envelope import Reply
-from velocity.py.colonyos.server.results import Later, Revocable
+from velocity.py.colonyos.server.results import Later, Revocable, process_result
 from velocity.py.colonyos.server.thread_pool import Done
 from velocity.py.colonyos.server.waiting.feed import Feed, Listener
 from velocity.py.colonyos.server.waiting.long_poll import LongPoll, Miss, nothing
@@ -98,18 +97,11 @@ class Assigner:
         sizes = poll.cpu, poll.memory, RESOURCE_MAX
         document = adapter._assign_document(adapter._data, colony, id, *sizes, approved=True)
         if document is not None:
-            return self._claimed(document)
+            put_back = partial(self._returns.put_back, stored_process(document))
+            return Revocable(process_result(adapter._data, document), put_back)
         profile = profile_of(adapter, colony, id)
         supply = Supply.of(profile, poll.cpu, poll.memory)
         return Miss((colony, profile.type), supply, adapter.are_assignments_paused(colony), mark)
-
-    def _claimed(self, document: Document) -> Revocable:
-        """After its claim, an inline call cannot be repeated in a thread."""
-        data, bare = self._adapter._data, stored_process(document)
-        put_back = partial(self._returns.put_back, bare)
-        if has_many_attributes(data, document.id):
-            return Revocable(bare, put_back, partial(process_of, data, document))
-        return Revocable(process_of(data, document), put_back)
 
     def _wait(self, poll: Poll, miss: Miss, finish: Done) -> Callable[[], None]:
         look = partial(self._workers.call, partial(self._look, poll), colony=poll.colony)
