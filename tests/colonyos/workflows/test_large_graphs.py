@@ -10,7 +10,18 @@ import pytest
 from support.colonyos.fans import WIDTH, fan, start_fan, states
 from support.colonyos.processes import COLONY, add, spec
 from velocity import SchemaError
-from velocity.colonyos import CANCELLED, FAILED, RUNNING, SUCCESS, Cron, Process, WorkflowSpec
+from velocity.colonyos import (
+    CANCELLED,
+    FAILED,
+    RUNNING,
+    SUCCESS,
+    Cron,
+    Generator,
+    Process,
+    ProcessStateError,
+    WorkflowSpec,
+)
+from velocity.py.colonyos.automation import generator_runs
 from velocity.py.colonyos.storage.batches import BATCH_BYTES
 from velocity.py.colonyos.storage.operations import Operation
 from velocity.py.colonyos.workflows.submission import INPUTS_MAX
@@ -110,6 +121,35 @@ def test_a_cancellation_overtakes_a_release(adapter):
     assert states(adapter, graph) == (CANCELLED, {SUCCESS: 1, CANCELLED: WIDTH + 1})
 
 
+def test_a_repeated_close_of_a_large_parent_leaves_its_graph_finished(adapter):
+    graph = start_fan(adapter)
+    adapter.close_successful(graph.processids[0])
+    while id := assign(adapter):
+        adapter.close_successful(id)
+    adapter.close_successful(graph.processids[0])
+    assert states(adapter, graph) == (SUCCESS, {SUCCESS: WIDTH + 2})
+
+
+def test_a_graph_that_is_revived_before_its_first_batch_still_ends(adapter):
+    graph = start_fan(adapter)
+    with crash_after(0):
+        adapter.cancel_process_graph(graph.processgraphid)
+    graph.set_storage(adapter)
+    graph.resolve()  # as each step of a 0.2.0 server does
+    adapter.resume_operations(0)
+    assert states(adapter, graph) == (CANCELLED, {CANCELLED: WIDTH + 2})
+
+
+def test_a_graph_that_is_being_failed_cannot_be_cancelled(adapter):
+    graph = start_fan(adapter)
+    with crash_after(1):
+        adapter.close_failed(graph.processids[0], ["error"])
+    with pytest.raises(ProcessStateError, match="is FAILED"):
+        adapter.cancel_process_graph(graph.processgraphid)
+    adapter.resume_operations(0)
+    assert states(adapter, graph) == (FAILED, {FAILED: WIDTH + 2})
+
+
 def test_a_missing_child_fails_the_graph(adapter):
     graph = start_fan(adapter)
     adapter.db["processes"].delete(graph.processids[-2])
@@ -141,6 +181,19 @@ def test_a_cron_run_fails_if_its_roots_would_multiply_a_large_input(adapter):
     failed = adapter.run_cron("cron")
     assert states(adapter, failed) == (FAILED, {FAILED: WIDTH})
     assert "inputs of all roots" in adapter.get_process_by_id(failed.processids[-1]).errors[0]
+
+
+def test_the_roots_of_a_generator_share_the_limit_of_its_arguments(adapter, monkeypatch):
+    monkeypatch.setattr(generator_runs, "INPUTS_MAX", 10_000)
+    roots = WorkflowSpec(functionspecs=[spec(nodename=str(n)) for n in range(10)]).to_json()
+    adapter.add_generator(Generator("g", colonyname=COLONY, trigger=3, workflowspec=roots))
+    with pytest.raises(SchemaError, match="at most 1000 bytes"):
+        adapter.pack_generator("g", "x" * 1000)
+    for letter in "abcde":
+        adapter.pack_generator("g", letter * 400)
+    graphs = adapter.run_generators() + adapter.run_generators()
+    batches = [adapter.get_process_by_id(each.processids[-1]).spec.args for each in graphs]
+    assert [[arg[0] for arg in batch] for batch in batches] == [["a", "b"], ["c", "d"]]
 
 
 def test_a_chain_beyond_the_recursion_limit_is_drawn(adapter):

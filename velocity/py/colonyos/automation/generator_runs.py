@@ -20,20 +20,17 @@ from velocity.py.colonyos.processes.transitions import after
 from velocity.py.colonyos.serialization.json_time import utc
 from velocity.py.colonyos.serialization.json_values import write_json
 from velocity.py.colonyos.storage.groups import group_sizes
-from velocity.py.colonyos.storage.sequence import is_node
 from velocity.py.colonyos.storage.step import Step
 from velocity.py.colonyos.storage.store import Data, Store, check_texts
 from velocity.py.colonyos.storage.store import now as clock
 from velocity.py.colonyos.storage.timers import handle_each, in_insertion_order
-from velocity.py.colonyos.types.automation import Generator, GeneratorArg
+from velocity.py.colonyos.types.automation import GeneratorArg
 from velocity.py.colonyos.types.graph import ProcessGraph
-from velocity.py.colonyos.types.spec import WorkflowSpec
-from velocity.py.colonyos.workflows.submission import new_workflow
+from velocity.py.colonyos.types.spec import FunctionSpec, WorkflowSpec
+from velocity.py.colonyos.workflows.submission import INPUTS_MAX, new_workflow
 
 IDLE_MAX = 60  # seconds for which unchanged change counts are trusted
 ARGS_MAX = 15 << 20  # bytes of JSON in one workflow, so that its roots fit in a document
-CLUSTER_ARGS_MAX = 7 << 20  # bytes of JSON in all roots, which every node must receive
-SMALL_ARG = 512  # bytes that are accepted without parsing the workflow
 
 
 class GeneratorRuns(Store):
@@ -48,8 +45,8 @@ class GeneratorRuns(Store):
 
         Raises:
             NotFoundError: If the generator does not exist.
-            SchemaError: If the argument exceeds 15 MiB as JSON. On a cluster node, the limit is
-                7 MiB divided by the number of the workflow's roots.
+            SchemaError: If the argument exceeds 15 MiB as JSON, or 256 MiB divided by
+                the number of the workflow's roots.
         """
         data = self._data
         check_texts(generator_id=generator_id, arg=arg)
@@ -59,8 +56,7 @@ class GeneratorRuns(Store):
             found = step.get("generators", generator_id) if generator_id else None
             if found is None:
                 raise NotFoundError(f"generator {generator_id!r} does not exist")
-            if size > SMALL_ARG and size > (room := _room(data, generator_of(found))):
-                raise SchemaError(f"arg must have at most {room} bytes as JSON, got {size}")
+            _check_size(size, found["workflowspec"])
             if found["firstpack"] == ZERO_TIME:
                 step.update("generators", generator_id, {"firstpack": clock()})
             packed = GeneratorArg.create(generator_id, found["colonyname"], arg)
@@ -136,12 +132,17 @@ def _submit(data: Data, id: str, moment: datetime, step: Step) -> ProcessGraph |
     if not generator.due(len(args), moment):
         step.rollback()  # in a cluster, even a commit without writes is a Raft log entry
         return None
-    args = _fitting(args, _room(data, generator))
+    workflow = WorkflowSpec.from_json(generator.workflowspec)
+    roots = _roots(workflow)
+    args = _fitting(args, _room(len(roots)))
+    values = [arg["arg"] for arg in args]
+    for root in roots:
+        root.args = values
     graph = new_workflow(
         step,
         data,
         generator.colonyname,
-        _spec(generator, args),
+        workflow,
         generator.initiatorid,
         generator.initiatorname,
         [],
@@ -153,12 +154,20 @@ def _submit(data: Data, id: str, moment: datetime, step: Step) -> ProcessGraph |
     return graph
 
 
-def _room(data: Data, generator: Generator) -> int:
-    """Return the bytes that the arguments of one workflow can have as JSON."""
-    if not is_node(data.db):
-        return ARGS_MAX
-    functions = WorkflowSpec.from_json(generator.workflowspec).functionspecs
-    return CLUSTER_ARGS_MAX // max(1, sum(not each.conditions.dependencies for each in functions))
+def _roots(workflow: WorkflowSpec) -> list[FunctionSpec]:
+    return [each for each in workflow.functionspecs if not each.conditions.dependencies]
+
+
+def _room(roots: int) -> int:
+    """Return the bytes that the arguments of one workflow can have as JSON. Each root has all."""
+    return min(ARGS_MAX, INPUTS_MAX // max(1, roots))
+
+
+def _check_size(size: int, workflow: str) -> None:
+    if size > _room(workflow.count("{")):  # a bound on the roots, which usually saves the parsing
+        room = _room(len(_roots(WorkflowSpec.from_json(workflow))))
+        if size > room:
+            raise SchemaError(f"arg must have at most {room} bytes as JSON, got {size}")
 
 
 def _fitting(args: list[Document], room: int) -> list[Document]:
@@ -169,12 +178,3 @@ def _fitting(args: list[Document], room: int) -> list[Document]:
 
 def _size(arg: str) -> int:
     return len(write_json(arg, "arg").encode()) + 1  # with its comma
-
-
-def _spec(generator: Generator, args: list[Document]) -> WorkflowSpec:
-    """The generator's workflow, with these arguments for its roots."""
-    spec = WorkflowSpec.from_json(generator.workflowspec)
-    for function in spec.functionspecs:
-        if not function.conditions.dependencies:
-            function.args = [arg["arg"] for arg in args]
-    return spec

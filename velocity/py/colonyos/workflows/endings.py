@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 
 from velocity._core.document import Document
 from velocity._core.engine import before_commit_wait
-from velocity.py.colonyos.constants import CANCELLED, RUNNING, WAITING
+from velocity.py.colonyos.constants import CANCELLED, FAILED, RUNNING, WAITING
 from velocity.py.colonyos.processes.transitions import cancelled, failed, put_in_state
 from velocity.py.colonyos.storage.batches import BATCH, pages, within_bytes
 from velocity.py.colonyos.storage.holds import Hold
@@ -64,6 +64,11 @@ def is_ending(data: Data, graph_id: str) -> bool:
     return bool(in_progress(data, _KIND, graph_id=graph_id))
 
 
+def is_failing(data: Data, graph_id: str) -> bool:
+    """Like `is_ending`, but False for a cancellation."""
+    return any(each["state"] == FAILED for each in in_progress(data, _KIND, graph_id=graph_id))
+
+
 @resumable(_KIND)
 def _end_in_batches(operation: Operation, **arguments: Any) -> None:
     data, ending = operation.store._data, Ending(**arguments)
@@ -73,6 +78,14 @@ def _end_in_batches(operation: Operation, **arguments: Any) -> None:
             ids = [each.id for each in page if ending.affects(each)]
             while ids:
                 ids = operation.atomically(partial(end_processes, data, ending, ids))
+    operation.atomically(partial(_restore_state, ending))
+
+
+def _restore_state(ending: Ending, step: Step) -> None:
+    """Before the first batch, ProcessGraph.resolve() or a 0.2.0 server can revive the graph."""
+    graph = step.get("processgraphs", ending.graph_id)
+    if graph is not None and graph["state"] in (WAITING, RUNNING):
+        put_graph_in_state(step, graph.id, ending.state, ending.moment)
 
 
 def end_processes(data: Data, ending: Ending, ids: list[str], step: Step) -> list[str]:

@@ -72,7 +72,7 @@ def _advance(data: Data, step: Step, graph: Document, process_id: str, moment: d
         return True
     if state == WAITING and not counters.has_other_started(data, step, process):
         return False
-    if state == SUCCESS and len(process["children"]) > BATCH:
+    if state == SUCCESS and len(process["children"]) > BATCH and graph["state"] != SUCCESS:
         _release_later(step, graph.id, process.id)
     elif state in (SUCCESS, FAILED):
         released = release_children(step, process, process["children"])

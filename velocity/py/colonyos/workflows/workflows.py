@@ -30,7 +30,7 @@ from velocity.py.colonyos.storage.store import (
     now,
 )
 from velocity.py.colonyos.workflows.counters import has_unfinished
-from velocity.py.colonyos.workflows.endings import Ending, end_graph
+from velocity.py.colonyos.workflows.endings import Ending, end_graph, is_failing
 from velocity.py.colonyos.workflows.function_statistics import count_call
 from velocity.py.colonyos.workflows.graph_transitions import resolve_graph
 
@@ -126,6 +126,7 @@ class Workflows(Store):
             run.take_turn(process_graph_id)
             graph = run.get("processgraphs", process_graph_id)
             unfinished = has_unfinished(run, process_graph_id)
+            unfinished = unfinished and not is_failing(data, process_graph_id)
             if graph is not None and graph["state"] not in (WAITING, RUNNING) and not unfinished:
                 state = transitions.STATE_NAMES[graph["state"]]
                 raise ProcessStateError(
