@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import gc
 import logging
 import shlex
 from collections.abc import Iterator
@@ -34,6 +35,8 @@ from velocity.py.records.enums import StorageMode
 from velocity.py.tls.certificates import HTTPSCertificate
 from velocity.py.wire.addresses import Address, host_and_port
 
+FULL_GC_THRESHOLD = 200  # collections of the middle generation; the default is 10
+
 
 def run_server(options: argparse.Namespace) -> int:
     proposed_id, files = read_server_id(), read_certificate(options)
@@ -43,6 +46,7 @@ def run_server(options: argparse.Namespace) -> int:
     certificate = None if files is None else HTTPSCertificate(*files, "ColonyOS API")
     tls = None if certificate is None else certificate.context
     with (
+        _fewer_full_gcs(),
         Listener(settings.host, settings.port, tls) as listener,
         _open_service(options, config) as service,
     ):
@@ -69,6 +73,17 @@ def run_server(options: argparse.Namespace) -> int:
             key_file = str(key) if is_key_new else None
             service.report_ready(url, url=url, port=port, server_id=server_id, key_file=key_file)
             return service.run_until_shutdown()
+
+
+@contextmanager
+def _fewer_full_gcs() -> Iterator[None]:
+    """By default, a large workflow causes about ten, and each stops all threads."""
+    thresholds = gc.get_threshold()
+    gc.set_threshold(*thresholds[:2], FULL_GC_THRESHOLD)
+    try:
+        yield
+    finally:
+        gc.set_threshold(*thresholds)
 
 
 def _check_tls(options: argparse.Namespace, settings: ServerSettings) -> None:
