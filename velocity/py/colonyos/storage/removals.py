@@ -34,6 +34,7 @@ from velocity.py.colonyos.storage.step import Step
 from velocity.py.colonyos.storage.store import Store, check_texts, now
 
 PARTS = 4  # into which a page is split
+POSTPONED_MAX = 8  # pages
 
 
 def remove_matching(store: Store, name: str, /, **wanted: str) -> None:
@@ -98,12 +99,22 @@ class Sweep:
             pass
 
     def remove_in_steps(self, target: Target) -> Iterator[None]:
-        """Yield after each page."""
+        """Yield after each page.
+
+        Pages that fail come last, or writers at the head of a queue would follow the sweep.
+        """
         name, filter = target.collection, target.filter
+        postponed: list[list[Document]] = []
         keys = index_order(name, filter)
         for page in pages(self.store.db[name], filter, keys, target.projection(), self.size):
-            if due := [each for each in page if self._is_due(each)]:
-                self._remove_page(target, due)
+            due = [each for each in page if self._is_due(each)]
+            if due and not self._try_page(target, due):
+                postponed.append(due)
+            if len(postponed) > POSTPONED_MAX:
+                self._split(target, postponed.pop())
+            yield
+        for page in reversed(postponed):
+            self._split(target, page)
             yield
 
     def remove_alone(self, target: Target, id: str) -> None:
@@ -117,7 +128,7 @@ class Sweep:
             and all(document.get(name, until) <= until for name in TRANSITION_TIMES)
         )
 
-    def _remove_page(self, target: Target, page: list[Document]) -> None:
+    def _try_page(self, target: Target, page: list[Document]) -> bool:
         def fill(deletion: Deletion) -> None:
             self.check(deletion.step)
             deletion.add(target, page)
@@ -128,15 +139,17 @@ class Sweep:
 
         if is_eventual(self.store, target.collection) and not dependents(target, ""):
             self.store.db[target.collection].delete_many(self.store._atomically(select))
-            return
-        if try_deletion(self.store, fill):
-            return
+            return True
+        return try_deletion(self.store, fill)
+
+    def _split(self, target: Target, page: list[Document]) -> None:
         if len(page) == 1:
             self.remove_alone(target, page[0].id)
             return
         size = math.ceil(len(page) / PARTS)
-        for at in reversed(range(0, len(page), size)):  # or claims at the head would hit every part
-            self._remove_page(target, page[at : at + size])
+        for at in reversed(range(0, len(page), size)):
+            if not self._try_page(target, page[at : at + size]):
+                self._split(target, page[at : at + size])
 
     def _delete_alone(self, target: Target, id: str, step: Step) -> None:
         self.check(step)
