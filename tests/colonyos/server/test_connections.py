@@ -8,19 +8,20 @@ import socket
 import ssl
 import threading
 from contextlib import ExitStack, contextmanager, suppress
-from functools import partial
+from functools import partial, partialmethod
 from http.client import parse_headers
 
 import pytest
+import uvloop
 from websocket import ABNF
 
 from bench.colonyos.client import Identity, result_of
 from support.certificates import Authority
 from support.colonyos.raw_http import H2C, chunked, head, post
-from support.colonyos.sites import COLONY, spec
+from support.colonyos.sites import COLONY, Site, spec
 from support.colonyos.waits import LONG, waiting_site
 from support.waiting import DEADLINE, eventually, wait_until_set
-from velocity.colonyos import WAITING
+from velocity.colonyos import WAITING, FunctionSpec, Process
 from velocity.py.colonyos.server.application import serving
 from velocity.py.colonyos.server.listener import Listener
 from velocity.py.colonyos.server.settings import ServerSettings
@@ -129,6 +130,35 @@ def test_a_connection_is_kept_only_if_the_client_expects_it(dial):
     assert peer.input.read() == b""
     peer = dial().send(post(VERSION, "Connection: close") + post(VERSION))
     assert (peer.status(), peer.headers["Connection"], peer.input.read()) == (200, "close", b"")
+
+
+@pytest.fixture
+def large_query(adapter, stack):
+    """The body of a request whose reply exceeds the kernel's buffers."""
+    process = Process.create(FunctionSpec.from_dict(spec(args=["a" * (8 << 20)])))
+    user = Site(adapter, 0, stack).user
+    adapter.add_process(process)
+    return user.envelope("getprocess", processid=process.processid)
+
+
+def test_a_large_reply_ends_only_a_tls_connection(dial, large_query):
+    peer = dial().send(post(large_query))
+    assert peer.status() == 200
+    assert result_of(peer.body)["state"] == WAITING
+    if isinstance(peer.socket, ssl.SSLSocket):
+        assert (peer.headers["Connection"], peer.input.read()) == ("close", b"")
+    else:
+        assert peer.send(post(VERSION)).status() == 200
+
+
+@pytest.mark.parametrize("dial", ["tls"], indirect=True)
+def test_the_last_reply_outlasts_the_default_timeout_of_tls(dial, large_query, monkeypatch):
+    hasty = partialmethod(uvloop.Loop.connect_accepted_socket, ssl_shutdown_timeout=1e-6)
+    monkeypatch.setattr(uvloop.Loop, "connect_accepted_socket", hasty)
+    slow = dial().send(post(large_query, "Connection: close"))
+    assert slow.status(has_body=False) == 200
+    assert dial().send(post(VERSION)).status() == 200  # the loop has run its timers
+    assert len(slow.input.read()) == int(slow.headers["Content-Length"])
 
 
 @pytest.mark.parametrize("encode", [post, chunked])

@@ -126,9 +126,11 @@ class Connections:
         self.spawn(self._connect(connection))
 
     async def _connect(self, connection: Connection) -> None:
-        tls = self._listener.tls() if self._listener.tls else None
+        tls: dict[str, Any] = {}
+        if self._listener.tls:  # the shutdown includes sending the last response
+            tls = {"ssl": self._listener.tls(), "ssl_shutdown_timeout": self.settings.idle_timeout}
         try:
-            await self._loop.connect_accepted_socket(lambda: connection, connection.socket, ssl=tls)
+            await self._loop.connect_accepted_socket(lambda: connection, connection.socket, **tls)
         except OSError as error:  # the TLS handshake has failed
             if getattr(error, "reason", None) == "HTTP_REQUEST":
                 self._warn(PLAIN_HTTP)

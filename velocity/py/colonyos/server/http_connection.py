@@ -18,6 +18,7 @@ from velocity.py.colonyos.server.settings import ServerSettings
 
 READ_BUFFER = 1 << 16  # bytes of unparsed input above which reading pauses
 RATE_MIN = 10_000  # bytes per second of a body, on top of the request timeout
+TLS_BUFFER_MAX = 1 << 20  # bytes that a connection may keep between requests
 ESTABLISHED = b"\x01"  # the first byte of Linux's tcp_info
 
 Handler = Callable[[HTTPRequest, "Connection"], None]
@@ -71,7 +72,7 @@ class Connection(asyncio.Protocol):
         if self._has_hung_up or self.transport.is_closing():
             self.disconnect()
             return
-        if is_last := request.is_last or server.is_stopping:
+        if is_last := request.is_last or server.is_stopping or self._would_keep_memory(reply):
             headers += CLOSE
         elif b"connection" in request.headers:  # HTTP/1.0 requires the confirmation
             headers += KEEP_ALIVE
@@ -156,6 +157,10 @@ class Connection(asyncio.Protocol):
     def resume_writing(self) -> None:
         self._is_writing_paused = False
         self._schedule()
+
+    def _would_keep_memory(self, reply: Reply) -> bool:
+        """OpenSSL's output buffer grows to the largest response, and only closing frees it."""
+        return len(reply.body) > TLS_BUFFER_MAX and bool(self.transport.get_extra_info("cipher"))
 
     def _schedule(self) -> None:
         """Continue in the next iteration of the event loop, after the other clients."""
