@@ -9,12 +9,13 @@ from contextlib import ExitStack
 import pytest
 
 from support.cluster.clusters import Cluster
+from support.colonyos.processes import add, spec
 from support.colonyos.shapes import SHAPES, have_succeeded, run_task, workflow
 from support.threads import run_threads
-from support.waiting import repeat_until, wait_until_set
+from support.waiting import DEADLINE, repeat_until, wait_until_set
 from velocity import Config
 from velocity._core import engine
-from velocity.colonyos import ColonyOSAdapter, Executor
+from velocity.colonyos import ColonyOSAdapter, Executor, Function
 from velocity.py.colonyos.storage import turns
 
 pytestmark = pytest.mark.slow
@@ -96,6 +97,48 @@ def test_three_nodes_share_a_workflow(tmp_path, shape, size, conflicts):
         shares = run_together(adapters, shape, size, 6)
         assert min(shares) >= size // 40
         assert sum(each.conflicts for each in adapters) <= conflicts * 2 * size
+
+
+@pytest.mark.parametrize("shared", ["function", "queue"])
+def test_steps_that_compete_outside_a_workflow_retry_in_turn(tmp_path, monkeypatch, shared):
+    monkeypatch.setattr(turns, "WAIT_MAX", 600)
+    threads, attempts = 32, []
+    together = threading.Barrier(threads, timeout=DEADLINE)
+
+    class Colliding(ColonyOSAdapter):
+        """The first attempts of all threads end together."""
+
+        def _atomically(self, step):
+            runs = []
+
+            def attempt(run):
+                attempts.append(run)
+                runs.append(run)
+                result = step(run)
+                if len(runs) == 1:
+                    run.turn.end()
+                    together.wait()
+                return result
+
+            return super()._atomically(attempt)
+
+    with Cluster(tmp_path) as cluster:
+        db = next(iter(cluster.nodes.values()))
+        adapter, colliding = ColonyOSAdapter(db), Colliding(db, defer_heartbeats=True)
+        adapter.add_executor(Executor("e", "t", "e", "c"))
+        if shared == "function":
+            names = {"executorname": "e", "colonyname": "c", "funcname": spec().funcname}
+            adapter.add_function(Function("f", **names))
+            ids = [add(adapter).processid for _ in range(threads)]
+            assert all(adapter.assign_process("c", "e") for _ in ids)
+            run_threads(lambda n: colliding.close_successful(ids[n], statistics=True), threads)
+            assert db["functions"]["f"]["counter"] == threads
+        else:
+            for _ in range(threads):
+                adapter.add_workflow("c", workflow("sweep", 1))
+            run_threads(lambda _: colliding.assign_process("c", "e"), threads)
+            assert adapter.count_running_processes() == threads
+        assert threads < len(attempts) <= 2.2 * threads
 
 
 @pytest.mark.parametrize("is_same", [False, True], ids=["another workflow", "after the wait"])

@@ -40,6 +40,7 @@ class Choice:
                     process = _any_equal(data, where, process)
                 self._tried = process.id
         if process is not None:
+            step.competes_for = f"queue {process['colonyname']} {process['executortype']}"
             step.remember("processes", process)
         return process
 

@@ -7,7 +7,7 @@ from typing import Any
 
 from velocity._core.document import Document
 from velocity._core.engine import begin_transaction
-from velocity._core.errors import SchemaError
+from velocity._core.errors import ConflictError, SchemaError
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.transaction import DirectTransaction, Transaction
@@ -21,6 +21,7 @@ class Step(Transaction):
     """A transaction whose queries do not conflict with writes to other documents."""
 
     turn: Turn  # set by Store._atomically
+    competes_for = ""  # after a conflict, steps with the same value take turns
     follow_ups: tuple[Callable[[Any], None], ...] = ()  # called with the store after the commit
 
     def __enter__(self) -> Step:
@@ -80,6 +81,14 @@ class Step(Transaction):
     def require_unchanged(self, collection: str, part: Document) -> None:
         """Like `remember`, for a part of a document, which `get` must not return."""
         self._ops.insert(0, ("check", self._handle(collection), part.id, None, None, part._stamp))
+
+    def check_parts(self) -> None:
+        """Raise ConflictError now if a document passed to `require_unchanged` has changed."""
+        for kind, handle, id, _, _, stamp in self._ops:
+            if kind == "check":
+                current = self.peek(handle.name, {"_id": id}, [])
+                if current is None or current._stamp != stamp:
+                    raise ConflictError(f"document {id!r} was changed by a concurrent write")
 
     def collections_read(self) -> list[Collection]:
         """Return the collections in which the step has read documents."""

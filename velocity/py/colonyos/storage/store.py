@@ -202,12 +202,19 @@ class Store:
         return result
 
     def _repeat(self, step: Callable[[Step], T], failed: Step) -> tuple[T, Step]:
-        with Attempts("the transaction", failed.collections_read, lease=LOCK_LEASE) as attempts:
-            while attempts.begin():
-                with suppress(ConflictError), self._begin() as run:
-                    run.turn = failed.turn
-                    run.turn.may_wait = not attempts.locked  # its holder may wait for that lock
-                    return step(run), run
+        among_rivals = Turn()
+        try:
+            if failed.competes_for:
+                failed.turn.end()
+                among_rivals.take(self._db, failed.competes_for)
+            with Attempts("the transaction", failed.collections_read, lease=LOCK_LEASE) as attempts:
+                while attempts.begin():
+                    with suppress(ConflictError), self._begin() as run:
+                        run.turn = failed.turn
+                        run.turn.may_wait = not attempts.locked  # its holder may wait for that lock
+                        return step(run), run
+        finally:
+            among_rivals.end()
 
     def _begin(self) -> Step:
         db = self._data.db

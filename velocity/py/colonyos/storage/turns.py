@@ -1,5 +1,8 @@
 """Turns: the steps of one workflow run one at a time within a process.
 
+So do the retries of steps that compete for something else, such as the head of a queue. They take
+that turn before a workflow's, so none deadlock.
+
 This only prevents conflicts. Correctness depends on the checks of each commit, which also cover
 other processes and nodes.
 """
@@ -20,7 +23,7 @@ after_fork(_locks.clear)  # their holders do not exist in the child
 
 
 class Turn:
-    """The lock that one call holds across its attempts. It holds at most one, so none deadlock."""
+    """At most one lock, which a call holds across its attempts."""
 
     may_wait = True
     _key: tuple[int, str] | None = None
@@ -44,6 +47,6 @@ class Turn:
 
     def end(self) -> None:
         """Let the next call continue."""
-        lock, self._held = self._held, None
+        lock, self._held, self._key = self._held, None, None
         if lock is not None:
             lock.release()

@@ -36,6 +36,7 @@ def count_call(data: Data, step: Step, process: Document, moment: datetime) -> N
         "funcname": process["spec"]["funcname"],
     }
     for function in step.find_committed("functions", offered):
+        step.competes_for = f"function {function.id}"
         step.update("functions", function.id, _counted(function, durations(process, moment)))
 
 
