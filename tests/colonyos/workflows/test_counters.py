@@ -12,7 +12,9 @@ from support.colonyos.shapes import have_succeeded, run_task, workflow
 from velocity import Config, ConflictError, VelocityError
 from velocity import colonyos as c
 from velocity.py.colonyos.scheduling.long_polls import undo_assignment
+from velocity.py.colonyos.storage.batches import BATCH
 from velocity.py.colonyos.storage.store import now
+from velocity.py.colonyos.workflows import counters, graph_transitions
 from velocity.py.colonyos.workflows.graph_transitions import resolve_graph
 
 
@@ -165,6 +167,30 @@ def test_earlier_steps_do_not_conflict(adapter, shape):
     for step in [uncommitted_close(adapter, id) for id in started(adapter, shape, 16)]:
         step.commit()
     assert adapter.count_successful_processes() == 2
+
+
+@pytest.mark.parametrize("width", [1, BATCH + 1])
+def test_a_parent_that_is_overtaken_does_not_walk_the_workflow(monkeypatch, width):
+    after = {"dependencies": ["t0", "t1"]}
+    submitted = workflow("sweep", 2)
+    submitted.functionspecs += [spec(nodename=str(n), conditions=after) for n in range(width)]
+    with c.ColonyOSAdapter(Config(storage_mode="memory-only")) as adapter:
+        adapter.add_executor(c.Executor("e", "t", "e", "c"))
+        adapter.add_workflow("c", submitted)
+        slow, fast = (adapter.assign_process("c", "e").processid for _ in range(2))
+        pending, has_other_active = [uncommitted_close(adapter, fast)], counters.has_other_active
+
+        def overtaken(step, process):
+            if pending:
+                pending.pop().commit()
+            return has_other_active(step, process)
+
+        monkeypatch.setattr(counters, "has_other_active", overtaken)
+        monkeypatch.delattr(counters, "have_others_succeeded")
+        monkeypatch.delattr(graph_transitions, "walk_graph")
+        adapter.close_successful(slow)
+        adapter.resume_operations(0)
+        assert not pending and not adapter.db["processes"].count({"waitforparents": True})
 
 
 def test_a_workflow_heals_after_a_write_that_did_not_mark_it(adapter):

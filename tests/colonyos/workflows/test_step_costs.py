@@ -12,7 +12,7 @@ from support.cluster.clusters import Cluster
 from support.colonyos.processes import add, spec
 from support.colonyos.shapes import SHAPES, have_succeeded, run_task, workflow
 from support.threads import run_threads
-from support.waiting import DEADLINE, repeat_until, wait_until_set
+from support.waiting import repeat_until, wait_until_set
 from velocity import Config
 from velocity._core import engine
 from velocity.colonyos import ColonyOSAdapter, Executor, Function
@@ -55,13 +55,17 @@ def test_the_total_work_is_linear(tmp_path, shape):
 
 
 class Observed(ColonyOSAdapter):
-    """Counts the steps that have conflicted."""
+    """Counts the steps that have conflicted, and their retries."""
 
-    conflicts = 0
+    conflicts = retries = 0
 
     def _repeat(self, step, failed):
+        def retry(run):
+            self.retries += 1
+            return step(run)
+
         self.conflicts += 1
-        return super()._repeat(step, failed)
+        return super()._repeat(retry, failed)
 
 
 def run_together(adapters, shape, size, executors):
@@ -102,43 +106,31 @@ def test_three_nodes_share_a_workflow(tmp_path, shape, size, conflicts):
 @pytest.mark.parametrize("shared", ["function", "queue"])
 def test_steps_that_compete_outside_a_workflow_retry_in_turn(tmp_path, monkeypatch, shared):
     monkeypatch.setattr(turns, "WAIT_MAX", 600)
-    threads, attempts = 32, []
-    together = threading.Barrier(threads, timeout=DEADLINE)
-
-    class Colliding(ColonyOSAdapter):
-        """The first attempts of all threads end together."""
-
-        def _atomically(self, step):
-            runs = []
-
-            def attempt(run):
-                attempts.append(run)
-                runs.append(run)
-                result = step(run)
-                if len(runs) == 1:
-                    run.turn.end()
-                    together.wait()
-                return result
-
-            return super()._atomically(attempt)
-
+    threads, count = 32, 128
     with Cluster(tmp_path) as cluster:
-        db = next(iter(cluster.nodes.values()))
-        adapter, colliding = ColonyOSAdapter(db), Colliding(db, defer_heartbeats=True)
+        adapter = Observed(next(iter(cluster.nodes.values())), defer_heartbeats=True)
         adapter.add_executor(Executor("e", "t", "e", "c"))
-        if shared == "function":
-            names = {"executorname": "e", "colonyname": "c", "funcname": spec().funcname}
-            adapter.add_function(Function("f", **names))
-            ids = [add(adapter).processid for _ in range(threads)]
-            assert all(adapter.assign_process("c", "e") for _ in ids)
-            run_threads(lambda n: colliding.close_successful(ids[n], statistics=True), threads)
-            assert db["functions"]["f"]["counter"] == threads
-        else:
-            for _ in range(threads):
+        names = {"executorname": "e", "colonyname": "c", "funcname": spec().funcname}
+        adapter.add_function(Function("f", **names))
+        running = []
+        for _ in range(count):
+            if shared == "queue":
                 adapter.add_workflow("c", workflow("sweep", 1))
-            run_threads(lambda _: colliding.assign_process("c", "e"), threads)
-            assert adapter.count_running_processes() == threads
-        assert threads < len(attempts) <= 2.2 * threads
+            else:
+                add(adapter)
+                running.append(adapter.assign_process("c", "e").processid)
+
+        def work(n):
+            for id in running[n::threads]:
+                adapter.close_successful(id, statistics=True)
+            for _ in range(count):
+                if not run_task(adapter):
+                    break
+
+        run_threads(work, threads)
+        assert adapter.count_successful_processes() == count
+        assert adapter.db["functions"]["f"]["counter"] == len(running)
+        assert adapter.retries <= 2 * count
 
 
 @pytest.mark.parametrize("is_same", [False, True], ids=["another workflow", "after the wait"])

@@ -47,9 +47,10 @@ def resolve_graph(data: Data, step: Step, process: Document, moment: datetime) -
         if step.get("processes", process.id)["state"] == RUNNING:  # the next attempt skips it
             raise ConflictError(f"process graph {id!r} ended during the assignment")
         return
-    if graph.get(RESOLVED) and _advance(data, step, graph, process.id, moment):
-        step.require_unchanged("processgraphs", graph)
-    else:
+    has_advanced = graph.get(RESOLVED) and _advance(data, step, graph, process.id, moment)
+    step.require_unchanged("processgraphs", graph)
+    if not has_advanced:
+        step.check_parts()
         _walk(data, step, process, moment)
 
 
@@ -80,6 +81,7 @@ def _advance(data: Data, step: Step, graph: Document, process_id: str, moment: d
             return False
         is_active = any(each["state"] == WAITING for each in released)
         if not is_active and not counters.has_other_active(step, process):
+            step.check_parts()  # a witness may have just finished, and left its children to us
             if state == SUCCESS and _succeed(data, step, process, moment):
                 return True
             if not _resume_releases(data, step, graph.id):
@@ -126,9 +128,13 @@ def _release_later(step: Step, graph_id: str, parent_id: str) -> None:
     follow_up(step, _RELEASE, {"graph_id": graph_id, "parent_id": parent_id})
 
 
+def _releasing_parents(data: Data, graph_id: str) -> set[str]:
+    return {each["parent_id"] for each in in_progress(data, _RELEASE, graph_id=graph_id)}
+
+
 def _resume_releases(data: Data, step: Step, graph_id: str) -> bool:
     """Repeat the graph's unfinished releases after this step. Return False if it has none."""
-    parents = {each["parent_id"] for each in in_progress(data, _RELEASE, graph_id=graph_id)}
+    parents = _releasing_parents(data, graph_id)
     for id in parents:
         _release_later(step, graph_id, id)
     return bool(parents)
@@ -151,7 +157,10 @@ def _release_in_batches(operation: Operation, graph_id: str, parent_id: str) -> 
 
     def walk_if_stuck(step: Step) -> None:
         step.take_turn(graph_id)
-        if is_complete and counters.has_other_active(step, parent):
+        if is_complete and (
+            counters.has_other_active(step, parent)
+            or _releasing_parents(data, graph_id) - {parent_id}
+        ):
             return
         graph = step.get("processgraphs", graph_id)
         is_unfinished = graph is not None and counters.has_unfinished(step, graph_id)
