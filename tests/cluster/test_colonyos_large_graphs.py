@@ -10,9 +10,10 @@ import pytest
 
 from support.cluster.clusters import Cluster
 from support.colonyos.fans import WIDTH, fan, start_fan, states
-from support.colonyos.processes import COLONY
+from support.colonyos.processes import COLONY, spec
 from support.threads import run_threads
 from support.waiting import DEADLINE, eventually
+from velocity import SchemaError
 from velocity.colonyos import (
     CANCELLED,
     FAILED,
@@ -21,6 +22,7 @@ from velocity.colonyos import (
     Cron,
     Generator,
     ProcessStateError,
+    WorkflowSpec,
 )
 from velocity.py.colonyos.storage.store import now
 
@@ -76,3 +78,13 @@ def test_crons_and_generators_submit_more_than_an_entry_once(adapters):
     first.pack_generator("g", "argument")
     run_threads(tick, 2)
     assert (first.count_process_graphs(), first.count_processes()) == (2, 22)
+
+
+def test_a_node_copies_at_most_64_mib_to_the_roots(adapters):
+    first, text = adapters[0], "x" * (1 << 20)
+    roots = WorkflowSpec(functionspecs=[spec(nodename=str(n)) for n in range(64)])
+    with pytest.raises(SchemaError, match="inputs of all roots"):
+        first.add_workflow(COLONY, roots, input=[text])
+    first.add_generator(Generator("g", colonyname=COLONY, workflowspec=roots.to_json()))
+    with pytest.raises(SchemaError, match=f"at most {len(text)} bytes"):
+        first.pack_generator("g", text)

@@ -21,9 +21,9 @@ from velocity.colonyos import (
     ProcessStateError,
     WorkflowSpec,
 )
-from velocity.py.colonyos.automation import generator_runs
 from velocity.py.colonyos.storage.batches import BATCH_BYTES
 from velocity.py.colonyos.storage.operations import Operation
+from velocity.py.colonyos.workflows import submission
 from velocity.py.colonyos.workflows.submission import INPUTS_MAX
 
 
@@ -184,7 +184,8 @@ def test_a_cron_run_fails_if_its_roots_would_multiply_a_large_input(adapter):
 
 
 def test_the_roots_of_a_generator_share_the_limit_of_its_arguments(adapter, monkeypatch):
-    monkeypatch.setattr(generator_runs, "INPUTS_MAX", 10_000)
+    for name in ("INPUTS_MAX", "NODE_INPUTS_MAX"):
+        monkeypatch.setattr(submission, name, 10_000)
     roots = WorkflowSpec(functionspecs=[spec(nodename=str(n)) for n in range(10)]).to_json()
     adapter.add_generator(Generator("g", colonyname=COLONY, trigger=3, workflowspec=roots))
     with pytest.raises(SchemaError, match="at most 1000 bytes"):

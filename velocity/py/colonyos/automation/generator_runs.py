@@ -27,7 +27,7 @@ from velocity.py.colonyos.storage.timers import handle_each, in_insertion_order
 from velocity.py.colonyos.types.automation import GeneratorArg
 from velocity.py.colonyos.types.graph import ProcessGraph
 from velocity.py.colonyos.types.spec import FunctionSpec, WorkflowSpec
-from velocity.py.colonyos.workflows.submission import INPUTS_MAX, new_workflow
+from velocity.py.colonyos.workflows.submission import inputs_max, new_workflow
 
 IDLE_MAX = 60  # seconds for which unchanged change counts are trusted
 ARGS_MAX = 15 << 20  # bytes of JSON in one workflow, so that its roots fit in a document
@@ -45,8 +45,8 @@ class GeneratorRuns(Store):
 
         Raises:
             NotFoundError: If the generator does not exist.
-            SchemaError: If the argument exceeds 15 MiB as JSON, or 256 MiB divided by
-                the number of the workflow's roots.
+            SchemaError: If the argument exceeds 15 MiB as JSON, or 256 MiB (64 MiB on a cluster
+                node) divided by the number of the workflow's roots.
         """
         data = self._data
         check_texts(generator_id=generator_id, arg=arg)
@@ -56,7 +56,7 @@ class GeneratorRuns(Store):
             found = step.get("generators", generator_id) if generator_id else None
             if found is None:
                 raise NotFoundError(f"generator {generator_id!r} does not exist")
-            _check_size(size, found["workflowspec"])
+            _check_size(data, size, found["workflowspec"])
             if found["firstpack"] == ZERO_TIME:
                 step.update("generators", generator_id, {"firstpack": clock()})
             packed = GeneratorArg.create(generator_id, found["colonyname"], arg)
@@ -134,7 +134,7 @@ def _submit(data: Data, id: str, moment: datetime, step: Step) -> ProcessGraph |
         return None
     workflow = WorkflowSpec.from_json(generator.workflowspec)
     roots = _roots(workflow)
-    args = _fitting(args, _room(len(roots)))
+    args = _fitting(args, _room(data, len(roots)))
     values = [arg["arg"] for arg in args]
     for root in roots:
         root.args = values
@@ -158,14 +158,14 @@ def _roots(workflow: WorkflowSpec) -> list[FunctionSpec]:
     return [each for each in workflow.functionspecs if not each.conditions.dependencies]
 
 
-def _room(roots: int) -> int:
+def _room(data: Data, roots: int) -> int:
     """Return the bytes that the arguments of one workflow can have as JSON. Each root has all."""
-    return min(ARGS_MAX, INPUTS_MAX // max(1, roots))
+    return min(ARGS_MAX, inputs_max(data) // max(1, roots))
 
 
-def _check_size(size: int, workflow: str) -> None:
-    if size > _room(workflow.count("{")):  # a bound on the roots, which usually saves the parsing
-        room = _room(len(_roots(WorkflowSpec.from_json(workflow))))
+def _check_size(data: Data, size: int, workflow: str) -> None:
+    if size > _room(data, workflow.count("{")):  # a bound on the roots that needs no parsing
+        room = _room(data, len(_roots(WorkflowSpec.from_json(workflow))))
         if size > room:
             raise SchemaError(f"arg must have at most {room} bytes as JSON, got {size}")
 

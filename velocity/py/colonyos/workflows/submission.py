@@ -17,6 +17,7 @@ from velocity.py.colonyos.constants import NOTSET
 from velocity.py.colonyos.processes.documents import list_text, new_process
 from velocity.py.colonyos.processes.unresolved import RESOLVED
 from velocity.py.colonyos.storage.collections import LAYOUTS
+from velocity.py.colonyos.storage.sequence import is_node
 from velocity.py.colonyos.storage.step import Step
 from velocity.py.colonyos.storage.store import (
     Data,
@@ -33,6 +34,7 @@ from velocity.py.colonyos.workflows.graphs import graph_document, graph_of
 from velocity.py.config.settings import Config
 
 INPUTS_MAX = 256 << 20  # bytes; each root of a cron's run stores all outputs of the last run
+NODE_INPUTS_MAX = 64 << 20  # a node needs ten times the size of a transaction to replicate it
 
 
 class Submission(Store):
@@ -66,7 +68,7 @@ class Submission(Store):
         Raises:
             SchemaError: If the workflow is empty or specifies another colony, a `nodename` is empty
                 or duplicated, the dependencies are unknown or form a cycle, or the inputs of all
-                roots exceed 256 MiB.
+                roots exceed 256 MiB (64 MiB on a cluster node).
         """
         data = self._data
         check_texts(colony_name=colony_name, initiatorid=initiatorid, initiatorname=initiatorname)
@@ -119,6 +121,11 @@ def new_workflow(
     graph = ProcessGraph.create(colony_name)
     graph.initiatorid, graph.initiatorname = initiatorid, initiatorname
     made = _members(graph, workflow, input)
+    size, most = len(list_text(input, "in")) * len(graph.rootprocessids), inputs_max(data)
+    if size > most:
+        raise SchemaError(
+            f"the inputs of all roots must have at most {most:,} bytes as JSON, got {size:,}"
+        )
     id, fields = graph_document(data, graph, moment)
     step.insert("processgraphs", id, {**fields, RESOLVED: True})
     for document in _documents(data, made, moment):
@@ -126,6 +133,11 @@ def new_workflow(
     stored = graph_of(step.get("processgraphs", id))
     stored.processids = [process.processid for process in made]
     return stored
+
+
+def inputs_max(data: Data) -> int:
+    """Return the limit on the bytes that a submission copies to its roots."""
+    return NODE_INPUTS_MAX if is_node(data.db) else INPUTS_MAX
 
 
 def _members(graph: ProcessGraph, workflow: WorkflowSpec, input: list[Any] | None) -> list[Process]:
@@ -136,10 +148,6 @@ def _members(graph: ProcessGraph, workflow: WorkflowSpec, input: list[Any] | Non
         process.processgraphid = graph.processgraphid
         if not process.parents:
             graph.add_root(process.processid)
-    if (size := len(list_text(input, "in")) * len(graph.rootprocessids)) > INPUTS_MAX:
-        raise SchemaError(
-            f"the inputs of all roots must have at most {INPUTS_MAX:,} bytes as JSON, got {size:,}"
-        )
     return made
 
 
