@@ -122,7 +122,7 @@ class _Timers:
         # An operation does not record its colony, so each counts as one.
         operations = by_colony(lambda _: adapter._due_operations(), colony_of=attrgetter("_id"))
         suspensions = partial(self._threads.run, self._retry_suspended)
-        timers = {
+        timers: dict[str, tuple[float, Callable[[], Awaitable[object]]]] = {
             "heartbeats": (self._heartbeat_period, self.beat),
             "timeouts": (settings.timeout_period, by_colony(adapter._due_timeouts)),
             "crons": (settings.cron_period, crons),
