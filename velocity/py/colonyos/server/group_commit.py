@@ -1,22 +1,29 @@
 """Group commit: with sync_writes, outcomes wait for a sync instead of the writes themselves.
 
 Reads see writes that are not durable yet, so every outcome waits for all writes that precede it.
-The sync runs in a thread, and begins once the current pass of the event loop has ended.
+The sync runs in a thread, so a stalled disk does not stop the event loop. The loop waits briefly
+for it, which costs less CPU than competing for the GIL and waking for each new request.
 """
 
 from __future__ import annotations
 
 import asyncio
+import threading
 from collections import deque
+from collections.abc import Callable
 from functools import partial
+from queue import Empty, SimpleQueue
+from time import monotonic
 from typing import Any
 
 from velocity._core.engine import Engine, sync_progress, wait_synced
 from velocity._core.errors import StorageError
 from velocity.py.colonyos.server.results import Revocable
-from velocity.py.colonyos.server.thread_pool import Done, Lane, ThreadPool
+from velocity.py.colonyos.server.thread_pool import Done, outcome_of
 
-_LANE = Lane("sync", 1)
+# Seconds.
+DELAY_MAX = 0.002  # of a sync, while each pass of the event loop adds outcomes to it
+WAIT_MAX = 0.003  # of the event loop for a sync
 
 
 class GroupCommit:
@@ -25,11 +32,14 @@ class GroupCommit:
     def __init__(self, engine: Engine) -> None:
         # After a failure, the engine has only durable writes and refuses new ones.
         self.has_failed = False
-        self._engine, self._sync = engine, partial(wait_synced, engine)
+        self._engine = engine
         self._loop = asyncio.get_running_loop()
-        self._thread = ThreadPool(1)
+        self._calls: SimpleQueue[Callable[[], object] | None] = SimpleQueue()  # for the thread
+        self._results: SimpleQueue[Exception | None] = SimpleQueue()
+        self._thread = threading.Thread(target=self._work, name="velocity-colonyos-sync")
         self._held: deque[tuple[int, Done, Any]] = deque()  # each with the write that it awaits
         self._is_syncing = False
+        self._thread.start()
 
     def when_durable(self, done: Done, outcome: Any) -> None:
         """Pass on the outcome once all writes so far are durable, or else the error of the sync."""
@@ -42,11 +52,34 @@ class GroupCommit:
             self._schedule()
 
     def close(self) -> None:
-        self._thread.close()
+        self._calls.put(None)
+        self._thread.join()
 
     def _schedule(self) -> None:
         self._is_syncing = True
-        self._loop.call_soon(self._thread.submit, _LANE, self._sync, self._release)
+        self._loop.call_soon(self._begin, len(self._held), monotonic() + DELAY_MAX)
+
+    def _begin(self, held_before: int, deadline: float) -> None:
+        if len(self._held) > held_before and monotonic() < deadline:
+            self._loop.call_soon(self._begin, len(self._held), deadline)
+            return
+        self._calls.put(self._sync)
+        try:
+            error = self._results.get(timeout=WAIT_MAX)
+        except Empty:
+            self._calls.put(self._report_late)
+        else:
+            self._release(error)
+
+    def _work(self) -> None:
+        while (call := self._calls.get()) is not None:
+            call()
+
+    def _sync(self) -> None:
+        self._results.put(outcome_of(partial(wait_synced, self._engine)))
+
+    def _report_late(self) -> None:
+        self._loop.call_soon_threadsafe(self._release, self._results.get())
 
     def _release(self, error: Exception | None) -> None:
         self.has_failed |= isinstance(error, StorageError)

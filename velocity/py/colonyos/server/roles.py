@@ -76,7 +76,8 @@ class Roles:
     def _first_colony(self, caller: str, view: Callable[[Collection], Collection]) -> str | None:
         """The oldest record counts, because any colony can add an id that it has seen."""
         data = self._adapter._data
-        if view(data.security).get(SERVER_ID, {}).get("value") == caller:
+        owner = view(data.security).get(SERVER_ID)
+        if owner is not None and owner["value"] == caller:
             return ""
         records = (
             view(data.executors).find_one({"executorid": caller, **REGISTERED}, "sequence"),

@@ -68,7 +68,7 @@ class ThreadPool:
 
     def _work(self) -> None:
         while (call := self._started.get()) is not None:
-            self._loop.call_soon_threadsafe(self._finish, call, _outcome(call.function))
+            self._loop.call_soon_threadsafe(self._finish, call, outcome_of(call.function))
             del call  # an idle thread must not keep a request
 
     def _finish(self, call: _Call, outcome: Any) -> None:
@@ -84,7 +84,7 @@ class ThreadPool:
         call.done(outcome)
 
 
-def _outcome(function: Callable[[], Any]) -> Any:
+def outcome_of(function: Callable[[], Any]) -> Any:
     try:
         return function()
     except Exception as error:
