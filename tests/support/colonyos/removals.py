@@ -36,7 +36,8 @@ def load_processes(adapter, count=MANY, **fields):
 
 def put_records(adapter, name, count=DELETIONS_MAX + 1, **fields):
     order = "sequencenr" if name == "files" else "sequence"
-    adapter.db[name].put_many((f"{n}", record(name, **fields, **{order: n})) for n in range(count))
+    numbers = [adapter._data.sequence.next() for _ in range(count)]
+    adapter.db[name].put_many((f"{n}", record(name, **fields, **{order: n})) for n in numbers)
 
 
 @contextmanager

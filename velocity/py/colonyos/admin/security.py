@@ -5,7 +5,7 @@ from __future__ import annotations
 from velocity._core.errors import DuplicateKeyError, NotFoundError
 from velocity.py.colonyos.identity.colony_removal import COLLECTIONS
 from velocity.py.colonyos.storage.collections import LAYOUTS
-from velocity.py.colonyos.storage.deletion import Deletion, Target, try_deletion
+from velocity.py.colonyos.storage.deletion import Deletion, Target, delete_or_begin
 from velocity.py.colonyos.storage.holds import Hold, set_paused_names
 from velocity.py.colonyos.storage.removals import begin_removal
 from velocity.py.colonyos.storage.step import Step
@@ -67,10 +67,9 @@ class Security(Store):
         def begin(step: Step) -> None:
             _reset(step)
             filters = {each.collection: each.filter for each in _EVERYTHING}
-            begin_removal(step, filters, Hold(until=now()))
+            begin_removal(step, filters, Hold(until=now()), self._data.sequence.fence())
 
-        if not try_deletion(self, fill):
-            self._atomically(begin)
+        delete_or_begin(self, fill, begin)
 
     def is_enabled(self) -> bool:
         """Return True. Exists for compatibility with the ColonyOS interface."""

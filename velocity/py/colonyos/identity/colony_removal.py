@@ -11,12 +11,12 @@ from functools import partial
 
 from velocity._core.errors import NotFoundError
 from velocity.py.colonyos.scheduling.pauses import set_paused
-from velocity.py.colonyos.storage.deletion import Deletion, Target, try_deletion
+from velocity.py.colonyos.storage.deletion import Deletion, Target, delete_or_begin, try_deletion
 from velocity.py.colonyos.storage.holds import Hold
 from velocity.py.colonyos.storage.operations import Operation, end_operation, follow_up, resumable
 from velocity.py.colonyos.storage.removals import Sweep
 from velocity.py.colonyos.storage.step import Step
-from velocity.py.colonyos.storage.store import Store, now
+from velocity.py.colonyos.storage.store import Store
 
 PASSES_MAX = 3  # over the data of a colony to which clients keep adding
 
@@ -38,13 +38,14 @@ def remove_colony(store: Store, name: str, blueprints: bool) -> None:
         _check_record(colony.id, name, step)
         follow_up(step, "remove colony", arguments, Hold(name), key=colony.id)
 
-    if not try_deletion(store, partial(_delete_rest, colony.id, name, _targets(name, blueprints))):
-        store._atomically(begin)
+    delete_or_begin(
+        store, partial(_delete_rest, colony.id, name, _targets(name, blueprints)), begin
+    )
 
 
 @resumable("remove colony")
 def _remove(operation: Operation, id: str, name: str, blueprints: bool) -> None:
-    store, targets, start = operation.store, _targets(name, blueprints), operation.start_time()
+    store, targets = operation.store, _targets(name, blueprints)
 
     def check(step: Step) -> None:
         operation.check(step)
@@ -53,7 +54,8 @@ def _remove(operation: Operation, id: str, name: str, blueprints: bool) -> None:
     with suppress(NotFoundError):  # it has been removed or renamed by another call
         for _ in range(PASSES_MAX):
             for target in targets:
-                Sweep(store, check, max(start, now())).remove(target)
+                count = store.db[target.collection].count(target.filter)
+                Sweep(store, check, limit=count).remove(target)
             if try_deletion(store, partial(_delete_rest, id, name, targets)):
                 return
         store._atomically(partial(_delete_record, id, name))

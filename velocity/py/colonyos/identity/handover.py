@@ -6,7 +6,6 @@ The step that changes the executor handles the first batch, and an operation han
 from __future__ import annotations
 
 from collections.abc import Iterable
-from datetime import datetime
 from functools import partial
 from typing import Any
 
@@ -14,12 +13,13 @@ from velocity._core.document import Document
 from velocity.py.colonyos.constants import RUNNING
 from velocity.py.colonyos.processes.requeueing import requeued
 from velocity.py.colonyos.storage.batches import BATCH, index_order, pages, within_bytes
-from velocity.py.colonyos.storage.deletion import Deletion, Target, try_deletion
+from velocity.py.colonyos.storage.cutoff import Cutoff
+from velocity.py.colonyos.storage.deletion import Deletion, Target, delete_or_begin
 from velocity.py.colonyos.storage.holds import Hold
 from velocity.py.colonyos.storage.operations import Operation, follow_up, resumable
 from velocity.py.colonyos.storage.removals import Sweep
 from velocity.py.colonyos.storage.step import Step
-from velocity.py.colonyos.storage.store import Data, Store, now
+from velocity.py.colonyos.storage.store import Data, Store
 
 
 def hand_over(step: Step, data: Data, held: dict[str, str], new_id: str | None = None) -> bool:
@@ -28,7 +28,7 @@ def hand_over(step: Step, data: Data, held: dict[str, str], new_id: str | None =
     batch = list(within_bytes(found))
     _update(data, step, batch, new_id)
     if found.has_more or len(batch) < len(found.documents):
-        follow_up(step, "hand over", {"held": held, "new_id": new_id, "until": now()})
+        follow_up(step, "hand over", {"held": held, "new_id": new_id})
     return bool(batch)
 
 
@@ -39,9 +39,8 @@ def remove_executors(store: Store, colony_name: str) -> None:
         deletion.add_all(_targets(colony_name))
         hand_over(deletion.step, store._data, {"colonyname": colony_name})
 
-    if not try_deletion(store, fill):
-        arguments, hold = {"colony": colony_name}, Hold(colony_name)
-        store._atomically(lambda step: follow_up(step, "remove executors", arguments, hold))
+    arguments, hold = {"colony": colony_name}, Hold(colony_name)
+    delete_or_begin(store, fill, lambda step: follow_up(step, "remove executors", arguments, hold))
 
 
 def _targets(colony_name: str) -> list[Target]:
@@ -52,20 +51,20 @@ def _targets(colony_name: str) -> list[Target]:
 def _remove_executors(operation: Operation, colony: str) -> None:
     """Nothing is assigned meanwhile, so no running process belongs to a new executor."""
     for target in _targets(colony):
-        Sweep(operation.store, operation.check, operation.start_time()).remove(target)
-    _hand_over(operation, {"colonyname": colony}, None, now())
+        Sweep(operation.store, operation.check, Cutoff(operation)).remove(target)
+    _hand_over(operation, {"colonyname": colony}, None, also_later=True)
 
 
 @resumable("hand over")
 def _hand_over(
-    operation: Operation, held: dict[str, str], new_id: str | None, until: datetime
+    operation: Operation, held: dict[str, str], new_id: str | None, also_later: bool = False
 ) -> None:
-    """A process that started after `until` belongs to a new executor with the same id."""
-    store = operation.store
+    """A process that started after the operation belongs to a new executor with the same id."""
+    store, cutoff = operation.store, Cutoff(operation)
     running: dict[str, Any] = {**held, "state": RUNNING}
 
     def is_due(process: Document) -> bool:
-        return process["starttime"] <= until and all(
+        return (also_later or cutoff.includes(process, RUNNING)) and all(
             process[name] == value for name, value in running.items()
         )
 
@@ -76,6 +75,7 @@ def _hand_over(
         return [each.id for each in due[len(first) :]]
 
     for page in pages(store._data.processes, running, index_order("processes", running)):
+        cutoff.check_clock(page)
         ids = [each.id for each in page]
         while ids:
             ids = operation.atomically(partial(batch, ids))

@@ -20,7 +20,8 @@ from velocity._core.document import Document
 from velocity._core.errors import DuplicateKeyError, NotFoundError
 from velocity.py.colonyos.identifiers import attribute_id
 from velocity.py.colonyos.processes.holders import held
-from velocity.py.colonyos.storage.deletion import Target, try_deletion
+from velocity.py.colonyos.storage.cutoff import Cutoff
+from velocity.py.colonyos.storage.deletion import Target, delete_or_begin
 from velocity.py.colonyos.storage.operations import Operation, follow_up, resumable
 from velocity.py.colonyos.storage.removals import (
     Sweep,
@@ -298,9 +299,12 @@ class Attributes(Store):
         check_text(colony_name, "colony_name")
         checked_int(state, "state")
         wanted = {"targetcolonyname": colony_name, **where}
-        if not try_deletion(self, lambda each: each.add_all([_in_state(data, wanted, state)])):
-            arguments = {"filter": json.dumps(wanted), "state": state}
-            self._atomically(lambda step: follow_up(step, "remove attributes", arguments))
+        arguments = {"filter": json.dumps(wanted), "state": state}
+        delete_or_begin(
+            self,
+            lambda deletion: deletion.add_all([_in_state(data, wanted, state)]),
+            lambda step: follow_up(step, "remove attributes", arguments),
+        )
 
 
 def attribute_document(
@@ -365,7 +369,7 @@ def attributes_of(data: Data, target_id: str, process: Document | None) -> list[
 @resumable("remove attributes")
 def _remove_in_batches(operation: Operation, filter: str, state: int) -> None:
     target = _in_state(operation.store._data, json.loads(filter), state)
-    Sweep(operation.store, operation.check, operation.start_time()).remove(target)
+    Sweep(operation.store, operation.check, Cutoff(operation)).remove(target)
 
 
 def _in_state(data: Data, filter: dict[str, Any], state: int) -> Target:

@@ -10,13 +10,16 @@ from typing import Any, NamedTuple
 
 from velocity._core.document import Document
 from velocity._core.errors import ConflictError, ConsistencyError
+from velocity.py.colonyos.constants import RUNNING
 from velocity.py.colonyos.storage.collections import RESOLVED
+from velocity.py.colonyos.storage.cutoff import CUTOFF_FIELDS
+from velocity.py.colonyos.storage.operations import NO_SPACE
 from velocity.py.colonyos.storage.step import Step
 from velocity.py.colonyos.storage.store import Store
 from velocity.py.records.enums import Consistency
 
 DELETIONS_MAX = 2000  # in one transaction
-TRANSITION_TIMES = ("starttime", "endtime")
+_UNLIMITED = 2**31 - 2
 
 Filters = dict[str, dict[str, Any]]  # by collection
 
@@ -39,8 +42,7 @@ class Target(NamedTuple):
 
     def projection(self) -> list[str]:
         """Return the fields that a removal reads."""
-        times = TRANSITION_TIMES if "state" in self.filter else ()
-        return sorted({"colonyname", "processgraphid", *self.fields, *times})
+        return sorted({"colonyname", "processgraphid", *self.fields, *CUTOFF_FIELDS})
 
 
 class _TooLargeError(Exception):
@@ -50,8 +52,8 @@ class _TooLargeError(Exception):
 class Deletion:
     """The deletions of one step, which conflicts with any write to their documents."""
 
-    def __init__(self, store: Store, step: Step) -> None:
-        self.step, self._store, self._room = step, store, DELETIONS_MAX
+    def __init__(self, store: Store, step: Step, room: int) -> None:
+        self.step, self._store, self._room = step, store, room
 
     def add_all(self, targets: Iterable[Target]) -> None:
         for target in targets:
@@ -77,19 +79,42 @@ class Deletion:
             self.add_all(Target(*each) for each in dependents(target, {"$in": ids}).items())
 
 
-def try_deletion(store: Store, fill: Callable[[Deletion], object]) -> bool:
+def try_deletion(
+    store: Store, fill: Callable[[Deletion], object], room: int = DELETIONS_MAX
+) -> bool:
     """Make one attempt. Return False, having changed nothing, if it is too large or conflicts.
 
     It also fails if a client of a cluster would have to write to an eventual collection.
     """
     try:
         with store._begin() as step:
-            fill(Deletion(store, step))
+            fill(Deletion(store, step, room))
             if step.follow_ups:
                 raise _TooLargeError
     except (_TooLargeError, ConflictError, ConsistencyError):
         return False
     return True
+
+
+def delete_or_begin(
+    store: Store, fill: Callable[[Deletion], object], begin: Callable[[Step], None]
+) -> None:
+    """Delete in one transaction, or else run `begin`, which starts an operation.
+
+    A full database cannot store an operation, so it gets one transaction of any size.
+    """
+    committed: list[Store] = []
+
+    def first_step(step: Step) -> None:
+        step.follow_ups += (committed.append,)
+        begin(step)
+
+    if not try_deletion(store, fill):
+        try:
+            store._atomically(first_step)
+        except NO_SPACE:
+            if committed or not try_deletion(store, fill, _UNLIMITED):
+                raise
 
 
 def dependents(target: Target, owner: str | dict[str, Any]) -> Filters:
@@ -99,12 +124,14 @@ def dependents(target: Target, owner: str | dict[str, Any]) -> Filters:
 
 
 def unresolve_graphs(store: Store, step: Step, deleted: list[Document]) -> None:
-    """Have the next step of each graph that loses a member walk it."""
+    """Have the next step of each unfinished graph that loses a member walk it."""
     if ids := list({each.get("processgraphid", "") for each in deleted} - {""}):
-        for graph in store._data.processgraphs.find(
-            {"_id": {"$in": ids}, RESOLVED: True}, fields=[]
-        ):
-            if step.contains("processgraphs", graph.id):
+        data, resolved = store._data, {"_id": {"$in": ids}, RESOLVED: True}
+        for graph in data.processgraphs.find(resolved, fields=["state"]):
+            unfinished = {"processgraphid": graph.id, "state": {"$lte": RUNNING}}
+            if step.contains("processgraphs", graph.id) and (
+                graph["state"] <= RUNNING or data.processes.count(unfinished)
+            ):
                 step.update("processgraphs", graph.id, {RESOLVED: False})
 
 

@@ -11,10 +11,12 @@ from collections.abc import Callable
 from contextlib import suppress
 from datetime import datetime
 from functools import partial
+from time import monotonic
 from typing import Any, TypeVar
 
 from velocity._core.document import Document
 from velocity._core.engine import before_commit_wait
+from velocity._core.errors import MemoryLimitError, StorageError
 from velocity.py.api.outcomes import finishing
 from velocity.py.colonyos.identifiers import random_id
 from velocity.py.colonyos.storage.holds import Hold, add_hold, release_hold
@@ -24,7 +26,8 @@ from velocity.py.colonyos.storage.store import Data, Store, now
 T = TypeVar("T")
 Work = Callable[..., None]  # takes the operation, and its arguments by keyword
 
-RENEWAL_PERIOD = 1.0  # seconds after which a step records that its operation is still running
+RENEWAL_PERIOD = 1.0  # seconds after which a runner records that it is still running
+NO_SPACE = (MemoryLimitError, StorageError)  # a full database accepts only deletions
 _PREFIX = "operation:"  # of the records' ids in `security`
 _RECORDS = {"_id": {"$gt": _PREFIX, "$lt": _PREFIX + "~"}}
 _kinds: dict[str, Work] = {}
@@ -44,6 +47,7 @@ class Operation:
 
     def __init__(self, store: Store, kind: str, arguments: dict[str, Any], id: str) -> None:
         self.store, self._kind, self._arguments, self._id = store, kind, arguments, id
+        self._renewed_at = monotonic()
 
     def finish(self) -> None:
         """Run the operation's function, and then remove its record and its hold."""
@@ -63,11 +67,19 @@ class Operation:
 
     def check(self, step: Step) -> None:
         """Make a step a part of this operation. Ends `finish` if another runner has finished."""
-        record = step.get("security", self._id)
-        if record is None:
+        if monotonic() - self._renewed_at >= RENEWAL_PERIOD:
+            self.renew()
+        if step.get("security", self._id) is None:
             raise _FinishedError
-        if _idle_seconds(record) >= RENEWAL_PERIOD:
-            step.update("security", self._id, {"renewed": now()})
+
+    def renew(self) -> datetime | None:
+        """Record that the operation is running. Return the commit's time, or None if it failed."""
+        record = None
+        with suppress(*NO_SPACE):
+            records = self.store._data.security
+            record = records.find_one_and_update({"_id": self._id}, {"renewed": now()})
+        self._renewed_at = monotonic()
+        return None if record is None else record.modified
 
     def start_time(self) -> datetime:
         """Return when the operation began, by the clock of `Document.created`."""

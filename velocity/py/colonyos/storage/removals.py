@@ -11,18 +11,16 @@ import json
 import math
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from datetime import datetime
-from functools import partial
-from typing import Any
 
 from velocity._core.document import Document
 from velocity.py.colonyos.constants import WAITING
 from velocity.py.colonyos.storage.batches import BATCH, index_order, pages
+from velocity.py.colonyos.storage.cutoff import Cutoff
 from velocity.py.colonyos.storage.deletion import (
-    TRANSITION_TIMES,
     Deletion,
     Filters,
     Target,
+    delete_or_begin,
     dependents,
     is_eventual,
     try_deletion,
@@ -55,32 +53,32 @@ def remove_all(
 ) -> None:
     """Remove the documents that match now, in the order of the collections."""
     targets = [Target(*each, cascade=cascade) for each in filters.items()]
-    if not try_deletion(store, lambda deletion: deletion.add_all(targets)):
-        held = hold and hold._replace(until=now())
-        store._atomically(lambda step: begin_removal(step, filters, held, cascade))
+
+    def begin(step: Step) -> None:
+        fence = store._data.sequence.fence()
+        begin_removal(step, filters, hold and hold._replace(until=now()), fence, cascade)
+
+    delete_or_begin(store, lambda deletion: deletion.add_all(targets), begin)
 
 
 def remove_one(
     store: Store, target: Target, check: Callable[[Step], None] = lambda _: None
 ) -> None:
     """Remove the document that a target specifies by id, unless `check` raises in that step."""
-
-    def fill(deletion: Deletion) -> None:
-        check(deletion.step)
-        deletion.add_all([target])
-
-    if not try_deletion(store, fill):
-        Sweep(store, check).remove_alone(target, target.filter["_id"])
+    Sweep(store, check).remove_alone(target, target.filter["_id"])
 
 
-def begin_removal(step: Step, filters: Filters, hold: Hold | None, cascade: bool = True) -> None:
-    """Have the documents that match when the step commits removed after it."""
-    follow_up(step, "remove", {"filters": json.dumps(filters), "cascade": cascade}, hold)
+def begin_removal(
+    step: Step, filters: Filters, hold: Hold | None, fence: int | None = None, cascade: bool = True
+) -> None:
+    """Have the documents that match when the step commits removed after it. See Cutoff."""
+    arguments = {"filters": json.dumps(filters), "cascade": cascade, "fence": fence}
+    follow_up(step, "remove", arguments, hold)
 
 
 @resumable("remove")
-def _remove(operation: Operation, filters: str, cascade: bool) -> None:
-    sweep = Sweep(operation.store, operation.check, operation.start_time())
+def _remove(operation: Operation, filters: str, cascade: bool, fence: int | None) -> None:
+    sweep = Sweep(operation.store, operation.check, Cutoff(operation, fence))
     for name, filter in json.loads(filters).items():
         sweep.remove(Target(name, filter, cascade=cascade))
 
@@ -91,8 +89,9 @@ class Sweep:
 
     store: Store
     check: Callable[[Step], None] = lambda _: None
-    until: datetime | None = None  # what is added later, or reaches a target's state later, stays
+    cutoff: Cutoff | None = None
     size: int = BATCH
+    limit: float = math.inf  # matches after which it reads no more pages
 
     def remove(self, target: Target) -> None:
         for _ in self.remove_in_steps(target):
@@ -105,28 +104,40 @@ class Sweep:
         """
         name, filter = target.collection, target.filter
         postponed: list[list[Document]] = []
-        keys = index_order(name, filter)
+        keys, read = index_order(name, filter), 0
         for page in pages(self.store.db[name], filter, keys, target.projection(), self.size):
-            due = [each for each in page if self._is_due(each)]
+            if self.cutoff:
+                self.cutoff.check_clock(page)
+            due = self._due(target, page)
             if due and not self._try_page(target, due):
                 postponed.append(due)
             if len(postponed) > POSTPONED_MAX:
                 self._split(target, postponed.pop())
             yield
+            read += len(page)
+            if read >= self.limit:
+                break
         for page in reversed(postponed):
             self._split(target, page)
             yield
 
     def remove_alone(self, target: Target, id: str) -> None:
-        """Delete a document if it still matches, and then its dependents."""
-        self.store._atomically(partial(self._delete_alone, target, id))
+        """Delete a document with its dependents, if it still matches."""
 
-    def _is_due(self, document: Document) -> bool:
-        until = self.until
-        return until is None or (
-            document.created <= until
-            and all(document.get(name, until) <= until for name in TRANSITION_TIMES)
+        def find(step: Step) -> list[Document]:
+            self.check(step)
+            collection, wanted = self.store.db[target.collection], {**target.filter, "_id": id}
+            return self._due(target, collection.find(wanted, fields=target.projection()).documents)
+
+        delete_or_begin(
+            self.store,
+            lambda deletion: deletion.add(target, find(deletion.step)),
+            lambda step: self._delete_owner(target, find(step), step),
         )
+
+    def _due(self, target: Target, page: list[Document]) -> list[Document]:
+        cutoff, state = self.cutoff, target.filter.get("state")
+        return [each for each in page if cutoff is None or cutoff.includes(each, state)]
 
     def _try_page(self, target: Target, page: list[Document]) -> bool:
         def fill(deletion: Deletion) -> None:
@@ -151,14 +162,12 @@ class Sweep:
             if not self._try_page(target, page[at : at + size]):
                 self._split(target, page[at : at + size])
 
-    def _delete_alone(self, target: Target, id: str, step: Step) -> None:
-        self.check(step)
-        name = target.collection
-        wanted: dict[str, Any] = {**target.filter, "_id": id}
-        found = self.store.db[name].find(wanted, fields=target.projection()).documents
-        if not (found and self._is_due(found[0]) and target.select(step, found)):
+    def _delete_owner(self, target: Target, found: list[Document], step: Step) -> None:
+        """Delete one document, and begin the removal of its dependents."""
+        if not (found and target.select(step, found)):
             return
-        if "state" in wanted:  # the other fields are immutable, so writers need not conflict
+        name, id = target.collection, found[0].id
+        if "state" in target.filter:  # the other fields are immutable, so writers need not conflict
             step.require_unchanged(name, found[0])
         step.discard(name, id)
         unresolve_graphs(self.store, step, found)

@@ -46,6 +46,21 @@ class Sequence:
             except IndexError:
                 self._make_ready()
 
+    def fence(self) -> int | None:
+        """Return a number above all that any process has used. This one continues above it.
+
+        Returns None for a cluster's data, because a node's clock may be ahead.
+        """
+        if is_node(self.db) or counter(self._counters, _NODES):
+            return None
+        with self._lock:
+            self.discard_block()
+        return self.next()
+
+    def discard_block(self) -> None:
+        self.ready.clear()
+        self._next = self._end
+
     def _make_ready(self) -> None:
         # An inline call could not leave the event loop after it had reserved a block.
         if self._next == self._end or self._lock.locked():
@@ -126,5 +141,4 @@ def counter(counters: Collection, id: str) -> int:
 @after_fork
 def _drop_the_parents_blocks() -> None:
     for sequence in list(_sequences.values()):
-        sequence.ready.clear()
-        sequence._next = sequence._end
+        sequence.discard_block()
