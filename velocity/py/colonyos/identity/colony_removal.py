@@ -18,7 +18,7 @@ from velocity.py.colonyos.storage.removals import Sweep
 from velocity.py.colonyos.storage.step import Step
 from velocity.py.colonyos.storage.store import Store
 
-PASSES_MAX = 3  # over the data of a colony to which clients keep adding
+PASSES_MAX = 2  # over the data of a colony to which clients keep adding
 
 # What creates and claims processes comes first, so that the colony's activity ends.
 COLLECTIONS = (
