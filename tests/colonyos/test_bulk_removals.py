@@ -17,6 +17,7 @@ from support.colonyos.removals import MANY, before_batch, interrupt, load_proces
 from velocity import Config, DuplicateKeyError, VelocityDB
 from velocity.colonyos import RUNNING, SUCCESS, Colony, ColonyOSAdapter, Executor, WorkflowSpec
 from velocity.py.colonyos.storage.batches import BATCH, BATCH_BYTES, pages
+from velocity.py.colonyos.storage.store import ago
 
 
 @pytest.fixture
@@ -61,6 +62,23 @@ def test_only_unaffected_processes_are_assigned_while_the_queue_is_cleared(adapt
     waiting = add(adapter).processid
     assert not adapter.resume_operations(3600)
     assert resume(adapter) == {member, foreign, later, waiting}
+
+
+def test_later_processes_keep_their_priorities_around_the_held_ones(adapter, assign):
+    load_processes(adapter, prioritytime=10**18)
+    interrupt(adapter.remove_all_waiting_processes_by_colony_name, COLONY)
+    assert assign() is None
+    ids = [add(adapter, priority=each).processid for each in (-1, 0, 40_000)]
+    assert list(iter(assign, None)) == ids[::-1]
+
+
+def test_polls_finish_an_operation_that_nothing_else_resumes(adapter):
+    put_records(adapter, "functions", colonyname=COLONY)
+    interrupt(adapter.remove_executors_by_colony_name, COLONY)
+    adapter.db["security"].update_where({"value": "remove executors"}, {"renewed": ago(days=1)})
+    adapter.add_executor(Executor("new", TYPE, "new", COLONY))
+    add(adapter)
+    assert adapter.assign_process(COLONY, "new") or adapter.assign_process(COLONY, "new")
 
 
 def test_result_of_a_process_that_ends_during_the_removal_stays(adapter, assign):
@@ -203,7 +221,8 @@ def test_opening_a_directory_finishes_the_removal_of_a_killed_program(tmp_path):
 
 
 @pytest.mark.slow
-def test_removals_are_linear_and_an_idle_sweep_is_constant():
+def test_removals_are_linear_and_idle_sweeps_and_polls_are_constant():
     small, large = (json.loads(run_program("examined", n * MANY).stdout) for n in (1, 5))
-    assert large.pop("idle") < 100
+    for name in ("idle", "repeated sweep", "repeated poll"):
+        assert large.pop(name) < 100, name
     assert not {name: (small[name], large[name]) for name in large if large[name] > 6 * small[name]}

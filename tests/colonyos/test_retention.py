@@ -8,6 +8,7 @@ from datetime import datetime, timedelta
 import pytest
 
 from support.colonyos.one_step import changes_of_one_step
+from support.colonyos.removals import sweep
 from velocity import QueryError, SchemaError
 from velocity.py.colonyos import (
     CANCELLED,
@@ -297,6 +298,21 @@ def test_workflow_stays_complete_until_its_last_process_is_old(adapter, first_fa
     assert sizes(adapter) == [2, 1, 0, 1]
     adapter.apply_retention_policy(0, unsuccessful=True)
     assert sizes(adapter) == [0, 0, 0, 0]
+
+
+def test_server_removes_what_it_has_kept_once_the_workflow_is_over(adapter):
+    graph = add_graph(adapter, RUNNING)
+    for id in (add_process(adapter, SUCCESS, processgraphid=graph), add_process(adapter, RUNNING)):
+        adapter.add_log(id, "c", "e", 0, "m")
+    age(adapter, 2, *WORK)
+    for _ in range(2):
+        adapter.add_log(add_process(adapter, RUNNING, processid="short"), "c", "e", 0, "m")
+        adapter.close_successful("short")
+        sweep(adapter, 0)
+        assert sizes(adapter) == [2, 1, 2, 2]
+    adapter.set_process_graph_state(graph, FAILED)
+    sweep(adapter, 0)
+    assert sizes(adapter) == [1, 1, 1, 1]
 
 
 def test_failed_and_cancelled_work_is_removed_on_request(adapter):

@@ -16,10 +16,20 @@ from support.colonyos.processes import COLONY, TYPE, spec
 from support.colonyos.records import record
 from velocity import Config
 from velocity._core import engine
-from velocity.colonyos import FAILED, RUNNING, SUCCESS, WAITING, ColonyOSAdapter, Executor, Process
+from velocity.colonyos import (
+    FAILED,
+    RUNNING,
+    SUCCESS,
+    WAITING,
+    ColonyOSAdapter,
+    Executor,
+    Process,
+    WorkflowSpec,
+)
 from velocity.py.colonyos.storage.deletion import DELETIONS_MAX
 from velocity.py.colonyos.storage.operations import Operation
-from velocity.py.colonyos.storage.store import now
+from velocity.py.colonyos.storage.store import ago, now
+from velocity.py.colonyos.storage.timers import handle_each
 
 MANY = DELETIONS_MAX // 2 + 50  # processes, with an attribute each
 
@@ -63,6 +73,11 @@ def interrupt(call, *arguments, batch=2):
         call(*arguments)
 
 
+def sweep(adapter, period):
+    """Apply retention as a server's timer does."""
+    handle_each(*adapter._due_retention(period, 100, False))
+
+
 def examined(count):
     """Each removal has to skip as many documents as it removes."""
     engine.work_count_start()
@@ -89,6 +104,21 @@ def examined(count):
     measure("attributes", adapter.remove_all_attributes_by_colony_name_with_state, COLONY, RUNNING)
     measure("graph", adapter.remove_all_processes_by_process_graph_id, "g")
     measure("drop", adapter.drop)
+
+    adapter.add_executor(Executor("e", TYPE, "e", COLONY))
+    graph = adapter.add_workflow(COLONY, WorkflowSpec(COLONY, [spec(nodename="a")]))
+    id, [root] = graph.processgraphid, graph.rootprocessids
+    times = dict.fromkeys(("submissiontime", "endtime"), ago(days=1))
+    load_processes(adapter, count, state=SUCCESS, processgraphid=id, **times)
+    put_records(adapter, "logs", count, colonyname=COLONY, processid=root, added=ago(days=1))
+    for _ in range(2):
+        measure("repeated sweep", sweep, adapter, 3600)
+    load_processes(adapter, count, processgraphid=id)
+    load_processes(adapter, count)
+    interrupt(adapter.remove_all_waiting_processes_by_colony_name, COLONY, batch=1)
+    interrupt(adapter.remove_all_waiting_process_graphs_by_colony_name, COLONY, batch=1)
+    for _ in range(2):
+        measure("repeated poll", adapter.assign_process, COLONY, "e")
     return counts
 
 

@@ -2,15 +2,11 @@
 
 from __future__ import annotations
 
-import logging
 from collections.abc import Iterator
 
-from velocity._core.errors import VelocityError
-from velocity.py.colonyos.storage.operations import Operation, unfinished
+from velocity.py.colonyos.storage.operations import Operation, try_to_resume, unfinished
 from velocity.py.colonyos.storage.store import Store, checked_count
 from velocity.py.colonyos.storage.timers import Due, handle_each
-
-_log = logging.getLogger("velocity.colonyos")
 
 IDLE_SECONDS = 5
 
@@ -22,7 +18,8 @@ class Resumption(Store):
         """Finish the bulk removals and other batched operations that were interrupted.
 
         A server calls this periodically. So does an adapter, once, when it opens a data directory
-        that is neither shared nor in a cluster. It is safe while an operation is still running.
+        that is neither shared nor in a cluster. When `assign_process` finds nothing, it finishes
+        those that have been idle for 30 seconds. Resuming a running operation is safe.
 
         Args:
             idle_seconds: Skip the operations that have made progress more recently than this.
@@ -37,12 +34,8 @@ class Resumption(Store):
         return unfinished(self, idle_seconds), _finish
 
     def _resume_after_restart(self) -> None:
-        """A failure, such as a full disk, must not keep the database from opening."""
         if self._owned and not (self._on_node or self._db.config.share):
-            try:
-                self.resume_operations(0)
-            except VelocityError as error:
-                _log.warning("could not finish an interrupted operation: %s", error)
+            try_to_resume(self, 0)
 
 
 def _finish(operation: Operation) -> Iterator[Operation]:

@@ -5,13 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import suppress
 from datetime import datetime
-from functools import lru_cache
+from functools import cached_property, lru_cache, partial
 from typing import Any
 
 from velocity._core.document import Document
 from velocity._core.errors import NotFoundError, QueryError
 from velocity.py.api.collection import Collection
 from velocity.py.api.outcomes import finishing
+from velocity.py.colonyos.admin.incremental_sweeps import IncrementalSweeps
 from velocity.py.colonyos.constants import CANCELLED, FAILED, RUNNING, SUCCESS
 from velocity.py.colonyos.storage.batches import BATCH, index_order
 from velocity.py.colonyos.storage.deletion import DELETIONS_MAX, Target, try_deletion
@@ -71,7 +72,12 @@ class Retention(Store):
     def _due_retention(self, period: int, batch_size: int, unsuccessful: bool) -> Due[None]:
         """Return targets, each within one colony."""
         expired = self._expired(period, unsuccessful)
-        return [*expired.work(), *expired.logs()], Sweep(self, size=batch_size).remove_in_steps
+        remove = partial(self._sweeps.remove, Sweep(self, size=batch_size), expired.kept_owners)
+        return [*expired.work(), *expired.logs()], remove
+
+    @cached_property
+    def _sweeps(self) -> IncrementalSweeps:
+        return IncrementalSweeps()
 
     def _expired(self, period: int, unsuccessful: bool) -> _Expired:
         until = ago(seconds=checked_count(period, "retention_period"))
@@ -120,14 +126,19 @@ class _Expired:
     def _orphans(self, step: Step, found: list[Document]) -> list[Document]:
         return [each for each in found if step.get("processes", each["targetid"]) is None]
 
-    def _lines(self, _: Step, found: list[Document]) -> list[Document]:
-        ids = list({each["processid"] for each in found})
+    def kept_owners(self, collection: str, ids: list[str]) -> set[str]:
+        """Return the graphs whose processes stay or, for `logs`, the processes whose lines do."""
+        if collection == "processes":
+            return {id for id in ids if not self._is_graph_over(id)}
         fields = ["state", "endtime", "processgraphid"]
-        kept = {
+        return {
             each.id
             for each in self._data.processes.find({"_id": {"$in": ids}}, fields=fields)
             if not (self._is_over(each) and self._is_graph_over(each["processgraphid"]))
         }
+
+    def _lines(self, _: Step, found: list[Document]) -> list[Document]:
+        kept = self.kept_owners("logs", list({each["processid"] for each in found}))
         if len(self._logging) < _REMEMBERED_MAX:
             self._logging.extend(kept)
         return [each for each in found if each["processid"] not in kept]

@@ -16,7 +16,6 @@ from typing import Any
 from velocity._core.document import Document
 from velocity._core.engine import WouldBlock, before_commit_wait
 from velocity._core.errors import VelocityError
-from velocity.py.api.collection import Collection
 from velocity.py.colonyos.constants import WAITING
 from velocity.py.colonyos.processes.candidates import (
     QUEUE_ORDER,
@@ -25,7 +24,10 @@ from velocity.py.colonyos.processes.candidates import (
     sizes_of,
 )
 from velocity.py.colonyos.processes.demands import DemandIndex, Entry, Key, keys_of_process
+from velocity.py.colonyos.processes.held import not_held
 from velocity.py.colonyos.storage.collections import CLAIMABLE
+from velocity.py.colonyos.storage.holds import Hold
+from velocity.py.colonyos.storage.store import Data
 from velocity.py.runtime.threads import released_on_fork
 
 PAGE = 2048  # processes that are read at once
@@ -36,13 +38,16 @@ _FIELDS = [*QUEUE_ORDER, "processgraphid", "executornames", "locationname", *SIZ
 
 
 class Backlog:
-    """Thread-safe."""
+    """Thread-safe. It omits the held processes that it finds in the queue."""
 
-    def __init__(self, processes: Collection, colony_name: str, executor_type: str) -> None:
+    def __init__(
+        self, data: Data, colony_name: str, executor_type: str, holds: Sequence[Hold]
+    ) -> None:
         self.used_at = monotonic()
-        self._processes = processes
+        self._data, self._processes = data, data.processes
+        self.holds, self._omitted = holds, 0
         self._queue = {"colonyname": colony_name, "executortype": executor_type}
-        self._changes = processes.watch(self._queue)
+        self._changes = data.processes.watch(self._queue)
         self._index = DemandIndex()
         self._horizon = -inf  # the index has every claimable process up to this prioritytime
         self._lock = released_on_fork(threading.Lock())
@@ -69,13 +74,13 @@ class Backlog:
             except BaseException:  # the index may be half updated
                 self.close()
                 raise
-            if len(self._index) < LENGTH_MIN:
+            if len(self._index) + self._omitted < LENGTH_MIN:
                 self.close()
             return found
 
     def _apply_changes(self) -> None:
         """Closes the backlog if the stream has failed, or if rereading is cheaper."""
-        for number in range(4 * (len(self._index) + PAGE)):
+        for number in range(4 * (len(self._index) + self._omitted + PAGE)):
             if number == QUICK_CHANGES_MAX:
                 before_commit_wait()
             try:
@@ -102,7 +107,10 @@ class Backlog:
         last = self._processes.find(waiting, "order", 1, PAGE - 1).documents
         horizon = last[0]["order"] if last else inf
         page = {**waiting, **CLAIMABLE, "order": {**order, "$lte": horizon}}
-        for process in self._processes.find(page, "order", fields=_FIELDS):
+        found = self._processes.find(page, "order", fields=_FIELDS).documents
+        free = not_held(self._data, found, self.holds)
+        self._omitted += len(found) - len(free)
+        for process in free:
             self._index.put(_entry(process))
         self._horizon = horizon
 

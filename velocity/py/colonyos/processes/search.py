@@ -1,4 +1,4 @@
-"""Takes an executor past the processes that need more resources than it has.
+"""Takes an executor past the processes that are held, or need more resources than it has.
 
 The index `queue` orders candidates without regard to resources, so a query reads all those that are
 too large. If there are many, a backlog names the first that fit. It only narrows the filter: the
@@ -7,12 +7,13 @@ database still decides each claim.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Generator, Iterator, Sequence
 from itertools import groupby
 from operator import attrgetter
 from time import monotonic
 from typing import Any, NamedTuple
 
+from velocity._core.document import Document
 from velocity._core.engine import QueryBase, before_commit_wait
 from velocity.py.colonyos.processes.backlog import Backlog
 from velocity.py.colonyos.processes.candidates import (
@@ -24,27 +25,38 @@ from velocity.py.colonyos.processes.candidates import (
 )
 from velocity.py.colonyos.processes.claims import Claim
 from velocity.py.colonyos.processes.demands import Entry, keys_of_executor
+from velocity.py.colonyos.processes.held import not_held
+from velocity.py.colonyos.storage.holds import Hold
 from velocity.py.colonyos.storage.sequence import is_node
 from velocity.py.colonyos.storage.store import Data
 
 PASSED_MAX = 128  # processes that a query may read in vain
 BATCHES = (4, 16, 64, 256, 1024, 4096)  # candidates per attempt; concurrent claims may take them
 UNUSED_MAX = 900.0  # seconds for which an unused backlog is kept
+UNUSED_WITH_HOLDS_MAX = 30.0  # such a backlog is useless once a hold has ended
 
 
 class Search:
     """An executor's search for its first candidate. Raises SchemaError."""
 
     def __init__(
-        self, data: Data, colony: str, type: str, name: str, location: str, sizes: tuple[int, ...]
+        self,
+        data: Data,
+        colony: str,
+        type: str,
+        name: str,
+        location: str,
+        sizes: tuple[int, ...],
+        holds: Sequence[Hold] = (),
     ) -> None:
         self.filter = candidates(colony, type, (None, name), location, *sizes)
         # A client's change stream may lag behind its queries, so it cannot replace them.
-        self.may_narrow = sizes not in (UNLIMITED, SIZES_MAX) and (
+        self.may_narrow = (bool(holds) or sizes not in (UNLIMITED, SIZES_MAX)) and (
             isinstance(data.db._handle("processes"), QueryBase) or is_node(data.db)
         )
         if self.may_narrow:
             self._processes, self._backlogs = data.processes, data.backlogs
+            self._data, self._holds = data, tuple(holds)
             self._queue, self._sizes = (colony, type), sizes
             self._any_size = candidates(colony, type, (None, name), location, *UNLIMITED)
             self._keys = keys_of_executor(name, location.casefold())
@@ -58,41 +70,51 @@ class Search:
         head = self._processes.find_one(self._any_size, QUEUE_ORDER)
         if head is None:
             return
-        backlog = self._backlogs.get(self._queue)
-        if backlog is None and not fits(head, self._sizes) and self._is_blocked():
+        backlog = self._backlogs.get((self._queue, self._holds))
+        # A new hold rarely applies to the first candidates of the backlog without holds.
+        general = None if backlog else self._backlogs.get((self._queue, ()))
+        if general and (yield from self._narrowed(general, BATCHES[:3])):
+            return
+        if backlog is None and not self._may_take_any([head]) and self._is_blocked():
             backlog = self._open_backlog()
-        if backlog is None:
+        if not (backlog and (yield from self._narrowed(backlog, BATCHES))):
             yield self.filter
-        else:
-            yield from self._narrowed(backlog)
 
     def _is_blocked(self) -> bool:
         front = self._processes.find(self._any_size, QUEUE_ORDER, PASSED_MAX).documents
-        return len(front) == PASSED_MAX and not any(fits(each, self._sizes) for each in front)
+        return len(front) == PASSED_MAX and not self._may_take_any(front)
+
+    def _may_take_any(self, processes: list[Document]) -> bool:
+        return any(fits(each, self._sizes) for each in not_held(self._data, processes, self._holds))
 
     def _open_backlog(self) -> Backlog:
         before_commit_wait()
-        new = Backlog(self._processes, *self._queue)
-        backlog: Backlog = self._backlogs.setdefault(self._queue, new)
+        close_unused_backlogs(self._data)
+        new = Backlog(self._data, *self._queue, self._holds)
+        backlog: Backlog = self._backlogs.setdefault((self._queue, self._holds), new)
         if backlog is not new:
             new.close()
         return backlog
 
-    def _narrowed(self, backlog: Backlog) -> Iterator[dict[str, Any]]:
+    def _narrowed(
+        self, backlog: Backlog, batches: Sequence[int]
+    ) -> Generator[dict[str, Any], None, bool]:
+        """Return True if the filters have covered all candidates."""
+        key = self._queue, backlog.holds
         tried: list[Entry] = []
-        for count in BATCHES:
+        for count in batches:
             entries = backlog.first(self._keys, self._sizes, count)
             if entries is None:
-                if self._backlogs.get(self._queue) is backlog:
-                    self._backlogs.pop(self._queue, None)
+                if self._backlogs.get(key) is backlog:
+                    self._backlogs.pop(key, None)
                 break
             if entries in ([], tried):  # a claim reaches the backlog only when it is durable
-                return
+                return True
             # Members of graphs are claimed in another way, so a filter must not mix the two kinds.
             for _, alike in groupby(entries, attrgetter("is_in_graph")):
                 yield {**self.filter, "_id": {"$in": [each.id for each in alike]}}
             tried = entries
-        yield self.filter
+        return False
 
 
 class SearchingClaim(NamedTuple):
@@ -113,6 +135,7 @@ class SearchingClaim(NamedTuple):
 def close_unused_backlogs(data: Data) -> None:
     """Free their memory, and the history that their change streams retain."""
     for queue, backlog in data.backlogs.copy().items():
-        if monotonic() - backlog.used_at >= UNUSED_MAX:
+        unused_max = UNUSED_WITH_HOLDS_MAX if backlog.holds else UNUSED_MAX
+        if monotonic() - backlog.used_at >= unused_max:
             data.backlogs.pop(queue, None)
             backlog.close()

@@ -7,6 +7,7 @@ process in a graph requires a transaction, because the graph changes too.
 from __future__ import annotations
 
 from functools import partial
+from time import monotonic
 from typing import Any, NamedTuple
 
 from velocity._core.document import Document
@@ -14,15 +15,16 @@ from velocity._core.errors import NotFoundError, PermissionDeniedError, QueryErr
 from velocity.py.colonyos.constants import APPROVED, FAILED, REJECTED, UNREGISTERED
 from velocity.py.colonyos.processes.candidates import ANY_COUNTS, RESOURCE_MAX
 from velocity.py.colonyos.processes.claims import Claim
+from velocity.py.colonyos.processes.held import first_not_held
 from velocity.py.colonyos.processes.lazy import process_of
 from velocity.py.colonyos.processes.queue import CLAIMS_MAX, ProcessQueue
 from velocity.py.colonyos.processes.requeueing import requeue
 from velocity.py.colonyos.processes.search import Search
 from velocity.py.colonyos.processes.transitions import claimed
-from velocity.py.colonyos.scheduling.held import first_not_held
 from velocity.py.colonyos.scheduling.rivals import Choice
 from velocity.py.colonyos.storage.heartbeats import Heartbeat, heartbeat_of, was_removed
 from velocity.py.colonyos.storage.holds import PAUSED, holds_in, paused_names
+from velocity.py.colonyos.storage.operations import try_to_resume
 from velocity.py.colonyos.storage.step import Step
 from velocity.py.colonyos.storage.store import Data, check_text, checked, now
 from velocity.py.colonyos.types.process import Process
@@ -33,6 +35,7 @@ from velocity.py.colonyos.workflows.graph_transitions import (
 )
 
 OUTSIDE_OF_GRAPHS = {"processgraphid": ""}
+ABANDONED_AFTER = 30.0  # seconds; a program may never call resume_operations
 
 
 class CachedExecutor(NamedTuple):
@@ -85,7 +88,12 @@ class Assignment(ProcessQueue):
         found = self._assign_document(
             data, colony_name, executor_id, cpu, memory, storage, approved
         )
-        return None if found is None else process_of(data, found)
+        if found is not None:
+            return process_of(data, found)
+        if monotonic() >= data.next_resumption:
+            data.next_resumption = monotonic() + ABANDONED_AFTER
+            try_to_resume(self, ABANDONED_AFTER)
+        return None
 
     def _assign_document(
         self,
@@ -187,7 +195,7 @@ def _assign(
     step.remember("executors", executor)
     profile = executor["executortype"], executor["executorname"], executor["locationname"]
     holds = holds_in(step.peek("security", {"_id": PAUSED}, ["holds"]), colony_name)
-    for where in Search(data, colony_name, *profile, (*sizes, *ANY_COUNTS)).filters():
+    for where in Search(data, colony_name, *profile, (*sizes, *ANY_COUNTS), holds).filters():
         first = partial(first_not_held, data, where, holds)
         if (process := choice.next(data, step, where, first)) is not None:
             break

@@ -7,6 +7,7 @@ record still exists, so a runner that has stalled changes nothing after another 
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Callable
 from contextlib import suppress
 from datetime import datetime
@@ -16,7 +17,7 @@ from typing import Any, TypeVar
 
 from velocity._core.document import Document
 from velocity._core.engine import before_commit_wait
-from velocity._core.errors import MemoryLimitError, StorageError
+from velocity._core.errors import MemoryLimitError, StorageError, VelocityError
 from velocity.py.api.outcomes import finishing
 from velocity.py.colonyos.identifiers import random_id
 from velocity.py.colonyos.storage.holds import Hold, add_hold, release_hold
@@ -124,6 +125,16 @@ def unfinished(store: Store, idle_seconds: float = 0) -> list[Operation]:
         for each in store._data.security.find(_RECORDS)
         if each["value"] in _kinds and _idle_seconds(each) >= idle_seconds
     ]
+
+
+def try_to_resume(store: Store, idle_seconds: float) -> None:
+    """Finish such operations for a call that has another purpose, and must not fail with them."""
+    for operation in unfinished(store, idle_seconds):
+        try:
+            operation.finish()
+        except VelocityError as error:
+            text = "could not finish an interrupted operation: %s"
+            logging.getLogger("velocity.colonyos").warning(text, error)
 
 
 def _idle_seconds(record: Document) -> float:

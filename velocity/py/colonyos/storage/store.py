@@ -79,6 +79,7 @@ class Data:
         self.open_collections()
         self.sequence = sequence_of(db, self.security)
         self.spread_until = 0.0  # by the monotonic clock; see scheduling/rivals.py
+        self.next_resumption = 0.0  # by the monotonic clock; see scheduling/assignment.py
         self.heartbeats: dict[str, Heartbeat] = {}  # by the id of an executor's document
         # The colony names and executor ids of deferred heartbeats. None if they are not deferred.
         self.unwritten: set[tuple[str, str]] | None = set() if defer_heartbeats else None
@@ -90,7 +91,7 @@ class Data:
         # Prepared claims belong to a handle. They are cached because executors repeat requests.
         self.claims: dict[tuple[Any, ...], Any] = {}
         self.claimants: dict[tuple[Any, ...], Any] = {}
-        self.backlogs: dict[tuple[str, str], Any] = {}  # by colony name and executor type
+        self.backlogs: dict[tuple[Any, ...], Any] = {}  # by colony name, executor type and holds
         # No generator is due before this time, while the collections have these change counts.
         self.generators_idle: tuple[datetime, tuple[int, ...]] = (ZERO_TIME, ())
         # Empty only if there are no attributes. Outside this process's engine, the length of a
