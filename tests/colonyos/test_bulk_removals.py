@@ -78,7 +78,9 @@ def test_polls_finish_an_operation_that_nothing_else_resumes(adapter):
     adapter.db["security"].update_where({"value": "remove executors"}, {"renewed": ago(days=1)})
     adapter.add_executor(Executor("new", TYPE, "new", COLONY))
     add(adapter)
-    assert adapter.assign_process(COLONY, "new") or adapter.assign_process(COLONY, "new")
+    with ColonyOSAdapter(adapter.db) as restarted:
+        assert restarted.assign_process(COLONY, "new") is None
+        assert restarted.assign_process(COLONY, "new")
 
 
 def test_result_of_a_process_that_ends_during_the_removal_stays(adapter, assign):
