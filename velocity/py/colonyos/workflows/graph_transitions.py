@@ -82,7 +82,8 @@ def _advance(data: Data, step: Step, graph: Document, process_id: str, moment: d
         is_active = any(each["state"] == WAITING for each in released)
         if not is_active and not counters.has_other_active(step, process):
             step.check_parts()  # a witness may have just finished, and left its children to us
-            if state == SUCCESS and _succeed(data, step, process, moment):
+            is_intact = graph["state"] in (WAITING, RUNNING)  # a finished one may have lost members
+            if state == SUCCESS and is_intact and _succeed(data, step, process, moment):
                 return True
             if not _resume_releases(data, step, graph.id):
                 return False
