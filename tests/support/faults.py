@@ -1,10 +1,12 @@
-"""Make a system call of the engine fail temporarily."""
+"""Make a system call of the engine fail or stall temporarily."""
 
 from __future__ import annotations
 
+import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+from support.waiting import wait_until_set
 from velocity._core import engine
 
 
@@ -21,3 +23,21 @@ def fault(
         yield
     finally:
         engine.fault_clear()
+
+
+@contextmanager
+def stalled_disk():
+    """Hold every sync before it begins. Yields a list with an item for each."""
+    released, syncs = threading.Event(), []
+
+    def watch(point, path, to, done, error):
+        if point == "sync" and not done:
+            syncs.append(path)
+            wait_until_set(released)
+
+    engine.file_watch(watch)
+    try:
+        yield syncs, released.set
+    finally:
+        released.set()
+        engine.file_watch(None)

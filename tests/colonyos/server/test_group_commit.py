@@ -4,19 +4,17 @@ from __future__ import annotations
 
 import errno
 import select
-import threading
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager, suppress
+from contextlib import suppress
 
 import pytest
 
 import velocity
 from support.colonyos.sites import COLONY, TYPE, spec, status_of
 from support.colonyos.waits import error_of, waiting_site
-from support.faults import fault
-from support.waiting import DEADLINE, eventually, wait_until_set
+from support.faults import fault, stalled_disk
+from support.waiting import DEADLINE, eventually
 from velocity import Config, StorageError
-from velocity._core import engine
 from velocity.colonyos import WAITING, ColonyOSAdapter
 
 
@@ -30,24 +28,6 @@ def site(tmp_path):
     finally:
         with suppress(StorageError):
             adapter.close()
-
-
-@contextmanager
-def stalled_disk():
-    """Hold every sync before it begins. Yields a list with an item for each."""
-    released, syncs = threading.Event(), []
-
-    def watch(point, path, to, done, error):
-        if point == "sync" and not done:
-            syncs.append(path)
-            wait_until_set(released)
-
-    engine.file_watch(watch)
-    try:
-        yield syncs, released.set
-    finally:
-        released.set()
-        engine.file_watch(None)
 
 
 def held(site, identity, type, /, **fields):

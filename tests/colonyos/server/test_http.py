@@ -6,9 +6,8 @@ import gzip
 import logging
 import random
 import socket
-import threading
 from base64 import b64encode
-from contextlib import ExitStack, closing, contextmanager, suppress
+from contextlib import ExitStack, closing, suppress
 from http.client import HTTPResponse
 
 import pytest
@@ -16,9 +15,9 @@ import pytest
 from bench.colonyos.client import ErrorReply, Identity, result_of
 from support.colonyos.raw_http import chunked, head, post
 from support.colonyos.sites import COLONY, connect, open_site, server_thread, spec
-from support.waiting import DEADLINE, accept, eventually, receive, repeat_until, wait_until_set
+from support.faults import stalled_disk
+from support.waiting import DEADLINE, accept, eventually, receive, repeat_until
 from velocity import Config
-from velocity._core import engine
 from velocity.py.colonyos.adapter import ColonyOSAdapter
 from velocity.py.colonyos.server.bodies import SMALL
 from velocity.py.colonyos.server.listener import Listener
@@ -219,29 +218,11 @@ def synced(tmp_path):
         yield adapter
 
 
-@contextmanager
-def stalled_disk():
-    """Hold up the syncs of requests. Yields an event that the first one sets."""
-    stalled, released = threading.Event(), threading.Event()
-
-    def watch(point, path, to, done, error):
-        if point == "sync" and threading.current_thread().name == "velocity-colonyos":
-            stalled.set()
-            wait_until_set(released)
-
-    engine.file_watch(watch)
-    try:
-        yield stalled
-    finally:
-        released.set()
-        engine.file_watch(None)
-
-
 def test_a_busy_connection_is_never_replaced(synced, dial):
     with open_site(synced, connections_max=1) as site:
-        with stalled_disk() as stalled:
+        with stalled_disk():
             busy = dial(site.port, post(site.user.envelope("submitfuncspec", spec=spec())))
-            wait_until_set(stalled)
+            eventually(synced.count_waiting_processes)
             assert receive(dial(site.port)) == b""
         assert status_from(busy) == 200
 

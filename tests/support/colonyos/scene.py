@@ -86,10 +86,11 @@ class Scene:
         return self.site.call(self.keys[caller], type, **fields)
 
     def contents(self) -> dict:
-        """Return all documents."""
+        """Return all documents, without the heartbeats that a timer writes at any moment."""
+        masked = dict.fromkeys(("lastheardfromtime", "lastrequest"))
         collections = {name: getattr(self.adapter._data, name) for name in LAYOUTS}
         return {
-            name: {each.id: dict(each) for each in collection.find().documents}
+            name: {each.id: dict(each) | masked for each in collection.find().documents}
             for name, collection in collections.items()
         }
 
