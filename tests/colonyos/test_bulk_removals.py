@@ -17,6 +17,8 @@ from support.colonyos.removals import MANY, before_batch, interrupt, load_proces
 from velocity import Config, DuplicateKeyError, VelocityDB
 from velocity.colonyos import RUNNING, SUCCESS, Colony, ColonyOSAdapter, Executor, WorkflowSpec
 from velocity.py.colonyos.storage.batches import BATCH, BATCH_BYTES, pages
+from velocity.py.colonyos.storage.deletion import Target
+from velocity.py.colonyos.storage.removals import PARTS, Sweep
 from velocity.py.colonyos.storage.store import ago
 
 
@@ -100,6 +102,23 @@ def test_process_that_is_claimed_after_its_page_was_read_stays(adapter):
         adapter.remove_all_waiting_processes_by_colony_name(COLONY)
     [left] = adapter.get_processes()
     assert (left.processid, left.spec.env) == (taken[0].processid, {"key": "value"})
+
+
+@pytest.mark.parametrize("rival", ["removes", "changes"])
+def test_outdated_page_takes_few_transactions(adapter, rival):
+    load_processes(adapter)
+    target, steps = Target("processes", {"colonyname": COLONY}), []
+
+    def check(step):
+        if not steps and rival == "removes":
+            adapter.remove_all_processes_by_colony_name(COLONY)
+        elif not steps:
+            adapter.db["processes"].update_where(target.filter, {"retries": 1})
+        steps.append(step)
+
+    Sweep(adapter, check).remove(target)
+    assert len(adapter.db["processes"]) == len(adapter.db["attributes"]) == 0
+    assert len(steps) <= MANY // BATCH + 1 + PARTS
 
 
 def test_large_workflow_disappears_at_once(adapter, assign):

@@ -126,14 +126,20 @@ class Sweep:
 
         def find(step: Step) -> list[Document]:
             self.check(step)
-            collection, wanted = self.store.db[target.collection], {**target.filter, "_id": id}
-            return self._due(target, collection.find(wanted, fields=target.projection()).documents)
+            return self._reread(target, [id])
 
         delete_or_begin(
             self.store,
             lambda deletion: deletion.add(target, find(deletion.step)),
             lambda step: self._delete_owner(target, find(step), step),
         )
+
+    def _reread(self, target: Target, ids: list[str]) -> list[Document]:
+        """Return the current versions of those that are still due, in the same order."""
+        wanted = {**target.filter, "_id": {"$in": ids}}
+        found = self.store.db[target.collection].find(wanted, fields=target.projection())
+        by_id = {each.id: each for each in found}
+        return self._due(target, [by_id[id] for id in ids if id in by_id])
 
     def _due(self, target: Target, page: list[Document]) -> list[Document]:
         cutoff, state = self.cutoff, target.filter.get("state")
@@ -159,8 +165,9 @@ class Sweep:
             return
         size = math.ceil(len(page) / PARTS)
         for at in reversed(range(0, len(page), size)):
-            if not self._try_page(target, page[at : at + size]):
-                self._split(target, page[at : at + size])
+            part = self._reread(target, [each.id for each in page[at : at + size]])
+            if part and not self._try_page(target, part):
+                self._split(target, part)
 
     def _delete_owner(self, target: Target, found: list[Document], step: Step) -> None:
         """Delete one document, and begin the removal of its dependents."""
