@@ -93,7 +93,7 @@ os.kill(os.getpid(), 9)
     assert subprocess.run(program, timeout=DEADLINE).returncode == -9
     assert finish(tmp_path) == WAITING
     engine.work_count_start()
-    with velocity.open(tmp_path) as db:
+    with velocity.open(tmp_path, storage_mode="persistent") as db:  # which preloads nothing
         before = engine.work_examined()
         ColonyOSAdapter(db)
         assert engine.work_examined() - before < 100

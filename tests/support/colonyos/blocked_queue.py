@@ -65,7 +65,8 @@ def main(where, length, directory):
             return max(*examined_by_polls(first, second), *examined_by_polls(second, first))
     with ColonyOSAdapter(Config(directory)) as adapter:
         fill(adapter, length)
-    with ColonyOSAdapter(Config(directory)) as adapter:
+    # The default mode would load the documents in the background, which counts too.
+    with ColonyOSAdapter(Config(directory, storage_mode="persistent")) as adapter:
         return max(examined_by_polls(adapter, adapter))
 
 
