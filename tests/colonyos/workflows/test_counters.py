@@ -162,7 +162,7 @@ def test_the_last_two_steps_cannot_both_leave_the_rest_to_the_other(adapter, sha
         other.commit()
 
 
-@pytest.mark.parametrize("shape", ["fan-in", "sweep", "layers"])
+@pytest.mark.parametrize("shape", ["fan-in", "sweep", "layers", "shared-1", "shared-5"])
 def test_earlier_steps_do_not_conflict(adapter, shape):
     for step in [uncommitted_close(adapter, id) for id in started(adapter, shape, 16)]:
         step.commit()

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import sys
 import threading
+import tracemalloc
 from contextlib import ExitStack
 
 import pytest
 
 from support.cluster.clusters import Cluster
 from support.colonyos.processes import add, spec
-from support.colonyos.shapes import SHAPES, have_succeeded, run_task, workflow
+from support.colonyos.shapes import SHAPES, SHARED_PARENTS, have_succeeded, run_task, workflow
 from support.threads import run_threads
 from support.waiting import repeat_until, wait_until_set
 from velocity import Config
@@ -20,9 +21,22 @@ from velocity.py.colonyos.storage import turns
 
 pytestmark = pytest.mark.slow
 
+SAMPLES = 8  # tasks whose memory is measured; the first ones also fill caches
+READ_BY_ID_MAX = 64 << 10  # bytes of Python's memory that a read by id takes at any size
+
+
+def memory_of_task(adapter):
+    """Run a task and return its peak allocation, which shows a query's copy of a large document."""
+    tracemalloc.start()
+    try:
+        assert run_task(adapter)
+        return tracemalloc.get_traced_memory()[1]
+    finally:
+        tracemalloc.stop()
+
 
 def work_per_task(directory, shape, size):
-    """Return the documents examined, the Python calls and the bytes written."""
+    """Return the documents examined, the Python calls, and the bytes written and allocated."""
     calls = 0
 
     def count(*_):
@@ -41,16 +55,18 @@ def work_per_task(directory, shape, size):
         before = totals()
         sys.setprofile(count)
         try:
-            assert all(run_task(adapter) for _ in range(size))
+            memory = min(memory_of_task(adapter) for _ in range(SAMPLES))
+            assert all(run_task(adapter) for _ in range(size - SAMPLES))
         finally:
             sys.setprofile(None)
         assert have_succeeded(adapter)
-        return [(end - start) / size for start, end in zip(before, totals())]
+        return [(end - start) / size for start, end in zip(before, totals())] + [memory]
 
 
-@pytest.mark.parametrize("shape", SHAPES)
+@pytest.mark.parametrize("shape", SHAPES | SHARED_PARENTS)
 def test_the_total_work_is_linear(tmp_path, shape):
-    small, large = (work_per_task(tmp_path / str(size), shape, size) for size in (160, 1600))
+    small, large = (work_per_task(tmp_path / str(size), shape, size) for size in (160, 2400))
+    assert large.pop() <= small.pop() + READ_BY_ID_MAX
     assert all(0 < more <= 1.3 * less for less, more in zip(small, large)), (small, large)
 
 

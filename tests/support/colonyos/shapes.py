@@ -17,8 +17,20 @@ SHAPES = {
 }
 
 
+def _after_shared(n: int, shared: int) -> list[int]:
+    return [n % shared, shared] if n > shared else []
+
+
+# Many tasks share their one or five children with a parent that is listed after them.
+SHARED_PARENTS = {
+    "shared-1": lambda n, size: _after_shared(n, size // 2),
+    "shared-5": lambda n, size: _after_shared(n, size // 6),
+}
+
+
 def workflow(shape: str, size: int) -> WorkflowSpec:
-    parents = ([f"t{each}" for each in SHAPES[shape](n, size)] for n in range(size))
+    parents_of = (SHAPES | SHARED_PARENTS)[shape]
+    parents = ([f"t{each}" for each in parents_of(n, size)] for n in range(size))
     specs = [
         spec(nodename=f"t{n}", conditions={"dependencies": its}) for n, its in enumerate(parents)
     ]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import Any
+from typing import Any, Literal
 
 from velocity._core.document import Document
 from velocity._core.engine import begin_transaction
@@ -16,6 +16,8 @@ from velocity.py.embedded.backend import EmbeddedBackend
 
 READS_BY_ID_MAX = 2  # from a server
 
+Fields = list[str] | Mapping[str, Any]  # paths, or a projection
+
 
 class Step(Transaction):
     """A transaction whose queries do not conflict with writes to other documents."""
@@ -23,6 +25,8 @@ class Step(Transaction):
     turn: Turn  # set by Store._atomically
     competes_for = ""  # after a conflict, steps with the same value take turns
     follow_ups: tuple[Callable[[Any], None], ...] = ()  # called with the store after the commit
+    witnesses: tuple[Document, ...] = ()  # see workflows/counters.py
+    _peek_level: Literal["local"] | None = None
 
     def __enter__(self) -> Step:
         super().__enter__()
@@ -61,13 +65,19 @@ class Step(Transaction):
         self.turn.take(self._db, graph_id)
 
     def peek(
-        self, collection: str, filter: Mapping[str, Any], fields: list[str], sort: str | None = None
+        self, collection: str, filter: Mapping[str, Any], fields: Fields, sort: str | None = None
     ) -> Document | None:
         """Return these fields of the first committed match, without recording the read.
 
         The result is at least as recent as the step's other reads.
         """
-        return self._db.collection(collection).find_one(filter, sort, fields=fields)
+        handle = self._db.collection(collection)
+        return handle.find_one(filter, sort, fields=fields, consistency=self._peek_level)
+
+    def has_more(self, collection: str, filter: Mapping[str, Any], sort: str, than: int) -> bool:
+        """Like `peek`, but return whether there are more matches than this, which it skips."""
+        handle = self._db.collection(collection)
+        return bool(handle.find(filter, sort, 1, than, [], consistency=self._peek_level).documents)
 
     def peek_many(self, collection: str, ids: list[str], fields: list[str]) -> dict[str, Document]:
         """Like `peek`, for those of the ids that exist."""

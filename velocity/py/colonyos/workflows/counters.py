@@ -7,6 +7,9 @@ A step needs to know only whether a counter is zero without its own process. If 
 of the counted processes as a witness, and commits only if that has not changed. So of two last
 parents that finish at once, one conflicts and then releases the child. The witness is the last in
 the queue, which is the least likely to change.
+
+A query copies the whole witness, which may have thousands of children. A read by id copies at most
+512 KiB. So a child's few parents are read by id, and a step reuses its witnesses.
 """
 
 from __future__ import annotations
@@ -20,20 +23,38 @@ from velocity.py.colonyos.storage.step import Step
 from velocity.py.colonyos.storage.store import Data
 
 FEW_CHILDREN = 4  # for more, reading a witness's children is cheaper than a query for each
+FEW_PARENTS = 4  # for more, a query is cheaper than reading each
+_STATUS = ["processgraphid", "state", "waitforparents"]
 
 
 def without_other_parents(step: Step, parent: Document, children: list[str]) -> list[str]:
     """Return those of the children that have no other unfinished parent."""
-    fields = ["children" if len(children) > FEW_CHILDREN else "state"]
+    fields = [*_STATUS, "children"] if len(children) > FEW_CHILDREN else _STATUS
     free: list[str] = []
     blocked: set[str] = set()
+    is_unfinished = {parent.id: False}
+    ends_layer = False  # a child with many parents is free, and its siblings are probably alike
+
+    def blocks(witness: Document | None) -> bool:
+        if witness is not None:
+            blocked.update(witness.get("children", ()))
+        return witness is not None
+
+    def blocks_by_id(id: str) -> bool:
+        if id not in is_unfinished:
+            is_unfinished[id] = blocks(_witness_by_id(step, id, len(children)))
+        return is_unfinished[id]
+
     for id in children:
-        if id not in blocked:
-            witness = _witness(step, parent, {"children": id, **UNFINISHED_IN_GRAPHS}, fields)
-            if witness is None:
-                free.append(id)
-            else:
-                blocked.update(witness.get("children", ()))
+        if id in blocked:
+            continue
+        if not ends_layer and (parents := _few_parents(step, id)):
+            is_free = not any(map(blocks_by_id, reversed(parents)))
+        else:
+            counted = {"children": id, **UNFINISHED_IN_GRAPHS}
+            is_free = ends_layer = not blocks(_witness(step, parent, counted, fields))
+        if is_free:
+            free.append(id)
     return free
 
 
@@ -45,6 +66,10 @@ def has_unfinished(step: Step, graph_id: str) -> bool:
 
 def has_other_active(step: Step, process: Document) -> bool:
     """Return True if another process of the graph is running or ready to be assigned."""
+    for each in step.witnesses:
+        is_other = each.id != process.id and each["processgraphid"] == process["processgraphid"]
+        if is_other and not each["waitforparents"]:
+            return True
     # A concurrent step may end the last running one and release its child, so look twice.
     return any(_has_other(step, process, state) for state in (WAITING, RUNNING) * 2)
 
@@ -67,7 +92,7 @@ def have_others_succeeded(data: Data, process: Document) -> bool:
 
 def _has_other(step: Step, process: Document, state: int) -> bool:
     counted = {"processgraphid": process["processgraphid"], "waitforparents": False, "state": state}
-    return _witness(step, process, counted, ["state"]) is not None
+    return _witness(step, process, counted, _STATUS) is not None
 
 
 def _witness(
@@ -77,6 +102,28 @@ def _witness(
     for side in ("$gt", "$lt"):
         others = {**counted, "sequence": {side: process["sequence"]}}
         if (found := step.peek("processes", others, fields, "-sequence")) is not None:
-            step.require_unchanged("processes", found)
-            return found
+            return _rely_on(step, found)
     return None
+
+
+def _few_parents(step: Step, id: str) -> list[str] | None:
+    """Return the parents of a process, or None if it has many or is missing."""
+    counted = {"children": id, **UNFINISHED_IN_GRAPHS}
+    if step.has_more("processes", counted, "-sequence", FEW_PARENTS):
+        return None  # without reading the process, which may be huge
+    fields = {"state": 1, "parents": {"$slice": FEW_PARENTS + 1}}  # $slice alone keeps all fields
+    child = step.peek("processes", {"_id": id}, fields)
+    return None if child is None or len(child["parents"]) > FEW_PARENTS else child["parents"]
+
+
+def _witness_by_id(step: Step, id: str, children_max: int) -> Document | None:
+    """Return the process if it is unfinished, and have the commit check it."""
+    fields = {**dict.fromkeys(_STATUS, 1), "children": {"$slice": children_max}}
+    found = step.peek("processes", {"_id": id}, fields)
+    return None if found is None or found["state"] > RUNNING else _rely_on(step, found)
+
+
+def _rely_on(step: Step, witness: Document) -> Document:
+    step.require_unchanged("processes", witness)
+    step.witnesses += (witness,)
+    return witness
