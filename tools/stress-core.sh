@@ -20,7 +20,7 @@ build() {
     "${CC:-gcc}" -std=gnu11 -O1 -g -fsanitize=thread -fno-omit-frame-pointer -Wall -Wextra \
         -Wno-unused-parameter -Wno-tsan -DVEL_DEBUG -DVEL_FREE_THREADED=1 "${@:2}" \
         -Ivelocity/_core tests/stress/core_*.c $(find velocity/_core -name '*.c' ! -name 'py*') \
-        -o "$out/$1" -pthread
+        -o "$out/$1" -pthread -lm
 }
 
 build canary -DCANARY
