@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import random
+import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 import velocity
 from support.clocks import engines_ahead
-from support.waiting import DEADLINE, eventually
+from support.waiting import DEADLINE, eventually, wait_until_set
 from velocity import QueryTimeoutError, UniqueError
 from velocity._core.engine import file_watch, with_commit_lock
 from velocity._core.limits import Limits
@@ -88,14 +89,28 @@ def test_a_query_reads_cold_expired_documents_in_batches(persistent, first_live)
     cache.put_many(((f"{n:04}", {"n": n, "text": "x" * 500}) for n in range(4000)), ttl=HOUR)
     cache.put("last", {"n": 4000})
     persistent.close()
-    reads = []
-    with persistent.open(read_only=True) as db, engines_ahead(2 * HOUR):  # it removes nothing
-        file_watch(lambda point, path, to, done, _: done and point == "read" and reads.append(path))
+    reads, paused, resumed = [], threading.Event(), threading.Event()
+    caller = threading.current_thread()
+
+    def watch(point, path, to, done, _):
+        if point != "read" or not done or not path.startswith(str(db.config.data_dir)):
+            return
+        if threading.current_thread() is caller:
+            reads.append(path)
+        else:  # the follower. While it holds the commit lock, queries read documents singly
+            paused.set()
+            wait_until_set(resumed)
+
+    with persistent.open(read_only=True) as db:  # it removes nothing
+        file_watch(watch)
         try:
-            assert [each.id for each in first_live(db["cache"])] == ["last"]
+            wait_until_set(paused)
+            with engines_ahead(2 * HOUR):
+                assert [each.id for each in first_live(db["cache"])] == ["last"]
         finally:
+            resumed.set()
             file_watch(None)
-    assert len(reads) < 1000
+    assert 0 < len(reads) < 1000
 
 
 def test_a_scan_can_be_stopped_among_expired_documents(persistent):
