@@ -305,14 +305,14 @@ def _range_of(operator: str, argument: Any, origin: Origin) -> Limits:
 def _prefix_of(pattern: str | re.Pattern[str], origin: Origin) -> Limits:
     """Return the range for a pattern that starts with ^ and a literal prefix."""
     prefix = pattern_prefix(pattern)
-    after = _after_prefix(prefix)
+    after = after_prefix(prefix)
     if after is None:
         return _UNUSABLE
     low, high = Bound(prefix, True), Bound(after, False)
     return Limits(low=low, high=high, exact=False, origin=origin, together=True)
 
 
-def _after_prefix(prefix: str) -> str | None:
+def after_prefix(prefix: str) -> str | None:
     """Return the smallest string, in code point order, above all strings with this prefix."""
     while prefix:
         code = ord(prefix[-1])

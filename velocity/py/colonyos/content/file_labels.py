@@ -5,13 +5,13 @@ A label exists while a file has it. /d is a parent of /d/emo, but not of /demo.
 
 from __future__ import annotations
 
-import sys
 from typing import Any
 
 from velocity.py.colonyos.storage.documents import count_where
 from velocity.py.colonyos.storage.groups import group_sizes
 from velocity.py.colonyos.storage.store import Data, Store, check_text, check_texts, checked
 from velocity.py.colonyos.types.content import Label
+from velocity.py.language.conditions import after_prefix
 
 
 class FileLabels(Store):
@@ -67,11 +67,8 @@ def is_at_or_below(label: str, above: str) -> bool:
 
 def _beginning_with(prefix: str) -> dict[str, str]:
     """Return the range of the strings with a prefix."""
-    stem = prefix.rstrip(chr(sys.maxunicode))
-    if not stem:
-        return {"$gte": prefix}
-    following = "\ue000" if stem[-1] == "\ud7ff" else chr(ord(stem[-1]) + 1)  # skips surrogates
-    return {"$gte": prefix, "$lt": stem[:-1] + following}
+    end = after_prefix(prefix)
+    return {"$gte": prefix} if end is None else {"$gte": prefix, "$lt": end}
 
 
 def _labels(data: Data, wanted: dict[str, Any]) -> list[Label]:
