@@ -114,7 +114,8 @@ def due_crons(data: Data, moment: datetime, suspended: bool = True) -> list[Docu
         for each in due
         if each["waitforprevprocessgraph"] and each["nextrun"] != ZERO_TIME
     }
-    graphs = data.processgraphs.find({"_id": {"$in": list(awaited.values())}}) if awaited else ()
+    previous = {"_id": {"$in": list(awaited.values())}}
+    graphs = data.processgraphs.find(previous, fields=["state"]) if awaited else ()
     unfinished = {each.id for each in graphs if each["state"] in _UNFINISHED}
     return in_insertion_order(each for each in due if awaited.get(each.id) not in unfinished)
 
@@ -192,4 +193,4 @@ def _output(data: Data, step: Step, graph: Document) -> list[Any]:
         elif children is not None:
             leaves.append(id)
     found = step.peek_many("processes", leaves, ["out"])
-    return [value for id in leaves if id in found for value in list_of(found[id]["out"])]
+    return [value for leaf in found for value in list_of(leaf["out"])]

@@ -1,8 +1,8 @@
 """The field `resolved` of a graph, which lets a step look only at its own edges.
 
-It is True if ProcessGraph.resolve() would release and fail nothing, and the graph is well-formed:
-its roots lead to all of its processes, and both ends of each edge list each other. Steps preserve
-that, also those of version 0.2.0. Any other write that may not must clear the field.
+It is True if ProcessGraph.resolve() would change no process, all processes are reachable from the
+roots, and both ends of each edge list each other. Steps preserve this invariant, also those of
+version 0.2.0. Any other write that could break it must clear the field.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from typing import Any
 from velocity._core.document import Document
 from velocity.py.api.outcomes import finishing
 from velocity.py.colonyos.constants import RUNNING, WAITING
-from velocity.py.colonyos.storage.collections import RESOLVED as RESOLVED
+from velocity.py.colonyos.storage.collections import RESOLVED
 from velocity.py.colonyos.storage.store import Data
 
 _EDGE_FIELDS = frozenset(("parents", "children", "waitforparents"))

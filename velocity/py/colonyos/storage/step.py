@@ -79,14 +79,15 @@ class Step(Transaction):
         handle = self._db.collection(collection)
         return bool(handle.find(filter, sort, 1, than, [], consistency=self._peek_level).documents)
 
-    def peek_many(self, collection: str, ids: list[str], fields: list[str]) -> dict[str, Document]:
-        """Like `peek`, for those of the ids that exist."""
+    def peek_many(self, collection: str, ids: list[str], fields: list[str]) -> list[Document]:
+        """Like `peek`, for those of the ids that exist, in their order."""
         # A query copies whole documents, unlike a read by id, but it saves round trips.
         if len(ids) <= READS_BY_ID_MAX or isinstance(self._db._backend, EmbeddedBackend):
             found = (self.peek(collection, {"_id": id}, fields) for id in ids)
-            return {each.id: each for each in found if each is not None}
+            return [each for each in found if each is not None]
         handle = self._db.collection(collection)
-        return {each.id: each for each in handle.find({"_id": {"$in": ids}}, fields=fields)}
+        by_id = {each.id: each for each in handle.find({"_id": {"$in": ids}}, fields=fields)}
+        return [by_id[id] for id in ids if id in by_id]
 
     def require_unchanged(self, collection: str, part: Document) -> None:
         """Like `remember`, for a part of a document, which `get` must not return."""

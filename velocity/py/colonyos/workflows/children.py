@@ -13,7 +13,7 @@ from velocity.py.colonyos.processes.documents import NewProcess, new_process
 from velocity.py.colonyos.processes.holders import check_holder
 from velocity.py.colonyos.processes.lazy import process_of
 from velocity.py.colonyos.processes.transitions import STATE_NAMES
-from velocity.py.colonyos.processes.unresolved import RESOLVED
+from velocity.py.colonyos.storage.collections import RESOLVED
 from velocity.py.colonyos.storage.step import Step
 from velocity.py.colonyos.storage.store import Data, Store, check_texts, checked, now
 from velocity.py.colonyos.types.process import Process

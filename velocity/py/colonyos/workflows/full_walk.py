@@ -11,7 +11,7 @@ from datetime import datetime
 from velocity._core.engine import before_commit_wait
 from velocity.py.colonyos.processes.lazy import stored_process
 from velocity.py.colonyos.processes.transitions import STATE_NAMES, put_in_state
-from velocity.py.colonyos.processes.unresolved import RESOLVED
+from velocity.py.colonyos.storage.collections import RESOLVED
 from velocity.py.colonyos.storage.step import Step
 from velocity.py.colonyos.storage.store import Data
 from velocity.py.colonyos.types.process import Process

@@ -18,8 +18,8 @@ from velocity._core.errors import ConflictError, NotFoundError
 from velocity.py.colonyos.constants import CANCELLED, FAILED, RUNNING, SUCCESS, WAITING
 from velocity.py.colonyos.processes.documents import list_text
 from velocity.py.colonyos.processes.lazy import list_of
-from velocity.py.colonyos.processes.unresolved import RESOLVED
 from velocity.py.colonyos.storage.batches import BATCH
+from velocity.py.colonyos.storage.collections import RESOLVED
 from velocity.py.colonyos.storage.operations import Operation, follow_up, in_progress, resumable
 from velocity.py.colonyos.storage.step import Step
 from velocity.py.colonyos.storage.store import Data, now
@@ -125,7 +125,6 @@ def release_children(step: Step, parent: Document, ids: list[str]) -> list[Docum
 
 
 def _release_later(step: Step, graph_id: str, parent_id: str) -> None:
-    before_commit_wait()
     follow_up(step, _RELEASE, {"graph_id": graph_id, "parent_id": parent_id})
 
 
@@ -197,5 +196,4 @@ def _parents(step: Step, ids: list[str], field: str) -> list[Document]:
     """Return those that exist, in order. They have finished, so the commit does not check them."""
     if len(ids) > EDGES_INLINE:
         before_commit_wait()
-    found = step.peek_many("processes", ids, [field]) if ids else {}
-    return [found[id] for id in ids if id in found]
+    return step.peek_many("processes", ids, [field])

@@ -22,7 +22,7 @@ from velocity.py.colonyos.errors import ProcessStateError
 from velocity.py.colonyos.processes.documents import texts
 from velocity.py.colonyos.processes.finders import checked_limit
 from velocity.py.colonyos.processes.transitions import after
-from velocity.py.colonyos.processes.unresolved import RESOLVED
+from velocity.py.colonyos.storage.collections import RESOLVED
 from velocity.py.colonyos.storage.deletion import Target
 from velocity.py.colonyos.storage.holds import Hold
 from velocity.py.colonyos.storage.removals import (

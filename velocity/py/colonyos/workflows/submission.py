@@ -15,8 +15,7 @@ from velocity._core.suggestions import similar
 from velocity.py.api.database import VelocityDB
 from velocity.py.colonyos.constants import NOTSET
 from velocity.py.colonyos.processes.documents import list_text, new_process
-from velocity.py.colonyos.processes.unresolved import RESOLVED
-from velocity.py.colonyos.storage.collections import LAYOUTS
+from velocity.py.colonyos.storage.collections import LAYOUTS, RESOLVED
 from velocity.py.colonyos.storage.sequence import is_node
 from velocity.py.colonyos.storage.step import Step
 from velocity.py.colonyos.storage.store import (
