@@ -133,7 +133,7 @@ if TYPE_CHECKING:
     from velocity.py.server.serve import serve
     from velocity.py.shared.ownership import delegate_ownership
 
-__version__ = "0.2.0"
+__version__ = "0.3.0"
 
 __all__ = [
     "BackupError",
