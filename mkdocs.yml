@@ -157,6 +157,7 @@ nav:
       - reference/query-operators.md
       - reference/aggregation-operators.md
       - reference/typed-collections.md
+      - reference/shared-directories.md
       - reference/errors.md
       - reference/cli.md
       - reference/web-console.md
