@@ -13,12 +13,12 @@ import pkgutil
 import pydoc
 import re
 from collections.abc import Iterator
-from functools import cache
-from typing import NamedTuple
 
 import pytest
 
 import velocity
+from support import api_pages
+from support.definitions import Definition, definitions, members, resolve
 from support.manual import ROOT
 from velocity.py.runtime.aliases import ALIASES
 
@@ -36,68 +36,8 @@ PUBLIC = [
     *(f"{module}.{name}" for module in MODULES for name in importlib.import_module(module).__all__),
     *RETURNED,
 ]
-REFERENCE = "\n".join(
-    page.read_text(encoding="utf-8")
-    for page in [*sorted(ROOT.glob("docs/reference/api/*.md")), ROOT / "docs/colonyos/api.md"]
-)
-ENTRIES = re.findall(r"^::: (\S+)$", REFERENCE, re.MULTILINE)
-
-
-class Definition(NamedTuple):
-    node: ast.stmt
-    docstring: str | None
-
-
-def definitions(body: list[ast.stmt]) -> dict[str, Definition]:
-    """Return the classes, functions and assignments of a module or a class, by name."""
-    found: dict[str, Definition] = {}
-    for node, following in zip(body, [*body[1:], None]):
-        if isinstance(node, (ast.ClassDef, ast.FunctionDef, ast.AsyncFunctionDef)):
-            if node.name not in found or not found[node.name].docstring:  # overloads and setters
-                found[node.name] = Definition(node, ast.get_docstring(node))
-        elif isinstance(node, ast.Assign) and isinstance(node.targets[0], ast.Name):
-            text = getattr(following.value, "value", 0) if isinstance(following, ast.Expr) else 0
-            found[node.targets[0].id] = Definition(node, text if isinstance(text, str) else None)
-    return found
-
-
-@cache
-def source_of(module: str) -> ast.Module:
-    path = ROOT / module.replace(".", "/")
-    candidates = path.with_suffix(".pyi"), path.with_suffix(".py"), path / "__init__.py"
-    return ast.parse(next(each for each in candidates if each.exists()).read_text(encoding="utf-8"))
-
-
-def resolve(module: str, name: str) -> Definition | None:
-    """Follow imports to the definition of a name, as an editor does."""
-    source = source_of(module)
-    if found := definitions(source.body).get(name):
-        return found
-    for node in ast.walk(source):
-        if isinstance(node, ast.ImportFrom) and node.module.startswith("velocity"):
-            for alias in node.names:
-                if alias.name == "*" or (alias.asname or alias.name) == name:
-                    return resolve(node.module, name if alias.name == "*" else alias.name)
-    return None
-
-
-def members(cls: type) -> dict[str, Definition]:
-    """Return the public methods and properties. An undocumented override inherits a docstring."""
-    found: dict[str, Definition] = {}
-    for base in cls.__mro__:
-        is_ours = base.__module__.startswith("velocity.")
-        declared = resolve(base.__module__, base.__name__) if is_ours else None
-        for name, member in definitions(declared.node.body if declared else []).items():
-            if name.startswith("_") or name == "from_dataclass":
-                continue
-            if isinstance(member.node, ast.Assign):
-                if not inspect.isroutine(getattr(base, name, None)):
-                    continue  # a constant or an enum member
-                if isinstance(member.node.value, ast.Name) and member.docstring:  # check its Args
-                    member = resolve(base.__module__, member.node.value.id) or member
-            if name not in found or not found[name].docstring:
-                found[name] = member
-    return found
+REFERENCE = "\n".join(page.read_text(encoding="utf-8") for page in api_pages.PAGES)
+ENTRIES = api_pages.ENTRY.findall(REFERENCE)
 
 
 def surface(path: str) -> Iterator[tuple[str, Definition | None]]:
@@ -124,7 +64,7 @@ def documented_arguments(docstring: str) -> list[str] | None:
 def problem_of(definition: Definition | None) -> str | None:
     if definition is None or not definition.docstring:
         return "no docstring"
-    node, docstring = definition
+    node, docstring, _ = definition
     documented = documented_arguments(docstring)
     if isinstance(node, ast.ClassDef):
         constructor = definitions(node.body).get("__init__")
@@ -185,6 +125,11 @@ def test_reference_covers_every_public_name():
 
 def test_reference_has_only_public_names_once_each():
     assert [path for path in ENTRIES if path not in PUBLIC or ENTRIES.count(path) > 1] == []
+
+
+@pytest.mark.parametrize("page", api_pages.PAGES, ids=lambda page: page.stem)
+def test_reference_is_up_to_date(page):
+    assert page.read_text(encoding="utf-8") == api_pages.updated(page), api_pages.__doc__
 
 
 def test_reference_hides_aliases():

@@ -20,6 +20,7 @@ TOP_LEVEL = {
 }
 EXTERNAL = re.compile(r"<(?:script|link|img|iframe)\b[^>]*\b(?:src|href)=\"?(?:https?:)?//[^>]*")
 LINK = re.compile(r"\[([^\]]*)\]\((?!https?:|#)([^)]+)\)")
+API_ENTRY = re.compile(r"^- \[`(velocity\.[\w.]+)`\]\(\S+\.pyi?\).*(?:\n  .*)*", re.MULTILINE)
 
 
 def on_files(files: Files, config: Any, **_: Any) -> Files:
@@ -32,7 +33,11 @@ def on_files(files: Files, config: Any, **_: Any) -> Files:
 
 
 def on_page_markdown(markdown: str, page: Any, **_: Any) -> str:
-    """Point links that leave docs/ to a top-level page, or to the repository if its URL is set."""
+    """Expand the entries of the API reference to their docstrings, and rewrite links.
+
+    A link that leaves docs/ points to a top-level page, or to the repository if its URL is set.
+    """
+    markdown = API_ENTRY.sub(r"::: \1", markdown)
     folder = posixpath.dirname(page.file.src_uri) or "."
 
     def rewrite(link: re.Match[str]) -> str:
