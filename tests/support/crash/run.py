@@ -198,7 +198,7 @@ class Run:
         with suppress(velocity.StorageError):
             killed.close()
         self._begin_disk(self._disk.image())
-        self.reopen(self._kill_least())
+        self.reopen(self.acknowledged)
 
     def reopen(self, least: int | None = None) -> None:
         """Reopen the database. Its recovered contents become the expected, durable state."""
@@ -274,12 +274,9 @@ class Run:
                 self.step_write()
             self._compacting = True
 
-    def _kill_least(self) -> int:
-        return self.acknowledged if self.mode == "persistent" or self._sync else self.durable
-
     def record(self, label: str) -> None:
         # In this order, concurrent work of a background thread can only weaken the claim.
-        durable, least = self.durable, self._kill_least()
+        durable, least = self.durable, self.acknowledged
         image = self._disk.image()
         states, indexes = tuple(self.states[durable:]), frozenset(self.indexes)
         point = Point(image, states, least - durable, label, indexes)

@@ -18,7 +18,6 @@ from support.crash.history import History, perform
 from support.crash.indexes import LATE, SCHEMA
 from support.processes.children import ACK
 
-FLUSHED = 1 << 31  # added to an acknowledgement: everything up to it was flushed
 THREAD_SHIFT = 24  # thread number of an acknowledgement
 
 
@@ -43,7 +42,7 @@ def idle_writer(settings: str, marker: str) -> None:
     signal.pause()
 
 
-def write(settings: str, seed: str, start: str, flush_every: str, compact: str) -> None:
+def write(settings: str, seed: str, start: str, compact: str) -> None:
     """Continue a history from step `start`, and acknowledge each step with the step count."""
     db = velocity.open(**json.loads(settings))
     history = History(seed)
@@ -57,13 +56,9 @@ def write(settings: str, seed: str, start: str, flush_every: str, compact: str) 
     acknowledge(history.steps)
     if json.loads(compact):
         threading.Thread(target=_compact_for_ever, args=(db,), daemon=True).start()
-    every = int(flush_every)
     while True:
         perform(db, history.step())
         acknowledge(history.steps)
-        if every and history.steps % every == 0:
-            db.flush()
-            acknowledge(history.steps | FLUSHED)
 
 
 def _compact_for_ever(db: velocity.VelocityDB) -> None:

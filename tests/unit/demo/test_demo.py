@@ -100,6 +100,7 @@ def test_full_run(mode, tmp_path, capfd):
     assert (code, err) == (0, ""), out
     assert "killed the worker process (SIGKILL)" in out
     assert "verified: each of the 3,000 jobs ran exactly once" in out
+    assert "acknowledged before the kill were recovered as done" in out
     assert "FAILED" not in out
     assert re.search(r"claim latency +p50 [\d.,]+ µs, p99 [\d.,]+ µs", out)
     with velocity.open(keep) as db:

@@ -54,7 +54,7 @@ def open(
         max_memory: The memory limit of `memory-only` and `memory-first`, in bytes or as `"64MB"`.
         evict: In an in-memory database, evict the least used documents at `max_memory`.
         sync_writes: Return from a write only after fsync, so that it survives a power failure.
-        flush_interval: Seconds of writes that a crash can lose, in `memory-first` and `hybrid`.
+        flush_interval: Seconds of writes that a power failure can lose.
         replication_factor: The number of replicas in a cluster.
         quorum_size: The size of a quorum in a cluster. None means a majority.
         cluster: The settings that make this process a node of a cluster.

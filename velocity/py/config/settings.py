@@ -207,8 +207,7 @@ class Config(ByFields):
         sync_writes: Return from a write only after it is synced to disk (fsync). Concurrent writers
             share one sync. Requires a `data_dir`. Default: `False`.
         flush_interval: Seconds between syncs of the write-ahead log, at most 86,400. A power
-            failure loses at most the writes of this interval. In `memory-first` and `hybrid` mode,
-            that is also the guarantee for a process crash. Default: 0.05.
+            failure loses at most the writes of this interval. Default: 0.05.
         replication_factor: Number of voting nodes in a cluster, from 1 to 99. Further nodes
             replicate all data but do not vote. Default: 3.
         quorum_size: Number of nodes that must acknowledge a write to a `quorum` collection, at most

@@ -44,7 +44,7 @@ def prove(
     proof.check(f"none of the {total:,} jobs was lost or altered", list(_lost(jobs, numbers)))
     proof.check(f"each of the {total:,} jobs ran exactly once", list(_not_once(jobs, runs)))
     proof.check("each run belongs to its job's latest claim", list(_stale(jobs, runs)))
-    _acknowledged(proof, mode, first, second)
+    _acknowledged(proof, first, second)
     checks = without_aliases(health.checks)
     failed_checks = [f"{check}: {text}" for check, text in checks.items() if text != "ok"]
     proof.check("all health checks pass", failed_checks)
@@ -87,15 +87,7 @@ def _stale(jobs: dict[str, Document], runs: dict[str, Document]) -> Iterator[str
             yield f"{id} was run in attempt {run['attempt']} of {attempts}"
 
 
-def _acknowledged(proof: Proof, mode: str, first: WorkerResult, second: WorkerResult) -> None:
-    """Check acknowledged writes. Only non-persistent modes may lose the last flush_interval."""
-    lost = max(0, first.done - second.done_before)
-    acknowledged = f"{first.done:,} jobs acknowledged before the kill"
-    if mode == StorageMode.PERSISTENT.value:
-        faults = [f"only {second.done_before:,} were found"] if lost else []
-        proof.check(f"all {acknowledged} were recovered as done", faults)
-    else:
-        proof.lines.append(
-            f"note: {lost:,} of the {acknowledged} had to run again "
-            f"({mode} mode can lose the last flush_interval of writes)"
-        )
+def _acknowledged(proof: Proof, first: WorkerResult, second: WorkerResult) -> None:
+    faults = [f"only {second.done_before:,} were found"] if second.done_before < first.done else []
+    claim = f"all {first.done:,} jobs acknowledged before the kill were recovered as done"
+    proof.check(claim, faults)

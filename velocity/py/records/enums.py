@@ -9,16 +9,16 @@ ModeName = Literal["memory-only", "memory-first", "hybrid", "persistent"]
 
 
 class StorageMode(str, Enum):
-    """Where documents are stored, and when a write reaches the disk.
+    """Where documents are stored.
 
     Every argument that takes a storage mode also accepts its string, such as `"memory-first"`.
+    In each mode on disk, a killed process loses no acknowledged write.
 
     Attributes:
         MEMORY_ONLY: All documents are in memory, and nothing is written to disk.
         MEMORY_FIRST: All documents are in memory and in a write-ahead log on disk.
-        HYBRID: Documents are on disk, with a cache of `cache_size` in memory.
-        PERSISTENT: Like `HYBRID`, and a write is guaranteed to have reached the operating system
-            when it returns.
+        HYBRID: Behaves like `PERSISTENT`.
+        PERSISTENT: Documents are on disk, with a cache of `cache_size` in memory.
     """
 
     MEMORY_ONLY = "memory-only"

@@ -31,7 +31,6 @@ from velocity.py.colonyos.server.thread import in_thread
 from velocity.py.colonyos.storage.collections import LAYOUTS, SITE_LEVELS
 from velocity.py.config.settings import Config
 from velocity.py.formats.errors import InputError
-from velocity.py.records.enums import StorageMode
 from velocity.py.tls.certificates import HTTPSCertificate
 from velocity.py.wire.addresses import Address, host_and_port
 
@@ -104,8 +103,7 @@ def _config(options: argparse.Namespace) -> Config:
     settings = Settings(options)
     settings.add_flag("sync_writes", options.sync_writes or None, "--sync-writes")
     config = server_config(options, settings)
-    mode = config.storage_mode
-    if not mode.durable:
+    if not config.storage_mode.durable:
         raise InputError("a ColonyOS server requires a data directory, got memory-only mode")
     if config.read_only or config.share:
         raise InputError("a ColonyOS server must own its directory. Remove read_only and share")
@@ -113,12 +111,6 @@ def _config(options: argparse.Namespace) -> Config:
         raise InputError(
             f"{config.data_dir} holds an unfinished import or restore. Run that command again, or "
             "remove the directory"
-        )
-    if mode is not StorageMode.PERSISTENT and not config.sync_writes and config.cluster is None:
-        warn(
-            options,
-            f"in {mode.value} mode, a crash loses up to {config.flush_interval:g} s of "
-            "acknowledged writes. Use persistent mode or --sync-writes",
         )
     return config
 
