@@ -115,6 +115,7 @@ nav:
           - guides/recurring-jobs.md
           - guides/locks.md
           - guides/caching.md
+          - guides/testing.md
           - guides/storage-backends.md
   - Integrations:
       - integrations/fastapi.md
@@ -157,7 +158,12 @@ nav:
       - reference/query-operators.md
       - reference/aggregation-operators.md
       - reference/typed-collections.md
+      - reference/concurrency.md
       - reference/shared-directories.md
+      - reference/change-streams.md
+      - reference/queues.md
+      - reference/caching.md
+      - reference/storage-backends.md
       - reference/errors.md
       - reference/cli.md
       - reference/web-console.md

@@ -15,7 +15,7 @@ from support.waiting import join, run_async
 ADDRESSES = [f"user{n:03}" for n in range(TOTAL)]
 
 
-@pytest.mark.races("docs/guides/job-queue.md")
+@pytest.mark.races("docs/guides/job-queue.md#claims-and-leases")
 def test_worker_loops_send_each_email_once(example):
     loop = example.prepare("while job")
     example["emails"].purge()
@@ -40,7 +40,7 @@ def test_one_put_of_an_id_succeeds(example):
 @pytest.mark.races("docs/guides/job-queue.md#retries-and-dead-letters")
 def test_each_job_gets_all_its_attempts(example):
     example.race(example.prepare("id =", "for "), rounds=1)
-    jobs = example["webhooks"].jobs.scan()
+    jobs = example["webhooks"].jobs.find({"topic": "default"})
     assert [(job["state"], job["attempts"]) for job in jobs] == [("dead", 3)] * WORKERS
 
 
@@ -52,7 +52,7 @@ def test_each_job_has_its_own_result(example):
     assert [example["squares"].get(id).result for id in ids] == [n**2 for n in range(TOTAL)]
 
 
-@pytest.mark.races("docs/guides/job-queue.md#transactions")
+@pytest.mark.races("docs/guides/job-queue.md#exactly-once-effects")
 def test_each_payment_is_made_once(example):
     loop, payments = example.prepare("while job"), example["payments"]
     stale = payments.claim()
@@ -75,7 +75,7 @@ def test_the_jobs_of_a_key_never_overlap(example):
     assert finished == sorted(finished)
 
 
-@pytest.mark.races("docs/guides/job-queue.md#event-loops")
+@pytest.mark.races("docs/guides/asyncio.md#queues-and-locks")
 def test_event_loops_get_each_job_once(example):
     queue = velocity.open("data", share=True).queue("jobs")
     queue.put_many(ADDRESSES)

@@ -39,7 +39,7 @@ def test_each_repair_is_charged_once(example):
     assert example["bikes"]["b1"]["price"] == 40 + 25 * TOTAL and not counted(example["todo"])
 
 
-@pytest.mark.races("docs/guides/workers.md")
+@pytest.mark.races("docs/guides/workers.md#a-worker-inside-your-program")
 def test_workers_that_come_and_go_send_each_email_once(example):
     printed = example.race(example.prepare("stop =", "worker.join"))
     assert printed == ["sent to ada@example.com"] * TOTAL
