@@ -17,6 +17,12 @@ from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timezone
 from pathlib import Path
 
+if sys.platform in ("win32", "cygwin", "msys"):
+    sys.exit(
+        "VelocityDB does not support Windows. Install it in WSL 2, which runs Linux on Windows: "
+        "https://learn.microsoft.com/windows/wsl/install"
+    )
+
 import Cython
 from setuptools import Extension, setup
 from setuptools.command.bdist_wheel import bdist_wheel
@@ -138,7 +144,7 @@ def extensions():
             include_dirs=[CORE],
             depends=headers,
             define_macros=macros,
-            libraries=["dl"] if name == "engine" and sys.platform == "linux" else [],
+            libraries=["m", "dl"] if name == "engine" and sys.platform == "linux" else ["m"],
             extra_compile_args=compile_args,
             extra_link_args=[*link_args, "-pthread"],
         )
