@@ -106,8 +106,8 @@ def warn_outside_transaction(name: str) -> None:
     """Warn about a write to a collection that bypasses the caller's open transaction."""
     _warn(
         f"this write to {name!r} is not part of the open transaction, and is not rolled back with "
-        f"it. Use the transaction's methods, such as tx.put({name!r}, id, fields), or write "
-        "outside the block"
+        "it. Use the transaction's methods, such as tx.put for a document and tx.enqueue or "
+        "tx.done for a job, or write outside the block"
     )
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import warnings
 from contextlib import contextmanager
+from dataclasses import dataclass
 
 import pytest
 
@@ -185,7 +186,9 @@ def test_other_calls_in_and_around_a_transaction_do_not_warn(db):
         with db.transaction() as tx:
             users.get("ada")
             users.find({})
-            queue.put("job")
+            tx.enqueue(queue, "job")
+            with db.lock("report"):
+                queue.counts()
             other.create_collection("users").put("a", {})
             run_threads(lambda n: users.put(f"thread{n}", {}), 2)
             tx.commit()
@@ -232,5 +235,58 @@ def test_with_asyncio_only_the_task_that_has_the_transaction_is_warned(scratch):
                     await asyncio.create_task(users.put("other task", {}))
             with silent():
                 await users.put("after", {})
+
+    run_async(main())
+
+
+@dataclass
+class Mail:
+    to: str
+
+
+def queue_writes(queue, body, jobs):
+    """Return the calls that have a counterpart in a transaction."""
+    return [
+        (queue.put, [body], {}),
+        (queue.put, [body], {"id": "named"}),
+        (queue.put_many, [[body]], {}),
+        (jobs[0].done, [], {}),
+        (queue.done_many, [jobs[1:]], {}),
+    ]
+
+
+each_body = pytest.mark.parametrize(("model", "body"), [(None, "ada"), (Mail, Mail("ada"))])
+
+
+@each_body
+@pytest.mark.needs("synchronous_api")
+def test_a_queue_call_that_bypasses_an_open_transaction_warns(db, model, body):
+    queue = db.queue("jobs", type=model)
+    queue.put_many([body] * 2)
+    calls = queue_writes(queue, body, queue.claim_many(2))
+    with db.transaction() as tx:
+        for call, args, kwargs in calls:
+            before = queue.counts()
+            with silent(), pytest.raises(UsageWarning):
+                call(*args, **kwargs)
+            assert queue.counts() == before
+            with warns("tx.enqueue or tx.done"):
+                call(*args, **kwargs)
+        tx.rollback()
+    assert [job.state for job in queue.list()] == ["ready"] * 3
+
+
+@each_body
+def test_queue_calls_warn_with_asyncio(scratch, model, body):
+    async def main():
+        async with scratch.open_async() as db:
+            queue = await db.queue("jobs", type=model)
+            await queue.put_many([body] * 2)
+            calls = queue_writes(queue, body, await queue.claim_many(2))
+            async with db.transaction():
+                for call, args, kwargs in calls:
+                    with warns(OUTSIDE):
+                        await call(*args, **kwargs)
+            assert [job.state for job in await queue.list()] == ["ready"] * 3
 
     run_async(main())

@@ -27,7 +27,7 @@ from typing import (
     overload,
 )
 
-from velocity._core.engine import WouldBlock, without_commit_wait
+from velocity._core.engine import WouldBlock, check_write, without_commit_wait
 from velocity._core.usage import forwarder
 from velocity.py.aio.arguments import ITEMS_MAX
 from velocity.py.aio.claims import revocable_claim
@@ -108,6 +108,8 @@ def _puts(method: Callable[Concatenate[S, P], T]) -> Async[S, P, T]:
                 return without_commit_wait(self._sync.put, body)
             except WouldBlock:
                 pass
+        else:
+            check_write(self._sync._jobs)
         return await runner.wait(self._sync.put, body, **options)
 
     return cast("Async[S, P, T]", copy_metadata(put, method))
@@ -157,6 +159,7 @@ class AsyncJob(_Leased[Job], Generic[Body]):
         """Return `cancelled` without blocking the event loop."""
         return await self._runner.wait(lambda: self._sync.cancelled)
 
+    @forwarder
     async def done(self, result: Any = None) -> bool:
         """Complete the job. See `Job.done`."""
         runner = self._runner
@@ -168,6 +171,8 @@ class AsyncJob(_Leased[Job], Generic[Body]):
                 return without_commit_wait(self._sync.done, result)
             except WouldBlock:
                 pass
+        else:
+            check_write(self._sync._queue._jobs)
         return await runner.wait(self._sync.done, result)
 
     retry = writes(Job.retry)
@@ -290,10 +295,12 @@ class AsyncQueue(AsyncWrapper[Queue], Generic[Body]):
         """
         await TaskWorker(self, handler, topics, concurrency, stop, grace).run(signals)
 
+    @forwarder
     async def done_many(
         self, jobs: Iterable[AsyncJob[Body]], results: Iterable[Any] | None = None
     ) -> list[bool]:
         """Complete several jobs with one write. See `Queue.done_many`."""
+        check_write(self._sync._jobs)
         held = [job._sync if isinstance(job, AsyncJob) else job for job in listed("jobs", jobs)]
         return await self._runner.wait(self._sync.done_many, held, results)
 

@@ -144,8 +144,8 @@ def copy_metadata(call: F, method: Any) -> F:
 @forwarder
 def _check_usage(sync: Any, name: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
     """Issue the warnings of a call that does not run in the caller's thread."""
-    handle = sync
-    if not isinstance(sync, Collection):  # the first argument is a collection's name
+    handle = getattr(sync, "_jobs", sync)  # a queue writes to its collection
+    if not isinstance(handle, Collection):  # the first argument is a collection's name
         handles = getattr(sync, "_handles", {})  # a transaction has none
         handle = handles.get(args[0]) if args and isinstance(args[0], str) else None
         args = args[1:]

@@ -69,6 +69,8 @@ cdef class QueueBase:
                 and fits_int64(priority)):
             return super(QueueBase, self).put(body, topic=topic, priority=priority, delay=delay,
                                               at=at, id=id, ttl=ttl, key=key, replace=replace)
+        if BLOCKS.next is not None:  # saves the lookup of the attribute
+            check_write(self._jobs)
         id = new_job_id()
         fields = {"topic": topic, "priority": priority, "attempts": 0, "body": body}
         return id if calls.apply_event(job_event(EVENT_PUT, 0, 0, 0, 0), ((id, fields),)) else None

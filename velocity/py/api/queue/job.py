@@ -9,7 +9,7 @@ from types import TracebackType
 from typing import TYPE_CHECKING, Any, Generic, NoReturn
 
 from velocity._core.document import Document
-from velocity._core.engine import JobBase, WouldBlock, make_jobs
+from velocity._core.engine import JobBase, WouldBlock, check_write, make_jobs
 from velocity._core.errors import (
     MemoryLimitError,
     QueryError,
@@ -17,6 +17,7 @@ from velocity._core.errors import (
     StorageError,
     UnavailableError,
 )
+from velocity._core.usage import forwarder
 from velocity._core.waiting import steady_clock
 from velocity.py.api.queue import defaults
 from velocity.py.api.queue.arguments import SECOND, SECONDS_MIN, UNSET, Seconds, duration
@@ -134,12 +135,14 @@ class Job(JobBase, Generic[Body]):
         self._share_lease()
         return f"{self._token:x}.{self.fence:x}.{self.id}"
 
+    @forwarder
     def done(self, result: Any = None) -> bool:
         """Complete the job.
 
         Args:
             result: A value to store with the job, if the queue keeps done jobs.
         """
+        check_write(self._queue._jobs)
         return self._settle(DONE, {"result": result} if self._keep else None, self._keep, 0)
 
     def retry(self, delay: Seconds = defaults.DELAY, error: Any = None) -> bool:

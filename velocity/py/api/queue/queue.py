@@ -8,9 +8,10 @@ from datetime import datetime, tzinfo
 from threading import Event
 from typing import TYPE_CHECKING, Any, Generic, NoReturn, overload
 
-from velocity._core.engine import QueueBase, QueueCalls, Renewer, make_jobs, new_job_id
+from velocity._core.engine import QueueBase, QueueCalls, Renewer, check_write, make_jobs, new_job_id
 from velocity._core.errors import QueryError, SchemaError, UnavailableError
 from velocity._core.limits import Limits
+from velocity._core.usage import forwarder
 from velocity._core.waiting import steady_clock
 from velocity.py.api.queue import events, inspection, listing, schedules, settings
 from velocity.py.api.queue.arguments import (
@@ -95,6 +96,7 @@ class Queue(Generic[Body]):
     def _stored_body(self, body: Any) -> Any:
         return body
 
+    @forwarder
     def put(
         self,
         body: Body,
@@ -128,6 +130,7 @@ class Queue(Generic[Body]):
             The id, or None if the queue already has a job with that id, in any state, and has
             not replaced it.
         """
+        check_write(self._jobs)
         if replace and id is None:
             raise QueryError("replace=True requires an id")
         id = new_job_id() if id is None else own_id(id)
@@ -140,6 +143,7 @@ class Queue(Generic[Body]):
             return id if state.store.put(jobs, *times, True) else None
         return id if state.store.put(jobs, *times) else None
 
+    @forwarder
     def put_many(
         self,
         bodies: Iterable[Body],
@@ -162,6 +166,7 @@ class Queue(Generic[Body]):
             ttl: Seconds from now after which they are discarded, unless they have been claimed.
             key: Their key.
         """
+        check_write(self._jobs)
         bodies = checked_bodies(bodies)
         fields, times = job_fields(None, topic, priority, key), timing(delay, at, ttl)
         jobs: list[list[Any]] = [[new_job_id(), {**fields, "body": body}] for body in bodies]
@@ -354,6 +359,7 @@ class Queue(Generic[Body]):
             "not-applied",
         )
 
+    @forwarder
     def done_many(
         self, jobs: Iterable[Job[Body]], results: Iterable[Any] | None = None
     ) -> list[bool]:
@@ -363,6 +369,7 @@ class Queue(Generic[Body]):
             jobs: Jobs that were claimed from this queue, through the same database handle.
             results: The result of each, in the same order.
         """
+        check_write(self._jobs)
         jobs = listed("jobs", jobs)
         results = [None] * len(jobs) if results is None else listed("results", results)
         for job in jobs:
