@@ -1,4 +1,4 @@
-"""The setups in docs/guides/multiple-processes.md, tested with the real programs.
+"""The setups in docs/reference/shared-directories.md, tested with the real programs.
 
 They include web servers, reloaders, task queues and notebooks.
 """
