@@ -75,14 +75,17 @@ validation:
 nav:
   - Getting started:
       - index.md
+      - getting-started/when-to-use.md
       - getting-started/installation.md
       - getting-started/tutorial.md
       - getting-started/storage-modes.md
+      - getting-started/pitfalls.md
       - Migration:
           - getting-started/from-sqlite3.md
           - getting-started/from-diskcache.md
           - getting-started/from-tinydb.md
           - getting-started/from-redis.md
+          - getting-started/from-mongodb.md
           - getting-started/from-pymongo.md
   - Guides:
       - guides/index.md
@@ -127,6 +130,7 @@ nav:
       - operations/durability.md
       - operations/backup.md
       - operations/monitoring.md
+      - operations/troubleshooting.md
       - operations/web-console.md
       - operations/server.md
       - Clusters:

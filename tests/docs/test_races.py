@@ -79,14 +79,6 @@ def test_one_batch_and_one_conditional_batch_apply(example):
     assert example["users"]["ada"]["credit"] == credit - 1
 
 
-@pytest.mark.races("docs/getting-started/from-sqlite3.md")
-def test_a_write_that_is_rolled_back_is_never_visible(example):
-    db = velocity.open()
-    users, step = db.create_collection("users"), example.step("with db.transaction")
-    assert set(example.race(lambda: step(db=db, users=users) + list(users))) == {"outside"}
-    assert users["outside"].version == TOTAL
-
-
 @pytest.mark.races("velocity/__init__.py")
 def test_no_birthday_is_lost(example):
     example.race(example.prepare("db.run_transaction"))

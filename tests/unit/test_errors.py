@@ -35,15 +35,20 @@ def source_lines():
             yield from ((path, line) for line in path.read_text().splitlines())
 
 
-def test_the_manual_lists_exactly_the_codes_in_use():
-    page = (ROOT / "docs/reference/errors.md").read_text()
-    rows = re.findall(r"^\| `([a-z_]+)` \| `(\w+Error)` \|", page, re.MULTILINE)
+def test_the_manual_has_a_cause_and_a_remedy_for_exactly_the_codes_in_use():
+    page = (ROOT / "docs/operations/troubleshooting.md").read_text()
+    rows = re.findall(r"^\| `([a-z_]+)` \| `(\w+Error)` \| \S.+ \| \S.+ \|$", page, re.MULTILINE)
     assignment = re.compile(r'\bcode(?:=| [=!]?= |: str = )"([a-z_]+)"(?: if .* else "([a-z_]+)")?')
     found = (assignment.search(line) for _, line in source_lines() if "code" in line)
     used = {code for each in found if each for code in each.groups() if code}
     assert sorted(code for code, _ in rows) == sorted(used)
     assert {*REMEDIES, *legacy._CODES} <= used
-    defaults = {name: code for code, name in reversed(rows)}
+    assert {(each.code, each.__name__) for each in CLASSES} <= set(rows)
+
+
+def test_the_manual_lists_the_default_codes():
+    page = (ROOT / "docs/reference/errors.md").read_text()
+    defaults = dict(re.findall(r"^\| `(\w+Error)` \| `([a-z_]+)` \|", page, re.MULTILINE))
     assert defaults == {each.__name__: each.code for each in CLASSES}
 
 
