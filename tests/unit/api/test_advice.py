@@ -45,6 +45,15 @@ def test_a_field_map_is_not_a_schema(db, schema):
         db.create_collection("people", schema)
 
 
+def test_a_field_map_that_is_also_a_schema_warns(db):
+    with pytest.warns(velocity.UsageWarning, match="named 'string' and has no fields"):
+        people = db.create_collection("people", {"name": "string"})
+    with pytest.warns(velocity.UsageWarning, match="named 'INT' and has no fields"):
+        people.evolve({"name": "INT"})
+    for intended in ({"name": "people"}, velocity.Schema("date"), {"name": "date", "fields": {}}):
+        people.evolve(intended)
+
+
 def test_a_missing_await():
     with pytest.raises(AttributeError, match="'create_collection'.*Use `await`"):
         velocity.aio.open().create_collection("users")

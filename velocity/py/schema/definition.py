@@ -15,6 +15,7 @@ from velocity._core.codec import Codec, SchemaCheck
 from velocity._core.errors import SchemaError
 from velocity._core.foreign import plain
 from velocity._core.suggestions import similar
+from velocity._core.usage import warn_application
 from velocity.py.runtime.aliases import SchemaAliases
 from velocity.py.schema.field_type import FieldType
 from velocity.py.values.equality import copied, values_equal
@@ -234,6 +235,11 @@ class Schema(SchemaAliases):
                 example = "{'fields': {'name': 'string'}}"
                 error.amend(remedy=f"Put the fields under 'fields', as in {example}")
             raise
+        if "fields" not in d and schema.name.upper() in FieldType.__members__:
+            warn_application(
+                f"this schema is named {schema.name!r} and has no fields. To declare the field "
+                f"'name', pass {{'fields': {{'name': {schema.name!r}}}}}"
+            )
         fields = d.get("fields", {})
         if not isinstance(fields, Mapping):
             kind = type(fields).__name__

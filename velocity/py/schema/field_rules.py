@@ -105,6 +105,10 @@ class FieldRule:
             parent = rule
 
 
+# The rule of pydantic's computed fields, which are stored but never read.
+OUTPUT_ONLY = FieldRule(Any, None, None, False, "pydantic")
+
+
 def _document_rule(model: Any) -> FieldRule:
     return FieldRule(model, value_reader(model), MISSING, True, "standard")
 
@@ -152,7 +156,7 @@ def _pydantic(model: Any, is_separable: bool) -> Iterator[tuple[str, FieldRule]]
     if _config_of(model).keys() & {"str_min_length", "str_max_length", "allow_inf_nan", "strict"}:
         validated.add("*")
     for name in codec.names:  # those that remain are computed
-        yield name, FieldRule(Any, None, None, False, "pydantic")
+        yield name, OUTPUT_ONLY
     for name, field in codec.fields.items():
         default = None if field.exclude else _default(field.default, field.default_factory)
         rule = FieldRule(

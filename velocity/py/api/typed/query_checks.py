@@ -28,7 +28,7 @@ from velocity.py.api.sampling import (
 )
 from velocity.py.language.arguments import BRANCHES, has_operators, sort_of
 from velocity.py.language.id_field import ID
-from velocity.py.schema.field_rules import FieldRule
+from velocity.py.schema.field_rules import OUTPUT_ONLY, FieldRule
 
 MODELS_MAX = 16  # whose state a sampler keeps
 
@@ -135,6 +135,8 @@ class QueryChecks:
             if rule is None:
                 if parent.fields:
                     checks.append((_unknown_path, ".".join(names), parent))
+            elif rule is OUTPUT_ONLY:
+                checks.append((_computed_field, ".".join(names)))
             elif not _is_one_of(rule.default, (None, MISSING, *neutral)):
                 checks.append((_missing_default, ".".join(names)))
         return checks, getattr(kind, "__name__", None) in _TIME_CLASSES
@@ -208,6 +210,14 @@ def _time_form(value: Any) -> Any:
     if isinstance(value, str):
         return (match := _TIME.fullmatch(value)) and match.groups()
     return _AWARE if isinstance(value, datetime) and value.tzinfo else None
+
+
+def _computed_field(collection: Collection, path: str) -> Finding:
+    return (
+        f"{path!r:.80} is a computed field, whose stored value in {collection.name!r} is out of "
+        "date after an update. Query the fields that it depends on, or use `untyped` if you write "
+        "only entire instances"
+    )
 
 
 def _unknown_path(
