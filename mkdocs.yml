@@ -101,9 +101,8 @@ nav:
           - guides/money-and-dates.md
           - guides/full-text-search.md
           - guides/dataframes.md
-          - guides/import-export.md
+          - guides/import.md
           - guides/csv.md
-          - guides/file-formats.md
           - guides/export.md
       - Concurrent access:
           - guides/transactions.md
@@ -159,9 +158,16 @@ nav:
       - colonyos/api.md
   - Reference:
       - reference/configuration.md
+      - reference/documents.md
+      - reference/queries.md
+      - reference/indexes.md
       - reference/query-operators.md
       - reference/aggregation-operators.md
       - reference/typed-collections.md
+      - reference/dataframes.md
+      - reference/import.md
+      - reference/csv.md
+      - reference/export.md
       - reference/concurrency.md
       - reference/shared-directories.md
       - reference/change-streams.md

@@ -150,7 +150,7 @@ def test_each_typed_job_is_claimed_once(example):
     assert first_words(example.race(claim)) == ids
 
 
-@pytest.mark.races("docs/guides/typed-collections.md#the-version-field")
+@pytest.mark.races("docs/guides/typed-collections.md#optimistic-locking")
 def test_one_swap_of_each_version_succeeds(example):
     pytest.importorskip("pydantic")
     swap = example.prepare("job =", "print(second")

@@ -1,7 +1,7 @@
 """Random documents through every export and import format: they round-trip, or the error gives the
 cause.
 
-A type that a format lacks is converted as docs/guides/export.md describes; `as_read` implements
+A type that a format lacks is converted as docs/reference/export.md describes; `as_read` implements
 that.
 """
 

@@ -30,7 +30,7 @@ def packages(index, tmp_path_factory):
 def words(text):
     """Split text as documented: sequences of letters and digits, without case or accents.
 
-    See docs/guides/full-text-search.md.
+    See docs/reference/indexes.md.
     """
     plain = unicodedata.normalize("NFKD", text.casefold())
     plain = "".join(sign for sign in plain if not unicodedata.combining(sign))

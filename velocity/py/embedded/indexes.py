@@ -1,7 +1,7 @@
 """Secondary indexes: creating, dropping, listing, and building them at open.
 
 The definitions are in the collection's metadata (metadata.py), and the entries in the core. At
-open, the core adopts the entries from the runs or rebuilds them. See docs/guides/indexes.md.
+open, the core adopts the entries from the runs or rebuilds them. See docs/reference/indexes.md.
 """
 
 from __future__ import annotations
