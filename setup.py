@@ -35,6 +35,7 @@ CORE = "velocity/_core"
 # files of some layers. `engine` is the database; the others allow parts to be tested and measured
 # in isolation.
 LAYERS = (
+    "platform",
     "base",
     "heap",
     "value",
@@ -59,14 +60,14 @@ LAYERS = (
     "serve",
 )
 EXTENSIONS = {
-    "codec": ("base", "value", "python"),
-    "document": ("base", "value", "python"),
-    "filter": ("base", "value", "python", "eval"),
+    "codec": ("platform", "base", "value", "python"),
+    "document": ("platform", "base", "value", "python"),
+    "filter": ("platform", "base", "value", "python", "eval"),
     "instances": (),
-    "limits": ("base",),
-    "waiting": ("base",),
-    "testing.memory": ("base", "heap"),
-    "testing.storage": ("base", "value", "python", "log"),
+    "limits": ("platform", "base"),
+    "waiting": ("platform", "base"),
+    "testing.memory": ("platform", "base", "heap"),
+    "testing.storage": ("platform", "base", "value", "python", "log"),
     "engine": LAYERS,
 }
 TESTING = "velocity._core.testing."  # built in the source tree only, never into a wheel

@@ -22,7 +22,8 @@ python=${PYTHON:-.venv/bin/python}
 out=build/fuzz
 flags=(-std=gnu11 -g -O1 -DVEL_DEBUG -fno-omit-frame-pointer -Wall -Wextra -Wno-unused-parameter
     -fsanitize=fuzzer-no-link,address,undefined -fno-sanitize-recover=all -Ivelocity/_core)
-core=(base buffer xxh3 lz value value_check value_compare value_lookup value_merge value_key
+core=(files pages threads
+    base buffer xxh3 lz value value_check value_compare value_lookup value_merge value_key
     value_order names record fileio descriptors faults mapped directory segment compressed manifest
     run_manifest run_read backup_file path filter_build filter_match index_fields index_keys column
     group sort rfc3339 schema frame fast_path mailbox poller spin plain_call value_inline write_codec

@@ -7,6 +7,7 @@ import pytest
 
 CORE = Path(__file__).parents[2] / "velocity" / "_core"
 LAYERS = (
+    "platform",
     "base",
     "heap",
     "value",

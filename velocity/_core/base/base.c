@@ -4,6 +4,8 @@
 #include <stdarg.h>
 #include <time.h>
 
+#include "platform/threads.h"
+
 vel_status vel_fail(vel_error *error, vel_status status, int sys_errno, const char *path,
                     uint64_t offset, const char *format, ...) {
     if (error) {
@@ -72,33 +74,12 @@ int64_t clock_wall_ns(void) {
     return clock_ns(CLOCK_REALTIME) + atomic_get_relaxed(&wall_shift);
 }
 int64_t clock_monotonic_ns(void) { return clock_ns(CLOCK_MONOTONIC); }
-#ifndef CLOCK_BOOTTIME
-#define CLOCK_BOOTTIME CLOCK_MONOTONIC  /* includes suspended time on macOS */
-#endif
-int64_t clock_steady_ns(void) { return clock_ns(CLOCK_BOOTTIME); }
+int64_t clock_steady_ns(void) { return clock_ns(platform_steady_clock()); }
 int64_t clock_thread_ns(void) { return clock_ns(CLOCK_THREAD_CPUTIME_ID); }
 
-void cond_init(pthread_cond_t *cond) {
-#ifdef __linux__
-    pthread_condattr_t attributes;
-    pthread_condattr_init(&attributes);
-    pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);
-    pthread_cond_init(cond, &attributes);
-    pthread_condattr_destroy(&attributes);
-#else
-    pthread_cond_init(cond, NULL);
-#endif
-}
+void cond_init(pthread_cond_t *cond) { platform_cond_init(cond); }
 
 bool cond_wait_ns(pthread_cond_t *cond, pthread_mutex_t *lock, int64_t ns) {
-    struct timespec t;
     assert_may_block();
-#ifdef __linux__
-    int64_t at = clock_monotonic_ns() + ns;
-    t = (struct timespec){.tv_sec = at / 1000000000, .tv_nsec = at % 1000000000};
-    return pthread_cond_timedwait(cond, lock, &t) == ETIMEDOUT;
-#else
-    t = (struct timespec){.tv_sec = ns / 1000000000, .tv_nsec = ns % 1000000000};
-    return pthread_cond_timedwait_relative_np(cond, lock, &t) == ETIMEDOUT;
-#endif
+    return platform_cond_wait(cond, lock, ns) == ETIMEDOUT;
 }

@@ -2,9 +2,6 @@
 #include "base/thread.h"
 
 #include <signal.h>
-#ifdef __linux__
-#include <sys/prctl.h>
-#endif
 
 /* The default is 128 KiB with musl and 512 KiB on macOS. Pages are allocated only when touched. */
 #define THREAD_STACK_SIZE ((size_t)8 << 20)
@@ -22,12 +19,4 @@ int thread_start(pthread_t *thread, void *(*main)(void *), void *context) {
     pthread_sigmask(SIG_SETMASK, &before, NULL);
     pthread_attr_destroy(&attributes);
     return failed;
-}
-
-void thread_set_name(const char *name) {
-#ifdef __linux__
-    (void)prctl(PR_SET_NAME, name, 0, 0, 0);
-#else
-    (void)name;
-#endif
 }

@@ -10,7 +10,5 @@
 /* Start a thread with signals blocked, since the interpreter handles them. Its stack has the same
  * size on every platform, enough to run Python code. Returns 0 or an errno value. */
 int thread_start(pthread_t *thread, void *(*main)(void *), void *context);
-/* Name the calling thread for top and debuggers, on Linux. At most 15 bytes are kept. */
-void thread_set_name(const char *name);
 
 #endif

@@ -1,7 +1,7 @@
 /* column.c: see column.h. */
 #include "eval/column.h"
 
-#include <sys/mman.h>
+#include "platform/pages.h"
 
 #define PREFETCH_DISTANCE 24       /* records prefetched ahead of the current one */
 #define HUGE_BYTES ((size_t)4 << 20)       /* use huge pages from this size on, as numpy does */
@@ -29,13 +29,9 @@ void columns_close(vel_columns *x) {
 /* Page faults on fresh memory cost more than filling it, and huge pages make them rare. This is
  * only a hint. */
 static void advise_huge_pages(const vel_buffer *b) {
-#ifdef MADV_HUGEPAGE
     uintptr_t from = ((uintptr_t)b->data + HUGE_PAGE - 1) & ~(HUGE_PAGE - 1);
     uintptr_t to = ((uintptr_t)b->data + b->capacity) & ~(HUGE_PAGE - 1);
-    if (b->capacity >= HUGE_BYTES && to > from) madvise((void *)from, to - from, MADV_HUGEPAGE);
-#else
-    (void)b;
-#endif
+    if (b->capacity >= HUGE_BYTES && to > from) platform_advise_huge((void *)from, to - from, true);
 }
 
 static vel_status reserve(vel_buffer *b, size_t more) {

@@ -9,6 +9,7 @@
 #include "follow/transition.h"
 #include "keydir/partition.h"
 #include "keydir/read.h"
+#include "platform/files.h"
 #include "replay/replay.h"
 
 #include <unistd.h>
@@ -309,15 +310,6 @@ static vel_status copy_collections(resync_state *x, vel_buffer *dropped) {
     return status;
 }
 
-/* A path to the open directory, even if it has been renamed (on Linux). */
-static void open_path(const vel_directory *in, char *out, size_t size) {
-#ifdef __linux__
-    snprintf(out, size, "/proc/self/fd/%d", in->fd);
-#else
-    snprintf(out, size, "%s", in->path);
-#endif
-}
-
 static vel_status change_all(resync_state *x) {
     vel_engine *e = x->e;
     vel_buffer dropped = {0};
@@ -347,10 +339,9 @@ static vel_status change_all(resync_state *x) {
 /* Open the directory a second time, in a consistent state. */
 static vel_status open_fresh(const vel_follower *f, vel_follower **out, uint64_t *target,
                              vel_error *error) {
-    char path[VEL_PATH_MAX];
+    char path[PLATFORM_PATH_MAX];
     vel_options options = f->e->options;
-    open_path(f->e->directory, path, sizeof path);
-    options.data_dir = path;
+    if (!platform_directory_path(f->e->directory->fd, path)) options.data_dir = path;
     options.keeps_tables = true;
     vel_status status = follow_open(&options, f->hold, out, error);
     if (status) return status;

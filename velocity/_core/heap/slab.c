@@ -33,7 +33,7 @@ static vel_status region_becomes_huge(vel_slab *s, uint64_t number) {
     region *r = &s->p->regions[number];
     vel_status status = slab_memory_take(s, SLAB_REGION_SIZE - r->touched);
     if (status) return status;
-    slab_advise(s->bases[number], SLAB_REGION_SIZE, true);
+    platform_advise_huge(s->bases[number], SLAB_REGION_SIZE, true);
     r->touched = SLAB_REGION_SIZE;
     r->huge = 1;
     return VEL_OK;
@@ -214,7 +214,7 @@ vel_status slab_open(vel_slab *s, uint64_t budget) {
         free(p);
         return VEL_E_NOMEM;
     }
-    slab_advise(map, SLAB_BOOKKEEPING_MAP_SIZE, false);
+    platform_advise_huge(map, SLAB_BOOKKEEPING_MAP_SIZE, false);
     s->bases = (uint8_t **)map;
     s->budget = budget;
     s->p = p;

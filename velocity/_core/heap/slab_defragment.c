@@ -3,9 +3,6 @@
  * The blocks of a class are ordered by reference, except that its fresh region comes last. */
 #include "heap/slab_region.h"
 
-#include <sys/mman.h>
-#include <unistd.h>
-
 #define BLOCKS_MAX (SLAB_REGION_SIZE >> SLAB_GRANULE_BITS)
 
 static uint64_t position_of(const slab_class *c, vel_ref ref) {
@@ -21,11 +18,10 @@ static void region_truncate(vel_slab *s, uint32_t number, const uint64_t *unused
     while (has_bit(unused, r->opened - 1)) r->opened--;
     if (r->opened == c->capacity) return;
     c->fresh = number;
-    uint64_t page = (uint64_t)getpagesize();
-    uint64_t kept = ((uint64_t)r->opened * c->size + page - 1) & ~(page - 1);
+    uint64_t kept = platform_page_ceil((uint64_t)r->opened * c->size);
     if (kept >= r->touched) return;
-    if (r->huge) slab_advise(s->bases[number], SLAB_REGION_SIZE, false);
-    (void)madvise(s->bases[number] + kept, r->touched - kept, MADV_DONTNEED);
+    if (r->huge) platform_advise_huge(s->bases[number], SLAB_REGION_SIZE, false);
+    if (!platform_discard(s->bases[number] + kept, r->touched - kept)) return;
     slab_memory_add(s, -(int64_t)(r->touched - kept));
     r->touched = kept;
     r->huge = 0;

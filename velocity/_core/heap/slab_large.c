@@ -9,10 +9,7 @@
  * stored in the mapping, so that the block can outlive the slab. Once the slab has freed the block,
  * it no longer counts towards the slab's memory.
  */
-#define _GNU_SOURCE /* mremap */
 #include "heap/slab_region.h"
-
-#include <sys/mman.h>
 
 #define SPARE_BYTES_MAX ((uint64_t)17 << 20)  /* of all spares; the largest document fits */
 
@@ -69,10 +66,8 @@ static uint8_t *spare_fit(large_spare spare, uint64_t bytes) {
         slab_unmap(spare.base + bytes, spare.bytes - bytes);
         return spare.base;
     }
-#ifdef MREMAP_MAYMOVE
-    void *grown = mremap(spare.base, spare.bytes, bytes, MREMAP_MAYMOVE);
-    if (grown != MAP_FAILED) return grown;
-#endif
+    uint8_t *grown = platform_remap(spare.base, spare.bytes, bytes);
+    if (grown) return grown;
     slab_unmap(spare.base, spare.bytes);
     return slab_map(bytes);
 }

@@ -10,15 +10,6 @@ uint64_t slab_bookkeeping_size(uint64_t numbers_high) {
 
 /* Mapping and unmapping. */
 
-void slab_advise(void *at, uint64_t size, bool huge) {
-#ifdef MADV_HUGEPAGE
-    /* If huge pages are the system default, opt out explicitly, or one block would cost 2 MiB. */
-    (void)madvise(at, size, huge ? MADV_HUGEPAGE : MADV_NOHUGEPAGE);
-#else
-    (void)at, (void)size, (void)huge;
-#endif
-}
-
 void *slab_map(uint64_t size) {
     void *at = mmap(NULL, size, PROT_READ | PROT_WRITE,
                     MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
@@ -164,7 +155,8 @@ static vel_status region_map(vel_slab *s, bool huge, uint64_t *number) {
         slab_numbers_unopen(s, 1, bytes, *number);
         return VEL_E_NOMEM;
     }
-    slab_advise(base, SLAB_REGION_SIZE, huge);
+    /* If huge pages are the system default, opt out explicitly, or one block would cost 2 MiB. */
+    platform_advise_huge(base, SLAB_REGION_SIZE, huge);
     slab_numbers_take(s, *number, 1, base);
     s->p->regions[*number].touched = bytes;
     s->p->regions[*number].huge = huge;
@@ -209,7 +201,7 @@ void slab_region_close(vel_slab *s, uint32_t number) {
 uint8_t *slab_spare_map(void) {
     uint8_t *base = map_region();
     if (!base) return NULL;
-    slab_advise(base, SLAB_REGION_SIZE, true);
+    platform_advise_huge(base, SLAB_REGION_SIZE, true);
     for (uint64_t at = 0; at < SLAB_REGION_SIZE; at += ACCOUNT_PAGE)
         *(volatile uint8_t *)(base + at) = 0;
     return base;

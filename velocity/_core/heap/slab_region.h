@@ -8,6 +8,7 @@
 #define VEL_SLAB_REGION_H
 
 #include "heap/slab.h"
+#include "platform/pages.h"
 
 #ifdef __SANITIZE_ADDRESS__
 #include <sanitizer/asan_interface.h>
@@ -52,9 +53,9 @@ typedef struct {
 } slab_class;
 
 #define LARGE_TAIL sizeof(slab_mapping)  /* bytes at the end of a large block's mapping */
-/* The size of the mapping for a large block. */
+/* The size of the mapping for a large block: whole pages, since it may be split there. */
 VEL_INLINE uint64_t slab_large_bytes(uint64_t size) {
-    return (size + LARGE_TAIL + ACCOUNT_PAGE - 1) & ~(ACCOUNT_PAGE - 1);
+    return platform_page_ceil(size + LARGE_TAIL);
 }
 
 typedef struct { uint8_t *base; uint64_t bytes; } large_spare;  /* a mapping; 0 bytes: none */
@@ -97,7 +98,6 @@ vel_status slab_memory_take(vel_slab *s, uint64_t bytes);
 /* Map `size` bytes, with page alignment only. Returns NULL if out of memory. */
 void *slab_map(uint64_t size);
 void slab_unmap(void *at, uint64_t size);
-void slab_advise(void *at, uint64_t size, bool huge);
 
 /* Get a region of class CLASS_SPARE, from the spares or newly mapped. Its touched bytes are
  * counted. */

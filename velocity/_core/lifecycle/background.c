@@ -7,6 +7,7 @@
 #include "db/wake.h"
 #include "ddl/catalog_change.h"
 #include "keydir/evict.h"
+#include "platform/threads.h"
 #include "query/column_cache.h"
 #include "write/ids.h"
 #include "write/reap.h"
@@ -112,7 +113,7 @@ static void compactor_throttle(vel_engine *e, int64_t took) {
 }
 
 static void *compactor_main(void *argument) {
-    thread_set_name("vel-compact");
+    platform_name_thread("vel-compact");
     vel_engine *e = argument;
     vel_error error;
     for (;;) {
@@ -154,7 +155,7 @@ static void preallocate_region(vel_engine *e) {
 }
 
 static void *checkpointer_main(void *argument) {
-    thread_set_name("vel-checkpoint");
+    platform_name_thread("vel-checkpoint");
     vel_engine *e = argument;
     for (;;) {
         pthread_mutex_lock(&e->wake_lock);
@@ -193,7 +194,7 @@ static bool preallocator_wait(vel_engine *e) {
 }
 
 static void *preallocator_main(void *argument) {
-    thread_set_name("vel-preallocate");
+    platform_name_thread("vel-preallocate");
     vel_engine *e = argument;
     for (;;) {
         pthread_mutex_lock(&e->wake_lock);
@@ -258,7 +259,7 @@ static bool flusher_wait(vel_engine *e, int64_t delay) {
 }
 
 static void *flusher_main(void *argument) {
-    thread_set_name("vel-flush");
+    platform_name_thread("vel-flush");
     vel_engine *e = argument;
     bool reap_failed = false, trimmed = true;
     uint64_t stored = 0;

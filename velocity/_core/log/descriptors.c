@@ -1,14 +1,10 @@
 /* descriptors.c: see descriptors.h. */
-#ifndef _GNU_SOURCE
-#define _GNU_SOURCE /* syscall */
-#endif
 #include "log/descriptors.h"
 
 #include <fcntl.h>
 #include <unistd.h>
-#ifdef __linux__
-#include <sys/syscall.h>
-#endif
+
+#include "platform/files.h"
 
 /* The fork barrier. Held shared from opening a descriptor until it is tracked, and from untracking
  * it until it is closed; held exclusively during a fork. It is not a mutex because closing a
@@ -29,7 +25,8 @@ static void in_child(void) {
     }
     if (null >= 0) close(null);
     tracked.size = 0;
-    pthread_rwlock_init(&fork_gate, NULL);  /* it was locked under another thread id */
+    /* It was locked under another thread id, and macOS's pthread_rwlock_init fails if so. */
+    fork_gate = (pthread_rwlock_t)PTHREAD_RWLOCK_INITIALIZER;
 }
 
 static void install(void) { pthread_atfork(before_fork, in_parent, in_child); }
@@ -85,19 +82,7 @@ int file_open_at(int at, const char *name, int mode) {
 
 int file_open_anonymous(void) {
     gate_enter();
-#ifdef __linux__
-    int fd = (int)syscall(SYS_memfd_create, "velocity", 1u);  /* old headers lack MFD_CLOEXEC */
-#else
-    char name[] = "/tmp/velocity-XXXXXX";
-    int fd = mkstemp(name);
-    if (fd >= 0 && (unlink(name) || fcntl(fd, F_SETFD, FD_CLOEXEC))) {
-        int e = errno;
-        close(fd);
-        errno = e;
-        fd = -1;
-    }
-#endif
-    return adopt(fd);
+    return adopt(platform_open_anonymous());
 }
 
 int file_duplicate(int fd) {

@@ -7,6 +7,7 @@
 
 #include "log/faults.h"
 #include "log/fileio.h"
+#include "platform/files.h"
 
 vel_status directory_open(vel_directory *d, const char *path, vel_error *error) {
     d->fd = -1;
@@ -43,7 +44,7 @@ struct dirent *directory_next(DIR *d) {
 
 /* Returns 0 or an errno. */
 static int sync_entries(int fd) {
-    while (fsync(fd) < 0) {
+    while (platform_sync_directory(fd) < 0) {
         /* Some network file systems do not support syncing a directory. They do not need to,
          * because entries are written through to the server. */
         if (errno == EINVAL) return 0;

@@ -2,22 +2,16 @@
 #include "log/file_version.h"
 
 #include "log/fileio.h"
+#include "platform/files.h"
 
 #include <fcntl.h>
 #include <sys/stat.h>
 
 #define TICK ((int64_t)20000000)  /* ns: two ticks of the slowest kernel */
 
-static int64_t time_changed(const struct stat *st) {
-#ifdef __APPLE__
-    return st->st_mtimespec.tv_sec * (int64_t)1000000000 + st->st_mtimespec.tv_nsec;
-#else
-    return st->st_mtim.tv_sec * (int64_t)1000000000 + st->st_mtim.tv_nsec;
-#endif
-}
-
 static file_version version_of(const struct stat *st) {
-    return (file_version){(uint64_t)st->st_ino, (uint64_t)st->st_size, time_changed(st), false};
+    int64_t changed = platform_modified_ns(st);
+    return (file_version){(uint64_t)st->st_ino, (uint64_t)st->st_size, changed, false};
 }
 
 static bool are_equal(file_version a, file_version b) {

@@ -1,26 +1,16 @@
 /* fileio.c: see fileio.h. */
-#ifndef _GNU_SOURCE
-#define _GNU_SOURCE /* fallocate, statx */
-#endif
 #include "log/fileio.h"
 
 #include <fcntl.h>
 #include <stdarg.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
-#ifdef __APPLE__
-#include <mach/vm_inherit.h>
-#endif
-#ifdef __linux__
-#include <sys/syscall.h>
-#include <sys/uio.h>
-#include <sys/vfs.h>
-#endif
 
 #include "log/faults.h"
 #include "log/mapped.h"
+#include "platform/files.h"
+#include "platform/pages.h"
 
 #define CALL_SIZE_MAX ((size_t)1 << 30) /* bytes per system call: macOS rejects more than INT_MAX */
 
@@ -108,19 +98,11 @@ static __thread bool reads_nowait;
 
 void file_reads_nowait(bool on) { reads_nowait = on; }
 
-/* Older C libraries have neither preadv2 nor its flag. Every failure is VEL_BUSY: EAGAIN, and
- * EOPNOTSUPP or ENOSYS if the file system or the kernel lacks the call. Linux 5.9 and 5.10 may
- * return 0 instead of EAGAIN. Injected faults and observers apply only to the blocking read. */
+/* Every failure is VEL_BUSY. Injected faults and observers apply only to the blocking read. */
 static vel_status read_nowait(int fd, uint64_t offset, void *to, size_t size, size_t *got) {
-#if defined(SYS_preadv2) && defined(__LP64__)
-    enum { READ_NOWAIT = 8 /* RWF_NOWAIT */ };
-    struct iovec part = {to, size};
     if (atomic_get_relaxed(&faults_armed) & (WATCHED | 1u << FAULT_READ)) return VEL_BUSY;
-    long n = syscall(SYS_preadv2, (long)fd, &part, 1L, (long)offset, 0L, (long)READ_NOWAIT);
-    *got = n > 0 ? (size_t)n : 0;
-    if (n > 0) return VEL_OK;
-#endif
-    return VEL_BUSY;
+    *got = platform_read_cached(fd, offset, to, size);
+    return *got ? VEL_OK : VEL_BUSY;
 }
 
 vel_status file_read(int fd, const char *path, uint64_t offset, void *to, size_t size, size_t *got,
@@ -168,22 +150,10 @@ vel_status file_write(int fd, const char *path, uint64_t offset, const void *fro
                    (unsigned long long)offset);
 }
 
-/* Returns 0 or -1 with errno. */
-static int sync_data(int fd) {
-#ifdef __APPLE__
-    /* fsync alone leaves the data in the drive's cache; not every file system supports
-     * F_FULLFSYNC. */
-    if (fcntl(fd, F_FULLFSYNC) == 0) return 0;
-    return errno == ENOTSUP || errno == EINVAL || errno == ENOTTY ? fsync(fd) : -1;
-#else
-    return fdatasync(fd);
-#endif
-}
-
 vel_status file_sync(int fd, const char *path, vel_error *error) {
     file_call call;
     int e = call_begin(&call, FAULT_SYNC, path, NULL);
-    while (!e && sync_data(fd) < 0)
+    while (!e && platform_sync_file(fd) < 0)
         if (errno != EINTR) e = errno;
     if (!call_end(&call, e)) return VEL_OK;
     return file_fail(error, e, path, "sync the file to disk");
@@ -191,12 +161,8 @@ vel_status file_sync(int fd, const char *path, vel_error *error) {
 
 vel_status file_sync_mapped(int fd, const char *path, uint8_t *map, uint64_t size,
                             vel_error *error) {
-#ifdef __APPLE__
-    /* On macOS F_FULLFSYNC covers only data written by system calls, so mapped pages must be
-     * flushed first. Linux has a unified page cache. */
-    if (map && RETRY_INTERRUPTED(msync(map, (size_t)size, MS_SYNC)) < 0)
+    if (map && RETRY_INTERRUPTED(platform_flush_mapping(map, (size_t)size)) < 0)
         return file_fail(error, errno, path, "sync the memory-mapped file");
-#endif
     return file_sync(fd, path, error);
 }
 
@@ -214,15 +180,7 @@ static int write_zeros(int fd, uint64_t offset, uint64_t size) {
 
 /* Allocate blocks up to offset + size and grow the file. Returns 0 or an errno. */
 static int allocate_blocks(int fd, uint64_t offset, uint64_t size, uint64_t old_size) {
-#ifdef __APPLE__
-    uint64_t end = offset + size;
-    if (end <= old_size) return 0;
-    fstore_t store = {F_ALLOCATEALL, F_PEOFPOSMODE, 0, (off_t)(end - old_size), 0};
-    if (fcntl(fd, F_PREALLOCATE, &store) < 0) return errno;
-    return ftruncate(fd, (off_t)end) < 0 ? errno : 0;
-#else
-    return fallocate(fd, 0, (off_t)offset, (off_t)size) < 0 ? errno : 0;
-#endif
+    return RETRY_INTERRUPTED(platform_allocate(fd, offset, size, old_size)) < 0 ? errno : 0;
 }
 
 static bool is_unsupported(int e) { return e == EOPNOTSUPP || e == ENOTSUP || e == ENOSYS; }
@@ -235,10 +193,7 @@ vel_status file_allocate(int fd, const char *path, uint64_t offset, uint64_t siz
     if (status) return status;
     file_call call;
     int e = call_begin(&call, FAULT_ALLOCATE, path, NULL);
-    if (!e) {
-        do e = allocate_blocks(fd, offset, size, old_size);
-        while (e == EINTR);
-    }
+    if (!e) e = allocate_blocks(fd, offset, size, old_size);
     if (is_unsupported(e)) e = write_zeros(fd, offset, size);
     if (!e) return call_end(&call, 0), VEL_OK;
     /* Part of the range may have been allocated. Free it, since the disk is probably full. */
@@ -268,54 +223,15 @@ void file_set_allocated(const vel_directory *in, const char *name, uint64_t size
                   (size < old_size && RETRY_INTERRUPTED(ftruncate(fd, (off_t)size)) < 0);
     if (!failed && size > allocated) {
         uint64_t from = allocated < old_size ? 0 : old_size;  /* a copy of the file may be sparse */
-        do e = allocate_blocks(fd, from, size - from, old_size);
-        while (e == EINTR);
+        e = allocate_blocks(fd, from, size - from, old_size);
     }
     if (is_unsupported(e) && size > old_size) write_zeros(fd, old_size, size - old_size);
     file_close(fd);
 }
 
-#ifdef __linux__
-/* From linux/magic.h, which musl systems have only with the kernel's headers installed. */
-#define EXT4_SUPER_MAGIC 0xEF53
-#define BTRFS_SUPER_MAGIC 0x9123683E
-
-/* The free blocks that root can use. ext4 reserves part of the disk for root, but keeps 2 % of all
- * blocks, at most 4096, for itself. f_bfree includes these. f_blocks is slightly less than the
- * total, so round up. */
-static uint64_t blocks_for_root(int fd) {
-    struct statfs fs;
-    if (fstatfs(fd, &fs) < 0 || fs.f_type != EXT4_SUPER_MAGIC) return 0;
-    uint64_t kept = (uint64_t)fs.f_blocks / 32;
-    if (kept > 4096) kept = 4096;
-    return fs.f_bfree > kept ? fs.f_bfree - kept : 0;
-}
-
-/* btrfs reports space as free that is already reserved, or still used by truncated extents. */
-static uint64_t blocks_miscounted(int fd) {
-    struct statfs fs;
-    if (fstatfs(fd, &fs) < 0 || fs.f_type != BTRFS_SUPER_MAGIC) return 0;
-    uint64_t most = ((uint64_t)16 << 20) / (uint64_t)fs.f_bsize, part = (uint64_t)fs.f_blocks / 8;
-    return part < most ? part : most;
-}
-#else
-static uint64_t blocks_for_root(int fd) {
-    (void)fd;
-    return 0;
-}
-static uint64_t blocks_miscounted(int fd) {
-    (void)fd;
-    return 0;
-}
-#endif
-
 uint64_t file_system_free(int fd) {
-    struct statvfs fs;
-    if (RETRY_INTERRUPTED(fstatvfs(fd, &fs)) < 0 || !fs.f_blocks) return UINT64_MAX;
-    uint64_t blocks = fs.f_bavail, root = geteuid() ? 0 : blocks_for_root(fd);
-    if (root > blocks) blocks = root;
-    uint64_t miscounted = blocks_miscounted(fd);
-    return blocks > miscounted ? (blocks - miscounted) * fs.f_frsize : 0;
+    uint64_t bytes;
+    return RETRY_INTERRUPTED(platform_free_space(fd, &bytes)) < 0 ? UINT64_MAX : bytes;
 }
 
 vel_status file_truncate(int fd, const char *path, uint64_t size, vel_error *error) {
@@ -335,17 +251,7 @@ vel_status file_size(int fd, const char *path, uint64_t *size, vel_error *error)
     return VEL_OK;
 }
 
-/* After a file's times were queried, Linux 6.13 and later give it a new modification time at the
- * next write, so that the next sync may have to write the inode. statx can omit the times. */
-bool file_is_unlinked(int fd) {
-#ifdef STATX_NLINK
-    struct statx links;
-    if (!statx(fd, "", AT_EMPTY_PATH, STATX_NLINK, &links) && links.stx_mask & STATX_NLINK)
-        return !links.stx_nlink;
-#endif
-    struct stat st;
-    return !fstat(fd, &st) && !st.st_nlink;
-}
+bool file_is_unlinked(int fd) { return platform_is_unlinked(fd); }
 
 vel_status file_rename(const vel_directory *in, const char *from, const char *to,
                        vel_error *error) {
@@ -378,12 +284,7 @@ static int map_shared(int fd, void *at, uint64_t size, uint8_t **out) {
     void *map = mmap(at, (size_t)size, PROT_READ | PROT_WRITE, how, fd, 0);
     if (map == MAP_FAILED) return errno;
     /* A fork that wrote through the mapping would write into its parent's log. */
-#ifdef __APPLE__
-    int kept = minherit(map, (size_t)size, VM_INHERIT_NONE);
-#else
-    int kept = madvise(map, (size_t)size, MADV_DONTFORK);
-#endif
-    int e = kept < 0 ? errno : 0;
+    int e = platform_exclude_from_fork(map, (size_t)size) < 0 ? errno : 0;
     if (e && !at) munmap(map, (size_t)size);
     else *out = map;
     return e;

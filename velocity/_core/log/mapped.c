@@ -61,7 +61,7 @@ static void on_bus_error(int number, siginfo_t *info, void *context) {
         return;
     }
     signal(number, SIG_DFL);
-    if (info->si_code <= 0) raise(number);  /* sent by a process; a real fault recurs by itself */
+    raise(number);  /* a fault would recur, but macOS reports a signal from kill() as one too */
 }
 
 /* Requires: nodes_mutex. */

@@ -1,17 +1,10 @@
 /* pins.c: see pins.h. */
-#ifndef _GNU_SOURCE
-#define _GNU_SOURCE /* F_OFD_SETLK */
-#endif
 #include "log/pins.h"
 
 #include <fcntl.h>
 
 #include "log/fileio.h"
-
-#if defined(__APPLE__) && !defined(F_OFD_SETLK) /* older SDKs do not declare them */
-#define F_OFD_SETLK 90
-#define F_OFD_GETLK 92
-#endif
+#include "platform/files.h"
 
 #define NAME "WATCHES"
 #define TO_END 0u /* as a size: all later bytes */
@@ -23,7 +16,7 @@ static struct flock byte_range(short type, uint64_t from, uint64_t size) {
 
 static bool set_lock(int fd, short type, uint64_t from, uint64_t size) {
     struct flock range = byte_range(type, from, size);
-    return fcntl(fd, F_OFD_SETLK, &range) == 0;
+    return platform_range_lock(fd, &range) == 0;
 }
 
 int pin_open(const char *path) {
@@ -49,7 +42,7 @@ uint64_t pins_lowest(const vel_directory *in, uint64_t from) {
     while (lowest > from) {
         uint64_t size = lowest == UINT64_MAX ? TO_END : lowest - from;
         struct flock range = byte_range(F_WRLCK, from, size);
-        if (fcntl(fd, F_OFD_GETLK, &range) < 0 || range.l_type == F_UNLCK) break;
+        if (platform_range_query(fd, &range) < 0 || range.l_type == F_UNLCK) break;
         lowest = (uint64_t)range.l_start > from ? (uint64_t)range.l_start : from;
     }
     file_close(fd);

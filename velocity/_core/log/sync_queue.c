@@ -1,28 +1,10 @@
 /* sync_queue.c: see sync_queue.h. */
 #include "log/sync_queue.h"
 
-/* A binary semaphore that the waiter may destroy immediately, even before the post has returned.
- * With a mutex and a condition variable, the woken thread would often find the mutex still held. */
-#ifdef __APPLE__
-#include <dispatch/dispatch.h>
-typedef dispatch_semaphore_t semaphore;
-static void semaphore_open(semaphore *s) { *s = dispatch_semaphore_create(0); }
-static void semaphore_close(semaphore *s) { dispatch_release(*s); }
-static void semaphore_post(semaphore *s) { dispatch_semaphore_signal(*s); }
-static void semaphore_wait(semaphore *s) { dispatch_semaphore_wait(*s, DISPATCH_TIME_FOREVER); }
-#else
-#include <semaphore.h>
-typedef sem_t semaphore;
-static void semaphore_open(semaphore *s) { sem_init(s, 0, 0); }
-static void semaphore_close(semaphore *s) { sem_destroy(s); }
-static void semaphore_post(semaphore *s) { sem_post(s); }
-static void semaphore_wait(semaphore *s) {
-    while (sem_wait(s)) { }  /* interrupted by a signal */
-}
-#endif
+#include "platform/threads.h"
 
 struct sync_waiter {
-    semaphore woken;
+    platform_semaphore woken;
     bool is_leader;        /* on waking: true if it must sync, false if it is done */
     uint64_t seq;
     sync_waiter *next;     /* next in the queue; once done, the next waiter to wake */
@@ -49,9 +31,8 @@ static void enqueue(vel_sync_queue *q, sync_waiter *w) {
 }
 
 static bool wait_in_queue(sync_waiter *w) {
-    semaphore_wait(&w->woken);
-    semaphore_close(&w->woken);
-    if (!w->is_leader && w->next) semaphore_post(&w->next->woken);
+    platform_semaphore_wait(&w->woken);
+    if (!w->is_leader && w->next) platform_semaphore_post(&w->next->woken);
     return w->is_leader;
 }
 
@@ -61,7 +42,7 @@ bool sync_queue_enter(vel_sync_queue *q, uint64_t seq, const uint64_t *durable_s
     pthread_mutex_lock(&q->lock);
     bool done = is_done(seq, durable_seq, failed), waits = !done && q->taken;
     if (waits) {
-        semaphore_open(&w.woken);
+        platform_semaphore_open(&w.woken);
         enqueue(q, &w);
     } else if (!done) {
         q->taken = true;
@@ -91,7 +72,7 @@ void sync_queue_leave(vel_sync_queue *q, const uint64_t *durable_seq, const uint
     pthread_mutex_unlock(&q->lock);
     if (next) {
         next->is_leader = true;
-        semaphore_post(&next->woken);
+        platform_semaphore_post(&next->woken);
     }
-    if (done) semaphore_post(&done->woken);
+    if (done) platform_semaphore_post(&done->woken);
 }

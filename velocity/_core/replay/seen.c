@@ -3,6 +3,8 @@
 
 #include <sys/mman.h>
 
+#include "platform/pages.h"
+
 #define SLOTS_MIN 1024u
 #define HUGE_MIN ((size_t)4 << 20)  /* bytes; from here on huge pages halve the cost of misses */
 
@@ -13,9 +15,7 @@ static vel_status allocate(vel_seen *s, uint64_t capacity) {
     void *at = mmap(NULL, bytes_of(s), PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
     s->slots = at == MAP_FAILED ? NULL : at;
     if (!s->slots) return VEL_E_NOMEM;
-#ifdef MADV_HUGEPAGE
-    if (bytes_of(s) >= HUGE_MIN) (void)madvise(at, bytes_of(s), MADV_HUGEPAGE);
-#endif
+    if (bytes_of(s) >= HUGE_MIN) platform_advise_huge(at, bytes_of(s), true);
     return VEL_OK;
 }
 

@@ -1,7 +1,4 @@
 /* accept.c: accepts connections, and bounds those that are in their handshake. See connection.h. */
-#ifdef __linux__
-#define _GNU_SOURCE  /* struct ucred */
-#endif
 #include "serve/connection.h"
 
 #include <arpa/inet.h>
@@ -9,6 +6,8 @@
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <sys/socket.h>
+
+#include "platform/sockets.h"
 
 #define PAUSE_NS (SECOND / 10)
 #define HANDSHAKE_GRACE_NS SECOND  /* before a handshake may have to make way for a new one */
@@ -20,9 +19,6 @@ static void set_up(int fd) {
     /* Unix sockets reject these two options, and need neither. */
     setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
     setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof on);
-#ifdef SO_NOSIGPIPE
-    setsockopt(fd, SOL_SOCKET, SO_NOSIGPIPE, &on, sizeof on);
-#endif
 }
 
 static vel_connection *free_slot(vel_server *s) {
@@ -50,13 +46,9 @@ static void describe_origin(vel_connection *c, const struct sockaddr_storage *ad
         inet_ntop(AF_INET6, &in->sin6_addr, host, sizeof host);
         snprintf(c->origin, ORIGIN_SIZE, "client [%s]:%u", host, ntohs(in->sin6_port));
     } else {
-        snprintf(c->origin, ORIGIN_SIZE, "local client");
-#ifdef SO_PEERCRED
-        struct ucred peer;
-        socklen_t size = sizeof peer;
-        if (!getsockopt(c->fd, SOL_SOCKET, SO_PEERCRED, &peer, &size))
-            snprintf(c->origin, ORIGIN_SIZE, "client process %d", (int)peer.pid);
-#endif
+        int pid = platform_peer_pid(c->fd);
+        if (pid < 0) snprintf(c->origin, ORIGIN_SIZE, "local client");
+        else snprintf(c->origin, ORIGIN_SIZE, "client process %d", pid);
     }
 }
 
@@ -71,6 +63,7 @@ static int accept_one(vel_server *s, vel_connection *c, uint32_t listener) {
     fork_unlock();
     if (fd < 0) return failed;
     set_up(fd);
+    platform_inherit_options(fd, s->options.sockets[listener]);
     describe_origin(c, &address);
     c->secured = s->options.secured[listener];
     connection_begin(s, c);

@@ -5,9 +5,9 @@
 #ifndef VEL_CONNECTION_H
 #define VEL_CONNECTION_H
 
+#include "platform/poller.h"
 #include "serve/deferred.h"
 #include "serve/output.h"
-#include "serve/poller.h"
 #include "serve/queue_handler.h"
 #include "serve/server.h"
 #include "serve/transaction.h"

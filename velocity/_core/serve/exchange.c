@@ -7,10 +7,6 @@
 
 #define STACK_BYTES 4096u
 
-#ifndef MSG_NOSIGNAL
-#define MSG_NOSIGNAL 0  /* Python ignores SIGPIPE */
-#endif
-
 bool socket_has_input(int fd) {
     uint8_t byte;
     return recv(fd, &byte, 1, MSG_PEEK | MSG_DONTWAIT) >= 0 ||

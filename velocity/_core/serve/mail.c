@@ -11,10 +11,6 @@
 #include <time.h>
 #include <unistd.h>
 
-#ifndef MSG_NOSIGNAL
-#define MSG_NOSIGNAL 0  /* such systems use SO_NOSIGPIPE (accept.c) */
-#endif
-
 #define MAILS_MAX 256u                      /* mailboxes, each with a thread */
 #define STOP_CHECK_NS ((int64_t)10000000000)  /* longest sleep between two checks of `ending` */
 

@@ -1,11 +1,10 @@
 /* mailbox.c: see mailbox.h. */
-#ifdef __linux__
-#define _GNU_SOURCE  /* syscall */
-#endif
 #include "serve/mailbox.h"
 
+#include "platform/pages.h"
+#include "platform/poller.h"
+#include "platform/threads.h"
 #include "serve/frame.h"
-#include "serve/poller.h"
 
 #include <sys/mman.h>
 #include <sys/stat.h>
@@ -13,47 +12,19 @@
 
 #define LIVENESS_CHECK_NS ((int64_t)20000000)  /* between a client's checks of the server */
 
-#ifdef __linux__
-#include <fcntl.h>
-#include <sys/syscall.h>
-#include <time.h>
-
-/* From linux/futex.h, linux/memfd.h and linux/fcntl.h, which may be old or not installed. */
-#define FUTEX_WAIT 0
-#define FUTEX_WAKE 1
-#define CLOSE_ON_EXEC 1u
-#define ALLOW_SEALING 2u
-#define ADD_SEALS 1033
-#define SEALS (1 | 2 | 4)            /* forbid further seals, shrinking and growing */
-
-/* The client gets the descriptor. The seals keep it from truncating memory that the server
- * reads. */
+/* The client gets the descriptor, so it must be unable to truncate memory that the server reads. */
 int mailbox_make(vel_mailbox **out) {
-    int fd = (int)syscall(SYS_memfd_create, "velocity", CLOSE_ON_EXEC | ALLOW_SEALING);
+    int fd = platform_open_sealed(sizeof(vel_mailbox));
     if (fd < 0) return -1;
-    if (!ftruncate(fd, sizeof(vel_mailbox)) && !fcntl(fd, ADD_SEALS, SEALS) &&
-        (*out = mailbox_map(fd))) {
-        madvise(*out, sizeof(vel_mailbox), MADV_DONTFORK);
+    if ((*out = mailbox_map(fd))) {
+        platform_exclude_from_fork(*out, sizeof(vel_mailbox));
         return fd;
     }
     close(fd);
     return -1;
 }
 
-static int sleep_while(uint32_t *word, uint32_t value, int64_t ns) {
-    struct timespec t = {.tv_sec = ns / 1000000000, .tv_nsec = ns % 1000000000};
-    return syscall(SYS_futex, word, FUTEX_WAIT, value, &t, NULL, 0) ? errno : 0;
-}
-
-void mail_wake(mail_head *m) { syscall(SYS_futex, &m->count, FUTEX_WAKE, 1, NULL, NULL, 0); }
-
-#else
-
-int mailbox_make(vel_mailbox **out) { return -1; }
-static int sleep_while(uint32_t *word, uint32_t value, int64_t ns) { return ENOSYS; }
-void mail_wake(mail_head *m) {}
-
-#endif
+void mail_wake(mail_head *m) { platform_futex_wake(&m->count); }
 
 vel_mailbox *mailbox_map(int fd) {
     struct stat st;
@@ -90,7 +61,7 @@ mail_outcome mail_wait(mail_head *m, uint32_t seen, int64_t ns, int64_t spin_ns,
     awaited_mail a = {m, seen};
     if (has_mail(&a) || spin_until(spin, spin_ns, has_mail, &a)) return MAIL_ARRIVED;
     atomic_set_seq(&m->awaited, 1);
-    if (atomic_get_seq(&m->count) == seen) failed = sleep_while(&m->count, seen, ns);
+    if (atomic_get_seq(&m->count) == seen) failed = platform_futex_wait(&m->count, seen, ns);
     atomic_set_relaxed(&m->awaited, 0);
     if (has_mail(&a)) return MAIL_ARRIVED;
     return failed == EINTR ? MAIL_SIGNAL : MAIL_NONE;

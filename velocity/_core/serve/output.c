@@ -7,10 +7,6 @@
 #define ENCRYPT_BYTES ((size_t)64 << 10)    /* per send call */
 #define TURN_BYTES ((int64_t)1 << 20)       /* encrypted before other connections get their turn */
 
-#ifndef MSG_NOSIGNAL
-#define MSG_NOSIGNAL 0  /* such systems use SO_NOSIGPIPE (accept.c) */
-#endif
-
 /* A busy connection may never drain its buffer, so drop what is done once it exceeds the rest. */
 static void advance(vel_buffer *b, size_t *done, size_t size) {
     size_t rest = b->size - (*done += size);

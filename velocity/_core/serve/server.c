@@ -251,10 +251,9 @@ static vel_status open_parts(vel_server *s, vel_error *error) {
     s->slots_max = CONNECTIONS_MAX + (s->options.marks ? 0 : HANDSHAKES_MAX);
     s->slots = calloc(s->slots_max, sizeof *s->slots);  /* never moves; paged in on use */
     if (!s->slots) return VEL_E_NOMEM;
-    vel_status status = poller_open(&s->poller);
-    if (status == VEL_E_IO)
-        return vel_fail(error, status, errno, NULL, 0, "cannot create the socket poller");
-    return status ? status : watch_sockets(s, error);
+    if ((s->poller = poller_open())) return watch_sockets(s, error);
+    if (errno == ENOMEM) return VEL_E_NOMEM;
+    return vel_fail(error, VEL_E_IO, errno, NULL, 0, "cannot create the socket poller");
 }
 
 vel_status server_open(vel_handler *handler, vel_statements *statements,

@@ -24,6 +24,7 @@ from velocity._core.errors import UnavailableError, VelocityError
 from velocity._core.interrupts import reraise_interrupt
 from velocity.py.client.retry import Failure, Sharing, notice_is_proof
 from velocity.py.client.server_info import ServerInfo
+from velocity.py.platform.sockets import RECEIVE_CLOEXEC
 from velocity.py.tls.errors import without_internals
 from velocity.py.wire.addresses import Address, reachable
 from velocity.py.wire.errors import unavailable
@@ -144,8 +145,7 @@ class Connection(FramedSocket):
         self.reply_pending = True  # also if a signal interrupts this
         request = self.state.next_request()
         self.send(request, MAILBOX, b"")
-        flags = getattr(socket, "MSG_CMSG_CLOEXEC", 0)  # macOS has neither it nor mailboxes
-        received, descriptors, _, _ = socket.recv_fds(self.socket, 64, 1, flags)
+        received, descriptors, _, _ = socket.recv_fds(self.socket, 64, 1, RECEIVE_CLOEXEC)
         self.put_back(received)
         try:
             if self.receive()[:2] != (request, MAILBOX):

@@ -13,7 +13,6 @@ After finishing FINISHES jobs, the worker blocks with open claims until it is ki
 from __future__ import annotations
 
 import json
-import resource
 import sys
 import threading
 import time
@@ -26,11 +25,11 @@ from velocity.py.api.queue.job import Job
 from velocity.py.api.queue.queue import Queue
 from velocity.py.config.settings import Config
 from velocity.py.demo.latency import Latencies
+from velocity.py.platform.process import peak_resident_bytes
 from velocity.py.records.enums import StorageMode
 
 REPORT_INTERVAL = 0.02  # seconds
 LEASE = 0.25  # seconds after which the jobs of a killed process are ready again
-MAXRSS_UNIT = 1 if sys.platform == "darwin" else 1024  # bytes per unit of ru_maxrss
 
 
 class Executor(threading.Thread):
@@ -121,7 +120,7 @@ class Worker:
             "end",
             memory=stats.memory_usage,
             disk=stats.disk_usage,
-            resident=resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * MAXRSS_UNIT,
+            resident=peak_resident_bytes(),
         )
         self._db.close()
 

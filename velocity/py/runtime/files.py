@@ -3,19 +3,18 @@
 from __future__ import annotations
 
 import errno
-import fcntl
 import os
 import stat
 from collections.abc import Callable
 from typing import ParamSpec, TypeVar
 
 from velocity._core.interrupts import reraise_interrupt
+from velocity.py.platform.files import full_sync
 
 P = ParamSpec("P")
 T = TypeVar("T")
 
 DISK_FULL = errno.ENOSPC, errno.EDQUOT
-UNSUPPORTED = errno.ENOTSUP, errno.EINVAL, errno.ENOTTY  # F_FULLFSYNC on a file system without it
 
 
 def retry_interrupted(call: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
@@ -56,8 +55,7 @@ def _if_permitted(call: Callable[..., None], *args: object) -> None:
 def sync_file(fd: int, path: str | os.PathLike[str]) -> None:
     """Make an open file durable. `path` is reported in errors."""
     try:
-        if not _full_sync(fd):
-            os.fsync(fd)
+        full_sync(fd)
     except OSError as error:
         reraise_interrupt(error)
         error.filename = os.fspath(path)
@@ -74,17 +72,3 @@ def sync_directory(path: str | os.PathLike[str]) -> None:
             raise
     finally:
         os.close(directory)
-
-
-def _full_sync(fd: int) -> bool:
-    """Flush the drive's cache, which fsync on macOS does not do. Return False if unsupported."""
-    command = getattr(fcntl, "F_FULLFSYNC", None)
-    if command is None:
-        return False
-    try:
-        fcntl.fcntl(fd, command)
-    except OSError as error:
-        if error.errno not in UNSUPPORTED:
-            raise
-        return False
-    return True

@@ -13,6 +13,7 @@ import socket
 import stat
 
 from velocity._core.errors import StorageError
+from velocity.py.platform.sockets import has_listener
 from velocity.py.runtime.files import inherit_permissions, retry_interrupted
 from velocity.py.runtime.forks import closed_on_fork
 from velocity.py.wire.addresses import Address, host_and_port, reachable
@@ -43,16 +44,14 @@ class Listener:
             self.text = host_and_port(self.socket.getsockname())
 
     def _file_id(self) -> tuple[int, int]:
-        with reachable(str(self._path)) as usable:
-            status = retry_interrupted(os.lstat, usable)
+        status = retry_interrupted(os.lstat, str(self._path))
         return status.st_dev, status.st_ino
 
     def remove_file(self) -> None:
         """Remove the socket file, unless it has been replaced."""
         with contextlib.suppress(OSError):
             if self._path and self._file_id() == self._file:
-                with reachable(self._path) as usable:
-                    retry_interrupted(os.unlink, usable)
+                retry_interrupted(os.unlink, self._path)
 
 
 def _listening(address: Address) -> socket.socket:
@@ -103,14 +102,5 @@ def _check_unused(path: str, usable: str) -> None:
             )
     except FileNotFoundError:
         return
-    with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as probe:
-        probe.settimeout(1.0)
-        try:
-            probe.connect(usable)
-        except ConnectionRefusedError:
-            return
-        except PermissionError:
-            raise
-        except OSError:
-            pass  # a listener exists but is busy
-    raise StorageError(errno.EADDRINUSE, f"cannot listen on unix:{path}: {IN_USE}")
+    if has_listener(usable):
+        raise StorageError(errno.EADDRINUSE, f"cannot listen on unix:{path}: {IN_USE}")

@@ -9,10 +9,10 @@ from typing import Any
 
 from velocity._core.engine import TLSFilter, load_openssl
 from velocity._core.errors import ConfigError
+from velocity.py.platform.process import SYSTEM_OPENSSL
 from velocity.py.runtime.threads import native_lock
 
 RECORD_SIZE = 16 << 10  # maximum plaintext bytes in a TLS record
-SYSTEM_LIBRARIES = ("libssl.so.3", "libssl.so.1.1") if sys.platform == "linux" else ()
 
 
 def core_has_tls() -> bool:
@@ -20,7 +20,7 @@ def core_has_tls() -> bool:
     if (chosen := os.environ.get("VELOCITY_OPENSSL")) == "none":
         return False
     own = getattr(sys.modules["_ssl"], "__file__", None)  # None: it is part of the program
-    paths = [chosen] if chosen else [own, *SYSTEM_LIBRARIES]
+    paths = [chosen] if chosen else [own, *SYSTEM_OPENSSL]
     loaded = any(load_openssl(None if each is None else os.fsencode(each)) for each in paths)
     if chosen and not loaded:
         raise ConfigError(

@@ -5,15 +5,14 @@ from __future__ import annotations
 import ipaddress
 import os
 import socket
-import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any, NamedTuple
 
 from velocity._core.errors import ConfigError
+from velocity.py.platform.sockets import NAME_MAX, PATH_MAX, short_path
 
 UNIX = "unix:"
-PATH_MAX = 107 if sys.platform == "linux" else 103  # bytes in a socket path
 
 
 class Address(NamedTuple):
@@ -97,13 +96,10 @@ def reachable(path: str) -> Iterator[str]:
         yield path
         return
     directory, name = os.path.split(path)
-    if sys.platform != "linux" or len(os.fsencode(name)) > PATH_MAX - 24:
+    if len(os.fsencode(name)) > NAME_MAX:
         raise ConfigError(
             f"unix:{path}: socket path must be at most {PATH_MAX} bytes, got "
             f"{len(os.fsencode(path))}. Use a shorter path"
         )
-    held = os.open(directory or ".", os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
-    try:
-        yield f"/proc/self/fd/{held}/{name}"
-    finally:
-        os.close(held)
+    with short_path(directory or ".", name) as short:
+        yield short

@@ -2,17 +2,15 @@
 
 from __future__ import annotations
 
-import select
 import socket
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from velocity._core.engine import has_input
+from velocity.py.platform.sockets import has_hung_up
 
 if TYPE_CHECKING:
     from asyncio import AbstractEventLoop
-
-HUNG_UP = getattr(select, "POLLRDHUP", select.POLLHUP)  # macOS has only the latter
 
 
 class Readiness:
@@ -28,9 +26,7 @@ class Readiness:
 
     def has_hung_up(self) -> bool:
         """Whether the peer has closed the connection, even if its input is still unread."""
-        poller = select.poll()
-        poller.register(self._socket, HUNG_UP)
-        return bool(poller.poll(0))
+        return has_hung_up(self._socket)
 
     def add_reader(self, loop: AbstractEventLoop, callback: Callable[[], object]) -> None:
         loop.add_reader(self._key, callback)

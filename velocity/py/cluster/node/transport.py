@@ -6,7 +6,6 @@ A message that cannot be sent is dropped. Raft tolerates that and retransmits.
 from __future__ import annotations
 
 import logging
-import socket
 import threading
 import time
 from collections import deque
@@ -18,6 +17,7 @@ from velocity.py.cluster.raft.messages import Kind, Message
 from velocity.py.cluster.raft.versions import CODECS
 from velocity.py.config.access import Grant, may_be_node
 from velocity.py.config.tls import TLSConfig, endpoint_of
+from velocity.py.platform.sockets import set_send_timeout
 from velocity.py.tls.errors import without_internals
 from velocity.py.wire.addresses import address_of
 from velocity.py.wire.frames import FRAGMENT_SIZE, PEER, FramedSocket, FrameError, framed
@@ -29,7 +29,7 @@ QUEUED_MAX = 1000  # messages per peer; the oldest are dropped
 RECONNECT_DELAY = 0.1  # seconds
 KEEPALIVE_INTERVAL = 0.5  # seconds; a keepalive also carries the wall clock
 IO_TIMEOUT = 5.0  # seconds that a peer may stall in the middle of a message
-TCP_TIMEOUT_MS = 3000  # unacknowledged data closes the connection after this long
+SEND_TIMEOUT = 3  # seconds after which unacknowledged data closes the connection
 _DISCARDED = "discarded"  # the key that marks a queued message as not to be sent
 
 Grants = Callable[[], Sequence[Grant] | None]  # returns those that are currently in use
@@ -127,8 +127,8 @@ class Transport:
         Returns the channel and its protocol version. Raises OSError or FrameError.
         """
         connected = connected_to(connection.address, IO_TIMEOUT)
-        if hasattr(socket, "TCP_USER_TIMEOUT") and connection.address.path is None:
-            connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, TCP_TIMEOUT_MS)
+        if connection.address.path is None:
+            set_send_timeout(connected, SEND_TIMEOUT)
         if self._tls is not None:
             connected = self._tls.wrap_socket(connected, server_hostname=connection.address.host)
         channel = FramedSocket(connected)

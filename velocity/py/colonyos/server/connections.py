@@ -19,6 +19,7 @@ from velocity.py.colonyos.server.bodies import Bodies
 from velocity.py.colonyos.server.http_connection import Connection, Handler
 from velocity.py.colonyos.server.listener import Listener
 from velocity.py.colonyos.server.settings import ServerSettings
+from velocity.py.platform.sockets import inherit_options
 
 _log = logging.getLogger("velocity.colonyos")
 
@@ -108,6 +109,7 @@ class Connections:
                 self._warn(f"cannot accept a connection: {error.strerror}")
                 return
             if self._make_room():
+                inherit_options(client, self._listener)
                 self._admit(Connection(self, client, address[0]))
             else:
                 client.close()

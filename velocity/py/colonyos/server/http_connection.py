@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import socket
-import sys
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from time import monotonic
@@ -15,11 +14,11 @@ from velocity.py.colonyos.server.protocol.envelope import Reply, failure
 from velocity.py.colonyos.server.request_reader import HTTPRequest, RequestReader
 from velocity.py.colonyos.server.responses import CLOSE, CONTINUE, JSON, KEEP_ALIVE, encode_response
 from velocity.py.colonyos.server.settings import ServerSettings
+from velocity.py.platform.sockets import tcp_has_ended
 
 READ_BUFFER = 1 << 16  # bytes of unparsed input above which reading pauses
 RATE_MIN = 10_000  # bytes per second of a body, on top of the request timeout
 TLS_BUFFER_MAX = 1 << 20  # bytes that a connection may keep between requests
-ESTABLISHED = b"\x01"  # the first byte of Linux's tcp_info
 
 Handler = Callable[[HTTPRequest, "Connection"], None]
 
@@ -59,7 +58,7 @@ class Connection(asyncio.Protocol):
 
     def is_connected(self) -> bool:
         """Any thread may call this. After it has returned False, no response is sent."""
-        if not self._is_open or self.transport.is_closing() or _has_hung_up(self.socket):
+        if not self._is_open or self.transport.is_closing() or tcp_has_ended(self.socket):
             self._has_hung_up = True
         return not self._has_hung_up
 
@@ -212,13 +211,3 @@ class Connection(asyncio.Protocol):
                 self.disconnect()
             else:
                 self.respond(reply)
-
-
-def _has_hung_up(client: socket.socket) -> bool:
-    """Query the kernel, because the event loop may not have read the end of the input yet."""
-    try:
-        if sys.platform == "linux":
-            return client.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 1) != ESTABLISHED
-        return not client.recv(1, socket.MSG_PEEK | socket.MSG_DONTWAIT)
-    except OSError as error:
-        return not isinstance(error, BlockingIOError)

@@ -8,19 +8,18 @@ harmless. An invalid index is rebuilt without loss of data.
 
 from __future__ import annotations
 
-import fcntl
 import json
 import os
 import secrets
 import shutil
 import stat
-import sys
 import unicodedata
 import zlib
 from pathlib import Path
 from typing import Any
 
 from velocity._core.interrupts import reraise_interrupt
+from velocity.py.platform.files import path_of
 from velocity.py.runtime.files import inherit_permissions, retry_interrupted, sync_file
 
 FORMAT = 2  # an index in another format (such as another tokenizer) is rebuilt
@@ -54,7 +53,7 @@ class IndexFiles:
 
     @property
     def _all(self) -> Path:
-        return path_of(self._data_dir) / "search"
+        return Path(path_of(self._data_dir), "search")
 
     @property
     def path(self) -> Path:
@@ -165,13 +164,6 @@ def checked_state(path: Path, fields: list[str]) -> tuple[int, Sums]:
         if name != SEGMENT_LIST and (path / name).exists() and _checksum(path / name) != expected:
             raise ValueError(f"{name} is corrupt")
     return sequence, sums
-
-
-def path_of(fd: int) -> Path:
-    """Return a path to an open directory, even if it has been moved."""
-    if sys.platform == "linux":
-        return Path(f"/proc/self/fd/{fd}")
-    return Path(os.fsdecode(fcntl.fcntl(fd, fcntl.F_GETPATH, bytes(1024)).rstrip(b"\0")))
 
 
 def _entries(directory: Path) -> list[Path]:

@@ -19,7 +19,8 @@ from velocity._core.engine import follow_catch_up
 from velocity._core.errors import UnavailableError
 from velocity._core.interrupts import reraise_interrupt
 from velocity.py.api.attempts import Attempts
-from velocity.py.embedded.search.files import SEGMENT_LIST, checked_state, directories_of, path_of
+from velocity.py.embedded.search.files import SEGMENT_LIST, checked_state, directories_of
+from velocity.py.platform.files import path_of
 
 MEMORY = "/dev/shm"
 PREFIX = "velocity-search-"
@@ -39,7 +40,7 @@ class LinkedFiles:
             for found in directories_of(Path(self._engine.directory) / "search", self._number):
                 opened = os.open(found, os.O_RDONLY | os.O_DIRECTORY)
                 weakref.finalize(self, os.close, opened)
-                theirs = path_of(opened)
+                theirs = Path(path_of(opened))
                 sequence, _ = checked_state(theirs, fields)
                 self._link(theirs)
                 # The index may be ahead of this process.

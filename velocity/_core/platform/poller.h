@@ -1,11 +1,12 @@
-/* poller.h: readiness notification for many sockets: epoll, or poll where epoll is unavailable.
+/* poller.h: readiness notification for many sockets: epoll on Linux, and poll on macOS.
  *
  * Threads: one thread uses a poller. Any thread may call poller_wake.
  */
 #ifndef VEL_POLLER_H
 #define VEL_POLLER_H
 
-#include "base/base.h"
+#include <stdbool.h>
+#include <stdint.h>
 
 enum { POLLER_READ = 1, POLLER_WRITE = 2, POLLER_ENDED = 4 };
 
@@ -19,8 +20,8 @@ typedef struct {
 
 typedef struct vel_poller vel_poller;
 
-/* The caller frees *out with poller_close. Returns VEL_OK, VEL_E_NOMEM, or VEL_E_IO with errno. */
-vel_status poller_open(vel_poller **out);
+/* The caller frees it with poller_close. On failure returns NULL and sets errno. */
+vel_poller *poller_open(void);
 void poller_close(vel_poller *p);
 /* Get the poller's own descriptors, at most 3, so that a forked child can close them. Returns their
  * number. */

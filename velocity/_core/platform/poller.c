@@ -1,26 +1,24 @@
 /* poller.c: see poller.h. */
-#ifdef __linux__
-#define _GNU_SOURCE  /* POLLRDHUP */
-#endif
-#include "serve/poller.h"
+#define _GNU_SOURCE
+#include "platform/poller.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
+#include <stdlib.h>
 #include <unistd.h>
 
-#if defined(__linux__) && !defined(VEL_WITHOUT_EPOLL)
-#define WITH_EPOLL 1
+#ifdef __linux__
 #include <sys/epoll.h>
-#endif
-
-#ifndef POLLRDHUP
-#define POLLRDHUP POLLHUP
+#define HUNG_UP POLLRDHUP
+#else
+#define HUNG_UP POLLHUP
 #endif
 
 struct vel_poller {
     int wake[2];           /* a pipe */
     uint32_t woken;        /* atomic: the pipe contains a byte */
-#ifdef WITH_EPOLL
+#ifdef __linux__
     int epoll;
 #else
     struct pollfd *fds;    /* indexed by key + 1; the first is the pipe */
@@ -55,7 +53,7 @@ static bool open_pipe(vel_poller *p) {
     return true;
 }
 
-#ifdef WITH_EPOLL
+#ifdef __linux__
 
 static struct epoll_event watched(uint32_t key, uint32_t what) {
     struct epoll_event event = {.data.u32 = key};
@@ -65,15 +63,12 @@ static struct epoll_event watched(uint32_t key, uint32_t what) {
     return event;
 }
 
-vel_status poller_open(vel_poller **out) {
+vel_poller *poller_open(void) {
     vel_poller *p = calloc(1, sizeof *p);
-    if (!p) return VEL_E_NOMEM;
+    if (!p) return NULL;
     p->epoll = epoll_create1(EPOLL_CLOEXEC);
     if (p->epoll >= 0 && open_pipe(p)) {
-        if (poller_watch(p, p->wake[0], POLLER_WOKEN, POLLER_READ, false)) {
-            *out = p;
-            return VEL_OK;
-        }
+        if (poller_watch(p, p->wake[0], POLLER_WOKEN, POLLER_READ, false)) return p;
         close(p->wake[0]);
         close(p->wake[1]);
     }
@@ -81,7 +76,7 @@ vel_status poller_open(vel_poller **out) {
     if (p->epoll >= 0) close(p->epoll);
     free(p);
     errno = failed;
-    return VEL_E_IO;
+    return NULL;
 }
 
 void poller_close(vel_poller *p) {
@@ -125,20 +120,20 @@ int poller_wait(vel_poller *p, int64_t ns, poller_event out[POLLER_EVENTS]) {
 
 #else
 
-vel_status poller_open(vel_poller **out) {
+#define ENTRIES_MAX 10240u  /* poll rejects more */
+
+vel_poller *poller_open(void) {
     vel_poller *p = calloc(1, sizeof *p);
     struct pollfd *fds = malloc(sizeof *fds);
     if (p && fds && open_pipe(p)) {
         p->fds = fds;
         p->fds[0] = (struct pollfd){.fd = p->wake[0], .events = POLLIN};
         p->count = 1;
-        *out = p;
-        return VEL_OK;
+        return p;
     }
-    vel_status status = p && fds ? VEL_E_IO : VEL_E_NOMEM;
     free(p);
     free(fds);
-    return status;
+    return NULL;
 }
 
 void poller_close(vel_poller *p) {
@@ -156,6 +151,10 @@ int poller_descriptors(const vel_poller *p, int out[3]) {
 
 bool poller_watch(vel_poller *p, int fd, uint32_t key, uint32_t what, bool added) {
     (void)added;
+    if (key + 2 > ENTRIES_MAX) {
+        errno = EMFILE;
+        return false;
+    }
     if (key + 2 > p->count) {
         struct pollfd *fds = realloc(p->fds, (key + 2) * sizeof *fds);
         if (!fds) {
@@ -166,7 +165,7 @@ bool poller_watch(vel_poller *p, int fd, uint32_t key, uint32_t what, bool added
         while (p->count < key + 2) p->fds[p->count++].fd = -1;
     }
     short events = (short)((what & POLLER_READ ? POLLIN : 0) | (what & POLLER_WRITE ? POLLOUT : 0));
-    if (what & POLLER_ENDED) events |= POLLRDHUP;
+    if (what & POLLER_ENDED || !what) events |= HUNG_UP;  /* macOS ignores an entry without any */
     p->fds[key + 1] = (struct pollfd){.fd = fd, .events = events};
     return true;
 }
@@ -176,9 +175,19 @@ void poller_remove(vel_poller *p, int fd, uint32_t key) {
     if (key + 1 < p->count) p->fds[key + 1].fd = -1;
 }
 
+/* Once poll has seen input that it was not asked to report, it ignores that socket until it
+ * returns. So it must be repeated to notice a later hang-up. */
+static int64_t longest_wait(const vel_poller *p, int64_t ns) {
+    const int64_t repeat_ns = 100000000;
+    if (ns >= 0 && ns <= repeat_ns) return ns;
+    for (uint32_t i = 0; i < p->count; i++)
+        if (p->fds[i].fd >= 0 && !(p->fds[i].events & POLLIN)) return repeat_ns;
+    return ns;
+}
+
 int poller_wait(vel_poller *p, int64_t ns, poller_event out[POLLER_EVENTS]) {
     int count = 0;
-    if (poll(p->fds, p->count, ms_of(ns)) <= 0) return 0;
+    if (poll(p->fds, p->count, ms_of(longest_wait(p, ns))) <= 0) return 0;
     for (uint32_t n = 0; n < p->count && count < (int)POLLER_EVENTS; n++) {
         uint32_t i = p->next++ % p->count;
         short what = p->fds[i].fd < 0 ? 0 : p->fds[i].revents;
@@ -186,7 +195,7 @@ int poller_wait(vel_poller *p, int64_t ns, poller_event out[POLLER_EVENTS]) {
         out[count] = (poller_event){i ? i - 1 : POLLER_WOKEN, 0};
         if (what & POLLIN) out[count].what |= POLLER_READ;
         if (what & POLLOUT) out[count].what |= POLLER_WRITE;
-        if (what & (POLLHUP | POLLRDHUP | POLLERR)) out[count].what |= POLLER_ENDED;
+        if (what & (POLLHUP | POLLERR)) out[count].what |= POLLER_ENDED;
         if (!i) drain_wake(p);
         count++;
     }
@@ -196,6 +205,6 @@ int poller_wait(vel_poller *p, int64_t ns, poller_event out[POLLER_EVENTS]) {
 #endif
 
 bool socket_has_hung_up(int fd) {
-    struct pollfd p = {.fd = fd, .events = POLLRDHUP};
-    return poll(&p, 1, 0) > 0 && p.revents & (POLLHUP | POLLRDHUP | POLLERR | POLLNVAL);
+    struct pollfd p = {.fd = fd, .events = HUNG_UP};
+    return poll(&p, 1, 0) > 0 && p.revents & (POLLHUP | HUNG_UP | POLLERR | POLLNVAL);
 }
