@@ -968,6 +968,9 @@ def file_watch(
     It runs on the calling thread, which may hold engine locks. None removes it.
     """
 
+def set_memory_limit(limit: int) -> None:
+    """Scale the core's buffers to the memory limit of the process, in bytes. 0 means none."""
+
 def segment_size_set(size_min: int) -> None:
     """For tests: set the minimum segment size of every log in the process. 0 restores it."""
 

@@ -1,5 +1,6 @@
 /* index_fill.c: fills all indexes of a collection in one pass over its documents. See
  * index_build.h. */
+#include "base/budget.h"
 #include "checkpoint/bulk_load.h"
 #include "checkpoint/checkpoint.h"
 #include "checkpoint/index_build.h"
@@ -51,7 +52,7 @@ static vel_status add_document(void *context, const uint8_t *record, uint64_t he
         if (!status) status = bulk_load_add(&f->of[i], ix, &f->keys, hash);
         else status = index_name_document(status, record, f->error);
     }
-    if (!status && size > BULK_LOAD_MAX) status = insert_bulk(f);
+    if (!status && size > budget_of(BULK_LOAD_MAX, 16)) status = insert_bulk(f);
     return status;
 }
 

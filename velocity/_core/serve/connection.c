@@ -1,6 +1,7 @@
 /* connection.c: see connection.h. */
 #include "serve/connection.h"
 
+#include "base/budget.h"
 #include "index/index.h"
 
 #include <sys/socket.h>
@@ -8,6 +9,7 @@
 
 #define OPEN_JOBS_MAX 1024u                 /* queued requests per connection */
 #define HELD_MAX ((size_t)2 << 30)          /* bytes of requests, over all connections */
+#define HELD_MIN ((size_t)64 << 20)         /* under any memory limit; the largest document fits */
 #define BURST_MAX ((size_t)1 << 20)         /* bytes of a burst at which its requests are paused */
 #define SHUT_NS (2 * SECOND)                /* time for the client to read a final error */
 #define QUIET_NS (SECOND / 2)               /* the same for a stop notice, from its last input */
@@ -249,8 +251,10 @@ static size_t process_messages(vel_server *s, vel_connection *c, const uint8_t *
     size_t held = frame_reader_holds(&c->reader);
     s->held += held - c->held;
     c->held = held;
-    if (s->held > HELD_MAX && held > RECEIVE_BYTES && c->stage == STAGE_OPEN)
-        refuse(s, c, REFUSE_FULL, 0, "pending requests of all clients exceed 2 GiB");
+    bool is_full = s->held > HELD_MIN && s->held > budget_of(HELD_MAX, 4);
+    if (is_full && held > RECEIVE_BYTES && c->stage == STAGE_OPEN)
+        refuse(s, c, REFUSE_FULL, 0,
+               "pending requests of all clients exceed 2 GiB or a quarter of the memory limit");
     if (held > RECEIVE_BYTES && c->stage == STAGE_NEW)
         refuse(s, c, REFUSE_WRONG, 0, "the handshake is too large");
     return (size_t)(at - bytes);

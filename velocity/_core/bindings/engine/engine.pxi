@@ -1,5 +1,13 @@
 # Engine: a handle of an open database. Included by engine.pyx.
 
+cdef extern from "base/budget.h" nogil:
+    void budget_set_limit(uint64_t bytes)
+
+
+def set_memory_limit(uint64_t limit):
+    budget_set_limit(limit)
+
+
 @cython.no_gc  # `index_filters` forms no cycles, and must not be cleared before the close
 cdef class Engine:
     """A handle of an open database. All methods are thread-safe.
