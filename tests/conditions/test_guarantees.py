@@ -99,12 +99,7 @@ def test_a_lock_can_be_renewed_released_and_acquired_again_at_max_memory(db):
 
 
 @when("full")
-def test_a_queue_can_be_drained(db, mode, request):
-    if not mode.startswith("memory"):
-        reason = "a claim writes a copy of the job, and no disk space is reserved for that"
-        request.applymarker(
-            pytest.mark.xfail(raises=velocity.StorageError, reason=reason, strict=True)
-        )
+def test_a_queue_can_be_drained(db):
     queue = db.queue("jobs", lease=HOUR)
     queue.put_many([bytes(1 << 20)] * 2)
     assert queue.counts()["ready"] == 2

@@ -17,6 +17,7 @@ from velocity._core import engine
 
 FULL = Path(__file__).with_name("full_disk.py")
 SHARED = Path(__file__).with_name("shared_disk.py")
+QUEUE = Path(__file__).with_name("full_queue.py")
 
 
 class SmallDisk:
@@ -96,6 +97,15 @@ def test_a_file_system_full_of_live_documents(system, mode, tmp_path):
 )
 def test_a_file_system_that_another_program_fills(scenario, mode, tmp_path):
     run_on_small_disk("tmpfs", tmp_path, SHARED, scenario, mode)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("system", "mode"), [("tmpfs", "memory-first"), ("ext4", "persistent")])
+@pytest.mark.parametrize(
+    "scenario", ["large", "small", "interleaved", "compressed", "one_batch", "workers", "exhausted"]
+)
+def test_a_queue_is_drained_on_a_full_file_system(scenario, system, mode, tmp_path):
+    run_on_small_disk(system, tmp_path, QUEUE, scenario, mode)
 
 
 @pytest.mark.parametrize("change", ["removed", "sparse"])

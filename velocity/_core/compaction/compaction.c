@@ -60,6 +60,7 @@ typedef struct {
     liveness puts;                /* liveness of the current input's puts */
     size_t next_put;
     uint64_t reclaimed;
+    bool for_jobs;                /* it repays what jobs have borrowed (log/reserve.h) */
     bool no_space;                /* the last output did not fit on the disk */
     vel_error *error;
 } compaction;
@@ -194,7 +195,7 @@ static void out_seal(compaction *k) {
     frame_seal(k->bytes.data + frame.at, frame.length, s->last_seq, k->ops, 0, s->salt);
 }
 
-/* A pass for garbage may borrow from the reserve, which the removal of its inputs refills. */
+/* A pass for garbage or jobs may borrow from the reserve, which removing its inputs refills. */
 static vel_status out_write(compaction *k) {
     const vel_segment *s = k->out;
     const vel_buffer *file = &k->compressed;
@@ -203,7 +204,7 @@ static vel_status out_write(compaction *k) {
     bool repeatable;
     do {
         status = file_write(s->fd, s->path, 0, file->data, file->size, k->error);
-        repeatable = status && !compaction_only_compresses(&k->picker) &&
+        repeatable = status && (k->for_jobs || !compaction_only_compresses(&k->picker)) &&
                      !file_truncate(s->fd, s->path, 0, NULL);
     } while (reserve_retry(&loan, repeatable, k->error));
     return status;
@@ -315,6 +316,11 @@ static vel_status compact_pass(compaction *k) {
     if (e->log.obsolete_bytes) status = obsolete_remove(e, &k->reclaimed, k->error);
     if (status) return status;
     pthread_mutex_lock(&e->commit_lock);
+    if (e->jobs_need_space && k->picker.extent == COMPACT_WORTHWHILE) {
+        k->picker.extent = COMPACT_ALL;
+        k->picker.compress = k->for_jobs = true;  /* their originals may have been compressed */
+        e->jobs_need_space = false;
+    }
     compaction_hold(&k->picker);
     if (compaction_should_roll(&k->picker)) log_roll(&e->log);
     compaction_pick(&k->picker);

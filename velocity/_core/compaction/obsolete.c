@@ -42,6 +42,7 @@ vel_status obsolete_remove(vel_engine *e, uint64_t *reclaimed, vel_error *error)
     pthread_mutex_unlock(&e->commit_lock);
     epoch_wait();
     log_maps_free(maps);
+    bool removes = e->log.obsolete;
     while (e->log.obsolete) {
         vel_segment *s = e->log.obsolete;
         *reclaimed += s->allocated;
@@ -50,10 +51,10 @@ vel_status obsolete_remove(vel_engine *e, uint64_t *reclaimed, vel_error *error)
         e->log.obsolete_bytes -= s->allocated;
         pthread_mutex_unlock(&e->commit_lock);
         log_segment_drop(&e->log, s);  /* on failure the next open removes the file */
-        background_notify_pass(e, PASS_RECLAIMED);
     }
     (void)directory_sync(e->directory, NULL);  /* likewise if a file reappears after a crash */
     log_fit_reserve(&e->log, &e->commit_lock);
+    if (removes) background_notify_pass(e, PASS_RECLAIMED);
     return VEL_OK;
 }
 

@@ -153,6 +153,8 @@ struct vel_engine {
     uint64_t compaction_count, compaction_reclaimed;
     int64_t compaction_delay, compaction_next;  /* ns; 0 unless the last pass failed; commit_lock */
     uint64_t compaction_seq;      /* log.seq when the last pass began; commit_lock */
+    uint64_t jobs_refused_seq;    /* log.seq when no pass could make space for a job; atomic */
+    bool jobs_need_space;         /* the next pass must reclaim all garbage; commit_lock */
     bool compaction_unfinished;         /* a failure left work for another pass; commit_lock */
     uint64_t torn_bytes;                /* bytes of torn tail truncated at open */
     char torn_text[VEL_WHAT_MAX];

@@ -1,4 +1,5 @@
 /* catalog_change.c: see catalog_change.h. */
+#define _GNU_SOURCE  /* memmem */
 #include "ddl/catalog_change.h"
 
 #include "db/catalog.h"
@@ -224,6 +225,18 @@ static vel_status store_collection(vel_engine *e, const vel_collection *c, bool 
     return status == VEL_NOT_FOUND ? store(e, false, NULL, in_place, error) : status;
 }
 
+/* An open sizes the reserve before any index is registered, so this searches their definitions. A
+ * false match only enlarges the reserve. Replicas need none, since a full disk stops Raft. */
+bool catalog_detect_queue(vel_engine *e, const vel_collection *c) {
+    if (!e->directory || e->options.deterministic) return false;
+    pthread_mutex_lock(&e->commit_lock);
+    bool is_first = !e->log.has_queue && c->metadata &&
+                    memmem(c->metadata, c->metadata_size, READY_INDEX, strlen(READY_INDEX));
+    e->log.has_queue |= is_first;
+    pthread_mutex_unlock(&e->commit_lock);
+    return is_first;
+}
+
 /* Apply a change in memory and on disk. Earlier writes are made durable first, which also orders
  * the change for read-only followers (follow/transition.h). On failure nothing is changed. On
  * return *x holds the state that is not in use, for the caller to free. */
@@ -243,6 +256,7 @@ static vel_status change_store(vel_engine *e, catalog_change *x, vel_error *erro
     }
     if (e->directory) status = record_result(e, status, error);
     if (!status) catalog_adopt_types(e, x->c);
+    if (!status && catalog_detect_queue(e, x->c)) log_fit_reserve(&e->log, &e->commit_lock);
     pthread_mutex_unlock(&e->manifest_lock);
     return status;
 }

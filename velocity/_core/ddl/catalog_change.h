@@ -35,6 +35,9 @@ void catalog_clear(vel_engine *e, vel_collection *c);
  * ends the collection's handles. */
 vel_status catalog_set_metadata(vel_engine *e, vel_collection *c, const uint8_t *data, size_t size,
                                 vel_error *error);
+/* Return true if `c` is the first queue, for which the caller must call log_fit_reserve. Takes
+ * commit_lock. */
+bool catalog_detect_queue(vel_engine *e, const vel_collection *c);
 /* Rewrite the manifest from the engine's state. Takes manifest_lock. The log calls it as
  * vel_log.segment_synced. */
 vel_status catalog_store(void *engine, vel_error *error);

@@ -41,6 +41,8 @@ static vel_status open_directory(vel_engine *e, vel_error *error) {
     }
     if (status == VEL_E_LOCKED && error) error->offset = (uint64_t)pid;
     if (!status) status = engine_recover(e, error);
+    for (uint32_t i = 0; !status && i < e->collection_count; i++)
+        catalog_detect_queue(e, e->collections[i]);
     if (e->options.read_only) log_set_read_only(&e->log);
     else if (!status) log_fit_reserve(&e->log, &e->commit_lock);
     return status;

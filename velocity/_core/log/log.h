@@ -90,6 +90,8 @@ typedef struct vel_log {
     /* Held while a file grows. A thread that holds commit_lock may only try-lock it. */
     pthread_mutex_t prealloc_lock;
     bool frees_space;         /* the next frame only deletes, so may fill the disk; commit_lock */
+    bool changes_jobs;        /* it changes existing jobs (reserve.h); commit_lock */
+    bool has_queue;           /* a collection has been a queue since the open; commit_lock */
     uint64_t bytes_before;    /* disk usage when the active segment was started; commit_lock */
     uint64_t prealloc_requested;  /* the active segment's `ready` at the last request for
                                    * preallocation; commit_lock */

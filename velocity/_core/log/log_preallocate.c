@@ -88,11 +88,6 @@ static uint64_t headroom(const vel_log *log) {
     return left < HEADROOM_MAX ? left : HEADROOM_MAX;
 }
 
-/* The headroom for an allocation that the next frame depends on: a delete may fill the disk. */
-static uint64_t headroom_min(const vel_log *log) {
-    return log->frees_space ? 0 : headroom(log);
-}
-
 /* Allocate the file's blocks up to `end`, provided that the reserve can be completed and `left`
  * bytes stay free on the disk. If `left` is 0, neither is required. */
 static vel_status segment_allocate(vel_log *log, vel_segment *s, uint64_t end, uint64_t left,
@@ -138,7 +133,7 @@ static vel_status segment_create(vel_log *log, uint64_t id, uint64_t map_size,
 }
 
 /* Start a new active segment with space for a frame of `size` bytes. Requires prealloc_lock. */
-static vel_status segment_begin(vel_log *log, uint64_t size, vel_error *error) {
+static vel_status segment_begin(vel_log *log, uint64_t size, uint64_t left, vel_error *error) {
     uint64_t target = (SEGMENT_HEADER_SIZE + size + PAGE - 1) & ~(PAGE - 1);
     vel_segment *s = log->next;
     vel_status status = VEL_OK;
@@ -151,11 +146,11 @@ static vel_status segment_begin(vel_log *log, uint64_t size, vel_error *error) {
         uint64_t usual = log_segment_size(log);
         /* The id is consumed even on failure: the file may remain until recovery removes it. */
         uint64_t id = log->next_id++;
-        status = segment_create(log, id, usual > target ? usual : target, target,
-                                headroom_min(log), &s, error);
+        status = segment_create(log, id, usual > target ? usual : target, target, left, &s, error);
         if (status) return status;
     }
     log->bytes_before = log_disk_usage(log);
+    if (log->has_queue) reserve_set_segment_size(&log->reserve, log_segment_size(log));
     s->base_seq = log->seq + 1;
     s->last_seq = log->seq;
     s->first = log->next_address;
@@ -178,7 +173,7 @@ static vel_status segment_begin(vel_log *log, uint64_t size, vel_error *error) {
 }
 
 /* Preallocate blocks for [tail, tail + size), so that mapped writes do not hit a full disk. */
-static vel_status segment_grow(vel_log *log, uint64_t size, vel_error *error) {
+static vel_status segment_grow(vel_log *log, uint64_t size, uint64_t left, vel_error *error) {
     vel_segment *s = log->active;
     uint64_t needed = (s->tail + size + PAGE - 1) & ~(PAGE - 1);
     if (needed <= s->allocated) return segment_zero_fill(s, needed, error);
@@ -189,9 +184,19 @@ static vel_status segment_grow(vel_log *log, uint64_t size, vel_error *error) {
     if (target > s->map_size) target = s->map_size;
     vel_status status = segment_allocate(log, s, target, headroom(log), error);
     /* On a nearly full disk, allocate only the minimum. */
-    if (status && (target > needed || log->frees_space))
-        status = segment_allocate(log, s, needed, headroom_min(log), error);
+    if (status && (target > needed || !left))
+        status = segment_allocate(log, s, needed, left, error);
     return status ? status : segment_zero_fill(s, needed, error);
+}
+
+/* Make space for a frame. One that `borrows` may fill the disk. Requires prealloc_lock. */
+static vel_status extend(vel_log *log, uint64_t size, bool begins, bool borrows, vel_error *error) {
+    vel_status status;
+    uint64_t left = borrows ? 0 : headroom(log);
+    reserve_loan loan = {.reserve = &log->reserve, .size = size};
+    do status = (begins ? segment_begin : segment_grow)(log, size, left, error);
+    while (reserve_retry(&loan, status == VEL_E_IO && borrows, error));
+    return status;
 }
 
 /* Whether the unsealed segments, whose files stay open until they are synced, have reached the
@@ -213,10 +218,10 @@ vel_status log_reserve(vel_log *log, uint64_t size, bool nonblock, uint8_t **to,
     bool begins = !s || s->tail + size > s->map_size;
     if (begins && must_seal_first(log)) return VEL_LOG_FULL;
     if (pthread_mutex_trylock(&log->prealloc_lock)) return VEL_LOG_FULL;
-    vel_status status;
-    reserve_loan loan = {.reserve = &log->reserve, .size = size};
-    do status = begins ? segment_begin(log, size, error) : segment_grow(log, size, error);
-    while (reserve_retry(&loan, status == VEL_E_IO && log->frees_space, error));
+    vel_status status = extend(log, size, begins, log->frees_space, error);
+    if (status == VEL_E_IO && log->changes_jobs && !log->frees_space &&
+        file_error_is_disk_full(error) && reserve_admit_jobs(&log->reserve, size))
+        status = extend(log, size, begins, true, error);
     pthread_mutex_unlock(&log->prealloc_lock);
     /* The disk accepts write calls, but mapped writes to the same pages keep failing. */
     if (!status && log->lost_seq == log->seq && log->lost_stores >= STORES_MAX) {
@@ -343,11 +348,24 @@ static void preallocate_next(vel_log *log, pthread_mutex_t *commit_lock, uint64_
     pthread_mutex_unlock(commit_lock);
 }
 
+/* The uncompressed size of the live records, and the space that is allocated for further ones. */
+static uint64_t live_capacity(const vel_log *log) {
+    log_requires_lock(log);
+    uint64_t bytes = log->active ? log->active->allocated - log->active->tail : 0;
+    for (uint32_t i = 0; i < log->count; i++) {
+        const vel_segment *s = log->list[i];
+        bytes += s->live_bytes < s->tail ? s->live_bytes : s->tail;  /* the first is rounded up */
+    }
+    return bytes + (log->next ? log->next->allocated : 0);
+}
+
 void log_fit_reserve(vel_log *log, pthread_mutex_t *commit_lock) {
     pthread_mutex_lock(commit_lock);
-    uint64_t bytes = log_disk_usage(log);
+    uint64_t bytes = log_disk_usage(log), live_bytes = live_capacity(log);
+    uint64_t segment_bytes = log->has_queue ? log_segment_size(log) : 0;
     pthread_mutex_unlock(commit_lock);
-    reserve_fit(&log->reserve, bytes);
+    reserve_set_segment_size(&log->reserve, segment_bytes);
+    reserve_fit(&log->reserve, bytes, live_bytes);
 }
 
 void log_trim(vel_log *log, pthread_mutex_t *commit_lock) {

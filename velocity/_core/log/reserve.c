@@ -9,6 +9,7 @@
 #define SHARE_STEP (4 * PAGE)
 #define SHARE_DIVISOR 16u        /* the reserve is 1/16 of the log, up to SHARE_MAX */
 #define SHARE_MAX ((uint64_t)16 << 20)
+#define ALLOWANCE_MIN (8 * PAGE)
 #define MARGIN_DIVISOR 64u       /* see kept_from */
 
 static uint64_t smaller(uint64_t a, uint64_t b) { return a < b ? a : b; }
@@ -27,8 +28,16 @@ static uint64_t share(uint64_t log_bytes) {
     return smaller(log_bytes / SHARE_DIVISOR, SHARE_MAX) & ~(SHARE_STEP - 1);
 }
 
-static uint64_t full_size(const vel_reserve *r, uint64_t log_bytes) {
-    return OPEN_BYTES + r->metadata_bytes + SHARE_MIN + share(log_bytes);
+static uint64_t least_size(const vel_reserve *r) {
+    return OPEN_BYTES + r->metadata_bytes + SHARE_MIN;
+}
+
+/* The size of a complete reserve, after the log has grown by `growth`. */
+static uint64_t full_size(const vel_reserve *r, uint64_t growth) {
+    uint64_t size = least_size(r) + share(r->log_bytes + growth);
+    if (!r->segment_bytes) return size;
+    uint64_t rewritten = round_to_pages(smaller(r->live_bytes + growth, r->segment_bytes));
+    return size + rewritten + 2 * ALLOWANCE_MIN;  /* the completed jobs also leave tombstones */
 }
 
 /* The bytes that a loan must leave. They include a margin, because another program can take the
@@ -62,29 +71,54 @@ static void resize(vel_reserve *r, uint64_t size) {
 static void fit(vel_reserve *r) {
     measure(r);
     /* A database that has never stored a document has no reserve. */
-    if (r->log_bytes || file_exists(r->directory, RESERVE_NAME))
-        resize(r, full_size(r, r->log_bytes));
+    if (r->log_bytes || file_exists(r->directory, RESERVE_NAME)) resize(r, full_size(r, 0));
 }
 
-void reserve_fit(vel_reserve *r, uint64_t log_bytes) {
+void reserve_fit(vel_reserve *r, uint64_t log_bytes, uint64_t live_bytes) {
     pthread_mutex_lock(&r->lock);
+    r->job_debt = excess(r->job_debt, excess(r->log_bytes, log_bytes));
     r->log_bytes = log_bytes;
+    r->live_bytes = live_bytes;
     fit(r);
+    pthread_mutex_unlock(&r->lock);
+}
+
+void reserve_set_segment_size(vel_reserve *r, uint64_t bytes) {
+    pthread_mutex_lock(&r->lock);
+    r->segment_bytes = bytes;
     pthread_mutex_unlock(&r->lock);
 }
 
 void reserve_grow(vel_reserve *r, uint64_t bytes) {
     pthread_mutex_lock(&r->lock);
     r->log_bytes += bytes;
-    if (r->held < full_size(r, r->log_bytes)) fit(r);
+    r->live_bytes += bytes;
+    if (r->held < full_size(r, 0)) fit(r);
     pthread_mutex_unlock(&r->lock);
 }
 
 uint64_t reserve_shortfall(vel_reserve *r, uint64_t bytes) {
     pthread_mutex_lock(&r->lock);
-    uint64_t missing = excess(full_size(r, r->log_bytes + bytes), r->held);
+    uint64_t missing = excess(full_size(r, bytes), r->held);
     pthread_mutex_unlock(&r->lock);
     return missing;
+}
+
+/* Half of the share extends the allowance, and the other half is left for deletes. */
+bool reserve_admit_jobs(vel_reserve *r, uint64_t bytes) {
+    pthread_mutex_lock(&r->lock);
+    uint64_t half = share(r->log_bytes) / 2, size = round_to_pages(bytes);
+    bool admits = r->job_debt < ALLOWANCE_MIN + half &&
+                  r->held + file_system_free(r->directory->fd) >= least_size(r) + half + size;
+    if (admits) r->job_debt += size;
+    pthread_mutex_unlock(&r->lock);
+    return admits;
+}
+
+void reserve_renew_allowance(vel_reserve *r) {
+    pthread_mutex_lock(&r->lock);
+    r->job_debt = 0;
+    pthread_mutex_unlock(&r->lock);
 }
 
 /* Free space for the next attempt, unless the operation cannot fit. The step doubles, because the

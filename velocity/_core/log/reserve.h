@@ -5,6 +5,11 @@
  * file takes back what is free afterwards. The file is never read or synced. Failing to resize it
  * is not an error, and recovery does not depend on it.
  *
+ * A database with a queue has a further part, as large as the live records of one segment. A change
+ * of a job logs a copy of it, and borrows for that. The original is then dead, so the rest is still
+ * enough to rewrite its segment, which repays the loan. Once jobs have borrowed their allowance,
+ * they wait for that.
+ *
  * Thread-safe. No other lock is taken while `lock` is held.
  */
 #ifndef VEL_RESERVE_H
@@ -20,6 +25,9 @@ typedef struct {
     uint64_t held;            /* allocated bytes of the file */
     uint64_t log_bytes;       /* the size of the log, which determines that of the reserve */
     uint64_t metadata_bytes;  /* the size of MANIFEST or SESSIONS, whichever is larger */
+    uint64_t live_bytes;      /* at least the uncompressed size of the log's live records */
+    uint64_t segment_bytes;   /* the size of a full segment; 0 without a queue */
+    uint64_t job_debt;        /* bytes that jobs have borrowed, and compaction has not repaid */
     uint32_t loans;           /* the file does not grow while there are any */
 } vel_reserve;
 
@@ -36,11 +44,16 @@ typedef struct {
 void reserve_open(vel_reserve *r, const vel_directory *directory);
 void reserve_close(vel_reserve *r);
 /* Resize the file for a log of that size, as far as the disk has space. */
-void reserve_fit(vel_reserve *r, uint64_t log_bytes);
+void reserve_fit(vel_reserve *r, uint64_t log_bytes, uint64_t live_bytes);
+void reserve_set_segment_size(vel_reserve *r, uint64_t bytes);
 /* Like reserve_fit, after the log has grown by `bytes`. */
 void reserve_grow(vel_reserve *r, uint64_t bytes);
 /* The disk space that reserve_grow would require. */
 uint64_t reserve_shortfall(vel_reserve *r, uint64_t bytes);
+/* Whether a change of jobs may borrow `bytes`. If so, they count against the allowance. */
+bool reserve_admit_jobs(vel_reserve *r, uint64_t bytes);
+/* Call when compaction cannot repay what jobs have borrowed. */
+void reserve_renew_allowance(vel_reserve *r);
 /* Call after every attempt of an operation, and repeat the operation while it returns true. Each
  * retry shrinks the file. failed: the attempt set *error (may be NULL), and is safe to repeat. */
 bool reserve_retry(reserve_loan *loan, bool failed, const vel_error *error);

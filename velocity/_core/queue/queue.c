@@ -13,7 +13,7 @@ static vel_status find_indexes(vel_queue *q) {
     for (uint32_t i = 0; all && i < all->count; i++) {
         vel_index *ix = all->at[i];
         if (index_state_of(ix) != INDEX_READY) continue;
-        if (!q->ready && !strcmp(ix->name, "queue_ready")) q->ready = ix;
+        if (!q->ready && !strcmp(ix->name, READY_INDEX)) q->ready = ix;
         else if (!q->topics && !strcmp(ix->name, "queue_topics")) q->topics = ix;
         else if (!q->timers && !strcmp(ix->name, "queue_timers")) q->timers = ix;
         else if (!strcmp(ix->name, "queue_keys")) q->keys = ix;

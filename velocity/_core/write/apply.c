@@ -383,6 +383,7 @@ VEL_INLINE vel_status apply_locked(vel_engine *e, vel_write *writes, write_plan 
     if (vel_unlikely(headroom)) e->slab.overdraws = false;
     if (!status && e->directory) {
         e->log.frees_space = only_deletes(&b, count);
+        e->log.changes_jobs = disk_full_admits_jobs(e, flags);
         status = log_begin(&e->log, b.frame_size, (flags & APPLY_NONBLOCK) != 0, &frame, error);
         if (status) release(e, writes, plans, count, count);
     }
@@ -411,7 +412,7 @@ typedef struct {
     uint8_t headroom;        /* its flags for the headroom, once no more memory can be freed */
     bool defragmented;       /* see defragment_once */
     uint8_t memory_rounds;
-    uint64_t reclaims_seen;  /* see disk_full_retry */
+    disk_full_state disk;
 } retry_state;
 
 /* Remove the cause of a failed attempt. Returns VEL_OK only after progress that lets the next one
@@ -435,7 +436,7 @@ static VEL_ONE_COPY vel_status prepare_retry(vel_engine *e, vel_status status, i
         }
         return VEL_OK;
     case VEL_E_IO:
-        return disk_full_retry(e, flags, &r->reclaims_seen, error) ? VEL_OK : status;
+        return disk_full_retry(e, flags, &r->disk, error) ? VEL_OK : status;
     default:
         break;
     }
@@ -455,7 +456,7 @@ VEL_INLINE vel_status apply_chosen(vel_engine *e, vel_write *writes, size_t coun
     write_plan few[STACK_PLANS], *plans = few;
     if (count > STACK_PLANS && !(plans = malloc(count * sizeof *plans))) return VEL_E_NOMEM;
     vel_status status;
-    retry_state retry = {.reclaims_seen = UINT64_MAX};
+    retry_state retry = {.disk.reclaims_seen = UINT64_MAX};
     while (!(status = commit_begin(e, writes, count, flags, error))) {
         int64_t rebuilt_at = e->keyspaces.rebuilt_at;
         int64_t next_expiry = engine_next_expiry(e);

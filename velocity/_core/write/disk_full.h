@@ -7,8 +7,18 @@
 
 #include "write/apply.h"
 
+typedef struct {
+    uint64_t reclaims_seen;  /* UINT64_MAX before the first failure */
+    uint8_t futile_passes;   /* consecutive ones that have reclaimed nothing */
+} disk_full_state;
+
+/* Whether a batch may use the reserve's part for queues. Requires: commit_lock. */
+VEL_INLINE bool disk_full_admits_jobs(const vel_engine *e, int flags) {
+    return flags & (APPLY_HEADROOM | APPLY_DRAINS) && e->log.has_queue;
+}
+
 /* Call it when a batch fails with VEL_E_IO. Returns whether it may succeed now, because compaction
- * has reclaimed space. seen: UINT64_MAX before the first failure. */
-bool disk_full_retry(vel_engine *e, int flags, uint64_t *seen, const vel_error *error);
+ * has reclaimed space. */
+bool disk_full_retry(vel_engine *e, int flags, disk_full_state *state, const vel_error *error);
 
 #endif
