@@ -152,7 +152,6 @@ nav:
       - colonyos/high-availability.md
       - colonyos/differences.md
       - colonyos/limits.md
-      - colonyos/performance.md
       - colonyos/embedding.md
       - colonyos/adapter.md
       - colonyos/api.md

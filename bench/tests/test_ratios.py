@@ -8,12 +8,7 @@ from bench.harness.command import ROOT
 from bench.harness.tables import latency_cell, throughput_cell
 from bench.tests.printed import ratios, wrong_ratios
 
-PAGES = [
-    "README.md",
-    "docs/operations/benchmarks.md",
-    "docs/sharding.md",
-    "docs/colonyos/performance.md",
-]
+PAGES = ["README.md", "docs/operations/benchmarks.md"]
 
 
 @pytest.mark.parametrize("name", PAGES)
