@@ -17,7 +17,7 @@ import pytest
 from hypothesis import HealthCheck, settings
 
 import velocity
-from support.backends import DURABLE, EMBEDDED, MODES, NEEDS
+from support.backends import DURABLE, EMBEDDED, IS_WHEEL, MODES, NEEDS
 from support.seeds import DEFAULT_SEED, SEED
 from support.selection import OPTIONAL_FOLDERS, backend_for, chosen_backend, needs_of
 from support.store import Store
@@ -47,10 +47,7 @@ FOR_TESTS = re.compile(
 
 
 def pytest_ignore_collect(collection_path):
-    if (
-        collection_path.suffix != ".py"
-        or (Path(velocity.__file__).parent / "_core/core.pxd").exists()
-    ):
+    if collection_path.suffix != ".py" or not IS_WHEEL:
         return None
     return bool(FOR_TESTS.search(collection_path.read_text(encoding="utf-8"))) or None
 

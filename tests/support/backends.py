@@ -102,8 +102,9 @@ class Backend:
     discard: Callable[[Path], None] = field(default=lambda path: None, repr=False)
 
 
-# tantivy has no build for free-threaded interpreters.
-MISSING = frozenset({"search"} if sysconfig.get_config_var("Py_GIL_DISABLED") else ())
+IS_WHEEL = not (Path(velocity.__file__).parent / "_core/core.pxd").exists()
+# tantivy lacks builds for some targets of our wheels, and for free-threaded interpreters.
+MISSING = frozenset({"search"} if IS_WHEEL or sysconfig.get_config_var("Py_GIL_DISABLED") else ())
 CLIENT_LACKS = MISSING | {"direct_writes", "internals", "live_scans", "same_process"}
 ASYNCIO_LACKS = MISSING | {"direct_writes", "internals", "synchronous_api"}
 NODE_LACKS = MISSING | {
