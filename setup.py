@@ -73,6 +73,7 @@ EXTENSIONS = {
 TESTING = "velocity._core.testing."  # built in the source tree only, never into a wheel
 # Their Cython code runs in every call.
 HOT = ("velocity._core.engine", "velocity._core.document", "velocity._core.instances")
+DEVELOPMENT_EXTRAS = {"bench", "dev", "docs", "libraries", "peers", "test"}
 DIRECTIVES = {
     "language_level": "3",
     "binding": False,
@@ -239,6 +240,18 @@ def cythonize(source):
     return str(generated)
 
 
+def dependencies(distribution):
+    """Map each direct runtime dependency to its requirements, as (extra or "", requirement)."""
+    found = {}
+    groups = {"": distribution.install_requires, **distribution.extras_require}
+    for extra in sorted(groups.keys() - DEVELOPMENT_EXTRAS):
+        for requirement in groups[extra]:
+            name = re.match(r"[\w.-]+", requirement)[0]
+            if name != distribution.get_name():
+                found.setdefault(name, []).append((extra, requirement))
+    return found
+
+
 def sbom(distribution):
     """Return the wheel's software bill of materials (SBOM) as CycloneDX JSON."""
     from cyclonedx.model import bom, component, license  # only wheels need them
@@ -262,9 +275,13 @@ def sbom(distribution):
             licenses=[license.DisjunctiveLicense(id="Apache-2.0")],
         )
     ]
-    for requirement in distribution.install_requires:
-        name = re.match(r"[\w.-]+", requirement)[0]
-        parts.append(part(name, description=f"runtime dependency: {requirement}"))
+    for name, uses in dependencies(distribution).items():
+        scope = "optional" if all(extra for extra, _ in uses) else "required"
+        description = ", ".join(
+            f"extra {extra}: {requirement}" if extra else f"runtime dependency: {requirement}"
+            for extra, requirement in uses
+        )
+        parts.append(part(name, description=description, scope=component.ComponentScope(scope)))
     built = float(os.environ.get("SOURCE_DATE_EPOCH", time.time()))
     header = bom.BomMetaData(component=root, timestamp=datetime.fromtimestamp(built, timezone.utc))
     document = bom.Bom(components=parts, metadata=header)

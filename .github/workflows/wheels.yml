@@ -15,6 +15,8 @@ env:
 jobs:
   sdist:
     runs-on: ubuntu-latest
+    outputs:
+      pythons: ${{ steps.list.outputs.pythons }}
     steps:
       - uses: actions/checkout@v7
       - uses: actions/setup-python@v7
@@ -22,6 +24,9 @@ jobs:
           python-version: "3.13"
       - run: python -m pip install build
       - run: python -m build --sdist
+      - name: List the Python versions, which are built and tested in parallel
+        id: list
+        run: sed -n '/^build = /{s/build = /pythons=/; s/-\*//g; p}' pyproject.toml >> "$GITHUB_OUTPUT"
       - name: Check that the tag matches the package version
         if: startsWith(github.ref, 'refs/tags/v')
         run: test -f "dist/velocitydb-${GITHUB_REF_NAME#v}.tar.gz"
@@ -32,17 +37,14 @@ jobs:
           if-no-files-found: error
 
   wheels:
-    name: ${{ matrix.os }}
+    name: ${{ matrix.python }} on ${{ matrix.os }}
     needs: sdist
     runs-on: ${{ matrix.os }}
     strategy:
       fail-fast: false
       matrix:
-        include:
-          - { os: ubuntu-latest, archs: x86_64 }
-          - { os: ubuntu-24.04-arm, archs: aarch64 }
-          - { os: macos-15-intel, archs: x86_64 }
-          - { os: macos-latest, archs: arm64 }
+        os: [ubuntu-latest, ubuntu-24.04-arm, macos-15-intel, macos-latest]
+        python: ${{ fromJSON(needs.sdist.outputs.pythons) }}
     steps:
       - uses: actions/download-artifact@v8
         with:
@@ -54,10 +56,11 @@ jobs:
         with:
           package-dir: ${{ env.SDIST }}
         env:
-          CIBW_ARCHS: ${{ matrix.archs }}
+          CIBW_ARCHS: native
+          CIBW_BUILD: ${{ matrix.python }}-*
       - uses: actions/upload-artifact@v7
         with:
-          name: wheels-${{ matrix.os }}
+          name: wheels-${{ matrix.python }}-${{ matrix.os }}
           path: wheelhouse/*.whl
           if-no-files-found: error
 
@@ -69,10 +72,8 @@ jobs:
         with:
           python-version: "3.13"
       - run: python -m pip install pip-audit uv
-      - name: Check the dependencies and extras for known vulnerabilities
-        run: |
-          uv pip compile -q pyproject.toml --extra test,search,libraries,mongodb -o requirements.txt
-          pip-audit --no-deps --disable-pip -r requirements.txt
+      - name: Check the dependencies and extras of every target for known vulnerabilities
+        run: python .ci/check_dependencies.py audit
 
   tests:
     if: startsWith(github.ref, 'refs/tags/v')
