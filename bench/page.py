@@ -1,16 +1,21 @@
 """Updates the generated blocks of a Markdown page.
 
 A block is the text between `<!-- bench:start NAME -->` and `<!-- bench:end NAME -->`. NAME is a
-section of the report, or "machine" for the description of the machine. The chart of a section is
-saved as NAME.svg, in a directory with the name of the page.
+section of the report, "machine", "versions" (of the peers) or "wins" (the rows that a peer wins).
+The chart of a section is saved as NAME.svg, in a directory with the name of the page.
 """
 
 import re
 from pathlib import Path
 
-from bench.harness.charts import Chart, save_chart
+from bench.harness.charts import save_chart
+from bench.harness.section import Section
+from bench.harness.tables import tables_in
+from bench.wins import list_wins
 
-MACHINE = "machine"
+COMMON = MACHINE, VERSIONS, WINS = "machine", "versions", "wins"
+ROUNDS_MIN = 5
+NOT_MEASURED = "Not measured."
 
 
 def marks(name: str) -> tuple[str, str]:
@@ -42,19 +47,18 @@ def write_block(path: Path, name: str, text: str) -> None:
 def section_names(path: Path) -> list[str]:
     """Return the sections that the page contains, in its order."""
     names = re.findall(r"<!-- bench:start (\S+) -->", path.read_text(encoding="utf-8"))
-    return [name for name in names if name != MACHINE]
+    return [name for name in names if name not in COMMON]
 
 
 def check_update(path: Path, names: list[str], machine: str) -> None:
     """Raise ValueError if a block is missing, or if the page would mix two machines."""
-    for name in names:
+    for name in (*COMMON, *names):
         read_block(path, name)
     # The first line describes the hardware. The software may change between runs.
     recorded, current = (text.partition("\n")[0] for text in (read_block(path, MACHINE), machine))
     if recorded and recorded != current and set(section_names(path)) - set(names):
         raise ValueError(
-            f"{path} was measured on another machine. Omit --only to update all of its sections, "
-            "or pass --other-machine"
+            f"{path} was measured on another machine. Omit --only to update all of its sections"
         )
 
 
@@ -62,7 +66,35 @@ def chart_path(path: Path, name: str) -> Path:
     return path.with_suffix("") / f"{name}.svg"
 
 
-def write_section(path: Path, name: str, text: str, chart: Chart | None) -> None:
-    write_block(path, name, text)
-    if chart:
-        save_chart(chart, chart_path(path, name))
+def clear(path: Path) -> None:
+    """Remove all figures, so that an interrupted run leaves none from another machine."""
+    for name in section_names(path):
+        write_block(path, name, NOT_MEASURED)
+    for name in COMMON:
+        write_block(path, name, "")
+
+
+def check_rounds(text: str) -> None:
+    for table in tables_in(text):
+        stated = re.search(r"(\d+) rounds", table.caption)
+        if not stated or int(stated[1]) < ROUNDS_MIN:
+            raise ValueError(
+                f"a table's caption must state at least {ROUNDS_MIN} rounds, got {table.caption!r}"
+            )
+
+
+def add_versions(path: Path, peers: list[str]) -> None:
+    """Each of *peers* is a name and a version, and replaces the entry of that name."""
+    listed = read_block(path, VERSIONS).removeprefix("Peers: ").removesuffix(".").split(", ")
+    by_name = {each.split()[0]: each for each in [*listed, *peers] if each}
+    if by_name:
+        write_block(path, VERSIONS, f"Peers: {', '.join(sorted(by_name.values(), key=str.lower))}.")
+
+
+def write_section(path: Path, name: str, section: Section) -> None:
+    check_rounds(section.tables)
+    write_block(path, name, section.tables)
+    add_versions(path, section.peers)
+    write_block(path, WINS, list_wins(path.read_text(encoding="utf-8")))
+    if section.chart:
+        save_chart(section.chart, chart_path(path, name))

@@ -11,24 +11,24 @@ that --write and --summary look for.
 import argparse
 import json
 import os
-import shlex
 import sys
 import tempfile
+import time
+import traceback
 from pathlib import Path
 from typing import Any
 
 from bench import against, page
 from bench.harness import machine
 from bench.harness.command import add_directory, progress
-from bench.harness.section import Section
+from bench.harness.section import Section, SkippedError
 from bench.peers.registry import add_stores
 from bench.sections import SECTIONS, SUMMARIZED
 from bench.workloads.cluster.scheduler import add_baseline
 from bench.workloads.storage import space
 
-QUICK = {"documents": 100_000, "rounds": 6, "block_ms": 5, "load": 1_000_000, "quiet": 1}
-# The options that affect the figures, and therefore belong in the command below a table.
-PARAMETERS = ("documents", "load", "rounds", "block_ms", "quiet", "stores", "baseline")
+QUICK = {"documents": 100_000, "block_ms": 5, "load": 1_000_000, "quiet": 1}
+ROUNDS_AGAINST = 25
 
 
 def make_parser() -> argparse.ArgumentParser:
@@ -45,21 +45,20 @@ def make_parser() -> argparse.ArgumentParser:
     add(
         "--documents",
         type=int,
-        default=1_000_000,
+        default=500_000,
         help="number of documents in each store (default: %(default)s)",
     )
     add(
         "--load",
         type=int,
         default=10_000_000,
-        help="number of documents that the latency section loads; growth loads twice as many "
-        "(default: %(default)s)",
+        help="number of documents that the latency section loads (default: %(default)s)",
     )
     add(
         "--rounds",
         type=int,
-        default=25,
-        help="number of rounds; slow sections run a fraction of them (default: %(default)s)",
+        help=f"number of rounds of each measurement (default: {page.ROUNDS_MIN}, "
+        f"or {ROUNDS_AGAINST} with --against)",
     )
     add(
         "--block-ms",
@@ -81,12 +80,16 @@ def make_parser() -> argparse.ArgumentParser:
     add_directory(parser)
     add_stores(parser)
     add_baseline(parser)
-    add("--write", type=Path, metavar="PAGE", help="update the tables and charts of this page")
+    add("--colonyos", metavar="URL", help="a running ColonyOS server, for colonyos-server")
     add(
-        "--other-machine",
-        action="store_true",
-        help="describe this machine below each table, and keep the page's own description",
+        "--colonyos-pids",
+        type=int,
+        nargs="+",
+        metavar="PID",
+        help="its process and its database's, whose CPU time is measured with their descendants",
     )
+    add("--colonyos-version", default="of unknown version", metavar="TEXT", help="its version")
+    add("--write", type=Path, metavar="PAGE", help="update the tables and charts of this page")
     add("--summary", type=Path, metavar="FILE", help="update the headline tables in this file")
     add("--json", type=Path, metavar="FILE", help="write all samples to this file as JSON")
     add("--against", metavar="COMMIT", help="compare the working tree with this commit instead")
@@ -111,13 +114,19 @@ def parse(arguments: list[str] | None) -> argparse.Namespace:
     options = parser.parse_args(arguments)
     if options.documents < 1_000:
         parser.error(f"--documents must be at least 1000, got {options.documents}")
+    if options.rounds is None:
+        options.rounds = ROUNDS_AGAINST if options.against else page.ROUNDS_MIN
+    if (options.write or options.summary) and options.rounds < page.ROUNDS_MIN:
+        parser.error(
+            f"--write and --summary require at least {page.ROUNDS_MIN} rounds, got {options.rounds}"
+        )
     if options.rounds < 2:
         parser.error(f"--rounds must be at least 2, got {options.rounds}")
     options.machine = machine.description(options.dir or Path(tempfile.gettempdir()))
     try:
         options.only = selected_sections(options)
         if options.write:
-            page.check_update(options.write, options.only, page_machine(options))
+            page.check_update(options.write, options.only, options.machine)
         if options.summary:
             check_summary(options)
     except (OSError, ValueError) as error:
@@ -137,13 +146,6 @@ def check_summary(options: argparse.Namespace) -> None:
         page.read_block(options.summary, name)
 
 
-def page_machine(options: argparse.Namespace) -> str:
-    """Return the description of the machine that the page has after the run."""
-    if options.other_machine:
-        return page.read_block(options.write, page.MACHINE)
-    return options.machine
-
-
 def selected_sections(options: argparse.Namespace) -> list[str]:
     if options.only:
         names = options.only.split(",")
@@ -155,16 +157,36 @@ def selected_sections(options: argparse.Namespace) -> list[str]:
     return names
 
 
-def footer(name: str, section: Section, options: argparse.Namespace) -> str:
-    """Return the command that reproduces a section, and the versions of the peers in it."""
-    defaults = make_parser().parse_args([])
-    words = ["--only", name]
-    for parameter in PARAMETERS:
-        value = getattr(options, parameter)
-        if value != getattr(defaults, parameter):
-            words += [flag_of(parameter), *map(str, value if isinstance(value, list) else [value])]
-    command = f'Command: `make bench ARGS="{shlex.join(words)}"`.'
-    return f"{command} Peers: {', '.join(section.peers)}." if section.peers else command
+def publish(name: str, section: Section, options: argparse.Namespace) -> None:
+    peers = section.peers and f"Peers: {', '.join(section.peers)}."
+    for text in filter(None, [section.tables, section.details, peers]):
+        print(f"\n{text}", flush=True)
+    if options.write:
+        page.write_section(options.write, name, section)
+    if options.summary and name in SUMMARIZED:
+        page.write_block(options.summary, name, section.summary)
+
+
+def run_sections(options: argparse.Namespace) -> list[str]:
+    """Save each section when it ends. Return those that failed, after running the others."""
+    samples: dict[str, Any] = {"machine": options.machine}
+    failed = []
+    for name in options.only:
+        progress(f"{name}: starting at load average {os.getloadavg()[0]:.1f}")
+        start = time.monotonic()
+        try:
+            section = SECTIONS[name](options)
+            samples[name] = section.samples
+            if options.json:
+                options.json.write_text(json.dumps(samples))
+            publish(name, section, options)
+        except SkippedError as error:
+            progress(f"{name}: skipped: {error}")
+        except Exception:
+            traceback.print_exc()
+            failed.append(name)
+        progress(f"{name}: took {time.monotonic() - start:.0f} s")
+    return failed
 
 
 def main(arguments: list[str] | None = None) -> int:
@@ -173,25 +195,13 @@ def main(arguments: list[str] | None = None) -> int:
         print(against.compare(options.against, options.rounds, options.rows))
         return 0
     print(options.machine, flush=True)
-    samples: dict[str, Any] = {"machine": options.machine}
-    for name in options.only:
-        progress(f"{name}: starting at load average {os.getloadavg()[0]:.1f}")
-        section = SECTIONS[name](options)
-        text = f"{section.tables}\n\n{footer(name, section, options)}"
-        if options.other_machine:
-            text += f"\n\nThis section was measured on a different machine:\n\n{options.machine}"
-        print("", "\n\n".join(filter(None, [text, section.details])), sep="\n", flush=True)
-        # Save after each section, so that a later failure does not lose it.
-        samples[name] = section.samples
-        if options.json:
-            options.json.write_text(json.dumps(samples))
-        if options.write:
-            page.write_section(options.write, name, text, section.chart)
-        if options.summary and name in SUMMARIZED:
-            page.write_block(options.summary, name, section.summary)
     if options.write:
-        page.write_block(options.write, page.MACHINE, page_machine(options))
-    return 0
+        if set(options.only) == set(page.section_names(options.write)):
+            page.clear(options.write)
+        page.write_block(options.write, page.MACHINE, options.machine)
+    if failed := run_sections(options):
+        progress(f"some sections failed. Repeat them with --only {','.join(failed)}")
+    return 1 if failed else 0
 
 
 if __name__ == "__main__":

@@ -1,7 +1,7 @@
 """The sections of the report. Each runs its benchmark and formats the results.
 
-The report's options set the size of every section. --rounds and --block-ms apply directly to the
-sections with many short blocks. The other sections derive their values from them.
+The report's options set the size of every section. --rounds applies unchanged. Sections derive
+their sizes from --documents, and their durations from --block-ms.
 """
 
 import argparse
@@ -11,8 +11,8 @@ from dataclasses import asdict
 from bench.colonyos import measure as colonyos_workload
 from bench.colonyos import table as colonyos_table
 from bench.harness.command import progress, temporary_directory
-from bench.harness.machine import package_versions, program_version
-from bench.harness.section import Section
+from bench.harness.machine import package_versions
+from bench.harness.section import Section, SkippedError
 from bench.peers import table as peers_table
 from bench.peers.compare import compare
 from bench.peers.registry import peer_versions, variants_of
@@ -33,18 +33,13 @@ from bench.workloads.queues import measure as queue_workload
 from bench.workloads.storage import backups, commits, footprint, opening, restart, space
 
 
-def slow_rounds(options: argparse.Namespace) -> int:
-    """Return the rounds of a section in which one round takes about a minute."""
-    return min(5, max(1, options.rounds // 3))
-
-
 def postgres_versions() -> list[str]:
     server = f"PostgreSQL {colonyos_workload.VERSION or 'not installed'}"
     return [server, *package_versions("psycopg")]
 
 
 def peers(options: argparse.Namespace) -> Section:
-    count, rounds, block_s = options.documents, options.rounds, options.block_ms / 1e3
+    count, rounds, block_s = options.documents, options.rounds, options.block_ms / 500
     outcomes = compare(variants_of(options.stores), count, rounds, block_s, options.dir, progress)
     return Section(
         {key: asdict(outcome) for key, outcome in outcomes.items()},
@@ -68,7 +63,7 @@ def dict_ratios(options: argparse.Namespace) -> Section:
 
 
 def ycsb_workloads(options: argparse.Namespace) -> Section:
-    rounds, block_s = max(1, options.rounds // 5), options.block_ms / 100
+    rounds, block_s = options.rounds, options.block_ms / 100
     outcomes = ycsb.measure(
         variants_of(options.stores), options.documents, rounds, block_s, options.dir, progress
     )
@@ -107,34 +102,38 @@ def everyday_calls(options: argparse.Namespace) -> Section:
 
 def pipeline_queries(options: argparse.Namespace) -> Section:
     count = min(options.documents, pipelines.COUNT_MAX)
-    results = pipelines.measure(count, max(2, options.rounds // 3))
-    text = pipelines.pipelines_table(results, count)
+    results = pipelines.measure(count, options.rounds)
+    text = pipelines.pipelines_table(results, count, options.rounds)
     return Section(results, text, peers=package_versions("duckdb", "pyarrow"))
 
 
 def realistic_documents(options: argparse.Namespace) -> Section:
     count = min(options.documents, realistic.COUNT_MAX)
-    results = realistic.measure(count, max(2, options.rounds // 3), options.dir)
-    peers = [*peer_versions(["SQLite", "LMDB"]), program_version("mongod")]
+    results = realistic.measure(count, options.rounds, options.dir)
+    peers = [*peer_versions(["SQLite", "LMDB"]), mongodb.version()]
     text = realistic.realistic_tables(results)
     return Section([*map(asdict, results)], text, peers=peers + package_versions("pymongo"))
 
 
 def cold_reads(options: argparse.Namespace) -> Section:
-    count, rounds = options.documents, max(1, options.rounds // 3)
+    count, rounds = options.documents, options.rounds
     results = reads.measure(count, rounds, options.dir)
-    text = reads.reads_table(results, count, rounds)
-    return Section(results, text, peers=peer_versions(["SQLite", "LMDB"]))
+    return Section(
+        results,
+        reads.cold_tables(results, count, rounds),
+        peers=peer_versions(["SQLite", "LMDB"]),
+        summary=reads.summary(results, count),
+    )
 
 
 def cold_growth(options: argparse.Namespace) -> Section:
-    results = growth.measure(2 * options.load, options.dir)
-    return Section(results, growth.growth_table(results))
+    results = growth.measure(4 * options.documents, options.rounds, options.dir)
+    return Section(results, growth.growth_table(results, options.rounds))
 
 
 def waits_for_large_calls(options: argparse.Namespace) -> Section:
     count = min(options.documents, waits.COUNT_MAX)
-    results = waits.measure(count, options.dir)
+    results = waits.measure(count, options.rounds, options.dir)
     return Section(results, waits.waits_table(results, count))
 
 
@@ -156,18 +155,23 @@ def job_queue(options: argparse.Namespace) -> Section:
     sizes = queue_workload.sizes_for(options.documents, options.rounds, options.block_ms / 1e3)
     results = queue_workload.measure(sizes, options.dir)
     peers = [*peer_versions(["Redis"]), *postgres_versions()]
-    return Section(asdict(results), queue_workload.queue_tables(results), peers=peers)
+    return Section(
+        asdict(results),
+        queue_workload.queue_table(results),
+        details=queue_workload.details_tables(results),
+        peers=peers,
+    )
 
 
 def task_frameworks(options: argparse.Namespace) -> Section:
     burst, single = (max(2, round(options.block_ms * factor)) for factor in (15, 2.5))
-    results = frameworks.measure(min(7, options.rounds - 1), burst, single, options.dir)
+    results = frameworks.measure(options.rounds, burst, single, options.dir)
     peers = [*package_versions(*FRAMEWORK_PACKAGES, "redis"), *peer_versions(["Redis"])]
     return Section(asdict(results), frameworks.frameworks_table(results), peers=peers)
 
 
 def embedded_databases(options: argparse.Namespace) -> Section:
-    rounds, block_s = max(2, options.rounds // 3), options.block_ms / 1e3
+    rounds, block_s = options.rounds, options.block_ms / 1e3
     results = embedded.measure_embedded(options.documents, rounds, block_s, progress)
     samples = {
         title: {name: asdict(each) for name, each in row.items()} for title, row in results.items()
@@ -177,14 +181,14 @@ def embedded_databases(options: argparse.Namespace) -> Section:
 
 
 def commit_throughput(options: argparse.Namespace) -> Section:
-    rounds = max(1, options.rounds // 3)
+    rounds = options.rounds
     results = commits.measure(rounds, options.block_ms / 40, options.dir)
     samples = {key: asdict(each) for key, each in results.items()}
     return Section(samples, commits.commits_table(results, rounds))
 
 
 def thread_scaling(options: argparse.Namespace) -> Section:
-    results = threads.measure(options.documents, max(1, options.rounds // 2), options.dir)
+    results = threads.measure(options.documents, options.rounds, options.dir)
     samples = {key: asdict(each) for key, each in results.items()}
     return Section(samples, threads.threads_table(results))
 
@@ -201,33 +205,31 @@ def shared_and_served(options: argparse.Namespace) -> Section:
 
 
 def read_only_processes(options: argparse.Namespace) -> Section:
-    rounds, block_s = max(2, options.rounds // 3), options.block_ms / 1e3
+    rounds, block_s = options.rounds, options.block_ms / 1e3
     results = read_only.measure_readers(options.documents, rounds, block_s, options.dir)
     text = read_only.readers_table(results, options.documents)
     return Section(results, text, peers=peer_versions(["LMDB"]))
 
 
 def cluster(options: argparse.Namespace) -> Section:
-    rounds = slow_rounds(options)
-    results = clusters.measure(
-        rounds, options.block_ms / 40, options.documents, kills=2 * rounds, parent=options.dir
-    )
+    count = min(options.documents, clusters.COUNT_MAX)
+    results = clusters.measure(options.rounds, options.block_ms / 40, count, options.dir)
     return Section(
         asdict(results),
         clusters.cluster_tables(results),
-        details=clusters.details_table(results),
+        details=clusters.details_tables(results),
         peers=[etcd_version()],
     )
 
 
 def cluster_scheduler(options: argparse.Namespace) -> Section:
     seconds = options.block_ms / 20
-    results = scheduler.measure(slow_rounds(options), seconds, options.baseline, options.dir)
+    results = scheduler.measure(options.rounds, seconds, options.baseline, options.dir)
     return Section(asdict(results), scheduler.scheduler_tables(results), peers=[etcd_version()])
 
 
 def full_backups(options: argparse.Namespace) -> Section:
-    results = backups.measure_backups(options.documents, max(2, options.rounds // 3), options.dir)
+    results = backups.measure_backups(options.documents, options.rounds, options.dir)
     return Section(results, backups.backups_table(results, options.documents))
 
 
@@ -253,52 +255,68 @@ def base_footprint(options: argparse.Namespace) -> Section:
 
 
 def opening_time(options: argparse.Namespace) -> Section:
-    variants, rounds = variants_of(options.stores), max(1, options.rounds // 8)
+    variants, rounds = variants_of(options.stores), options.rounds
     results = opening.measure_opening(variants, options.documents, rounds, options.dir, progress)
     return Section(results, opening.opening_table(results), peers=peer_versions(options.stores))
 
 
 def restart_with_indexes(options: argparse.Namespace) -> Section:
-    rounds, seconds = slow_rounds(options), options.block_ms / 10
-    results = restart.measure(options.stores, options.documents, rounds, seconds, options.dir)
-    text = restart.restart_tables(results, options.documents, rounds, seconds)
+    count, rounds, seconds = options.documents // 2, options.rounds, options.block_ms / 10
+    results = restart.measure(options.stores, count, rounds, seconds, options.dir)
+    text = restart.restart_table(results, count, rounds, seconds)
     compared = [name for name in restart.PEER_MODULES if name in options.stores]
     return Section(results, text, peers=peer_versions(compared))
 
 
 def cache_libraries(options: argparse.Namespace) -> Section:
-    results = libraries.measure(rounds=options.rounds, block_s=options.block_ms / 1e3)
+    results = libraries.measure(
+        accesses=min(options.documents, libraries.ACCESSES),
+        rounds=options.rounds,
+        block_s=options.block_ms / 1e3,
+    )
     text = libraries.libraries_table(results)
     return Section(asdict(results), text, peers=package_versions(*libraries.PEERS))
 
 
 def columnar_export(options: argparse.Namespace) -> Section:
-    rows = columns.measure(options.documents, max(2, options.rounds // 3))
+    rows = columns.measure(options.documents, options.rounds)
     samples = {row.title: {key: asdict(each) for key, each in row.samples.items()} for row in rows}
     text = columns.columns_table(rows, options.documents)
     return Section(samples, text, peers=package_versions(*columns.PEERS))
 
 
 def sharded_mongodb(options: argparse.Namespace) -> Section:
+    if not mongodb.is_usable():
+        raise SkippedError(mongodb.REQUIREMENT)
     block_s = options.block_ms / 400
     results = mongodb.measure_mongodb(options.documents, options.rounds, block_s, options.dir)
-    peers = [program_version("mongod"), *package_versions("pymongo")]
-    return Section(results, mongodb.mongodb_tables(results), peers=peers)
+    peers = [mongodb.version(), *package_versions("pymongo")]
+    return Section(
+        results, mongodb.mongodb_tables(results), details=mongodb.details(results), peers=peers
+    )
 
 
 def colonyos(options: argparse.Namespace) -> Section:
     with temporary_directory(options.dir) as folder:
-        rounds = max(2, options.rounds // 4)
-        results = colonyos_workload.measure(folder, options.documents, rounds, progress)
+        results = colonyos_workload.measure(folder, options.documents, options.rounds, progress)
     return Section(
         asdict(results),
-        colonyos_table.colonyos_table(results, rounds),
+        colonyos_table.colonyos_table(results, options.rounds),
         details=colonyos_table.lengths_table(results),
         peers=postgres_versions(),
     )
 
 
-SUMMARIZED = ("peers", "filters")  # the sections that have a table for the README
+def colonyos_server(options: argparse.Namespace) -> Section:
+    from bench.colonyos.end_to_end import measure as http  # requires a signing library
+
+    other, size = http.other_server(options), min(options.documents // 100, http.SIZE_MAX)
+    results = http.measure(other, size, options.rounds, options.block_ms / 5, options.dir)
+    peers = [f"ColonyOS {options.colonyos_version}"]
+    return Section(asdict(results), http.server_tables(results), peers=peers)
+
+
+SUMMARIZED = ("peers", "filters", "cold")  # the sections that have a table for the README
 SECTIONS: dict[str, Callable[[argparse.Namespace], Section]] = {
     "peers": peers,
     "ratios": dict_ratios,
@@ -332,4 +350,5 @@ SECTIONS: dict[str, Callable[[argparse.Namespace], Section]] = {
     "cache": cache_libraries,
     "columns": columnar_export,
     "colonyos": colonyos,
+    "colonyos-server": colonyos_server,
 }

@@ -1,7 +1,4 @@
-"""A temporary PostgreSQL server that listens only on a Unix socket.
-
-It uses the default configuration that initdb writes, unless a setting is overridden.
-"""
+"""A temporary PostgreSQL server that listens only on a Unix socket."""
 
 import glob
 import os
@@ -15,6 +12,14 @@ from pathlib import Path
 
 USER = "postgres"
 WAIT = "600"  # seconds for the server to start or stop
+# For short statements on data that fits in memory, without a checkpoint during the run.
+TUNING = (
+    "shared_buffers=1GB",
+    "work_mem=64MB",
+    "max_wal_size=4GB",
+    "random_page_cost=1.1",
+    "jit=off",
+)
 
 
 def programs() -> Path:
@@ -56,7 +61,7 @@ def running(parent: Path, *overrides: str) -> Iterator[str]:
         initial = ["-U", USER, "-A", "trust", "-E", "UTF8", "--locale", "C", "--no-sync"]
         subprocess.run([bin / "initdb", "-D", data, *initial], **settings)
         options = f"-c listen_addresses='' -c unix_socket_directories='{sockets}'"
-        options += "".join(f" -c {each}" for each in overrides)
+        options += "".join(f" -c {each}" for each in (*TUNING, *overrides))
         log = directory / "log"
         subprocess.run(
             [bin / "pg_ctl", "-D", data, "-l", log, "-o", options, "-t", WAIT, "start"], **settings

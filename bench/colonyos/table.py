@@ -4,7 +4,8 @@ from statistics import median
 
 from bench.colonyos.interface import WORKERS
 from bench.colonyos.measure import MEMORY_FIRST, ON_DISK, POSTGRES, Results
-from bench.harness.tables import latency_cell, microseconds, quotient, table, throughput_cell
+from bench.colonyos.times import Times
+from bench.harness.tables import latency_cell, quotient, table, throughput_cell
 
 
 def colonyos_table(results: Results, rounds: int) -> str:
@@ -21,11 +22,14 @@ def colonyos_table(results: Results, rounds: int) -> str:
         throughput_cell(each.rates(), workers[ON_DISK].rates() if name == POSTGRES else None)
         for name, each in workers.items()
     )
-    rows += [
-        [f"{title}, ops/s", *rates],
-        [f"{title}, p50", *(microseconds(1e9 * median(each.calls)) for each in workers.values())],
-        [f"{title}, p99", *(microseconds(1e9 * each.p99()) for each in workers.values())],
-    ]
+    rows.append([f"{title}, ops/s", *rates])
+    for label, figure in ("p50", lambda each: median(each.calls)), ("p99", Times.p99):
+        ours = [figure(workers[ON_DISK])]
+        cells = (
+            latency_cell([figure(each)], ours if name == POSTGRES else None, unit=1e-6)
+            for name, each in workers.items()
+        )
+        rows.append([f"{title}, {label}", *cells])
     head = ["Operation", *(name if name == POSTGRES else f"`{name}`" for name in workers)]
     return (
         f"**Latency in µs per call** ({results.loaded:,} waiting processes, {rounds} rounds; "

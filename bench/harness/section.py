@@ -6,6 +6,10 @@ from typing import Any
 from bench.harness.charts import Chart
 
 
+class SkippedError(Exception):
+    """A section cannot run without its peer. The message says what it requires."""
+
+
 @dataclass
 class Section:
     """A section's measurements and their presentation.

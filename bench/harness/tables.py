@@ -1,7 +1,10 @@
-"""Formatting of figures and Markdown tables."""
+"""Formats figures and Markdown tables, and reads the tables back."""
 
+import re
+from collections.abc import Iterator
 from math import floor, log10
 from statistics import median
+from typing import NamedTuple
 
 VELOCITY = "VelocityDB"
 
@@ -10,6 +13,23 @@ def table(head: list[str], rows: list[list[str]], labels: int = 1) -> str:
     """Return a Markdown table. The first *labels* columns are left-aligned, the rest right."""
     rule = ["---" if number < labels else "---:" for number in range(len(head))]
     return "\n".join("| " + " | ".join(cells) + " |" for cells in [head, rule, *rows])
+
+
+class Table(NamedTuple):
+    heading: str  # of its part of the page
+    caption: str
+    head: list[str]
+    rows: list[list[str]]
+    labels: int
+
+
+def tables_in(text: str) -> Iterator[Table]:
+    heading, pattern = "", r"^#+ (.*)|(?:^(\*\*.*)\n\n)?((?:^\| .*\n?)+)"
+    for title, caption, lines in re.findall(pattern, text, re.MULTILINE):
+        heading = title or heading
+        if lines:
+            head, rule, *rows = (line[2:-2].split(" | ") for line in lines.splitlines())
+            yield Table(heading, caption, head, rows, rule.count("---"))
 
 
 def counted(count: int, noun: str) -> str:
@@ -45,7 +65,9 @@ def latency_cell(
     For a peer, pass VelocityDB's rounds as *velocity* to append its speedup in parentheses.
     """
     cell = format_number(median(rounds) / unit)
-    return f"{cell} ({quotient(cell, latency_cell(velocity, unit=unit))})" if velocity else cell
+    if not velocity or not median(velocity):
+        return cell
+    return f"{cell} ({quotient(cell, latency_cell(velocity, unit=unit))})"
 
 
 def throughput_cell(rounds: list[float], velocity: list[float] | None = None) -> str:

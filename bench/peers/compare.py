@@ -22,7 +22,7 @@ from bench.peers.interface import DURABILITY, Variant
 
 # The relative length of each operation's blocks. Writes must last long enough for checkpoints.
 OPERATIONS = {"get": 1, "put": 3, "batch": 3, "new": 1, "delete": 1}
-WARM_UP_BLOCKS = 100  # of reads, so that caches are filled before timing starts
+WARM_UP_BLOCKS = 50  # of reads, so that caches are filled before timing starts
 
 
 class Process:

@@ -104,7 +104,7 @@ def counting(data: Datasets) -> Work:
         )
 
     cases = [case(VELOCITY, ours), case("SQLite", theirs)]
-    return Work("`count`, range of 1%", cases, rounds=0.4)
+    return Work("`count`, range of 1%", cases)
 
 
 def calls(data: Datasets) -> Iterator[Work]:

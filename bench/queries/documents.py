@@ -56,17 +56,20 @@ class Sqlite:
             "CREATE TABLE documents (id TEXT PRIMARY KEY,"
             " name TEXT, age INTEGER, email TEXT, state TEXT, priority INTEGER)"
         )
-        self.execute("BEGIN")
-        self.connection.executemany(
-            "INSERT INTO documents VALUES (?, ?, ?, ?, ?, ?)",
-            ((id, *fields.values()) for id, fields in people(range(count))),
-        )
-        self.execute("COMMIT")
+        self.insert_missing(count)
         for paths in indexes:
             unique = "UNIQUE" if paths == ("email",) else ""
             columns = ", ".join(paths)
             self.execute(f"CREATE {unique} INDEX by_{'_'.join(paths)} ON documents ({columns})")
         self.execute("ANALYZE")
+
+    def insert_missing(self, count: int) -> None:
+        self.execute("BEGIN")
+        self.connection.executemany(
+            "INSERT OR IGNORE INTO documents VALUES (?, ?, ?, ?, ?, ?)",
+            ((id, *fields.values()) for id, fields in people(range(count))),
+        )
+        self.execute("COMMIT")
 
     def documents(self, rest: str, *values: Any) -> list[Fields]:
         rows = self.execute(

@@ -9,13 +9,15 @@ import velocity
 from bench.harness.data import SEED, Fields, document_id
 from bench.harness.rounds import Rounds, for_each, interleaved, verify
 from bench.harness.tables import VELOCITY, counted, latency_cell, table
-from bench.queries.documents import Sqlite, age_of, email_of, priority_of
+from bench.queries.documents import Sqlite, age_of, email_of, people, priority_of
 from bench.queries.measure import collection
 
 COUNT_MAX = 20_000
+MANY = 100  # matches of a large write
 INDEXES = (("email",), ("priority",))
 FIND, UPDATE = "`find` ten by index", "`update_where`, one match by index"
 PAGE, AGGREGATE = "First ten by an indexed field, then `_id`", "`aggregate` ten by index"
+TOTAL = "SELECT count(*) FROM documents"
 HEADLINES = (FIND, UPDATE, AGGREGATE, PAGE)
 
 Call = Callable[[int], object]  # takes a document number
@@ -81,15 +83,38 @@ def ranges(users: velocity.Collection, sqlite: Sqlite) -> Pairs:
 
 
 def writes(users: velocity.Collection, sqlite: Sqlite) -> Pairs:
-    update = "UPDATE documents SET age = age + 1 WHERE email = ?"
+    """Multiples of MANY select distinct documents."""
+    priorities = sorted(map(priority_of, range(len(users))))
+    update, delete = "UPDATE documents SET age = age + 1", "DELETE FROM documents"
+    change = {"$inc": {"age": 1}}
+    update_one, delete_one = (f"{verb} WHERE email = ?" for verb in (update, delete))
+    update_many, delete_many = (
+        f"{verb} WHERE priority BETWEEN ? AND ?" for verb in (update, delete)
+    )
+
+    def bounds(n: int) -> tuple[int, int]:
+        return priorities[n], priorities[n + MANY - 1]
+
+    def many(n: int) -> Fields:
+        low, high = bounds(n)
+        return {"priority": {"$gte": low, "$lte": high}}
+
     return {
         UPDATE: (
-            lambda n: users.update_where({"email": email_of(n)}, {"$inc": {"age": 1}}),
-            lambda n: sqlite.execute(update, (email_of(n),)).rowcount,
+            lambda n: users.update_where({"email": email_of(n)}, change),
+            lambda n: sqlite.execute(update_one, (email_of(n),)).rowcount,
         ),
-        "`delete_where`, no match by index": (
-            lambda n: users.delete_where({"priority": ~n}),
-            lambda n: sqlite.execute("DELETE FROM documents WHERE priority = ?", (~n,)).rowcount,
+        f"`update_where`, {MANY} matches by index": (
+            lambda n: users.update_where(many(n), change),
+            lambda n: sqlite.execute(update_many, bounds(n)).rowcount,
+        ),
+        "`delete_where`, one match by index": (
+            lambda n: users.delete_where({"email": email_of(n)}),
+            lambda n: sqlite.execute(delete_one, (email_of(n),)).rowcount,
+        ),
+        f"`delete_where`, {MANY} matches by index": (
+            lambda n: users.delete_where(many(n)),
+            lambda n: sqlite.execute(delete_many, bounds(n)).rowcount,
         ),
     }
 
@@ -100,16 +125,26 @@ def unordered(result: object) -> object:
 
 def measure(count: int, rounds: int) -> dict[str, Rounds]:
     """Return the CPU nanoseconds per call, by title and store."""
-    numbers = random.Random(SEED).sample(range(count - 10), count // 100)
+    numbers = random.Random(SEED).sample(range(0, count - MANY, MANY), count // MANY // 2)
     results, sqlite = {}, Sqlite(count, INDEXES)
     with velocity.open() as db, closing(sqlite.connection):
         users = collection(db, "users", count, True, INDEXES)
         pairs = ranges(users, sqlite) | lookups(users, sqlite) | writes(users, sqlite)
+
+        def refill(store: str) -> None:
+            """Undo deletions, so that every round has the same matches."""
+            if store == VELOCITY and len(users) < count:
+                users.put_many([pair for pair in people(range(count)) if pair[0] not in users])
+            elif store != VELOCITY and sqlite.execute(TOTAL).fetchone()[0] < count:
+                sqlite.insert_missing(count)
+
         for title, (ours, theirs) in pairs.items():
             for number in numbers:
                 verify(title, unordered(ours(number)), unordered(theirs(number)))
             runs = {VELOCITY: for_each(ours, numbers), "SQLite": for_each(theirs, numbers)}
-            results[title] = interleaved(runs, rounds, len(numbers))
+            results[title] = interleaved(runs, rounds, len(numbers), before=refill)
+            for store in runs:
+                refill(store)
     return results
 
 

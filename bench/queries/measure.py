@@ -88,8 +88,7 @@ def measure(
         rows = {}
         for work in works:
             progress(f"queries: {work.title}")
-            its_rounds = max(2, int(rounds * work.rounds))
-            rows[work.title] = measure_cases(work.cases, its_rounds, block_ms / 1e3)
+            rows[work.title] = measure_cases(work.cases, rounds, block_ms / 1e3)
         return rows
 
     with temporary_directory(parent) as folder, velocity.open(str(folder)) as database:

@@ -24,7 +24,6 @@ class Work:
 
     title: str
     cases: list[Case]
-    rounds: float = 1.0  # fraction of the rounds to run; lower for slow operations
 
 
 @dataclass

@@ -53,7 +53,7 @@ def scan(data: Datasets) -> Work:
         full_scan("Python loop", data.count, comprehension, expected),
         full_scan("SQLite", data.count, theirs, expected),
     ]
-    return Work("`count`, two conditions", cases, rounds=0.4)
+    return Work("`count`, two conditions", cases)
 
 
 def group(data: Datasets) -> Work:
@@ -81,7 +81,7 @@ def group(data: Datasets) -> Work:
     ]
     if data.duckdb is not None:
         cases.append(full_scan("DuckDB", data.count, theirs, expected))
-    return Work("`aggregate`, `$group`", cases, rounds=0.4)
+    return Work("`aggregate`, `$group`", cases)
 
 
 def columns(data: Datasets) -> Iterator[Work]:
@@ -102,7 +102,7 @@ def columns(data: Datasets) -> Iterator[Work]:
         *cache_states(data, ours, expected),
         full_scan("`numpy.fromiter`", data.count, theirs, expected),
     ]
-    yield Work("`column`", cases, rounds=0.4)
+    yield Work("`column`", cases)
     if find_spec("pyarrow") is None:
         return
     import pyarrow
@@ -117,7 +117,7 @@ def columns(data: Datasets) -> Iterator[Work]:
         full_scan(FIRST, data.count, export, data.count),
         full_scan("`Table.from_pylist`", data.count, from_dicts, data.count),
     ]
-    yield Work("`to_arrow`", cases, rounds=0.2)
+    yield Work("`to_arrow`", cases)
 
 
 def scans(data: Datasets) -> Iterator[Work]:

@@ -21,7 +21,7 @@ def lookups_table(results: Results) -> str:
     ]
     return (
         f"**Indexed queries, CPU time in µs per call** (`memory-first`, {results.count:,} "
-        f"documents, up to {results.rounds} rounds)\n\n{table(['Query', VELOCITY, 'SQLite'], rows)}"
+        f"documents, {results.rounds} rounds)\n\n{table(['Query', VELOCITY, 'SQLite'], rows)}"
     )
 
 
@@ -37,8 +37,8 @@ def scans_table(results: Results) -> str:
         ]
         rows.append([title, *cells, "; ".join(peers)])
     return (
-        "**Full collection scans, CPU time in ms per call** (speedups are those of the first read)"
-        f"\n\n{table(['Query', *STATES, 'Peers'], rows)}"
+        f"**Full scans, CPU time in ms per call** ({results.rounds} rounds; speedups are those of "
+        f"the first read)\n\n{table(['Query', *STATES, 'Peers'], rows)}"
     )
 
 
@@ -53,7 +53,7 @@ def writes_table(results: Results) -> str:
 
 
 def query_tables(results: Results) -> str:
-    return "\n\n".join([lookups_table(results), scans_table(results), writes_table(results)])
+    return "\n\n".join([lookups_table(results), scans_table(results)])
 
 
 def details_tables(results: Results) -> str:
@@ -74,6 +74,7 @@ def details_tables(results: Results) -> str:
     ]
     return "\n\n".join(
         [
+            writes_table(results),
             "**Indexed queries compared with other VelocityDB calls**",
             table(["Query", "Reference", "Reference, µs", "Query / reference"], references, 2),
             "**Index memory in bytes**",

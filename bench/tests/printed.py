@@ -2,7 +2,11 @@
 
 import re
 from collections.abc import Iterator
+from pathlib import Path
 from typing import NamedTuple
+
+from bench import page
+from bench.harness.tables import tables_in
 
 NUMBER = r"-?\d[\d,]*(?:\.\d+)?"
 COMPARED = re.compile(rf"({NUMBER}) \(([^()]*×)\)")
@@ -53,12 +57,23 @@ def ratios_of_row(caption: str, head: Cells, above: list[Cells], row: Cells) -> 
 
 
 def ratios(text: str) -> Iterator[Ratio]:
-    for caption, table in re.findall(r"(?:^(\*\*.*)\n\n)?((?:^\| .*\n?)+)", text, re.MULTILINE):
-        if "×" in table or "| Ratio |" in table:
-            head, _, *rows = (line[2:-2].split(" | ") for line in table.splitlines())
-            for at, row in enumerate(rows):
-                yield from ratios_of_row(caption, head, rows[:at], row)
+    for _, caption, head, rows, _ in tables_in(text):
+        for at, row in enumerate(rows):
+            yield from ratios_of_row(caption, head, rows[:at], row)
 
 
 def wrong_ratios(text: str) -> list[Ratio]:
     return [each for each in ratios(text) if not each.is_right()]
+
+
+def speedups_below_one(text: str) -> list[str]:
+    return sorted(re.findall(r"(?<![\d,])0\.\d+×(?=[,)])", text))
+
+
+def wins_in_tables(path: Path) -> list[str]:
+    lines = path.read_text(encoding="utf-8").splitlines()
+    return speedups_below_one("\n".join(line for line in lines if line.startswith("|")))
+
+
+def listed_wins(path: Path) -> list[str]:
+    return speedups_below_one(page.read_block(path, page.WINS))

@@ -6,12 +6,12 @@ from xml.etree import ElementTree
 import pytest
 
 from bench import page, report
-from bench.harness import machine
 from bench.harness.charts import Chart, save_chart
 from bench.harness.command import ROOT
-from bench.harness.tables import latency_cell, throughput_cell
+from bench.harness.section import Section
+from bench.harness.tables import latency_cell, table, throughput_cell
 
-SMALL = ["--documents", "1000", "--rounds", "2", "--block-ms", "0.5"]
+SMALL = ["--documents", "1000", "--block-ms", "0.5"]
 BENCHMARKS = ROOT / "docs/operations/benchmarks.md"
 
 
@@ -27,7 +27,7 @@ def outside_blocks(path):
 @pytest.fixture
 def path(tmp_path):
     path = tmp_path / "page.md"
-    blocks = [block(page.MACHINE, ""), block("claims"), block("commits")]
+    blocks = [*(block(name, "") for name in page.COMMON), block("filters"), block("commits")]
     path.write_text("".join(f"Paragraph {n}.\n{each}" for n, each in enumerate(blocks)) + "End.\n")
     return path
 
@@ -38,8 +38,8 @@ def write(path, *arguments):
 
 def test_only_updates_one_section(path):
     prose = outside_blocks(path)
-    write(path, "--only", "claims")
-    assert "| Threads |" in page.read_block(path, "claims")
+    write(path, "--only", "filters")
+    assert "| Call |" in page.read_block(path, "filters")
     assert page.read_block(path, "commits") == "old"
     assert page.read_block(path, page.MACHINE).startswith("- Hardware: ")
     assert outside_blocks(path) == prose
@@ -47,15 +47,15 @@ def test_only_updates_one_section(path):
 
 def test_complete_run_updates_exactly_the_sections_of_the_page(path, capsys):
     write(path)
-    assert "| Threads |" in page.read_block(path, "claims")
+    assert "| Call |" in page.read_block(path, "filters")
     assert "| Writer |" in page.read_block(path, "commits")
-    assert re.findall(r"--only (\w+)", capsys.readouterr().out) == ["claims", "commits"]
+    assert re.findall(r"(\w+): took \d+ s", capsys.readouterr().err) == ["filters", "commits"]
 
 
 def test_section_without_a_block_is_rejected_before_measuring(path, capsys):
     before = path.read_text()
     with pytest.raises(SystemExit):
-        write(path, "--only", "claims,queries")
+        write(path, "--only", "filters,queries")
     assert "<!-- bench:start queries -->" in capsys.readouterr().err
     assert path.read_text() == before
 
@@ -63,35 +63,58 @@ def test_section_without_a_block_is_rejected_before_measuring(path, capsys):
 def test_another_machine_requires_a_complete_run(path, capsys):
     page.write_block(path, page.MACHINE, "- Hardware: another machine.")
     with pytest.raises(SystemExit):
-        write(path, "--only", "claims")
+        write(path, "--only", "filters")
     assert "Omit --only" in capsys.readouterr().err
     write(path)
     assert "another machine" not in path.read_text()
-    assert write(path, "--only", "claims") == 0
+    assert write(path, "--only", "filters") == 0
 
 
-def test_section_from_another_machine_describes_it(path):
+def test_fewer_than_five_rounds_are_rejected_before_measuring(path, capsys):
+    with pytest.raises(SystemExit):
+        write(path, "--rounds", "4")
+    assert "at least 5 rounds, got 4" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("caption", ["", "**Times**", "**Times** (4 rounds)"])
+def test_each_table_must_state_five_rounds(path, caption):
+    figures = table(["Call", "µs"], [["get", "1"]])
+    text = "\n\n".join(["**Times** (5 rounds)", figures, caption, figures])
+    with pytest.raises(ValueError, match="at least 5 rounds"):
+        page.write_section(path, "filters", Section({}, text))
+    assert page.read_block(path, "filters") == "old"
+
+
+def test_failed_section_keeps_no_old_figures_and_can_be_repeated(path, capsys):
     page.write_block(path, page.MACHINE, "- Hardware: another machine.")
-    write(path, "--only", "claims", "--other-machine")
-    assert page.read_block(path, page.MACHINE) == "- Hardware: another machine."
-    assert f"- Hardware: {machine.processor()}" in page.read_block(path, "claims")
-    assert page.read_block(path, "commits") == "old"
+    missing = str(path.parent / "missing")  # filters needs no directory
+    assert write(path, "--only", "commits,filters", "--dir", missing) == 1
+    assert "--only commits\n" in capsys.readouterr().err
+    assert page.read_block(path, "commits") == page.NOT_MEASURED
+    assert write(path, "--only", "commits") == 0
+    assert page.NOT_MEASURED not in path.read_text()
+
+
+def test_each_peer_is_listed_once(path):
+    for peers in [], ["SQLite 3.40", "lmdb not installed"], ["lmdb 3.0", "SQLite 3.40"]:
+        page.write_section(path, "filters", Section({}, "", peers=peers))
+    assert page.read_block(path, page.VERSIONS) == "Peers: lmdb 3.0, SQLite 3.40."
 
 
 @pytest.mark.parametrize(
     "text",
     [
         "no marks",
-        " ".join(reversed(page.marks("claims"))),
-        2 * block("claims"),
-        block("claims", block("commits")),
+        " ".join(reversed(page.marks("filters"))),
+        2 * block("filters"),
+        block("filters", block("commits")),
     ],
     ids=["missing", "reversed", "repeated", "nested"],
 )
 def test_invalid_marks_are_rejected(path, text):
     path.write_text(text)
-    with pytest.raises(ValueError, match="bench:start claims"):
-        page.write_block(path, "claims", "new")
+    with pytest.raises(ValueError, match="bench:start filters"):
+        page.write_block(path, "filters", "new")
     assert path.read_text() == text
 
 
@@ -112,10 +135,9 @@ def test_speedup_is_below_one_where_the_peer_is_faster():
 
 
 def test_every_table_and_chart_of_the_manual_is_generated():
-    names = set(page.section_names(BENCHMARKS)) - {"colonyos-server"}
+    names = page.section_names(BENCHMARKS)
     assert names and set(names) <= set(report.SECTIONS)
-    for name in names:
-        assert f'`make bench ARGS="--only {name}' in page.read_block(BENCHMARKS, name)
+    assert not re.search(f"{page.NOT_MEASURED}|not installed|skipped", BENCHMARKS.read_text())
     prose = outside_blocks(BENCHMARKS)
     assert not re.search(r"^\|", prose, re.MULTILINE)
     charts = {BENCHMARKS.parent / link for link in re.findall(r"\]\((\S+\.svg)\)", prose)}

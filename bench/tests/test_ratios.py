@@ -15,7 +15,8 @@ PAGES = ["README.md", "docs/operations/benchmarks.md"]
 def test_published_ratios_can_be_recomputed(name: str) -> None:
     text = (ROOT / name).read_text(encoding="utf-8")
     assert wrong_ratios(text) == []
-    assert len(list(ratios(text))) == len(re.findall(r"\d×(?:\)|, \d| \|)", text)) > 0
+    rows = "\n".join(line for line in text.splitlines() if line.startswith("|"))
+    assert len(list(ratios(text))) == len(re.findall(r"\d×(?:\)|, \d| \|)", rows)) > 0
 
 
 @pytest.mark.parametrize("title, right, wrong", [("put", "0.91", "1.1"), ("Puts/s", "1.1", "0.91")])

@@ -2,6 +2,7 @@
 
 import json
 import re
+from itertools import chain
 
 import pytest
 
@@ -11,13 +12,14 @@ from bench.harness.command import ROOT
 from bench.harness.data import Uniform
 from bench.harness.timing import WrongAnswerError, run_block
 from bench.peers.registry import UNAVAILABLE, variants_of
-from bench.tests.printed import wrong_ratios
+from bench.tests.printed import listed_wins, wins_in_tables, wrong_ratios
 from bench.workloads.cluster import mongodb
 from bench.workloads.documents.reads import plain_read
 from bench.workloads.frameworks.catalog import FRAMEWORKS
 
-SMALL = ["--documents", "1000", "--rounds", "2", "--block-ms", "0.5"]
-README = "\n".join(["before", *page.marks("peers"), *page.marks("filters"), "after"])
+SMALL = ["--documents", "1000", "--block-ms", "0.5"]
+README = "\n".join(["before", *chain(*map(page.marks, report.SUMMARIZED)), "after"])
+PUBLISHED = page.section_names(ROOT / "docs/operations/benchmarks.md")
 
 # Text that each section must print, in addition to its variants.
 EXPECTED = {
@@ -31,7 +33,10 @@ EXPECTED = {
         "| Write | No index | Two indexes |",
         "| state, priority | before loading |",
     ],
-    "filters": ["| `update_where`, one match by index |", "| `$in` of three by index |"],
+    "filters": [
+        "| `update_where`, one match by index |",
+        "| `delete_where`, 100 matches by index |",
+    ],
     "calls": [
         "| Typed `put`, dataclass |",
         "| `$push`, 2.5 KB | Flat `update` |",
@@ -44,8 +49,13 @@ EXPECTED = {
         "| Operation | VelocityDB | SQLite |",
         "| Find ten by index, two fields |",
     ],
-    "cold": ["| Call | Files | VelocityDB | SQLite |", "| `get` | Loaded |", "|  | Compacted |"],
-    "growth": ["| µs at 4,000 | µs at 400 | Ratio |", "| `delete_where` of 25%, in batches |"],
+    "cold": [
+        "| Call | Files | VelocityDB | SQLite |",
+        "| `get` | Loaded |",
+        "|  | Compacted |",
+        "| `delete_where`, ten by index |",
+    ],
+    "growth": ["| µs at 400 | µs at 4,000 |", "| `delete_where` of 25%, in batches |"],
     "waits": ["| Large call | Duration | `get` |", "| `update_where`, `batch_size=1000` |"],
     "disk": ["after loading and `compact()` |", "| One `update` with `sync_writes`, in µs |"],
     "claims": ["| Threads | ops/s | p50 | p99 |", "| 8 | "],
@@ -72,10 +82,11 @@ EXPECTED = {
     "cluster": [
         "| VelocityDB, client |",
         "| Writes/s, 256 threads |",
-        "| `quorum` reads/s on a follower, ",
+        "| Reads/s on a follower, ",
         "tied sort keys |",
         "| TLS | Plain TCP | Ratio |",
-        "| `db.queue` claims/s, ",
+        "| `db.queue` claims/s |",
+        "| `queue.work` jobs/s |",
         "| Failover: ",
     ],
     "scheduler": [
@@ -88,7 +99,7 @@ EXPECTED = {
     "mongodb": [
         "| `compare_and_swap` |",
         "| Sum by field |",
-        "unordered `insert_many`",
+        "| `copy` |",
         "A scan peaks at",
     ],
     "backups": ["| Backup under write load |", "of its throughput"],
@@ -99,13 +110,8 @@ EXPECTED = {
         "| Empty database, closed | persistent |",
     ],
     "opening": ["After `kill -9`"],
-    "restart": [
-        "loaded / compacted",
-        "| Open after kill, p50 |",
-        "| VelocityDB `persistent` |",
-        "| SQLite |",
-    ],
-    "cache": ["| Hits, Zipf 0.99 |", "| VelocityDB |"],
+    "restart": ["| Bytes, compacted |", "| Open after a kill, ms |", "| `memory-first` | SQLite |"],
+    "cache": ["| Misses, Zipf 0.99 |", "| VelocityDB |"],
     "columns": ["**Columnar export"],
     "colonyos": ["| Find ten waiting |", "| Assign, 8 workers, p99 |", "| Long / short |"],
 }
@@ -119,26 +125,29 @@ VARIANTS_IN = {
 CHARTS = {"peers", "queries", "served"}
 
 
-@pytest.mark.parametrize("section", report.SECTIONS)
-def test_section_is_printed_and_written(tmp_path, capsys, section):
+# test_colonyos_server.py covers the section that needs a running server.
+@pytest.mark.parametrize("section", [each for each in report.SECTIONS if each != "colonyos-server"])
+def test_section_is_printed_and_written(tmp_path, capsys, monkeypatch, section):
     if section == "mongodb" and not mongodb.is_installed():
         pytest.skip("requires mongod, mongos and pymongo")
+    monkeypatch.setattr(mongodb, "is_debug_build", lambda: False)  # speed does not matter here
     path, samples = tmp_path / "page.md", tmp_path / "samples.json"
-    path.write_text("\n".join([*page.marks(page.MACHINE), *page.marks(section)]))
+    path.write_text("\n".join(chain(*map(page.marks, [*page.COMMON, section]))))
     sizes = [*SMALL, "--load", "2000", "--quiet", "0.1", "--stores", *STORES]
     sizes += ["--baseline", str(ROOT)]
-    files = ["--dir", str(tmp_path), "--write", str(path), "--json", str(samples)]
+    files = ["--dir", str(tmp_path), "--json", str(samples)]
+    files += ["--write", str(path)] if section in PUBLISHED else ["--rounds", "2"]
     assert report.main([*sizes, "--only", section, *files]) == 0
     printed, written = capsys.readouterr().out, page.read_block(path, section)
-    assert written.startswith("**") and written in printed
-    assert wrong_ratios(written) == []
-    assert f'`make bench ARGS="--only {section} --documents 1000 ' in written
+    assert written.startswith("**") == (section in PUBLISHED) and written in printed
+    assert wrong_ratios(written or printed) == []
+    assert listed_wins(path) == wins_in_tables(path)
     assert not re.search(r"\b1 (rounds|kills)", printed)
     for text in EXPECTED[section]:
         assert text in printed
     for variant in variants_of(STORES).values():
         if VARIANTS_IN.get(section, lambda _: False)(variant):
-            assert f"| {variant.label} |" in written
+            assert f"| {variant.label} |" in (written or printed)
     assert page.chart_path(path, section).exists() == (section in CHARTS)
     assert json.loads(samples.read_text())[section]
 
@@ -171,7 +180,7 @@ def test_summary_repeats_rows_of_the_page(tmp_path, capsys):
         (["--only", "ratios"], "--summary requires the section peers"),
         (["--stores", "SQLite"], "--summary requires the store VelocityDB"),
         (["--only", "pears"], "unknown section 'pears'"),
-        (["--rounds", "1"], "--rounds must be at least 2, got 1"),
+        (["--rounds", "1"], "require at least 5 rounds, got 1"),
         (["--write", "missing.md"], "missing.md"),
     ],
 )
@@ -184,8 +193,8 @@ def test_invalid_options_are_rejected(tmp_path, capsys, arguments, message):
 
 
 def test_explicit_options_override_quick():
-    options = report.parse(["--quick", "--rounds", "9"])
-    assert (options.documents, options.rounds) == (report.QUICK["documents"], 9)
+    options = report.parse(["--quick", "--load", "9"])
+    assert (options.documents, options.load) == (report.QUICK["documents"], 9)
 
 
 def test_wrong_result_aborts_the_benchmark():

@@ -1,1 +1,1 @@
-"""ColonyOS servers measured through HTTP: `python -m bench.colonyos.end_to_end --help`."""
+"""ColonyOS servers measured through HTTP."""

@@ -10,20 +10,18 @@ from typing import Any, NamedTuple
 from bench.colonyos.client import Client, ErrorReply, Identity
 from bench.colonyos.end_to_end.colony import Colony, temporary_colony
 from bench.colonyos.end_to_end.servers import TIMEOUT, Server
+from bench.harness.rounds import Rounds
 from bench.harness.timing import WrongAnswerError
 
 PAUSE = 0.005  # seconds between processes, for the executor to resume waiting
+LOAD = "load"  # the share of one core
+DELAY = "delay"  # p50 in seconds, from sending a submission to an executor's receiving it
 
 
 class Poller(NamedTuple):
     identity: Identity
     client: Client
     request: bytes
-
-
-class Result(NamedTuple):
-    load: float  # the share of one core
-    delay: float  # p50 in seconds, from sending a submission to an executor's receiving it
 
 
 class Pollers:
@@ -70,19 +68,23 @@ class Pollers:
         return delay
 
 
-def measure(server: Server, executors: int, timeout: int, seconds: float, count: int) -> Result:
-    """Measure *seconds* without any process, then *count* processes one after another."""
+def measure(
+    server: Server, executors: int, timeout: int, seconds: float, count: int, rounds: int
+) -> Rounds:
+    """Measure rounds of *seconds* without any process, then rounds of *count* processes in turn."""
     with temporary_colony(server) as colony, ExitStack() as stack:
         pollers = Pollers(colony, timeout, stack)
-        start, gap = time.monotonic(), min(timeout, seconds) / executors
+        start, gap = time.monotonic(), min(timeout, rounds * seconds) / executors
         for number in range(executors):  # polls that end together would share their costs
             pollers.wait(start + number * gap - time.monotonic())
             pollers.add()
-        pollers.wait(seconds / 10)
-        cpu = server.cpu_seconds()
-        pollers.wait(seconds)
-        load = (server.cpu_seconds() - cpu) / seconds
+        pollers.wait(seconds / 2)
+        loads = []
+        for _ in range(rounds):
+            cpu = server.cpu_seconds()
+            pollers.wait(seconds)
+            loads.append((server.cpu_seconds() - cpu) / seconds)
         colony.client.close()  # it may have been idle for long
-        delay = median(pollers.run_process() for _ in range(count))
-        colony.check(count)
-    return Result(load, delay)
+        delays = [median(pollers.run_process() for _ in range(count)) for _ in range(rounds)]
+        colony.check(rounds * count)
+    return {LOAD: loads, DELAY: delays}

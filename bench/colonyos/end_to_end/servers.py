@@ -12,13 +12,14 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from bench.colonyos.client import Client, Identity
+from bench.harness.machine import process_cpu_ns
 
 TIMEOUT = 300  # seconds
 
 
 @dataclass(frozen=True)
 class Server:
-    """*pids* are the processes of the server and of its database, if they run on this machine."""
+    """*pids* are the processes of the server and of its database."""
 
     url: str
     owner: Identity
@@ -31,19 +32,21 @@ class Server:
 
     def cpu_seconds(self) -> float:
         """Return the CPU time of the processes and their descendants, running or exited."""
-        ticks, children = {}, {}
+        seconds, children = {}, {}
         for path in Path("/proc").glob("[0-9]*/stat"):
+            pid = int(path.parent.name)
             try:
+                own = process_cpu_ns(pid) / 1e9
                 fields = path.read_text().rpartition(")")[2].split()
             except OSError:  # it has exited
                 continue
-            pid = int(path.parent.name)
-            ticks[pid] = sum(map(int, fields[11:15]))  # utime, stime, cutime, cstime
+            exited = int(fields[13]) + int(fields[14])  # cutime and cstime
+            seconds[pid] = own + exited / os.sysconf("SC_CLK_TCK")
             children.setdefault(int(fields[1]), []).append(pid)
         family = list(self.pids)
         for pid in family:
             family += children.get(pid, [])
-        return sum(ticks[pid] for pid in set(family)) / os.sysconf("SC_CLK_TCK")
+        return sum(seconds[pid] for pid in set(family))
 
 
 @contextmanager

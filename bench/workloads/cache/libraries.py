@@ -23,7 +23,8 @@ from typing import Any, NamedTuple
 
 import velocity
 from bench.harness.data import Access, Zipf, document, document_id, pairs
-from bench.harness.tables import VELOCITY, counted, microseconds, table
+from bench.harness.rounds import Rounds
+from bench.harness.tables import VELOCITY, counted, latency_cell, table
 from bench.harness.timing import collector_off
 from bench.workloads.cache.hit_ratios import mixed
 from velocity.py.config.values import size_of
@@ -43,7 +44,7 @@ class Results:
     entries: int
     documents: int
     rounds: int
-    hits: dict[str, dict[str, float]]  # percent, by trace and cache
+    misses: dict[str, Rounds]  # percent, by trace and cache
     times: dict[str, tuple[float, ...]]  # ns of get and put, by cache
 
 
@@ -147,34 +148,36 @@ def measure(
     memory: str = MEMORY,
     documents: int = DOCUMENTS,
     accesses: int = ACCESSES,
-    rounds: int = 15,
+    rounds: int = 5,
     block_s: float = 0.02,
 ) -> Results:
     zipf: Access = Zipf(documents)
     traces = {"Zipf 0.99": zipf.take(accesses), "Zipf and scans": mixed(documents, accesses)}
     entries = max(mean_entries(memory, trace) for trace in traces.values())
-    hits = {}
-    for title, trace in traces.items():
+    misses: dict[str, Rounds] = {title: {} for title in traces}
+    for title, trace in rounds * list(traces.items()):
         with ExitStack() as stack:
-            named = caches(entries, memory, stack)
-            hits[title] = {name: hit_ratio(c, trace) for name, c in named if name != "diskcache"}
+            for name, cache in caches(entries, memory, stack):
+                if name != "diskcache":
+                    misses[title].setdefault(name, []).append(100 - hit_ratio(cache, trace))
     with ExitStack() as stack:
         measured = times(dict(caches(entries, memory, stack)), entries, rounds, block_s)
-    return Results(entries, documents, rounds, hits, measured)
+    return Results(entries, documents, rounds, misses, measured)
 
 
 def libraries_table(results: Results) -> str:
-    rows = [
-        [
-            name,
-            *(f"{hits[name]:.1f}" if name in hits else "" for hits in results.hits.values()),
-            *map(microseconds, both),
-        ]
-        for name, both in results.times.items()
-    ]
-    head = ["Cache", *(f"Hits, {trace}" for trace in results.hits), "`get`", "`put`"]
+    columns = {f"Misses, {trace}": each for trace, each in results.misses.items()}
+    for at, call in enumerate(("`get`", "`put`")):
+        columns[call] = {name: [both[at] / 1e3] for name, both in results.times.items()}
+
+    def cell(name: str, column: Rounds) -> str:
+        ours = None if name == VELOCITY else column[VELOCITY]
+        return latency_cell(column[name], ours, unit=1) if name in column else ""
+
+    rows = [[name, *(cell(name, each) for each in columns.values())] for name in results.times]
+    head = ["Cache", *columns]
     return (
-        f"**Hit ratio in percent, and CPU time in µs per call** (`memory-only`, {results.entries:,}"
+        f"**Misses in percent, and CPU time in µs per call** (`memory-only`, {results.entries:,}"
         f" of {results.documents:,} documents fit, {counted(results.rounds, 'round')})\n\n"
         f"{table(head, rows)}"
     )

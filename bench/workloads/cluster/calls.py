@@ -1,4 +1,4 @@
-"""Reads and writes of quorum and strong collections compared with etcd, and the cost of TLS."""
+"""Reads and writes of a strong collection compared with etcd, and the cost of TLS."""
 
 from collections import defaultdict
 from typing import Any, NamedTuple
@@ -28,14 +28,11 @@ WRITES = {style: Workload(f"strong.put{suffix}") for style, suffix in STYLES.ite
 WORKLOADS = {
     **{f"Writes/s, {style}": workload for style, workload in WRITES.items()},
     "Write p50 in µs, one thread": Workload("strong.put", 1, P50),
-    "`strong` reads/s, one thread": Workload("strong.get", 1),
+    "Reads/s, one thread": Workload("strong.get", 1),
     **{
-        f"`{level}` reads/s{where}, {style}": Workload(
-            f"{level}.get{suffix}", on_follower=bool(where)
-        )
+        f"Reads/s{where}, {style}": Workload(f"strong.get{suffix}", on_follower=bool(where))
         for where in ("", " on a follower")
         for style, suffix in STYLES.items()
-        for level in ("strong", "quorum")
     },
 }
 
@@ -101,12 +98,10 @@ def cpu_per_write(clusters: dict[str, Nodes], rounds: int, seconds: float) -> Ro
 def calls_table(results: Rounds) -> str:
     rows = []
     for title, callers in results.items():
-        is_latency = WORKLOADS[title].figure == P50
-        cells = [*map(latency_cell if is_latency else throughput_cell, callers.values())]
-        if ETCD in callers:
-            *ours, etcd = cells
-            speedups = (quotient(etcd, it) if is_latency else quotient(it, etcd) for it in ours)
-            cells[-1] += f" ({', '.join(speedups)})"
+        cell = latency_cell if WORKLOADS[title].figure == P50 else throughput_cell
+        cells = (
+            cell(it, callers[CLIENT] if name == ETCD else None) for name, it in callers.items()
+        )
         rows.append([title, *cells])
     return table(["Workload", *next(iter(results.values()))], rows)
 

@@ -92,7 +92,7 @@ def measure(
             if etcd:
                 rate[ETCD] = etcd.measure(RATE, "claim", 3 * threads, seconds)
             rates.append(rate)
-        title = f"Claims/s, {3 * threads} threads on three nodes, {keys} sort keys"
+        title = f"`find_one_and_update` claims/s, {keys} sort keys"
         results[title] = {label: [each[label] for each in rates[1:]] for label in rates[0]}
     return results
 

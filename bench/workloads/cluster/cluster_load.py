@@ -76,7 +76,8 @@ def call_of(db: Any, operation: str) -> Callable[[int], object]:
     if verb == "get":
         return get
     if verb == "insert":
-        return lambda n: collection.insert(f"new{n}", DOCUMENTS[n % COUNT])
+        block = len(collection)  # makes the ids of each block new
+        return lambda n: collection.insert(f"new{block}-{n}", DOCUMENTS[n % COUNT])
     return lambda n: collection.put(IDS[n % COUNT], DOCUMENTS[n % COUNT])
 
 

@@ -1,6 +1,6 @@
 """Compare a cluster of three nodes with etcd, and measure replication and failover.
 
-    python -m bench.workloads.cluster.clusters [--count N] [--rounds N] [--seconds S] [--kills N]
+    python -m bench.workloads.cluster.clusters [--count N] [--rounds N] [--seconds S]
 
 Both clusters sync a write before they acknowledge it, so the data directory must be on a real disk.
 Both use mutual TLS between nodes and for a client, which runs in a separate process. VelocityDB is
@@ -36,6 +36,7 @@ from bench.workloads.cluster.nodes import (
 )
 
 BLOCK_S = 0.02
+COUNT_MAX = 200_000  # documents that a joining node copies
 
 Row = list[str]  # a scenario and its result
 
@@ -120,16 +121,15 @@ def eventual_bursts(nodes: Nodes, rounds: int, seconds: float) -> Row:
     return [title, f"{median(eventual) / median(local):.0%}"]
 
 
-def eventual_throughput(nodes: Nodes, seconds: float) -> Iterator[Row]:
+def eventual_throughput(nodes: Nodes, rounds: int, seconds: float) -> Iterator[Row]:
     """Measure writes per second, counting the time until all nodes have them."""
     leader = nodes.leader()
-    for operation, duration, title in (
-        ("put", 10 * seconds, f"overwrites of {COUNT:,} documents"),
-        ("insert", 2 * seconds, "inserts"),
-    ):
-        rate = nodes.processes[leader].measure(RATE, f"eventual.{operation}", 1, duration)
-        total = duration + replication_delay(nodes, leader)
-        yield [f"`eventual` {title}, until replicated", f"{rate * duration / total:,.0f} ops/s"]
+    for operation, title in ("put", f"overwrites of {COUNT:,} documents"), ("insert", "inserts"):
+        rates = []
+        for _ in range(rounds):
+            rate = nodes.processes[leader].measure(RATE, f"eventual.{operation}", 1, seconds)
+            rates.append(rate * seconds / (seconds + replication_delay(nodes, leader)))
+        yield [f"`eventual` {title}, until replicated", f"{median(rates):,.0f} ops/s"]
     with nodes.connect() as db:
         db.drop_collection("eventual")
 
@@ -148,16 +148,22 @@ def busy_leader(nodes: Nodes, seconds: float) -> Row:
     return ["The leader's process runs a Python loop", outcome]
 
 
-def joining(nodes: Nodes, count: int) -> Row:
-    progress(f"cluster: a node joins with {count} documents")
-    nodes.processes[nodes.leader()].fill("filled", "strong", count)
+def join(nodes: Nodes, name: str) -> float:
+    """Return the seconds that a new node takes to join, and remove it again."""
     with nodes.connect() as db, in_background(lambda: db["strong"].put("x", {})):
         start = time.monotonic()
-        nodes.start("n4")
+        nodes.start(name)
         seconds = time.monotonic() - start
     with nodes.connect("n1") as db:
-        db.cluster.remove_node("n4")
-    nodes.processes.pop("n4").kill()
+        db.cluster.remove_node(name)
+    nodes.processes.pop(name).kill()
+    return seconds
+
+
+def joining(nodes: Nodes, count: int, rounds: int) -> Row:
+    progress(f"cluster: a node joins with {count} documents")
+    nodes.processes[nodes.leader()].fill("filled", "strong", count)
+    seconds = median(join(nodes, f"n{4 + number}") for number in range(rounds))
     return [f"A new node joins and copies {count:,} documents, under writes", f"{seconds:.1f} s"]
 
 
@@ -187,7 +193,7 @@ def failover(nodes: Nodes, kills: int) -> Iterator[Row]:
     reads: list[int] = []
     waits = [kill_leader(nodes, reads) for _ in range(kills)]
     yield [
-        f"Failover: `kill -9` of the leader to the next write, {kills} times",
+        "Failover: `kill -9` of the leader to the next write",
         f"p50 {median(waits):.2f} s, max {max(waits):.2f} s",
     ]
     yield ["`quorum` reads during failover", f"p99 {percentile(reads, 0.99) / 1e6:.1f} ms"]
@@ -201,9 +207,9 @@ def filled_nodes(folder: Path, stack: ExitStack, certificates: str = "") -> Node
     return nodes
 
 
-def measure(rounds: int, seconds: float, count: int, kills: int, parent: Path | None) -> Results:
+def measure(rounds: int, seconds: float, count: int, parent: Path | None) -> Results:
     with temporary_directory(parent) as folder, ExitStack() as stack:
-        certificates = issue_certificates(folder)
+        certificates = issue_certificates(folder, nodes=3 + rounds)
         nodes = filled_nodes(folder / "tls", stack, certificates)
         with ExitStack() as others:
             etcd = Etcd(folder, others, certificates).client if has_etcd() else None
@@ -216,40 +222,39 @@ def measure(rounds: int, seconds: float, count: int, kills: int, parent: Path | 
         alone = start_generator(stack, "alone", str(folder / "alone"))
         details = [*local_calls(nodes, alone, rounds, seconds)]
         details.append(eventual_bursts(nodes, rounds, seconds))
-        scenarios = [*eventual_throughput(nodes, seconds)]
+        scenarios = [*eventual_throughput(nodes, rounds, 2 * seconds)]
         details.append(busy_leader(nodes, seconds))
-        scenarios += [joining(nodes, count), *failover(nodes, kills)]
+        scenarios += [joining(nodes, count, rounds), *failover(nodes, rounds)]
     return Results(rounds, compared, claimed, cpu, scenarios, details)
 
 
 def cluster_tables(results: Results) -> str:
+    rounds = counted(results.rounds, "round")
     return "\n\n".join(
         [
-            f"**Three nodes with mutual TLS** (`persistent`, {COUNT:,} documents, "
-            f"{counted(results.rounds, 'round')}; speedups are those of the embedded node and of "
-            "the client)",
+            f"**Reads and writes** (`persistent`, `strong`, {COUNT:,} documents, {rounds}; "
+            "speedups are those of the client)",
             calls.calls_table(results.calls),
+            f"**Replicated queue** ({claims.THREADS} threads on each node, {rounds})",
             claims.claims_table(results.claims),
-            calls.cpu_table(results.cpu),
+            f"**Replication and failover** ({rounds})",
             table(["Scenario", VELOCITY], results.scenarios),
         ]
     )
 
 
-def details_table(results: Results) -> str:
-    return table(["Further scenario", VELOCITY], results.details)
+def details_tables(results: Results) -> str:
+    further = table(["Further scenario", VELOCITY], results.details)
+    return f"{calls.cpu_table(results.cpu)}\n\n{further}"
 
 
 def main(arguments: list[str] | None = None) -> None:
-    parser = parser_for(__spec__, __doc__)
+    parser = parser_for(__spec__, __doc__, COUNT_MAX)
     add_rounds(parser, 5)
     add_seconds(parser, 1.0, "one caller's block in a round")
-    parser.add_argument(
-        "--kills", type=int, default=30, help="times to kill the leader (default: %(default)s)"
-    )
     options = parser.parse_args(arguments)
-    results = measure(options.rounds, options.seconds, options.count, options.kills, options.dir)
-    print(cluster_tables(results), details_table(results), sep="\n\n")
+    results = measure(options.rounds, options.seconds, options.count, options.dir)
+    print(cluster_tables(results), details_tables(results), sep="\n\n")
 
 
 if __name__ == "__main__":

@@ -1,13 +1,15 @@
 """The throughput of `db.queue` on a cluster, with workers in the process of each node."""
 
 import time
+from functools import partial
 
 from bench.harness.command import progress
-from bench.harness.rounds import verify
+from bench.harness.rounds import in_rounds, verify
 from bench.workloads.cluster.calls import EMBEDDED, ETCD, Rounds
 from bench.workloads.cluster.claims import THREADS
 from bench.workloads.cluster.cluster_load import QUEUE
 from bench.workloads.cluster.nodes import RATE, Nodes, Process
+from bench.workloads.cluster.scheduler import Backlog
 
 STEPS = {"put": "puts", "claim": "claims", "done": "completions"}
 JOBS_PER_SECOND = 400  # per node; converts the duration of a block to a number of jobs
@@ -37,9 +39,9 @@ def measure(nodes: Nodes, etcd: Process | None, rounds: int, seconds: float) -> 
         if etcd:
             rate = etcd.measure(RATE, "claim", 3 * THREADS, seconds)
             rates["claim"].setdefault(ETCD, []).append(rate)
-    return {
-        f"`db.queue` {noun}/s, {3 * THREADS} threads on three nodes": {
-            label: each[1:] for label, each in rates[step].items()
-        }
+    work = partial(Backlog(nodes, "handlers", in_client=False).jobs_per_second, 2 * seconds)
+    steps = {
+        f"`db.queue` {noun}/s": {label: each[1:] for label, each in rates[step].items()}
         for step, noun in STEPS.items()
     }
+    return steps | {"`queue.work` jobs/s": in_rounds({EMBEDDED: work}, rounds)}

@@ -2,42 +2,59 @@
 
 import importlib.util
 import shutil
-import statistics
 import sys
 import time
 import tracemalloc
 from collections.abc import Callable
 from dataclasses import asdict
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 from typing import Any
 
 import velocity
 from bench.harness.command import add_rounds, parser_for, progress, temporary_directory
 from bench.harness.data import Uniform, age_of, document, document_id, pairs
+from bench.harness.machine import program_version
 from bench.harness.rows import ages_of
 from bench.harness.tables import (
     VELOCITY,
     format_number,
-    microseconds,
-    quotient,
+    latency_cell,
     table,
-    throughput_cell,
 )
 from bench.harness.timing import Case, WrongAnswerError, measure
 from bench.workloads.cluster import mongodb_reports
 from bench.workloads.cluster.mongodb_reports import PYMONGO
 
-DOCUMENTS_MAX = 200_000  # in a copy
+DOCUMENTS_MAX = 100_000  # in a copy
 CALLED = 1000  # documents that the single calls use
 CALLS = 50  # in one chunk
 SCANNED_MIN = 3000  # documents; enough for a scan's pages to reach their full size
 TIMEOUT = 120
+REQUIREMENT = "requires pymongo, and a mongod and mongos that are not debug builds"
 
 
 def is_installed() -> bool:
     programs = shutil.which("mongod") and shutil.which("mongos")
     return bool(programs and importlib.util.find_spec("pymongo"))
+
+
+@cache
+def is_debug_build() -> bool:
+    from examples.sharded.servers import Servers
+
+    with Servers() as servers, servers.client(servers.mongod()) as client:
+        return bool(client.server_info()["debug"])
+
+
+def is_usable() -> bool:
+    """A debug build, such as conda-forge's 8.x, would overstate MongoDB's costs."""
+    return is_installed() and not is_debug_build()
+
+
+def version() -> str:
+    skipped = is_installed() and is_debug_build()
+    return "mongod skipped as a debug build" if skipped else program_version("mongod")
 
 
 def velocity_calls(users: velocity.Collection) -> dict[str, Callable[[int], int]]:
@@ -113,24 +130,24 @@ def measure_calls(address: str, client: Any, rounds: int, block_s: float) -> dic
 
 
 def measure_copy(address: str, client: Any, count: int, rounds: int) -> dict[str, list[float]]:
-    """Return documents per second. The time of a copy includes its verification."""
-    rates: dict[str, list[float]] = {VELOCITY: [], PYMONGO: []}
+    """Return seconds. The time of a copy includes its verification."""
+    seconds: dict[str, list[float]] = {VELOCITY: [], PYMONGO: []}
     with velocity.open() as source:
         source.create_collection("users").put_many(pairs(range(count)))
         for _ in range(rounds):
             begun = time.perf_counter()
             plain = sharded_collection(client, "copied")
             plain.insert_many(plain_documents(count), ordered=False)
-            rates[PYMONGO].append(count / (time.perf_counter() - begun))
+            seconds[PYMONGO].append(time.perf_counter() - begun)
             plain.drop()
             with velocity.connect(f"mongodb://{address}/copied", timeout=TIMEOUT) as target:
                 begun = time.perf_counter()
                 velocity.copy(source, target)
-                rates[VELOCITY].append(count / (time.perf_counter() - begun))
+                seconds[VELOCITY].append(time.perf_counter() - begun)
                 if (copied := len(target["users"])) != count:
                     raise WrongAnswerError(f"copy: expected {count} documents, got {copied}")
             client.drop_database("copied")
-    return rates
+    return seconds
 
 
 def measure_reports(address: str, client: Any, count: int, rounds: int) -> dict[str, Any]:
@@ -157,9 +174,6 @@ def scan_memory(address: str, count: int) -> int:
 
 
 def measure_mongodb(count: int, rounds: int, block_s: float, parent: Path | None) -> dict[str, Any]:
-    """Return the samples, or nothing if MongoDB is not installed."""
-    if not is_installed():
-        return {}
     from pymongo import MongoClient
 
     from examples.sharded.servers import Servers
@@ -172,42 +186,47 @@ def measure_mongodb(count: int, rounds: int, block_s: float, parent: Path | None
             return {
                 "calls": measure_calls(address, client, rounds, block_s),
                 "count": count,
+                "rounds": rounds,
                 "reports": measure_reports(address, client, count, rounds),
-                "copy": measure_copy(address, client, count, max(1, rounds // 3)),
+                "copy": measure_copy(address, client, count, rounds),
                 "scans": {n: scan_memory(address, n) for n in (scanned, 10 * scanned)},
             }
 
 
 def mongodb_tables(results: dict[str, Any]) -> str:
-    if not results:
-        return "**MongoDB** is not installed."
-    rows = []
+    clocks, rows = {"cpu": "Client CPU", "wall": "Latency"}, []
     for title, samples in results["calls"].items():
-        ours, theirs = samples[VELOCITY], samples[PYMONGO]
-        cpu, wall = (
-            [microseconds(statistics.median(each[clock])) for each in (ours, theirs)]
-            for clock in ("cpu", "wall")
-        )
-        rows.append([f"`{title}`", *cpu, quotient(*cpu), *wall])
-    head = ["Call", "Client CPU", "pymongo's CPU", "Ratio", "Latency", "pymongo's latency"]
-    ours, theirs = results["copy"][VELOCITY], results["copy"][PYMONGO]
-    scans = (f"{format_number(size / 2**20)} MB for {n:,}" for n, size in results["scans"].items())
-    return (
-        f"**Single calls in µs**\n\n{table(head, rows)}\n\n"
-        f"**Reports on {results['count']:,} documents in ms**\n\n"
-        f"{mongodb_reports.reports_table(results['reports'])}\n\n"
-        f"`copy` stores and verifies {results['count']:,} documents at "
-        f"{throughput_cell(ours)} per second, and an unordered `insert_many` stores "
-        f"{throughput_cell(theirs, ours)}. A scan peaks at {' and '.join(scans)} documents."
+        cells = []
+        for clock in clocks:
+            ours, theirs = samples[VELOCITY][clock], samples[PYMONGO][clock]
+            cells += [latency_cell(ours), latency_cell(theirs, ours)]
+        rows.append([f"`{title}`", *cells])
+    head = [f"{clock}: {side}" for clock in clocks.values() for side in (VELOCITY, PYMONGO)]
+    rounds = f"{results['rounds']} rounds"
+    return "\n\n".join(
+        [
+            f"**Single calls, in µs** ({rounds})",
+            table(["Call", *head], rows),
+            f"**Reports and copying, in ms** ({results['count']:,} documents, {rounds})",
+            mongodb_reports.reports_table(results["reports"] | {"`copy`": results["copy"]}),
+        ]
     )
+
+
+def details(results: dict[str, Any]) -> str:
+    scans = (f"{format_number(size / 2**20)} MB for {n:,}" for n, size in results["scans"].items())
+    return f"A scan peaks at {' and '.join(scans)} documents."
 
 
 def main(arguments: list[str] | None = None) -> None:
     parser = parser_for(__spec__, __doc__, DOCUMENTS_MAX)
     add_rounds(parser, 9)
     options = parser.parse_args(arguments)
+    if not is_usable():
+        parser.error(REQUIREMENT)
     progress(f"mongodb: {options.count} documents")
-    print(mongodb_tables(measure_mongodb(options.count, options.rounds, 0.05, options.dir)))
+    results = measure_mongodb(options.count, options.rounds, 0.05, options.dir)
+    print(mongodb_tables(results), details(results), sep="\n\n")
 
 
 if __name__ == "__main__":

@@ -9,7 +9,7 @@ from statistics import median
 from typing import Any
 
 import velocity
-from bench.harness.tables import VELOCITY, format_number, quotient, table
+from bench.harness.tables import VELOCITY, latency_cell, table
 from bench.harness.timing import WrongAnswerError
 
 PYMONGO, TUNED = "pymongo", "pymongo, classic engine"
@@ -144,7 +144,7 @@ def measure(
 def reports_table(results: dict[str, dict[str, list[float]]]) -> str:
     rows = []
     for title, seconds in results.items():
-        ours, *theirs = (1000 * median(each) for each in seconds.values())
-        ratio = quotient(format_number(ours), format_number(min(theirs)))
-        rows.append([title, *map(format_number, (ours, *theirs)), ratio])
-    return table(["Report", VELOCITY, PYMONGO, TUNED, "Ratio to the faster"], rows)
+        ours, *theirs = seconds.values()
+        faster = min(theirs, key=median)
+        rows.append([title, latency_cell(ours, unit=1e-3), latency_cell(faster, ours, 1e-3)])
+    return table(["Task", VELOCITY, PYMONGO], rows)

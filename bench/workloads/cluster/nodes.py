@@ -91,9 +91,9 @@ def start_generator(stack: ExitStack, *arguments: str, library: Path = ROOT) -> 
     return process
 
 
-def issue_certificates(folder: Path) -> str:
+def issue_certificates(folder: Path, nodes: int = 3) -> str:
     """Create the certificates of all nodes and clients, and return their directory."""
-    names = ("n1", "n2", "n3", "n4", "etcd", "client")
+    names = (*(f"n{number + 1}" for number in range(nodes)), "etcd", "client")
     make_certificates(str(folder / "certificates"), {name: [HOST] for name in names})
     return str(folder / "certificates")
 

@@ -1,26 +1,28 @@
 """Measure a scan, an index build and a batched delete, and again with ten times the documents.
 
-    python -m bench.workloads.cold.growth [--count N] [--dir DIRECTORY]
+    python -m bench.workloads.cold.growth [--count N] [--rounds N] [--dir DIRECTORY]
 
 --count is the larger size. Each call runs in a new process, with the files in the page cache. Its
 memory is the peak of the process's anonymous memory, above that after opening.
 """
 
+import shutil
 import time
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import closing
 from pathlib import Path
+from statistics import median
 
-from bench.harness.command import parser_for, progress, temporary_directory
+from bench.harness.command import add_rounds, parser_for, progress, temporary_directory
 from bench.harness.isolated import isolated
 from bench.harness.page_cache import read_all
 from bench.harness.rounds import verify
 from bench.harness.sizes import private_bytes
-from bench.harness.tables import latency_cell, quotient, table
+from bench.harness.tables import counted, latency_cell, table
 from bench.workloads.cold.jobs import BATCH, CHEAP_MAX, batches
 from bench.workloads.cold.stores import Velocity
 
-CACHE_MB, FACTOR = 64, 10
+CACHE_MB, FACTOR = 4, 10
 SAMPLE_SECONDS = 0.01
 COUNT, INDEX, DELETE = "Unindexed `count`", "`create_index`", "`delete_where` of 25%, in batches"
 CALLS = {
@@ -30,6 +32,7 @@ CALLS = {
 }
 
 Cost = tuple[int, int]  # CPU nanoseconds of all threads, and bytes of memory
+Results = dict[int, dict[str, list[Cost]]]  # one cost per round, by size and call
 
 
 def load(folder: Path, count: int) -> dict[str, int | None]:
@@ -55,35 +58,42 @@ def cost_of(title: str, folder: Path, expected: int | None) -> Cost:
     return spent, peak - opened
 
 
-def measure(count: int, parent: Path | None) -> dict[int, dict[str, Cost]]:
-    results: dict[int, dict[str, Cost]] = {}
-    for size in (count // FACTOR, count):
-        progress(f"growth: {size:,} documents")
-        with temporary_directory(parent) as folder:
-            results[size] = {}
-            for title, expected in load(folder, size).items():
-                read_all(folder)
-                results[size][title] = isolated(cost_of, title, folder, expected)
+def measure(count: int, rounds: int, parent: Path | None) -> Results:
+    """Each size is loaded once, and each round changes a copy of it."""
+    results: Results = {size: {title: [] for title in CALLS} for size in (count // FACTOR, count)}
+    with temporary_directory(parent) as root:
+        expected = {size: load(root / str(size), size) for size in results}
+        for size in rounds * list(results):
+            progress(f"growth: {size:,} documents")
+            with temporary_directory(root) as copy:
+                shutil.copytree(root / str(size), copy, dirs_exist_ok=True)
+                for title, costs in results[size].items():
+                    read_all(copy)
+                    costs.append(isolated(cost_of, title, copy, expected[size][title]))
     return results
 
 
-def growth_table(results: dict[int, dict[str, Cost]]) -> str:
-    small, large = results
+def growth_table(results: Results, rounds: int) -> str:
     rows = []
     for title in CALLS:
-        times = [latency_cell([results[size][title][0] / size]) for size in (large, small)]
-        memory = [f"{results[size][title][1] / 2**20:,.0f}" for size in (large, small)]
-        rows.append([title, *times, quotient(*times), *memory])
-    times, memory = ([f"{unit} at {size:,}" for size in (large, small)] for unit in ("µs", "MiB"))
+        times, memory = [], []
+        for size, calls in results.items():
+            spent, peaks = zip(*calls[title])
+            times.append(latency_cell(spent, unit=1e3 * size))
+            memory.append(f"{median(peaks) / 2**20:,.0f}")
+        rows.append([title, *times, *memory])
+    head = ["Call", *(f"{unit} at {size:,}" for unit in ("µs", "MiB") for size in results)]
     return (
-        f"**CPU time per stored document, and peak memory** (`persistent`, {CACHE_MB} MB of cache)"
-        f"\n\n{table(['Call', *times, 'Ratio', *memory], rows)}"
+        f"**CPU time per stored document, and peak memory** (`persistent`, {CACHE_MB} MB of cache, "
+        f"{counted(rounds, 'round')})\n\n{table(head, rows)}"
     )
 
 
 def main(arguments: list[str] | None = None) -> None:
-    options = parser_for(__spec__, __doc__, count=20_000_000).parse_args(arguments)
-    print(growth_table(measure(options.count, options.dir)))
+    parser = parser_for(__spec__, __doc__, count=2_000_000)
+    add_rounds(parser, 5)
+    options = parser.parse_args(arguments)
+    print(growth_table(measure(options.count, options.rounds, options.dir), options.rounds))
 
 
 if __name__ == "__main__":

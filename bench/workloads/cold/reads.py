@@ -1,4 +1,4 @@
-"""Compare reads and index builds beyond the cache with SQLite and LMDB.
+"""Compare reads, index builds and writes beyond the cache with SQLite and LMDB.
 
     python -m bench.workloads.cold.reads [--count N] [--rounds N] [--dir DIRECTORY]
 
@@ -19,23 +19,20 @@ from bench.harness.data import SEED
 from bench.harness.page_cache import read_all
 from bench.harness.rounds import Rounds, interleaved, verify
 from bench.harness.tables import VELOCITY, counted, latency_cell, table
+from bench.workloads.cold import writes
 from bench.workloads.cold.jobs import JOBS_PER_USER, batches, job_id
-from bench.workloads.cold.stores import SCANNED, Lmdb, Sqlite, Velocity
+from bench.workloads.cold.stores import SCANNED, Lmdb, Sqlite, Stores, Velocity, methods
 
 CACHE_BYTES_PER_DOCUMENT = 16
-LOADED, COMPACTED = "Loaded", "Compacted"
+LOADED, COMPACTED, WRITES = "Loaded", "Compacted", "Writes"
+HEADLINES = GET, COUNT = "`get`", "Unindexed `count`, per document"
 KINDS = {VELOCITY: Velocity, "SQLite": Sqlite} | ({"LMDB": Lmdb} if find_spec("lmdb") else {})
 
-Stores = dict[str, Any]
-Results = dict[str, dict[str, Rounds]]  # by state of the files, title and store
+Results = dict[str, dict[str, Rounds]]  # by phase, title and store
 
 
 def cache_mb(count: int) -> int:
     return max(1, count * CACHE_BYTES_PER_DOCUMENT // 10**6)
-
-
-def methods(stores: Stores, name: str) -> dict[str, Callable[..., Any]]:
-    return {label: getattr(store, name) for label, store in stores.items() if hasattr(store, name)}
 
 
 def agree(title: str, results: list[Any]) -> None:
@@ -95,10 +92,10 @@ def measure_state(stores: Stores, count: int, rounds: int) -> dict[str, Rounds]:
         return [f"user{generator.randrange(count // JOBS_PER_USER)}" for _ in range(400)]
 
     return {
-        "`get`": small_calls(stores, "get", partial(ids, 8_000), rounds),
+        GET: small_calls(stores, "get", partial(ids, 8_000), rounds),
         "`find` ten by index": small_calls(stores, "find", users, rounds),
         f"`scan` {SCANNED:,} in id order": small_calls(stores, "scan", partial(ids, 8), rounds),
-        "Unindexed `count`, per document": full_scans(stores, "count", count, rounds),
+        COUNT: full_scans(stores, "count", count, rounds),
         "`$group`, per document": full_scans(stores, "group", count, rounds),
         "`create_index`, per document": index_builds(stores, count, rounds),
     }
@@ -119,30 +116,48 @@ def measure(count: int, rounds: int, parent: Path | None) -> Results:
         results = {LOADED: measure_state(stores, count, rounds)}
         stores[VELOCITY].db.compact()
         read_all(root)
-        return results | {COMPACTED: measure_state(stores, count, rounds)}
+        results[COMPACTED] = measure_state(stores, count, rounds)
+        return results | {WRITES: writes.measure(stores, count, rounds)}
 
 
-def reads_table(results: Results, count: int, rounds: int) -> str:
-    rows = []
-    for title in results[LOADED]:
-        for state, row in results.items():
-            ours, *_ = row[title].values()
-            peers = [row[title].get(label) for label in KINDS if label != VELOCITY]
-            cells = [latency_cell(theirs, ours) if theirs else "" for theirs in peers]
-            rows.append([title if state == LOADED else "", state, latency_cell(ours), *cells])
+def cells(times: Rounds) -> list[str]:
+    ours, *peers = map(times.get, KINDS)
+    return [latency_cell(ours), *(latency_cell(each, ours) if each else "" for each in peers)]
+
+
+def cold_tables(results: Results, count: int, rounds: int) -> str:
+    read = [
+        [title if state == LOADED else "", state, *cells(results[state][title])]
+        for title in results[LOADED]
+        for state in (LOADED, COMPACTED)
+    ]
+    written = [[title, *cells(times)] for title, times in results[WRITES].items()]
+    return "\n\n".join(
+        [
+            f"**Reads, CPU time in µs** (`persistent`, {count:,} documents, {cache_mb(count)} MB "
+            f"of cache, {counted(rounds, 'round')})",
+            table(["Call", "Files", *KINDS], read, labels=2),
+            f"**Writes, CPU time in µs** (after compaction, no fsync, {counted(rounds, 'round')})",
+            table(["Call", *KINDS], written),
+        ]
+    )
+
+
+def summary(results: Results, count: int) -> str:
+    rows = [[title, *cells(results[LOADED][title])] for title in HEADLINES]
     return (
-        f"**CPU time in µs** (`persistent`, {count:,} documents, {cache_mb(count)} MB of cache, "
-        f"{counted(rounds, 'round')})\n\n{table(['Call', 'Files', *KINDS], rows, labels=2)}"
+        f"{table(['Call', *KINDS], rows)}\n\n"
+        f"CPU time in µs, with {count:,} documents and {cache_mb(count)} MB of cache."
     )
 
 
 def main(arguments: list[str] | None = None) -> None:
     parser = parser_for(__spec__, __doc__)
-    add_rounds(parser, 3)
+    add_rounds(parser, 5)
     options = parser.parse_args(arguments)
     progress("cold reads")
     results = measure(options.count, options.rounds, options.dir)
-    print(reads_table(results, options.count, options.rounds))
+    print(cold_tables(results, options.count, options.rounds))
 
 
 if __name__ == "__main__":

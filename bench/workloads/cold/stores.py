@@ -1,7 +1,9 @@
 """The same operations on jobs in VelocityDB, SQLite and LMDB. Every read decodes all fields."""
 
+from collections.abc import Callable
 from functools import partial
 from pathlib import Path
+from typing import Any
 
 import velocity
 from bench.harness.data import Fields
@@ -10,6 +12,12 @@ from bench.peers.sqlite import connect
 from bench.workloads.cold.jobs import CHEAP_MAX, FIELDS, Pairs
 
 SCANNED = 1_000
+
+Stores = dict[str, Any]
+
+
+def methods(stores: Stores, name: str) -> dict[str, Callable[..., Any]]:
+    return {label: getattr(store, name) for label, store in stores.items() if hasattr(store, name)}
 
 
 class Velocity:
@@ -54,6 +62,18 @@ class Velocity:
 
     def drop_index(self) -> None:
         self.jobs.drop_index("cost_1")
+
+    def put(self, pair: tuple[str, Fields]) -> None:
+        self.jobs.put(*pair)
+
+    def update(self, id: str) -> None:
+        self.jobs.update(id, {"$inc": {"cost": 1}})
+
+    def update_where(self, user: str) -> int:
+        return self.jobs.update_where({"user": user}, {"$inc": {"cost": 1}})
+
+    def delete_where(self, user: str) -> int:
+        return self.jobs.delete_where({"user": user})
 
 
 class Sqlite:
@@ -102,6 +122,19 @@ class Sqlite:
     def drop_index(self) -> None:
         self.execute("DROP INDEX by_cost")
 
+    def put(self, pair: tuple[str, Fields]) -> None:
+        id, fields = pair
+        self.execute("REPLACE INTO jobs VALUES (?, ?, ?, ?, ?, ?, ?)", (*fields.values(), id))
+
+    def update(self, id: str) -> None:
+        self.execute("UPDATE jobs SET cost = cost + 1 WHERE id = ?", (id,))
+
+    def update_where(self, user: str) -> int:
+        return self.execute("UPDATE jobs SET cost = cost + 1 WHERE user = ?", (user,)).rowcount
+
+    def delete_where(self, user: str) -> int:
+        return self.execute("DELETE FROM jobs WHERE user = ?", (user,)).rowcount
+
 
 class Lmdb:
     """LMDB has no indexes, and no cache other than the operating system's."""
@@ -109,13 +142,18 @@ class Lmdb:
     def __init__(self, folder: Path, cache_mb: int) -> None:
         import lmdb
 
-        self.db = lmdb.open(str(folder), map_size=1 << 36, sync=False)
+        self.db = lmdb.open(str(folder), map_size=1 << 36, sync=False, writemap=True)
         self.close = self.db.close
 
     def load(self, pairs: Pairs) -> None:
         with self.db.begin(write=True) as transaction:
             packed = [(id.encode(), pack(fields)) for id, fields in pairs]
             transaction.cursor().putmulti(packed, append=True)
+
+    def put(self, pair: tuple[str, Fields]) -> None:
+        id, fields = pair
+        with self.db.begin(write=True) as transaction:
+            transaction.put(id.encode(), pack(fields))
 
     def get(self, id: str) -> Fields:
         with self.db.begin(buffers=True) as transaction:

@@ -1,6 +1,6 @@
 """Measure how long small calls on one collection wait for a large call on another.
 
-    python -m bench.workloads.cold.waits [--count N] [--dir DIRECTORY]
+    python -m bench.workloads.cold.waits [--count N] [--rounds N] [--dir DIRECTORY]
 
 A wait is the CPU time that the large call's thread uses during one small call, so other load on
 the machine hardly affects it. The small calls are 2 ms apart, and most of their reads miss the
@@ -15,10 +15,10 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from pathlib import Path
 
-from bench.harness.command import parser_for, progress, temporary_directory
+from bench.harness.command import add_rounds, parser_for, progress, temporary_directory
 from bench.harness.data import SEED
 from bench.harness.rounds import verify
-from bench.harness.tables import latency_cell, table
+from bench.harness.tables import counted, latency_cell, table
 from bench.workloads.cold.jobs import JOBS_PER_USER, batches, job_id
 from bench.workloads.cold.stores import Velocity
 
@@ -27,6 +27,7 @@ PAUSE_SECONDS = 0.002
 TOTAL = "Duration"
 
 Call = Callable[[], object]
+Round = dict[str, dict[str, int]]  # nanoseconds, by large and small call
 
 
 def longest_waits(large: Call, small: dict[str, Call]) -> tuple[object, dict[str, int]]:
@@ -50,7 +51,7 @@ def longest_waits(large: Call, small: dict[str, Call]) -> tuple[object, dict[str
         return result, {TOTAL: time.thread_time_ns() - start, **dict(zip(small, waits))}
 
 
-def measure(count: int, parent: Path | None) -> dict[str, dict[str, int]]:
+def run_round(count: int, parent: Path | None) -> Round:
     pairs, generator = [pair for batch in batches(count) for pair in batch], random.Random(SEED)
     with temporary_directory(parent) as folder, closing(Velocity(folder, CACHE_MB)) as store:
         store.add_indexes()
@@ -87,22 +88,29 @@ def measure(count: int, parent: Path | None) -> dict[str, dict[str, int]]:
         return results
 
 
-def waits_table(results: dict[str, dict[str, int]], count: int) -> str:
-    head = ["Large call", *next(iter(results.values()))]
+def measure(count: int, rounds: int, parent: Path | None) -> list[Round]:
+    return [run_round(count, parent) for _ in range(rounds)]
+
+
+def waits_table(results: list[Round], count: int) -> str:
+    head = ["Large call", *next(iter(results[0].values()))]
     rows = [
-        [title, *(latency_cell([each], unit=1e6) for each in row.values())]
-        for title, row in results.items()
+        [title, *(latency_cell([each[title][call] for each in results], unit=1e6) for call in row)]
+        for title, row in results[0].items()
     ]
     return (
         f"**Longest wait of a small call, in ms** (`persistent`, two collections of {count:,} "
-        f"documents, {CACHE_MB} MB of cache)\n\n{table(head, rows)}"
+        f"documents, {CACHE_MB} MB of cache, {counted(len(results), 'round')})"
+        f"\n\n{table(head, rows)}"
     )
 
 
 def main(arguments: list[str] | None = None) -> None:
-    options = parser_for(__spec__, __doc__, count=COUNT_MAX).parse_args(arguments)
+    parser = parser_for(__spec__, __doc__, count=COUNT_MAX)
+    add_rounds(parser, 5)
+    options = parser.parse_args(arguments)
     progress("waits")
-    print(waits_table(measure(options.count, options.dir), options.count))
+    print(waits_table(measure(options.count, options.rounds, options.dir), options.count))
 
 
 if __name__ == "__main__":

@@ -75,10 +75,10 @@ def measure(count: int, rounds: int, parent: Path | None) -> dict[str, Any]:
     stores = {VELOCITY: velocity_size}
     if find_spec("rocksdict"):
         stores["RocksDB"] = rocksdb_size
-    sizes = {}
-    for name, size_of in stores.items():
+    sizes: Rounds = {name: [] for name in stores}
+    for name, size_of in rounds * list(stores.items()):
         with temporary_directory(parent) as folder:
-            sizes[name] = size_of(folder, count) / count
+            sizes[name].append(size_of(folder, count) / count)
     with temporary_directory(parent) as folder:
         return {"count": count, "sizes": sizes, "updates": synced_updates(folder, rounds)}
 
@@ -89,26 +89,27 @@ def disk_table(results: dict[str, Any]) -> str:
     rows = [
         [
             "Bytes per document after loading and `compact()`",
-            "RocksDB, LZ4",
-            latency_cell([ours], unit=1),
-            latency_cell([theirs], [ours], unit=1) if theirs else "",
+            latency_cell(ours, unit=1),
+            latency_cell(theirs, ours, unit=1) if theirs else "",
+            "",
         ],
         [
             "One `update` with `sync_writes`, in µs",
-            "SQLite, `synchronous=FULL`",
             latency_cell(updates[VELOCITY]),
+            "",
             latency_cell(updates["SQLite"], updates[VELOCITY]),
         ],
     ]
+    head = ["Measure", VELOCITY, "RocksDB, LZ4", "SQLite `synchronous=FULL`"]
     return (
-        f"**Disk** (`persistent`, no index; sizes with {results['count']:,} documents)\n\n"
-        f"{table(['Measure', 'Peer', VELOCITY, 'Peer'], rows, labels=2)}"
+        f"**Without indexes** (`persistent`, {len(ours)} rounds; sizes with {results['count']:,} "
+        f"documents)\n\n{table(head, rows)}"
     )
 
 
 def main(arguments: list[str] | None = None) -> None:
     parser = parser_for(__spec__, __doc__)
-    add_rounds(parser, 25)
+    add_rounds(parser, 5)
     options = parser.parse_args(arguments)
     progress("disk")
     print(disk_table(measure(options.count, options.rounds, options.dir)))

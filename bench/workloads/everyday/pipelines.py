@@ -17,7 +17,7 @@ import velocity
 from bench.harness.command import add_rounds, parser_for, progress
 from bench.harness.data import Fields
 from bench.harness.rounds import Rounds, interleaved, verify
-from bench.harness.tables import latency_cell, table
+from bench.harness.tables import latency_cell, quotient, table
 from bench.workloads.everyday.orders import customers, small_orders
 
 COUNT_MAX = 100_000
@@ -163,20 +163,26 @@ def measure(count: int, rounds: int) -> dict[str, Rounds]:
         }
 
 
-def pipelines_table(results: dict[str, Rounds], count: int) -> str:
+def duckdb_cell(times: Rounds) -> str:
+    theirs, *ours = (latency_cell(times[name], unit=1e6) for name in (DUCKDB, FIRST, CACHED))
+    return f"{theirs} ({', '.join(quotient(theirs, each) for each in ours)})"
+
+
+def pipelines_table(results: dict[str, Rounds], count: int, rounds: int) -> str:
     rows = [
         [
             title,
             latency_cell(times[FIRST], unit=1e6),
             latency_cell(times[LOOP], times[FIRST], unit=1e6),
             latency_cell(times[CACHED], unit=1e6),
-            latency_cell(times[DUCKDB], times[CACHED], unit=1e6) if DUCKDB in times else "",
+            duckdb_cell(times) if DUCKDB in times else "",
         ]
         for title, times in results.items()
     ]
     return (
-        f"**CPU time in ms per call** (`memory-only`, {count:,} orders; each speedup is that of "
-        f"the column to its left)\n\n{table(['Query', FIRST, LOOP, CACHED, DUCKDB], rows)}"
+        f"**CPU time in ms per call** (`memory-only`, {count:,} orders, {rounds} rounds; DuckDB "
+        "is compared with the first read, then with cached columns)"
+        f"\n\n{table(['Query', FIRST, LOOP, CACHED, DUCKDB], rows)}"
     )
 
 
@@ -185,7 +191,7 @@ def main(arguments: list[str] | None = None) -> None:
     add_rounds(parser, 5)
     options = parser.parse_args(arguments)
     progress("pipelines")
-    print(pipelines_table(measure(options.count, options.rounds), options.count))
+    print(pipelines_table(measure(options.count, options.rounds), options.count, options.rounds))
 
 
 if __name__ == "__main__":

@@ -46,7 +46,7 @@ def installed(cache_mb: int) -> dict[str, Any]:
     found = {VELOCITY: stores.velocity_store, "SQLite": stores.sqlite_store}
     if find_spec("lmdb"):
         found["LMDB, no indexes"] = stores.lmdb_store
-    if cache_mb == stores.MONGOD_CACHE_MB and mongodb.is_installed():
+    if cache_mb == stores.MONGOD_CACHE_MB and mongodb.is_usable():
         found["MongoDB"] = stores.mongodb_store
     return found
 
@@ -54,7 +54,8 @@ def installed(cache_mb: int) -> dict[str, Any]:
 def rounds_of(title: str, pairs: Pairs, rounds: int) -> list[tuple[list[tuple], int]]:
     """Return the arguments of each call of each round, and the divisor of its time."""
     if title == LOAD:
-        batches = (pairs[at : at + BATCH] for at in range(0, len(pairs), BATCH))
+        size = min(BATCH, len(pairs) // rounds)
+        batches = (pairs[at : at + size] for at in range(0, len(pairs), size))
         return [([(batch,)], len(batch)) for batch in batches]
     if title == GROUP:
         return [([()], len(pairs))] * rounds
@@ -115,9 +116,11 @@ def cache_table(results: Results) -> str:
         ]
         for title, times in results.times.items()
     ]
+    where = "Within" if results.cache_mb == stores.MONGOD_CACHE_MB else "Beyond"
     return (
-        f"**CPU time in µs per call** (`persistent`, {results.count:,} documents of "
-        f"{results.json_bytes:,} bytes as JSON, {results.cache_mb} MB of cache)\n\n"
+        f"**{where} the cache, CPU time in µs per call** (`persistent`, {results.count:,} "
+        f"documents of {results.json_bytes:,} bytes as JSON, {results.cache_mb} MB of cache, "
+        f"{len(results.times[PUT][VELOCITY])} rounds)\n\n"
         f"{table(['Operation', *names], rows)}"
     )
 

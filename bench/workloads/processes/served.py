@@ -189,7 +189,7 @@ def served_tables(results: Results) -> str:
             f"**One client, p50 latency in µs per call** (`memory-first`, {COUNT:,} documents, "
             f"{counted(results.rounds, 'round')})",
             table(head_of(results), latency),
-            f"**{CLIENTS} client processes, total calls per second**",
+            f"**{CLIENTS} client processes, total calls per second** ({results.rounds} rounds)",
             table(head_of(results), rows_of(results.throughput, throughput_cell)),
         ]
     )

@@ -47,11 +47,14 @@ def measure(sizes: Sizes, parent: Path | None) -> Results:
         return Results(sizes, calls, costs, claims, shares)
 
 
-def queue_tables(results: Results) -> str:
+def queue_table(results: Results) -> str:
+    return cycles.cycles_table(results.cycles, results.sizes.batch, results.sizes.rounds)
+
+
+def details_tables(results: Results) -> str:
     sizes = results.sizes
     return "\n\n".join(
         [
-            cycles.cycles_table(results.cycles, sizes.batch, sizes.rounds),
             overhead.overhead_table(results.overhead, sizes.rounds),
             backlog.backlog_table(results.backlog, sizes.backlog),
             idle.idle_table(results.idle, sizes.workers, sizes.idle_s),

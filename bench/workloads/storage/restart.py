@@ -2,10 +2,9 @@
 
     python -m bench.workloads.storage.restart [--count N] [--stores STORE ...] [--rounds N]
 
-The indexes are on `age`, (`state`, descending `priority`) and `email`. Each store is loaded and
-closed. In each round, a new process opens it and reads. Then one runs a random workload of two
-reads per write. In each further round, a writing process is killed, and another one opens the
-store. Finally the store is compacted. CPU time includes all threads of the process.
+The indexes are on `age`, (`state`, descending `priority`) and `email`. In each round, each store is
+loaded, read, given a random workload of two reads per write, killed while writing, opened again
+and compacted. Each step has a new process, whose CPU time includes all threads.
 """
 
 import argparse
@@ -14,7 +13,6 @@ import json
 import os
 import random
 import signal
-import statistics
 import subprocess
 import sys
 import time
@@ -34,9 +32,9 @@ from bench.harness.command import (
 from bench.harness.data import Fields, document, document_id
 from bench.harness.packing import pack, unpack
 from bench.harness.page_cache import read_all
-from bench.harness.rounds import for_each
+from bench.harness.rounds import Rounds, for_each
 from bench.harness.sizes import disk_bytes, private_bytes
-from bench.harness.tables import VELOCITY, counted, format_number, table
+from bench.harness.tables import VELOCITY, counted, latency_cell, table
 from bench.peers.sqlite import connect
 
 CACHE_MB = 64
@@ -230,8 +228,7 @@ def fill(store: Store, count: int) -> dict[str, Any]:
     start, peak = time.process_time(), 0
     for first in range(0, count, BATCH):
         store.put_all(range(first, min(first + BATCH, count)))
-        if first % (10 * BATCH) == 0:
-            peak = max(peak, private_bytes())
+        peak = max(peak, private_bytes())
     seconds = time.process_time() - start
     store.close()
     return {"seconds": seconds, "private": peak}
@@ -311,7 +308,7 @@ def run_child(action: str, name: str, directory: Path, count: int, seconds: floa
 
 
 def child(action: str, name: str, directory: Path, count: int, seconds: float = 0) -> Any:
-    """Run "fill", "open", "read", "work", "kill" or "compact" in a new process."""
+    """Run "fill", "read", "work", "kill" or "compact" in a new process."""
     command = [sys.executable, "-m", "bench.workloads.storage.restart", "--count", str(count)]
     command += ["--seconds", str(seconds), "--child", action, name, str(directory)]
     done = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True, check=False)
@@ -320,65 +317,55 @@ def child(action: str, name: str, directory: Path, count: int, seconds: float = 
     return None if action == "kill" else json.loads(done.stdout)
 
 
-def measure_store(name: str, count: int, rounds: int, seconds: float, folder: Path) -> Any:
-    progress(f"restart: loading {name}")
-    results = {"fill": child("fill", name, folder, count), "bytes": disk_bytes(folder), "kills": []}
+def run_round(name: str, count: int, seconds: float, folder: Path) -> dict[str, float]:
+    """Return the figure of each row. Lower is better in all of them."""
+    progress(f"restart: {name}")
+    filled, size = child("fill", name, folder, count), disk_bytes(folder)
     read_all(folder)
-    results["reads"] = [child("read", name, folder, count) for _ in range(rounds)]
-    results["work"] = child("work", name, folder, count)
-    for _ in range(rounds):
-        progress(f"restart: killing {name}")
-        child("kill", name, folder, count, seconds)
-        read_all(folder)
-        results["kills"].append(child("open", name, folder, count))
-    child("compact", name, folder, count)
-    return results | {"compacted": disk_bytes(folder)}
+    read, worked = (child(action, name, folder, count) for action in ("read", "work"))
+    child("kill", name, folder, count, seconds)
+    read_all(folder)
+    recovered = child("compact", name, folder, count)
+    return {
+        "Open, ms": read["open"],
+        "Open after a kill, ms": recovered["open"],
+        **{f"First `{call}`, ms": read[call] for call in ("get", "find", "scan")},
+        "Early `get`, µs": read["early"],
+        "Warm `get`, µs": read["later"],
+        "Load, µs per document": 1e6 * filled["seconds"] / count,
+        "Bytes, loaded": size / count,
+        "Bytes, compacted": disk_bytes(folder) / count,
+        "MiB, loading": filled["private"] / 2**20,
+        "MiB, opened": read["private"] / 2**20,
+        "MiB, in use": worked["worked"] / 2**20,
+    }
 
 
 def measure(
     stores: Container[str], count: int, rounds: int, seconds: float, parent: Path | None
-) -> dict[str, Any]:
+) -> dict[str, Rounds]:
     """Measure those of the *stores* that are installed. VelocityDB runs in two storage modes."""
-    results = {}
-    for name in STORES:
-        is_peer = name in PEER_MODULES
-        if (name in stores and find_spec(PEER_MODULES[name])) if is_peer else VELOCITY in stores:
-            with temporary_directory(parent) as folder:
-                label = name if is_peer else f"{VELOCITY} `{name}`"
-                results[label] = measure_store(name, count, rounds, seconds, folder)
+    names = [name for name in STORES if name not in PEER_MODULES and VELOCITY in stores]
+    names += [name for name, module in PEER_MODULES.items() if name in stores and find_spec(module)]
+    results: dict[str, Rounds] = {}
+    for name in rounds * names:
+        with temporary_directory(parent) as folder:
+            for title, figure in run_round(name, count, seconds, folder).items():
+                results.setdefault(title, {}).setdefault(name, []).append(figure)
     return results
 
 
-def restart_tables(results: dict[str, Any], count: int, rounds: int, seconds: float) -> str:
-    times, sizes = [], []
-    for label, result in results.items():
-        reads, fill = result["reads"], result["fill"]
-        read = {step: statistics.median(each[step] for each in reads) for step in reads[0]}
-        recoveries = [each["open"] for each in result["kills"]]
-        figures = [read[step] for step in ("open", "get", "find", "scan")]
-        figures += [statistics.median(recoveries), max(recoveries)]
-        times.append([label, *map(format_number, figures)])
-        memory = (fill["private"], read["private"], result["work"]["worked"])
-        sizes.append(
-            [
-                label,
-                f"{count / fill['seconds']:,.0f}",
-                " / ".join(f"{result[size] / count:,.0f}" for size in ("bytes", "compacted")),
-                " / ".join(format_number(read[step]) for step in ("early", "later")),
-                " / ".join(f"{size / 2**20:,.0f}" for size in memory),
-            ]
-        )
-    firsts = (f"First `{call}`" for call in ("get", "find", "scan"))
-    size_head = ["Store", "Loaded per CPU second", "Bytes per document: loaded / compacted"]
-    size_head.append(f"`get`, µs: first {TIMED_GETS:,} / after a warm-up")
-    return "\n\n".join(
-        [
-            f"**Opening, CPU time in ms** ({count:,} documents, three indexes; "
-            f"{counted(rounds, 'round')}; a kill follows {seconds:g} s of writes)",
-            table(["Store", "Open", *firsts, "Open after kill, p50", "max"], times),
-            f"**Loading, disk space and private memory** ({CACHE_MB} MB caches)",
-            table([*size_head, "MiB: loading / opened / after use"], sizes),
-        ]
+def restart_table(results: dict[str, Rounds], count: int, rounds: int, seconds: float) -> str:
+    def cell(name: str, row: Rounds) -> str:
+        return latency_cell(row[name], row.get("persistent") if name in PEER_MODULES else None, 1)
+
+    names = next(iter(results.values()), {})
+    head = ["Measure", *(name if name in PEER_MODULES else f"`{name}`" for name in names)]
+    rows = [[title, *(cell(name, row) for name in names)] for title, row in results.items()]
+    return (
+        f"**Three indexes, CPU time, disk bytes per document, and private memory** ({count:,} "
+        f"documents, {CACHE_MB} MB caches, {counted(rounds, 'round')}; a kill follows "
+        f"{seconds:g} s of writes; speedups are those of `persistent`)\n\n{table(head, rows)}"
     )
 
 
@@ -392,7 +379,7 @@ def main(arguments: list[str] | None = None) -> None:
         choices=names,
         help="measure only these stores (default: all installed)",
     )
-    add_rounds(parser, 3)
+    add_rounds(parser, 5)
     add_seconds(parser, 3, "the writes before a kill, in CPU time")
     parser.add_argument("--child", nargs=3, help=argparse.SUPPRESS)
     options = parser.parse_args(arguments)
@@ -401,7 +388,7 @@ def main(arguments: list[str] | None = None) -> None:
         print(json.dumps(run_child(action, name, Path(directory), options.count, options.seconds)))
         return
     results = measure(options.stores, options.count, options.rounds, options.seconds, options.dir)
-    print(restart_tables(results, options.count, options.rounds, options.seconds))
+    print(restart_table(results, options.count, options.rounds, options.seconds))
 
 
 if __name__ == "__main__":
