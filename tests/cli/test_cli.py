@@ -201,7 +201,7 @@ def test_status_stats_compact_and_verify(filled):
     assert "documents: 3" in out
     assert json.loads(filled("stats", "--json")[1])["documents"] == 3
     assert re.search(r"^documents +3$", filled("stats")[1], re.MULTILINE)
-    assert filled("compact")[1].endswith("given back\n")
+    assert filled("compact")[1].endswith("reclaimed\n")
     code, out, _ = filled("verify")
     assert code == 0
     assert re.match(r"ok: \d+ records read", out)
@@ -380,8 +380,7 @@ def test_every_command_has_help_and_is_in_the_docs(command, run):
     assert f"| `{command}" in page
     row = next(line for line in page.splitlines() if line.startswith(f"| `{command}"))
     for option in re.findall(r"^  (?:-\w[\w ]*, )?(--[\w-]+)", out, re.MULTILINE):
-        # --every is an alias of --interval, and the manual documents only current names.
-        if option not in ("--help", "--data-dir", "--storage-mode", "--ttl", "--every"):
+        if option not in ("--help", "--data-dir", "--storage-mode", "--ttl"):
             known = option in row or option in page or option.replace("--output", "-o") in page
             assert known, option
 

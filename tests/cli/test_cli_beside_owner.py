@@ -92,7 +92,7 @@ def test_commands_work_beside_a_server(line, run):
         assert run("put people a {}").out == "1\n"
         assert run('update people a {"n":1}').out == "2\n"
         assert run("index create people n").out == "n_1\n"
-        assert "given back" in run("compact").out
+        assert "reclaimed" in run("compact").out
         assert json.loads(run("get people a").out) == {"n": 1}
         assert json.loads(run("status --json").out)["in_use"].endswith(f"process {server.pid}")
         assert json.loads(run("stats --json").out)["clients"] > 0

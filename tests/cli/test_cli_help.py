@@ -45,18 +45,21 @@ def arguments_of(example):
 @pytest.mark.parametrize("name", COMMANDS)
 def test_every_argument_has_help_with_its_default(name):
     for action in COMMANDS[name].arguments:
+        if FOR_COMPATIBILITY.get(name, set()) & set(action.option_strings):
+            continue
         assert action.help and action.help != argparse.SUPPRESS, action.dest
+        assert "by default)" not in action.help, action.dest
         if action.nargs != 0 and action.default not in (None, argparse.SUPPRESS, [], ()):
             assert re.search(r"\(.*default.*\)$", action.help), action.dest
 
 
 @pytest.mark.parametrize("name", COMMANDS)
-def test_compatibility_options_are_listed_apart(name):
-    group = COMMANDS[name].format_help().partition("accepted for compatibility:")[2]
-    listed = re.findall(r"^  (--[\w-]+)", group, re.MULTILINE)
-    assert set(listed) == FOR_COMPATIBILITY.get(name, set())
-    assert not set(listed) & set(COMMANDS[name].visible_options)
-    assert not [option for option in listed if option in COMMANDS[name].format_usage()]
+def test_compatibility_options_are_hidden(name):
+    parser = COMMANDS[name]
+    accepted = {option for action in parser.arguments for option in action.option_strings}
+    hidden = accepted - set(parser.visible_options)
+    assert hidden == FOR_COMPATIBILITY.get(name, set())
+    assert not [option for option in hidden if option in parser.format_help()]
 
 
 def test_every_command_is_listed_in_one_group():
@@ -66,7 +69,7 @@ def test_every_command_is_listed_in_one_group():
     expected = [word for title, names in GROUPS.items() for word in (title, *names)]
     assert [
         line.strip(" :").split("  ")[0] for line in listing.splitlines()[1:] if line.strip()
-    ] == [*expected, "Aliases", "query"]
+    ] == expected
 
 
 @pytest.mark.parametrize("name", COMMANDS)

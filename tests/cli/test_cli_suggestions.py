@@ -168,7 +168,10 @@ def test_advice_for_the_directory_of_a_node(error_of):
 @pytest.mark.parametrize(
     ("address", "advice"),
     [
-        ("http://127.0.0.1:1", "HTTP serves only the web UI. Use the server's --listen address"),
+        (
+            "http://127.0.0.1:1",
+            "HTTP serves only the web console. Use the server's --listen address",
+        ),
         ("velocity://127.0.0.1:1?timeot=3", "Did you mean 'timeout'?"),
         ("127.0.0.1:1,127.0.0.1:2", "use velocity://HOST:PORT,HOST:PORT"),
     ],

@@ -55,11 +55,13 @@ def test_repeated_ids_are_reported_and_counted(load, stored):
     lines = '{"sku": "a", "n": 1}\n{"sku": "a", "n": 2}\n{"sku": "b", "n": 3}\n'
     code, out, err = load(lines, "-c", "stock", "--id-field", "sku")
     assert (code, out) == (0, "2 documents imported\n")
-    assert "1 of 3 lines repeat an earlier id" in err and "line 2, id 'a'" in err
+    assert "1 of 3 lines repeated an earlier id" in err and "line 2, id 'a'" in err
     assert stored("stock")["a"]["n"] == 2
     code, out, err = load(lines, "-c", "stock", "--id-field", "sku")
     assert (code, out) == (0, "2 documents imported\n")
-    assert "1 of 3 lines repeat an earlier id" in err and "existing documents replaced: 2\n" in err
+    assert (
+        "1 of 3 lines repeated an earlier id" in err and "existing documents replaced: 2\n" in err
+    )
 
 
 def test_repeated_ids_are_counted_separately_from_replaced_documents(load):
@@ -67,14 +69,14 @@ def test_repeated_ids_are_counted_separately_from_replaced_documents(load):
     lines = [json.dumps({"id": n % 2500}) for n in range(5000)]
     code, out, err = load("\n".join(lines), "-c", "c", "--id-field", "id")
     assert (code, out) == (0, "2500 documents imported\n")
-    assert "2500 of 5000 lines repeat an earlier id" in err and "line 2501, id '0'" in err
+    assert "2500 of 5000 lines repeated an earlier id" in err and "line 2501, id '0'" in err
     assert "existing documents replaced: 2000\n" in err
 
 
 def test_collection_option_overrides_the_records(load, stored):
     line = '{"collection": "users", "id": "u1", "fields": {"name": "%s"}}\n'
     assert load(line % "live")[0] == 0
-    assert load(line % "from the backup", "-c", "restored") == (0, "1 documents imported\n", "")
+    assert load(line % "from the backup", "-c", "restored") == (0, "1 document imported\n", "")
     assert stored("users") == {"u1": {"name": "live"}}
     assert stored("restored") == {"u1": {"name": "from the backup"}}
     other = '{"collection": "jobs", "id": "u1", "fields": {}}'
@@ -194,7 +196,7 @@ def test_output_of_scan_and_get_can_be_imported(load, capsys):
     main(["get", "u", "x", "--meta"])
     over_lines = capsys.readouterr().out
     for number, text in enumerate((line, over_lines)):
-        assert load(text, "-c", f"copy{number}") == (0, "1 documents imported\n", "")
+        assert load(text, "-c", f"copy{number}") == (0, "1 document imported\n", "")
         main(["scan", f"copy{number}", "--meta"])
         assert json.loads(capsys.readouterr().out)["expires"] == json.loads(line)["expires"]
 
@@ -354,4 +356,4 @@ def test_resuming_with_insert_only_counts_existing_documents(load):
     code, out, err = load("".join([*lines, lines[-1]]), *options)
     assert (code, out) == (0, "400 documents imported\n")
     assert "documents skipped because their id exists: 2100\n" in err
-    assert "1 of 401 lines repeat an earlier id" in err and "The first document" in err
+    assert "1 of 401 lines repeated an earlier id" in err and "The first document" in err

@@ -438,7 +438,7 @@ def test_only_the_too_deeply_nested_document_is_skipped(format, load):
         else '{"a":' * 600 + "1" + "}" * 600 + '\n{"n": 1}'
     )
     code, out, err = load(data, "--auto-id", "--on-error", "skip", "--format", format)
-    assert (code, out) == (1, "1 documents imported\n") and "nested" in err
+    assert (code, out) == (1, "1 document imported\n") and "nested" in err
 
 
 def test_object_ids_can_be_mixed_with_integer_ids(load, tmp_path):
@@ -518,7 +518,7 @@ def test_export_format_follows_the_file_extension(name, ending, tmp_path, load):
     by = [] if name == "c.jsonl" else ["--id-field", "_id"]
     assert load(file.read_bytes(), *by, name=f"read{name}{ending}")[:2] == (
         0,
-        "1 documents imported\n",
+        "1 document imported\n",
     )
 
 
@@ -582,7 +582,7 @@ def test_invalid_json_lines_are_skipped(load, rows, tmp_path):
         6: "a document must be an object",
     }.items():
         assert f"line {line}: " in err and why in err
-    assert "invalid documents were skipped: 4 could not be taken" in err
+    assert "invalid documents skipped: 4\n" in err
 
 
 ROWS = 'id,n\n1,1\n2,3,4\n3,"x"y\n4,5\n5,"6\n6,7\n'
@@ -596,7 +596,7 @@ def test_invalid_csv_rows_are_skipped(load, tmp_path):
         and "line 4: invalid CSV" in err
     )
     assert "line 6: invalid CSV: unexpected end of data (the row continues to line 7)" in err
-    assert "invalid documents were skipped: 3 could not be taken" in err
+    assert "invalid documents skipped: 3\n" in err
     with velocity.open(tmp_path / "data") as db:
         assert {document.id: document["n"] for document in db["c"].scan()} == {"1": 1, "4": 5}
 
@@ -607,7 +607,7 @@ def test_unreadable_rest_of_a_file_is_reported(load, rows):
     )
     assert (code, out) == (
         1,
-        "1 documents imported\n",
+        "1 document imported\n",
     ) and "the file is unreadable after line 1, document 2" in err
 
 
@@ -625,9 +625,9 @@ def test_unknown_msgpack_extension_is_skipped(load):
 def test_insert_only_keeps_existing_documents(load, rows):
     assert rows("id,n\n1,old\n") == [{"id": 1, "n": "old"}]
     code, out, err = load("id,n\n1,new\n2,new\n2,newer\n", "--id-field", "id", "--insert-only")
-    assert (code, out) == (0, "1 documents imported\n")
+    assert (code, out) == (0, "1 document imported\n")
     assert "documents skipped because their id exists: 1\n" in err
-    assert "1 of 2 lines repeat an earlier id (first: line 4" in err
+    assert "1 of 2 lines repeated an earlier id (first: line 4" in err
     assert [row["n"] for row in rows("id,n\n3,x\n")] == ["old", "new", "x"]
 
 
@@ -637,13 +637,13 @@ def test_dry_run_reports_the_same_as_an_import(load, tmp_path, capsys):
     assert main(["export", "--schemas", "-o", str(tmp_path / "all")]) == 0
     assert load((tmp_path / "all").read_bytes(), "--dry-run")[:2] == (
         0,
-        "1 documents would be imported\n",
+        "1 document would be imported\n",
     )
     two = '{"id": 1}\n{"id": 2}\n{"id": 2}'
     dry_run = load(two, "--id-field", "id", "--insert-only", "--dry-run")
     done = load(two, "--id-field", "id", "--insert-only")
-    assert dry_run[::2] == done[::2] and dry_run[1].endswith("\n1 documents would be imported\n")
-    assert done[1] == "1 documents imported\n"
+    assert dry_run[::2] == done[::2] and dry_run[1].endswith("\n1 document would be imported\n")
+    assert done[1] == "1 document imported\n"
 
 
 def test_skip_option_passes_over_an_invalid_line(rows):

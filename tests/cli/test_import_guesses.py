@@ -358,5 +358,5 @@ def test_resuming_counts_rows_and_repeated_ids(load):
     content = "k,v\n" + "".join(f"{n % 1500},x \n" for n in range(2500))
     outcome = load(content, "--id-field k")
     assert len(outcome.rows) == 1500 and "1000 of 2500 lines repeat" in outcome.messages
-    assert "2500 fields contain surrounding spaces" in outcome.messages
+    assert "2,500 fields contain surrounding spaces" in outcome.messages
     assert load(content, "--skip 2498").column("k") == [998, 999]

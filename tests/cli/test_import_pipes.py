@@ -36,7 +36,7 @@ def command(directory):
 def test_documents_before_an_invalid_line_are_stored(piped):
     code, messages, count = piped('{"n": 1}\n5\n{"n": 3}\n')
     assert (code, count) == (2, 1)
-    assert messages.endswith("(1 documents imported). Fix the line and resume with --skip 1\n")
+    assert messages.endswith("(1 document imported). Fix the line and resume with --skip 1\n")
 
 
 def test_a_table_is_validated_first(piped):

@@ -139,7 +139,7 @@ def test_nodes_connect_when_clients_have_used_up_the_limit(tmp_path, monkeypatch
     with SecuredCluster(tmp_path) as cluster:
         n1 = cluster.start("n1", peers={"n2": cluster.addresses["n2"]})
         cluster.connect()
-        with pytest.raises(velocity.UnavailableError, match="limit of 1 connections"):
+        with pytest.raises(velocity.UnavailableError, match="limit of 1 connection"):
             cluster.connect(timeout=1)
         cluster.start("n2", peers={"n1": cluster.addresses["n1"]})
         assert n1.create_collection("jobs", consistency="strong").put("a", {}) == 1

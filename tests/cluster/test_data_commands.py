@@ -78,7 +78,7 @@ def test_import_options(cluster, run, tmp_path, level):
     assert run("import", "jobs.csv", *by_id, "--dry-run").out.endswith(
         "\n2 documents would be imported\n"
     )
-    assert run("import", "jobs.csv", *by_id, "--insert-only").out == "1 documents imported\n"
+    assert run("import", "jobs.csv", *by_id, "--insert-only").out == "1 document imported\n"
     printed = run("import", "bad.jsonl", *by_id, "--insert-only", "--on-error", "skip", code=1)
     assert "line 2: " in printed.err and "because their id exists: 1\n" in printed.err
     expected = {"a": 0, "b": 2, "d": 5}

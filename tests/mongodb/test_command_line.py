@@ -57,8 +57,8 @@ def test_export_and_import_keep_a_collection_unsharded(run, db, tmp_path):
     run("put", "jobs", "a", '{"n": 1}', "--unsharded")
     run("export", "--schemas", "-o", "jobs.jsonl")
     run("drop", "jobs", "--yes")
-    assert run("import", "jobs.jsonl", "--dry-run") == "1 documents would be imported\n"
-    assert run("import", "jobs.jsonl") == "1 documents imported\n"
+    assert run("import", "jobs.jsonl", "--dry-run") == "1 document would be imported\n"
+    assert run("import", "jobs.jsonl") == "1 document imported\n"
     (tmp_path / "rows.csv").write_text("n,m\n1,2\n3,4\n")
     run("import", "rows.csv", "-c", "rows", "--auto-id", "--unsharded")
     assert db["jobs"]["a"].fields == {"n": 1}
@@ -75,7 +75,7 @@ def test_administration(run, db):
     sample = json.loads(run("top", "--count", "1", "--interval", "0"))
     assert sample["ok"] and sum(sample["shards"].values()) == sample["documents"] == 50
     assert sample["rates"] == {"growth": 0}
-    assert "given back" in run("compact")
+    assert "reclaimed" in run("compact")
     assert "50 documents" in run("backup", "full.vdb")
     assert "50 documents" in run("backup", "next.vdb", "--since", "full.vdb")
     assert main(["restore", "-d", "restored", "full.vdb", "next.vdb"]) == 0

@@ -173,7 +173,7 @@ def toml(token, table="access"):
 
 
 class Serve(Program):
-    """`velocity serve` with a grant for TOKEN, and with a web UI that has the token "page"."""
+    """`velocity serve` with a grant for TOKEN, and with a web console that has the token "page"."""
 
     def __init__(self, directory):
         self.config, self.page_token = directory / "server.toml", directory / "token"

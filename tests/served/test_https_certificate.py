@@ -1,4 +1,4 @@
-"""The certificate of the web UI and the ColonyOS API: an error names the file and its problem."""
+"""The certificate of the web console and the ColonyOS API: an error names the file and its problem."""
 
 from __future__ import annotations
 

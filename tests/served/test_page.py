@@ -194,7 +194,7 @@ def test_token_is_required_for_data(db):
         (["--http", "unix:page"], "must be HOST:PORT, got the Unix socket unix:page"),
         (["--http", "8101"], "address must be HOST:PORT"),
         (["--http", "127.0.0.1:0", "--http-token", "none"], "No such file"),
-        (["--http", "127.0.0.1:0", "--http-token", os.devnull], "the token file is empty"),
+        (["--http", "127.0.0.1:0", "--http-token", os.devnull], f"{os.devnull} is empty"),
         (["--http", "127.0.0.1:0", "--tls-cert", os.devnull, "--tls-key", os.devnull], os.devnull),
     ],
 )

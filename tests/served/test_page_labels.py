@@ -16,7 +16,7 @@ from velocity.py.wire.addresses import address_of
 
 @pytest.fixture
 def page(tmp_path):
-    """The web UI of a read-only process, which has the health check replica_lag."""
+    """The web console of a read-only process, which has the health check replica_lag."""
     with velocity.open(tmp_path / "data", storage_mode="persistent") as owner:
         owner.create_collection("users").put("a", {"n": 1})
         with (

@@ -1,4 +1,4 @@
-"""The job queues in the web UI."""
+"""The job queues in the web console."""
 
 from __future__ import annotations
 

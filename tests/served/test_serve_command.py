@@ -240,7 +240,7 @@ def test_sighup_reloads_the_certificates(tmp_path):
         process.send_signal(signal.SIGHUP)
         logged = process.stderr.readline() + process.stderr.readline()
         assert "cannot reload the TLS certificates" in logged
-        assert "web UI: the previous certificate stays in use" in logged
+        assert "web console: the previous certificate stays in use" in logged
         shutil.copytree(tmp_path / "new", tmp_path / "old", dirs_exist_ok=True)
         process.send_signal(signal.SIGHUP)
         with velocity.connect(address, tls=new, timeout=DEADLINE) as client:

@@ -114,6 +114,7 @@ def test_python_layer_imports_only_allowed_core_modules():
         "instances",
         "interrupts",
         "limits",
+        "plurals",
         "suggestions",
         "usage",
         "waiting",

@@ -116,7 +116,7 @@ def test_schema_is_enforced(db):
 
 def test_invalid_arguments_are_rejected(jobs):
     for values in ((), ("a", "b")):
-        with pytest.raises(TypeError, match="expected 1 values"):
+        with pytest.raises(TypeError, match="expected 1 value"):
             claim_of(jobs).take(values)
     for wrong in ({"$set": {"a": 1}}, {"worker": 1}, {"since": 1}):
         with pytest.raises(QueryError, match="must set each field once"):

@@ -134,8 +134,10 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
         """Return a table of the first documents, for notebooks."""
         from html import escape
 
+        from velocity._core.plurals import counted
+
         table: str = self.find(sort="_id", limit=10)._repr_html_()
-        return f"{escape(repr(self))} {self._estimated_count():,} documents{table}"
+        return f"{escape(repr(self))} {counted(self._estimated_count(), 'documents')}{table}"
 
     def _ipython_key_completions_(self) -> list[str]:
         return [document.id for document in self.scan(limit=100)]

@@ -162,7 +162,9 @@ def _installed(scheme: str) -> Factory:
         near = similar(scheme, known)
         remedy = None if near else "Install the package that provides its backend"
         if scheme in ("http", "https"):
-            remedy = "HTTP serves only the web UI. Use the server's --listen address, as HOST:PORT"
+            remedy = (
+                "HTTP serves only the web console. Use the server's --listen address, as HOST:PORT"
+            )
         problem = f"unknown URL scheme {scheme!r}: expected {' or '.join(map(repr, known))}"
         raise ConfigError(problem, suggestions=near, remedy=remedy)
     if len(found) > 1:

@@ -86,7 +86,7 @@ def make_parser() -> Parser:
         help="print the version and exit",
     )
     parser.add_argument(
-        "-d", "--data-dir", metavar="DIR", help="data directory ($VELOCITY_DATA_DIR by default)"
+        "-d", "--data-dir", metavar="DIR", help="data directory (default: $VELOCITY_DATA_DIR)"
     )
     commands = parser.add_commands("command", help=argparse.SUPPRESS)  # listed in groups below
     for module in (

@@ -6,7 +6,6 @@ to it.
 
 from __future__ import annotations
 
-import codecs
 import math
 import os
 import sys
@@ -155,13 +154,12 @@ def read_settings(path: str) -> dict[str, Any]:
         import tomllib
     else:
         import tomli as tomllib
+    from velocity.py.runtime.text import decode_text
 
     checked = path_setting("path", path)
     try:
         with open(checked, "rb") as file:
-            data = file.read()
-        is_utf16 = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-        return dict(tomllib.loads(data.decode("utf-16" if is_utf16 else "utf-8-sig")))
+            return dict(tomllib.loads(decode_text(file.read())))
     except OSError as error:
         raise ConfigError(
             f"{path}: cannot read the configuration file: {error.strerror}"

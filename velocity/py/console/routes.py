@@ -179,5 +179,5 @@ def respond(request: Request) -> Response:
         message = str(error) if request.path in ACTIONS else request.subject.message_of(error)
         return error_response(next(statuses, 503), message)
     except Exception:  # a dropped connection would look like an outage
-        logger.exception("web UI: a request for %s failed", request.path)
+        logger.exception("web console: a request for %s failed", request.path)
         return error_response(500, "internal error. The server's log output has the details")

@@ -68,7 +68,7 @@ class Sampler:
             self._record(self.source.subject)
         except Exception as error:  # sampling must continue
             if not isinstance(error, (VelocityError, InputError)) and self.status.error is None:
-                logger.exception("web UI: reading the statistics failed")
+                logger.exception("web console: reading the statistics failed")
             self.history.interrupt()
             message = redacted(self.source.subject.message_of(error))
             self.status = self.status._replace(started=None, error=message)

@@ -52,7 +52,7 @@ HEADERS = {
 
 
 class PageServer:
-    """Serves the web UI and its endpoints until it is closed. `token` and `grants` may change."""
+    """Serves the web console and its endpoints until closed. `token` and `grants` may change."""
 
     def __init__(
         self,
@@ -73,14 +73,16 @@ class PageServer:
         config = db if isinstance(db, Config) else db.config
         if address.path is not None:
             raise ConfigError(
-                f"the web UI address must be HOST:PORT, got the Unix socket {address.text}"
+                f"the web console address must be HOST:PORT, got the Unix socket {address.text}"
             )
         if not address.is_local and not ((token or config.access) and certificate):
             raise ConfigError(
-                f"{address.text} is not a loopback address, so the web UI requires a TLS "
+                f"{address.text} is not a loopback address, so the web console requires a TLS "
                 "certificate, its key and a token"
             )
-        self.certificate = None if certificate is None else HTTPSCertificate(*certificate, "web UI")
+        self.certificate = (
+            None if certificate is None else HTTPSCertificate(*certificate, "web console")
+        )
         self.token, self.grants = token, config.access
         self._certificate_path = certificate and certificate[0]
         try:
@@ -139,7 +141,7 @@ class _Server(ThreadingHTTPServer):
         self.sampler: Sampler | None = None
         self.stopping, self.may_write = False, may_write
         self.collectors: list[Any] = []
-        self.denials = RejectionLog("requests to the web UI were denied")
+        self.denials = RejectionLog("requests to the web console were denied")
         self.host = address.host
         self.address_family = address.family
         self.connections, self.queries = Connections(), QuerySlots()
@@ -175,7 +177,7 @@ class _Server(ThreadingHTTPServer):
         super().shutdown_request(request)
 
     def handle_error(self, request: Any, client_address: Any) -> None:
-        logger.debug("web UI: the connection from %s failed", client_address, exc_info=True)
+        logger.debug("web console: the connection from %s failed", client_address, exc_info=True)
 
 
 class _Handler(BaseHTTPRequestHandler):
@@ -220,7 +222,7 @@ class _Handler(BaseHTTPRequestHandler):
         if response.status in (401, 403):  # the URL and the headers may have secrets
             origin = host_and_port(self.client_address)
             self.server.denials.warn(
-                f"web UI: client {origin}: request denied", json.loads(response.body)["error"]
+                f"web console: client {origin}: request denied", json.loads(response.body)["error"]
             )
         connections.sending(self.connection, len(response.body))
         self._send(response, body=self.command != "HEAD")
@@ -313,7 +315,7 @@ class _Handler(BaseHTTPRequestHandler):
         if token is not None and hmac.compare_digest(presented, token.encode()):
             if grants is None:
                 return UNRESTRICTED
-            return Permissions("the web UI's token", [(Role.READ_ONLY, None)], on_node)
+            return Permissions("the web console's token", [(Role.READ_ONLY, None)], on_node)
         if grants is None or not presented:
             return None
         found = permissions_of(
@@ -341,4 +343,4 @@ class _Handler(BaseHTTPRequestHandler):
             self.wfile.write(response.body)
 
     def log_message(self, format: str, *values: object) -> None:
-        logger.debug("web UI: " + format, *values)
+        logger.debug("web console: " + format, *values)

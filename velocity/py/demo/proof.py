@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 from velocity._core.document import Document
+from velocity._core.plurals import counted
 from velocity.py.api.database import VelocityDB
 from velocity.py.backup.verify import verify
 from velocity.py.config.settings import Config
@@ -89,5 +90,6 @@ def _stale(jobs: dict[str, Document], runs: dict[str, Document]) -> Iterator[str
 
 def _acknowledged(proof: Proof, first: WorkerResult, second: WorkerResult) -> None:
     faults = [f"only {second.done_before:,} were found"] if second.done_before < first.done else []
-    claim = f"all {first.done:,} jobs acknowledged before the kill were recovered as done"
+    jobs, verb = counted(first.done, "jobs"), "was" if first.done == 1 else "were"
+    claim = f"the {jobs} acknowledged before the kill {verb} recovered as done"
     proof.check(claim, faults)

@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from velocity._core.errors import ConfigError
+from velocity._core.plurals import counted
 from velocity.py.api.database import VelocityDB
 from velocity.py.config.settings import Config
 from velocity.py.demo.jobs import Body, TraceError, synthetic_jobs, trace_jobs
@@ -70,7 +71,7 @@ class Demo:
         try:
             first = self._work(directory, 1, total, kill_at=total // 2)
             print(
-                f"killed the worker process (SIGKILL) after {first.done:,} jobs were "
+                f"killed the worker process (SIGKILL) after {counted(first.done, 'jobs')} had been "
                 "acknowledged as done"
             )
             print("starting a second worker process to finish the remaining jobs")

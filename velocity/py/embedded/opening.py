@@ -310,13 +310,15 @@ def _open_engine(config: Config, entry: _Directory) -> OpenEngine:
     close_at_exit(engine, start_following(engine) if config.read_only else None)
     seconds = time.monotonic() - started
     if seconds >= SLOW_OPEN:
+        from velocity._core.plurals import counted
+
         counters = engine.stats()
         logger.warning(
-            "%s: opening took %.1f seconds (%d documents, %s in %d log segments)",
+            "%s: opening took %.1f seconds (%s, %s in %s)",
             config.data_dir or "memory",
             seconds,
-            counters["documents"],
+            counted(counters["documents"], "documents"),
             shown(counters["disk_usage"]),
-            counters["segments"],
+            counted(counters["segments"], "log segments"),
         )
     return engine

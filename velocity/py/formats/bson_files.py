@@ -7,6 +7,7 @@ from decimal import Decimal
 from functools import partial
 from typing import IO, Any
 
+from velocity._core.plurals import counted
 from velocity.py.formats.conversion import datetimes_in, object_of
 from velocity.py.formats.errors import CorruptInputError, InputError, library
 from velocity.py.formats.extended_json import binary, date, timestamp
@@ -57,7 +58,7 @@ def _encoded_documents(file: IO[bytes]) -> Iterator[bytes]:
         if not _EMPTY <= size <= ENCODED_MAX:
             raise CorruptInputError(
                 f"invalid BSON: a document must have between {_EMPTY} bytes and "
-                f"{ENCODED_MAX >> 20} MiB, got {size:,} bytes"
+                f"{ENCODED_MAX >> 20} MiB, got {counted(size, 'bytes')}"
             )
         data = start + file.read(size - 4)
         if len(data) < size:

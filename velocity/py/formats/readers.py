@@ -9,6 +9,7 @@ from contextlib import ExitStack
 from itertools import islice
 from typing import Any, NamedTuple
 
+from velocity._core.plurals import counted
 from velocity.py.formats import (
     archives,
     bson_files,
@@ -203,7 +204,7 @@ def _format(start: bytes, path: str) -> str:
         return "xlsx"
     named = format_of(path)
     if named in _CONTAINERS and any(magic.startswith(start) for magic in (*_MAGIC, _ZIP)):
-        raise InputError(f"the {named} file is truncated: it has {len(start)} bytes")
+        raise InputError(f"the {named} file is truncated: it has {counted(len(start), 'bytes')}")
     if named in _NAMED:
         return named
     if msgpack_values.is_msgpack(start) or (named == "msgpack" and start[:1] not in (b"{", b"[")):

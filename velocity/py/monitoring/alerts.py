@@ -1,6 +1,6 @@
 """Alerts: conditions that will cause failures unless an operator acts.
 
-health() reports them. The metrics, the web UI and the log output all use its messages.
+health() reports them. The metrics, the web console and the log output all use its messages.
 """
 
 from __future__ import annotations

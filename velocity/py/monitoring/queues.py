@@ -1,4 +1,4 @@
-"""The figures of job queues, for the metrics, the web UI and the command line."""
+"""The figures of job queues, for the metrics, the web console and the command line."""
 
 from __future__ import annotations
 

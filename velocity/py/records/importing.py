@@ -8,6 +8,8 @@ from dataclasses import dataclass
 from datetime import tzinfo
 from typing import Literal, TypedDict
 
+from velocity._core.plurals import counted
+
 Paths = str | os.PathLike[str] | Iterable[str | os.PathLike[str]]
 
 
@@ -120,7 +122,8 @@ class ImportReport:
     dry_run: bool
 
     def __str__(self) -> str:
-        count = f"{self.documents} documents {'would be ' if self.dry_run else ''}imported"
+        documents = counted(self.documents, "documents", separator="")
+        count = f"{documents} {'would be ' if self.dry_run else ''}imported"
         columns = [f"  {each.field}: {each.type} (from the {each.origin})" for each in self.columns]
         return "\n".join([count, *columns, *self.errors, *self.notes])
 

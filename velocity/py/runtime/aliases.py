@@ -1,6 +1,6 @@
 """Every public name that has been replaced, and the code that keeps the old name working.
 
-The manual and output for people use only the current names, and --help marks the aliases as such.
+Help and output for people use only the current names, and the manual lists aliases in Upgrading.
 Output for programs (dicts, JSON, metrics) has both.
 
 `velocity.py.colonyos` is absent: it is the package that `velocity.colonyos` re-exports.

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
 from velocity._core.engine import Engine, Request, TLSContext
 from velocity._core.errors import PermissionDeniedError, VelocityError
+from velocity._core.plurals import counted
 from velocity.py.api.database import VelocityDB
 from velocity.py.config.access import Role
 from velocity.py.config.tls import TLSConfig, endpoint_of
@@ -194,7 +195,9 @@ class Clients:
         """Raise ConnectionError, after which clients of every release try their next address."""
         limit = connection_limits(self.relayed)[0] if secured or self._node else CLIENTS_MAX
         if len(self._admitted) >= limit:
-            raise ConnectionError(f"the server has reached its limit of {limit:,} connections")
+            raise ConnectionError(
+                f"the server has reached its limit of {counted(limit, 'connections')}"
+            )
 
     def _welcome(self, caller: Caller) -> bytes:
         if self._node is None:

@@ -9,6 +9,7 @@ from dataclasses import replace
 from typing import Any
 
 from velocity._core.errors import SchemaError, VelocityError
+from velocity._core.plurals import counted
 from velocity._core.suggestions import did_you_mean
 from velocity._core.usage import warn_application
 from velocity.py.api.collection import Collection
@@ -44,8 +45,8 @@ def import_file(
         raise SchemaError(as_keywords(str(error))) from None
     if report.repeated and not (settings.dry_run or settings.insert_only):
         warn_application(
-            f"{report.repeated} rows replaced an earlier row with the same id. To keep all, pass "
-            "auto_id=True, or several columns as id_field"
+            f"{counted(report.repeated, 'rows')} replaced an earlier row with the same id. "
+            "To keep all, pass auto_id=True, or several columns as id_field"
         )
     return replace(
         report, notes=[*map(as_keywords, report.notes)], errors=[*map(as_keywords, report.errors)]

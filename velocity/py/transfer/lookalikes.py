@@ -5,6 +5,7 @@ from __future__ import annotations
 import unicodedata
 from typing import Any
 
+from velocity._core.plurals import counted
 from velocity.py.formats.errors import InputError
 from velocity.py.transfer.summary import Position
 
@@ -51,8 +52,9 @@ class Normalizer:
     def notes(self) -> list[str]:
         if not self._count:
             return []
+        fields = counted(self._count, "fields contain", "field contains")
         return [
-            f"{self._count} fields contain surrounding spaces, no-break spaces or combining "
+            f"{fields} surrounding spaces, no-break spaces or combining "
             "accents, so queries for the usual spelling will not match them "
             f"(first: {self._first}). Use --clean to normalize them"
         ]

@@ -15,6 +15,7 @@ from velocity._core.errors import (
     UnavailableError,
     VelocityError,
 )
+from velocity._core.plurals import counted
 from velocity.py.api.backend import Op
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
@@ -64,7 +65,7 @@ class Store:
         return self._db.collection(name)
 
     def resume_hint(self, action: str) -> str:
-        done = f"({self.summary.documents} documents imported)"
+        done = f"({counted(self.summary.documents, 'documents', separator='')} imported)"
         return f"{done}. {action} with --skip {self._read}" if self._read else done
 
     def store(self, batch: list[InputDocument]) -> None:

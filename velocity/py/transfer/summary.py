@@ -111,7 +111,7 @@ class Summary:
             total = self.documents + self.repeated
             kept = "first" if insert_only else "last"
             notes.append(
-                f"{self.repeated} of {total} {self.unit}s repeat an earlier id "
+                f"{self.repeated} of {total} {self.unit}s repeated an earlier id "
                 f"(first: {self._first_repeated}). The {kept} document with each id was kept. To "
                 "keep all, use --auto-id, or --id-field for each column of a compound id"
             )
@@ -127,9 +127,7 @@ class Summary:
                 "the document's id. Use --id-field _id to make it the id"
             )
         if self.invalid:
-            notes.append(
-                f"invalid documents were skipped: {self.invalid} could not be taken from the input"
-            )
+            notes.append(f"invalid documents skipped: {self.invalid}")
         if self.corrupt_at:
             notes.append(
                 f"the file is unreadable after {self.corrupt_at}. Repair it and import it again"

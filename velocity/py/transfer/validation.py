@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
+from velocity._core.plurals import counted
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.dry_run import validate_ops
@@ -67,10 +68,11 @@ class Validation(Destination):
         self.flush()
         count = self.summary.invalid
         if count and self._settings.on_error == "stop":
-            found = f"more than {ERRORS_SHOWN}" if count > ERRORS_SHOWN else count
+            found = counted(min(count, ERRORS_SHOWN), "errors")
+            more = "more than " if count > ERRORS_SHOWN else ""
             raise InputError(
-                f"{self.summary.errors[0]} (0 documents imported). Found {found} "
-                f"error{'s' * (count > 1)}. Fix the input, or use --on-error skip"
+                f"{self.summary.errors[0]} (0 documents imported). Found {more}{found}. "
+                "Fix the input, or use --on-error skip"
             )
 
     def _copy_definition(self, name: str) -> None:

@@ -94,7 +94,9 @@ cdef class Index:
         try:
             for value in values:
                 if i == self.ix.field_count:
-                    raise ValueError(f"too many values: index {self.name!r} has {i} fields")
+                    from velocity._core.plurals import counted
+                    raise ValueError(
+                        f"too many values: index {self.name!r} has {counted(i, 'fields')}")
                 pykey_append(value, self.ix.descending[i] != 0, <size_t>-1, &key)
                 i += 1
             return (<const char *>key.data)[:key.size] if key.size else b""

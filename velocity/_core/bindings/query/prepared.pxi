@@ -84,7 +84,8 @@ cdef class PreparedClaim:
         with cython.critical_section(self):
             bound = self._bound
         if len(values) != len(self._given):
-            raise TypeError(f"expected {len(self._given)} values, got {len(values)}")
+            from velocity._core.plurals import counted
+            raise TypeError(f"expected {counted(len(self._given), 'values')}, got {len(values)}")
         if bound is None or not self._collection._is_current(bound.cached):
             bound = self._prepare()
         if bound is not None:

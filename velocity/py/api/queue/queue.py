@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Generic, NoReturn, overload
 from velocity._core.engine import QueueBase, QueueCalls, Renewer, check_write, make_jobs, new_job_id
 from velocity._core.errors import QueryError, SchemaError, UnavailableError
 from velocity._core.limits import Limits
+from velocity._core.plurals import counted
 from velocity._core.usage import forwarder
 from velocity._core.waiting import steady_clock
 from velocity.py.api.queue import events, inspection, listing, schedules, settings
@@ -376,7 +377,9 @@ class Queue(Generic[Body]):
             if not isinstance(job, Job) or job._state is not self._state:
                 raise QueryError(f"jobs must be claimed from {self!r}, got {job!r:.80}")
         if len(results) != len(jobs):
-            raise QueryError(f"results must have {len(jobs)} values, got {len(results)}")
+            raise QueryError(
+                f"results must have {counted(len(jobs), 'values')}, got {len(results)}"
+            )
         return complete_all(self._state, jobs, results)
 
     def job(self, receipt: str) -> Job[Body]:

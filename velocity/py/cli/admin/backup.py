@@ -5,11 +5,12 @@ from __future__ import annotations
 import argparse
 from typing import Any
 
+from velocity._core.plurals import counted
 from velocity.py.backup.repair import repair
 from velocity.py.backup.restore import restore
 from velocity.py.cli.common.console import Progress
 from velocity.py.cli.common.database import open_database
-from velocity.py.cli.common.numbers import counted, human_size
+from velocity.py.cli.common.numbers import human_size
 from velocity.py.cli.common.options import add_command, add_database, add_files, add_json, data_dir
 from velocity.py.cli.common.skipping import SkipReport, add_skip_entry
 from velocity.py.cli.common.values import print_result

@@ -62,7 +62,7 @@ def _add_init_action(actions: Any) -> None:
         ["cluster init -d first --node-id n1"],
         "Run it once. Then start every node, including this one, with 'velocity serve --join'.",
     )
-    add_data_dir(parser, "data directory of the first node ($VELOCITY_DATA_DIR by default)")
+    add_data_dir(parser, "data directory of the first node (default: $VELOCITY_DATA_DIR)")
     parser.set_defaults(storage_mode=None)
     parser.add_argument("--node-id", metavar="NAME", required=True, help="id of the first node")
     add_json(parser)
@@ -111,7 +111,7 @@ def _add_membership_actions(actions: Any) -> None:
     )
     _add_node_connection(parser)
     parser.add_argument(
-        "name", nargs="?", help="id of the new leader (the most up-to-date voter by default)"
+        "name", nargs="?", help="id of the new leader (default: the most up-to-date voter)"
     )
     add_json(parser)
 
@@ -179,7 +179,7 @@ def _add_repair_actions(actions: Any) -> None:
         "one with the highest index. It does not change the directory, and needs no majority.",
     )
     add_connection(parser, "address of the node, if it is running")
-    add_data_dir(parser, "data directory of the stopped node ($VELOCITY_DATA_DIR by default)")
+    add_data_dir(parser, "data directory of the stopped node (default: $VELOCITY_DATA_DIR)")
     parser.set_defaults(storage_mode=None)
     add_json(parser)
 
@@ -194,7 +194,7 @@ def _add_repair_actions(actions: Any) -> None:
         "becomes the only member. Its former peers can join with empty directories. Choose the "
         "node with 'velocity cluster position'.",
     )
-    add_data_dir(parser, "data directory of the stopped node ($VELOCITY_DATA_DIR by default)")
+    add_data_dir(parser, "data directory of the stopped node (default: $VELOCITY_DATA_DIR)")
     parser.set_defaults(storage_mode=None)
     add_skip_entry(parser)
     add_json(parser)

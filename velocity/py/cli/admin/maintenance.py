@@ -5,8 +5,9 @@ from __future__ import annotations
 import argparse
 from typing import Any
 
+from velocity._core.plurals import counted
 from velocity.py.backup.verify import verify
-from velocity.py.cli.common.numbers import counted, human_size
+from velocity.py.cli.common.numbers import human_size
 from velocity.py.cli.common.options import (
     add_command,
     add_database,
@@ -45,7 +46,7 @@ def add_commands(commands: Any) -> None:
 def run_compact(options: argparse.Namespace) -> int:
     with open_for_writing(options) as db:
         size = db.compact()
-    print_result(options, {"given_back": size}, f"{human_size(size)} given back")
+    print_result(options, {"given_back": size}, f"{human_size(size)} reclaimed")
     return 0
 
 

@@ -56,13 +56,7 @@ def add_commands(commands: Any) -> None:
         metavar="SECONDS",
         help="refresh interval in seconds (default: 1)",
     )
-    parser.add_compatibility_option(
-        ALIASES["--interval"],
-        dest="interval",
-        type=float,
-        metavar="SECONDS",
-        help="alias of --interval (default: 1)",
-    )
+    parser.add_compatibility_option(ALIASES["--interval"], dest="interval", type=float)
     parser.add_argument(
         "--count",
         type=int,

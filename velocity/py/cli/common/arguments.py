@@ -32,17 +32,6 @@ _YIELDING = (
 _NEGATIVE_NUMBER = re.compile(r"-\.?\d")
 
 
-def _is_current(action: argparse.Action) -> bool:
-    return not hasattr(action, "for_compatibility")
-
-
-class _Formatter(argparse.RawDescriptionHelpFormatter):
-    """Leaves the options that only exist for old scripts out of the usage line."""
-
-    def add_usage(self, usage: str | None, actions: Any, groups: Any, prefix: Any = None) -> None:
-        super().add_usage(usage, list(filter(_is_current, actions)), groups, prefix)
-
-
 class Parser(argparse.ArgumentParser):
     """An ArgumentParser that reports invalid input in one line.
 
@@ -60,13 +49,12 @@ class Parser(argparse.ArgumentParser):
     """
 
     def __init__(self, **settings: Any) -> None:
-        super().__init__(formatter_class=_Formatter, **settings)
+        super().__init__(formatter_class=argparse.RawDescriptionHelpFormatter, **settings)
         self.summary = ""
         self.examples: Sequence[str] = ()
         self.commands: dict[str, Parser] = {}
         self.default_command: str | None = None
         self._command_noun = ""
-        self._compatibility_group: Any = None
         self.register("type", int, _integer)
         self.register("type", float, _number)
 
@@ -79,10 +67,8 @@ class Parser(argparse.ArgumentParser):
         return action
 
     def add_compatibility_option(self, name: str, **settings: Any) -> None:
-        """Add an option that only exists for old scripts. The help lists it in its own group."""
-        if self._compatibility_group is None:
-            self._compatibility_group = self.add_argument_group("accepted for compatibility")
-        self._compatibility_group.add_argument(name, **settings).for_compatibility = True
+        """Add an option that only exists for old scripts. Help and completion omit it."""
+        self.add_argument(name, help=argparse.SUPPRESS, **settings)
 
     @property
     def visible_commands(self) -> dict[str, Parser]:
@@ -97,7 +83,8 @@ class Parser(argparse.ArgumentParser):
     @property
     def visible_options(self) -> dict[str, argparse.Action]:
         """The options that completion and suggestions offer, by each of their names."""
-        return {name: action for name, action in self._options().items() if _is_current(action)}
+        options = self._options().items()
+        return {name: action for name, action in options if action.help != argparse.SUPPRESS}
 
     def error(self, message: str) -> NoReturn:
         message = redaction.redacted(message)

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from velocity.py.cli.common.arguments import Parser
-from velocity.py.runtime.aliases import ALIASES
 
 GROUPS = {
     "Data": (
@@ -25,7 +24,7 @@ def command_list(commands: Mapping[str, Parser]) -> str:
     """Format the commands and their summaries, group by group."""
     width = max(map(len, commands))
     groups = []
-    for title, names in {**GROUPS, "Aliases": ALIASES.values()}.items():
+    for title, names in GROUPS.items():
         lines = [f"  {n:{width}}  {commands[n].summary}" for n in names if n in commands]
         if lines:
             groups.append("\n".join([f"{title}:", *lines]))

@@ -17,6 +17,7 @@ from velocity.py.copying.endpoints import is_address
 from velocity.py.formats.errors import InputError
 from velocity.py.records.enums import StorageMode
 from velocity.py.runtime.aliases import spellings
+from velocity.py.runtime.text import decode_text
 
 DEFAULT_MODE = StorageMode.PERSISTENT.value
 _DURABLE_MODES = [mode.value for mode in StorageMode if mode.durable]
@@ -24,6 +25,7 @@ HELP_WIDTH = 78
 CONNECT_VARIABLE = "VELOCITY_CONNECT"
 CONNECT_TIMEOUT = 5.0  # seconds
 TOKEN_VARIABLE = "VELOCITY_TOKEN"
+_TOKEN_FILE_MAX = 4 * TOKEN_MAX  # bytes, with space for UTF-16 and blank lines
 
 
 def add_command(
@@ -57,10 +59,7 @@ def add_aliases(commands: Any) -> None:
     for name, parser in list(commands.choices.items()):
         for alias in spellings(name)[1:]:
             description = f"Alias of 'velocity {name}'."
-            each = commands.add_parser(
-                alias, parents=[parser], add_help=False, description=description
-            )
-            each.summary = f"alias of {name}"
+            commands.add_parser(alias, parents=[parser], add_help=False, description=description)
 
 
 def add_json(parser: Parser, help: str = "output the result as one JSON object") -> None:
@@ -116,16 +115,9 @@ def add_files(parser: Parser, help: str) -> None:
     The other options of add_database are accepted, but cause an error or a warning.
     """
     add_data_dir(parser, f"{help} (default: $VELOCITY_DATA_DIR)")
-    add = parser.add_compatibility_option
-    add(
-        "--storage-mode",
-        metavar="MODE",
-        help=f"has no effect (default: {DEFAULT_MODE})",
-        **one_of(_DURABLE_MODES),
-    )
-    add("--connect", metavar="ADDRESS", help="rejected, because this command works on files")
-    for name in ("--tls-ca", "--tls-cert", "--tls-key"):
-        add(name, metavar="FILE", help="has no effect")
+    parser.add_compatibility_option("--storage-mode", **one_of(_DURABLE_MODES))
+    for name in ("--connect", "--tls-ca", "--tls-cert", "--tls-key"):
+        parser.add_compatibility_option(name)
 
 
 def add_connection(parser: Parser, help: str) -> None:
@@ -133,13 +125,13 @@ def add_connection(parser: Parser, help: str) -> None:
     group = parser.add_argument_group("connection")
     parser.set_defaults(connects=True)
     group.add_argument(
-        "--connect", metavar="ADDRESS", help=f"{help} (${CONNECT_VARIABLE} is used by default)"
+        "--connect", metavar="ADDRESS", help=f"{help} (default: ${CONNECT_VARIABLE})"
     )
     group.add_argument(
         "--timeout",
         type=float,
         metavar="SECONDS",
-        help=f"time to wait for the server to respond ({CONNECT_TIMEOUT:g} by default)",
+        help=f"time to wait for the server to respond (default: {CONNECT_TIMEOUT:g})",
     )
     add_tls(
         group,
@@ -150,7 +142,7 @@ def add_connection(parser: Parser, help: str) -> None:
     group.add_argument(
         "--token-file",
         metavar="FILE",
-        help=f"file that contains the access token (${TOKEN_VARIABLE} is used by default)",
+        help=f"file that contains the access token (default: ${TOKEN_VARIABLE})",
     )
 
 
@@ -205,15 +197,25 @@ def token_of(options: argparse.Namespace) -> str | None:
     path = getattr(options, "token_file", None)
     if path is None:
         return os.environ.get(TOKEN_VARIABLE, "").strip() or None
+    return read_token("--token-file", path)
+
+
+def read_token(option: str, path: str) -> str:
+    """Return the token in the file that an option names, without surrounding space."""
     try:
-        with open(path, encoding="utf-8-sig") as file:
-            token = file.read(2 * TOKEN_MAX).strip()
+        with open(path, "rb") as file:
+            data = file.read(_TOKEN_FILE_MAX + 1)
+        if len(data) > _TOKEN_FILE_MAX:
+            raise InputError(f"{option}: {path} must be at most {_TOKEN_FILE_MAX:,} bytes")
+        token = decode_text(data).strip()
     except OSError as error:
-        raise InputError(f"--token-file: cannot read {path}: {error.strerror}") from None
+        raise InputError(f"{option}: cannot read {path}: {error.strerror}") from None
     except UnicodeDecodeError:
-        raise InputError(f"--token-file: {path} must be UTF-8 text") from None
+        raise InputError(f"{option}: {path} must be UTF-8 text") from None
     if not token:
-        raise InputError(f"--token-file: {path} is empty")
+        raise InputError(f"{option}: {path} is empty")
+    if any(each in token for each in "\r\n\0"):
+        raise InputError(f"{option}: {path} must contain only the token, as one line of UTF-8 text")
     return token
 
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 import argparse
 from typing import Any
 
+from velocity._core.plurals import counted
 from velocity.py.cli.common.console import confirm
 from velocity.py.cli.common.database import collection_of, open_database
-from velocity.py.cli.common.numbers import counted
 from velocity.py.cli.common.options import add_collection, add_command, add_database, add_json
 from velocity.py.cli.common.table import NUMBER, Cell, on_terminal, print_table
 from velocity.py.cli.common.values import print_json

@@ -60,7 +60,7 @@ def add_commands(commands: Any) -> None:
         "--ttl",
         type=float,
         metavar="SECONDS",
-        help="time until the document expires (never by default)",
+        help="time until the document expires (default: never)",
     )
     add_unsharded(parser)
     add_native_types(parser)
@@ -96,7 +96,7 @@ def add_commands(commands: Any) -> None:
     parser.add_argument("--start", metavar="ID", help="lower bound of the ids, inclusive")
     parser.add_argument("--end", metavar="ID", help="upper bound of the ids, exclusive")
     parser.add_argument(
-        "--limit", type=int, metavar="N", help="maximum number of documents (all by default)"
+        "--limit", type=int, metavar="N", help="maximum number of documents (default: all)"
     )
     parser.add_argument("--reverse", action="store_true", help="scan in descending id order")
     parser.add_argument("--meta", action="store_true", help="include versions and timestamps")

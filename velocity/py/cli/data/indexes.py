@@ -31,11 +31,11 @@ def add_commands(commands: Any) -> None:
     )
     parser.set_defaults(on_database=True)
     parser.default_command = "list"
-    actions = parser.add_commands("action", help="the action to run (list by default)")
+    actions = parser.add_commands("action", help="the action to run (default: list)")
 
     parser = add_command(actions, "list", run_list, "list indexes", ["index list -d shop users"])
     add_database(parser)
-    parser.add_argument("collection", nargs="?", help="collection name (all by default)")
+    parser.add_argument("collection", nargs="?", help="collection name (default: all)")
     add_json(parser, "output one JSON line per index")
 
     parser = add_command(
@@ -59,7 +59,7 @@ def add_commands(commands: Any) -> None:
     parser.add_argument(
         "--where", metavar="FILTER", help="index only the documents that match this JSON filter"
     )
-    parser.add_argument("--name", help="name of the index (derived from the fields by default)")
+    parser.add_argument("--name", help="name of the index (default: derived from the fields)")
     add_json(parser)
 
     parser = add_command(

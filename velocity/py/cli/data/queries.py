@@ -28,7 +28,7 @@ from velocity.py.formats.json_text import json_type
 from velocity.py.storage.backend import StorageBackend
 
 TABLE_LIMIT = 100  # the default of --limit for a table
-FILTER_HELP = "MongoDB-style filter as JSON (all documents by default)"
+FILTER_HELP = "MongoDB-style filter as JSON (default: all documents)"
 
 
 def add_commands(commands: Any) -> None:
@@ -56,7 +56,7 @@ def add_commands(commands: Any) -> None:
         "--fields",
         metavar="FIELDS",
         type=comma_separated,
-        help="fields to print, such as name,address.city (all by default)",
+        help="fields to print, such as name,address.city (default: all)",
     )
     parser.add_argument(
         "--limit",
@@ -65,7 +65,7 @@ def add_commands(commands: Any) -> None:
         help=f"maximum number of documents (by default {TABLE_LIMIT} in a table, otherwise all)",
     )
     parser.add_argument(
-        "--offset", type=int, metavar="N", default=0, help="skip the first N matches (0 by default)"
+        "--offset", type=int, metavar="N", default=0, help="skip the first N matches (default: 0)"
     )
     parser.add_argument(
         "--explain", action="store_true", help="print the query plan instead of the documents"

@@ -7,10 +7,10 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any
 
+from velocity._core.plurals import counted
 from velocity.py.api.queue.arguments import checked_topic
 from velocity.py.api.queue.queue import Queue
 from velocity.py.cli.common.console import confirm, print_notice
-from velocity.py.cli.common.numbers import counted
 from velocity.py.cli.common.options import add_json
 from velocity.py.cli.common.values import print_result
 from velocity.py.cli.common.writing import open_for_writing

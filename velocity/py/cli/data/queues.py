@@ -39,7 +39,7 @@ def add_commands(commands: Any) -> None:
     )
     parser.set_defaults(on_database=True)
     parser.default_command = "list"
-    actions = parser.add_commands("action", help="the action to run (list by default)")
+    actions = parser.add_commands("action", help="the action to run (default: list)")
 
     summary = "list the queues with their job counts and the age of the oldest ready job"
     parser = add_command(actions, "list", run_list, summary, ["queue list -d shop --json"])

@@ -39,7 +39,7 @@ def add_commands(commands: Any) -> None:
         "--fields",
         metavar="FIELDS",
         type=comma_separated,
-        help="fields to search, with optional weights: title^2,body (all by default)",
+        help="fields to search, with optional weights: title^2,body (default: all)",
     )
     parser.add_argument(
         "--limit",

@@ -1,15 +1,15 @@
-"""Reads a server's grants and the token of its web UI, and reloads them on SIGHUP."""
+"""Reads a server's grants and the token of its web console, and reloads them on SIGHUP."""
 
 from __future__ import annotations
 
 import argparse
 from dataclasses import fields
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 from velocity._core.errors import ConfigError
 from velocity.py.api.database import VelocityDB
 from velocity.py.cli.common.console import print_notice
+from velocity.py.cli.common.options import read_token
 from velocity.py.cli.common.settings import warn
 from velocity.py.config.access import access_setting
 from velocity.py.config.settings import Config, read_settings
@@ -23,17 +23,7 @@ if TYPE_CHECKING:
 
 def http_token(options: argparse.Namespace) -> str | None:
     """Return the token in the file of --http-token, or None without that option."""
-    if options.http_token is None:
-        return None
-    try:
-        token = Path(options.http_token).read_text(encoding="utf-8").strip()
-    except OSError as error:
-        raise InputError(f"{options.http_token}: {error.strerror}") from None
-    except UnicodeDecodeError:
-        raise InputError(f"{options.http_token}: the token file must be UTF-8 text") from None
-    if not token:
-        raise InputError(f"{options.http_token}: the token file is empty")
-    return token
+    return None if options.http_token is None else read_token("--http-token", options.http_token)
 
 
 def reload_access(
@@ -51,7 +41,7 @@ def reload_access(
             page.token = http_token(options)
             print_notice(f"velocity {options.command}: reloaded the token in {options.http_token}")
         except InputError as error:
-            problems.append(f"the web UI's previous token stays in use: {error}")
+            problems.append(f"the web console's previous token stays in use: {error}")
     if db is not None:
         alert = f"warning: {'; '.join(problems)}" if problems else None
         owned_backend(db).admin.alerts["access"] = alert

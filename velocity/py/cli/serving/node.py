@@ -29,13 +29,13 @@ def add_node(parser: argparse.ArgumentParser) -> None:
     node.add_argument(
         "--advertise",
         metavar="ADDRESS",
-        help="address at which the other nodes reach this one (that of --listen by default)",
+        help="address at which the other nodes reach this one (default: that of --listen)",
     )
     node.add_argument(
         "--election-timeout",
         metavar="SECONDS",
         type=float,
-        help="time without a leader after which an election may start (0.6 by default)",
+        help="time without a leader after which an election may start (default: 0.6)",
     )
     node.add_argument(
         "--metadata",

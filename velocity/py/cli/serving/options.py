@@ -63,9 +63,9 @@ def add_server_options(parser: Parser) -> None:
         help="allow non-loopback addresses without TLS, that is, without encryption or "
         "authentication",
     )
-    web = parser.add_argument_group("web UI")
+    web = parser.add_argument_group("web console")
     web.add_argument(
-        "--http", metavar="HOST:PORT", help="serve the web UI, health checks and metrics"
+        "--http", metavar="HOST:PORT", help="serve the web console, health checks and metrics"
     )
     web.add_argument(
         "--http-token", metavar="FILE", help="require the bearer token in this file for --http"
@@ -125,5 +125,5 @@ def _default_mode(settings: Settings) -> str:
 
 def server_tls(options: argparse.Namespace) -> TLSConfig | None:
     if options.http and options.tls_ca is None and options.tls_cert and options.tls_key:
-        return None  # HTTPS for the web UI only, which requires no client certificates
+        return None  # HTTPS for the web console only, which requires no client certificates
     return tls_of(options)

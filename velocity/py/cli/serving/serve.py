@@ -41,6 +41,8 @@ def run_serve(options: argparse.Namespace) -> int:
         if options.http is None:
             raise
         if not ui.can_attach(options, config):
-            advice = f"For the web UI alone, run: velocity ui {shlex.quote(str(config.data_dir))}"
+            advice = (
+                f"For the web console alone, run: velocity ui {shlex.quote(str(config.data_dir))}"
+            )
             raise DatabaseLockedError(f"{error}. {advice}", error.pid) from None
     return ui.serve_console_only(options, config)

@@ -57,7 +57,7 @@ def add_commands(commands: Any) -> None:
     add_data_dir(parser)
     add_json(parser, "output the ready message as one JSON object")
     add_connection(parser, "server to use instead of a data directory: HOST:PORT, unix:PATH or URL")
-    web = parser.add_argument_group("web UI")
+    web = parser.add_argument_group("web console")
     web.add_argument(
         "--http",
         metavar="HOST:PORT",
@@ -159,7 +159,7 @@ def serve_console_only(options: argparse.Namespace, config: Config) -> int:
     def report_ready(source: Source) -> None:
         print_notice(
             f"velocity serve: an application shares {directory}, so this process serves only the "
-            "web UI, and never becomes the owner"
+            "web console, and never becomes the owner"
         )
         address, mode = socket_of(directory).text, source.subject.describe().mode
         facts = {"addresses": [address], "page": page.url, "data_dir": directory}

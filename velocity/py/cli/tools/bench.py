@@ -44,7 +44,7 @@ def add_commands(commands: Any) -> None:
         type=int,
         default=100_000,
         metavar="N",
-        help="number of documents (100,000 by default)",
+        help="number of documents (default: 100,000)",
     )
     modes = [mode.value for mode in StorageMode]
     parser.add_argument(
@@ -59,12 +59,12 @@ def add_commands(commands: Any) -> None:
     parser.add_argument(
         "--document",
         metavar="JSON",
-        help="document to store; its field 'state' is overwritten (four small fields by default)",
+        help="document to store; its field 'state' is overwritten (default: four small fields)",
     )
     parser.add_argument(
         "--dir",
         metavar="DIR",
-        help="directory on the disk to measure (the system's temporary directory by default)",
+        help="directory on the disk to measure (default: the system's temporary directory)",
     )
     parser.add_argument("--save", metavar="FILE", help="save the results to a file")
     parser.add_argument("--against", metavar="FILE", help="compare with results from --save")

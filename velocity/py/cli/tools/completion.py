@@ -51,11 +51,8 @@ def _annotate(parser: Parser, files: object) -> None:
     for alias in parser.commands.keys() - parser.visible_commands.keys():
         del parser.commands[alias]
     parser.description = parser.summary
-    visible = parser.visible_options.values()
     for action in parser.arguments:
-        if action.option_strings and action not in visible:
-            action.help = argparse.SUPPRESS
-        elif action.choices is parser.commands:
+        if action.choices is parser.commands:
             action.help = action.dest  # the program's help hides them, to list them in groups
         elif action.metavar in ("FILE", "DIR") or action.dest in _PATHS:
             vars(action)["complete"] = files

@@ -43,7 +43,7 @@ def add_commands(commands: Any) -> None:
         type=int,
         default=WORKERS,
         metavar="N",
-        help=f"number of worker threads ({WORKERS} by default)",
+        help=f"number of worker threads (default: {WORKERS})",
     )
     parser.add_argument(
         "--keep", metavar="DIR", help="keep the database in this new or empty directory"

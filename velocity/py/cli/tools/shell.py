@@ -10,12 +10,13 @@ from functools import partial
 from importlib.util import find_spec
 from typing import Any
 
+from velocity._core.plurals import counted
 from velocity._core.suggestions import did_you_mean
 from velocity.py.cli.common.arguments import EXIT_INPUT, Parser
 from velocity.py.cli.common.console import print_notice
 from velocity.py.cli.common.database import open_database
 from velocity.py.cli.common.groups import command_list
-from velocity.py.cli.common.numbers import counted, human_duration
+from velocity.py.cli.common.numbers import human_duration
 from velocity.py.cli.common.options import add_command, add_database, add_place
 from velocity.py.cli.common.table import on_terminal
 from velocity.py.cli.tools.shell_words import split, statements

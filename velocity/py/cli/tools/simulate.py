@@ -6,8 +6,8 @@ import argparse
 from collections import Counter
 from typing import Any
 
+from velocity._core.plurals import counted
 from velocity.py.cli.common.console import Progress, print_notice
-from velocity.py.cli.common.numbers import counted
 from velocity.py.cli.common.options import add_command, add_json, check_minimum
 from velocity.py.cli.common.values import print_result
 from velocity.py.formats.errors import InputError
@@ -32,7 +32,7 @@ def add_commands(commands: Any) -> None:
         ("--steps", 3000, "number of steps per schedule"),
     ):
         parser.add_argument(
-            option, type=int, default=default, metavar="N", help=f"{help} ({default} by default)"
+            option, type=int, default=default, metavar="N", help=f"{help} (default: {default})"
         )
     kinds = parser.add_mutually_exclusive_group()
     kinds.add_argument(
@@ -84,7 +84,7 @@ def run(options: argparse.Namespace) -> int:
     print_result(
         options,
         {"schedules": options.schedules, "nodes": options.nodes, "broken": broken, **counts},
-        f"{counted(options.schedules, 'schedules')} of {options.nodes} nodes: {seen}",
+        f"{counted(options.schedules, 'schedules')} of {counted(options.nodes, 'nodes')}: {seen}",
         f"schedules that violated an invariant: {broken}" if broken else "no invariant violations",
     )
     return int(broken > 0)

@@ -12,12 +12,12 @@ from contextlib import ExitStack, closing, contextmanager, suppress
 from typing import Any
 
 from velocity._core.errors import ConfigError, ConflictError, DatabaseLockedError, NotFoundError
+from velocity._core.plurals import counted
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.registry import is_mongodb
 from velocity.py.cli.common.arguments import one_of
 from velocity.py.cli.common.console import Phases, print_notice
 from velocity.py.cli.common.database import MONGODB, connect_with, through_owner
-from velocity.py.cli.common.numbers import counted
 from velocity.py.cli.common.options import TOKEN_VARIABLE, add_command, add_json, add_tls, token_of
 from velocity.py.cli.common.values import print_result
 from velocity.py.console.attachment import check_exists
@@ -56,7 +56,7 @@ def add_commands(commands: Any) -> None:
     add(
         "--consistency",
         metavar="LEVEL",
-        help="consistency level of the copied collections (unchanged by default)",
+        help="consistency level of the copied collections (default: unchanged)",
         **one_of([level.value for level in Consistency]),
     )
     add("--overwrite", action="store_true", help="replace existing collections of the same names")
@@ -66,7 +66,7 @@ def add_commands(commands: Any) -> None:
         type=int,
         default=PARALLEL,
         metavar="N",
-        help=f"number of id ranges to copy at a time ({PARALLEL} by default)",
+        help=f"number of id ranges to copy at a time (default: {PARALLEL})",
     )
     _add_connection(parser.add_argument_group("connection"))
     add_json(parser)
@@ -77,14 +77,14 @@ def _add_connection(group: Any) -> None:
         "--timeout",
         type=float,
         metavar="SECONDS",
-        help=f"time to wait for a server to respond ({endpoints.TIMEOUT:g} by default)",
+        help=f"time to wait for a server to respond (default: {endpoints.TIMEOUT:g})",
     )
     tls = "CA certificate", "client certificate", "private key"
     add_tls(group, *(f"{each} for VelocityDB servers" for each in tls))
     group.add_argument(
         "--token-file",
         metavar="FILE",
-        help=f"file that contains the access token (${TOKEN_VARIABLE} is used by default)",
+        help=f"file that contains the access token (default: ${TOKEN_VARIABLE})",
     )
     for name in (*_TLS, "token_file"):
         flag = name.replace("_", "-")

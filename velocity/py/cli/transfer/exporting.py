@@ -42,14 +42,14 @@ def add_commands(commands: Any) -> None:
         "are replaced.",
     )
     add_database(parser)
-    parser.add_argument("collection", nargs="*", help="collections to export (all by default)")
+    parser.add_argument("collection", nargs="*", help="collections to export (default: all)")
     parser.add_argument(
         "-o",
         "--output",
         metavar="FILE",
         default="-",
         type=lambda path: "-" if path in _STANDARD_OUTPUT else path,
-        help="output file; .gz, .bz2, .xz and .zst are compressed (standard output by default)",
+        help="output file; .gz, .bz2, .xz and .zst are compressed (default: standard output)",
     )
     parser.add_argument(
         "--format",
@@ -61,7 +61,7 @@ def add_commands(commands: Any) -> None:
         "--filter",
         metavar="FILTER",
         default="{}",
-        help="export only the documents that match this MongoDB-style filter (all by default)",
+        help="export only the documents that match this MongoDB-style filter (default: all)",
     )
     parser.add_argument(
         "--id-field",

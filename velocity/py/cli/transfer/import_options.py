@@ -21,8 +21,8 @@ _TYPE = re.compile(r"(.+?)[=:]\s*(\w+)\s*(?:,|\Z)", re.DOTALL)  # a name may con
 
 def add_arguments(parser: Parser) -> None:
     add = parser.add_argument
-    add("file", nargs="*", help="files to import (standard input by default)")
-    add("-c", "--collection", help="target collection (the one in each export record by default)")
+    add("file", nargs="*", help="files to import (default: standard input)")
+    add("-c", "--collection", help="target collection (default: the one in each export record)")
     add(
         "--id-field",
         action="append",
@@ -30,13 +30,11 @@ def add_arguments(parser: Parser) -> None:
         help="read plain documents, with the id in this field (repeat it for a compound id)",
     )
     add("--auto-id", action="store_true", help="read plain documents and generate their ids")
-    add(
-        "--skip", type=int, default=0, metavar="N", help="skip the first N documents (0 by default)"
-    )
+    add("--skip", type=int, default=0, metavar="N", help="skip the first N documents (default: 0)")
     add(
         "--on-error",
         default="stop",
-        help="store nothing if a document is invalid, or skip it (stop by default)",
+        help="store nothing if a document is invalid, or skip it (default: stop)",
         **one_of(["stop", "skip"]),
     )
     add("--insert-only", action="store_true", help="skip documents whose id already exists")
@@ -47,12 +45,12 @@ def add_arguments(parser: Parser) -> None:
     add(
         "--format",
         metavar="FORMAT",
-        help=f"file format: {', '.join(FORMATS)} (detected by default)",
+        help=f"file format: {', '.join(FORMATS)} (default: detected)",
         **one_of(FORMATS),
     )
     add("--table", metavar="NAME", help="Excel sheet, SQLite table or nested list to read")
     add("--member", metavar="NAME", help="file to read from a zip archive")
-    add("--encoding", help="text encoding, such as cp1252 (detected by default)")
+    add("--encoding", help="text encoding, such as cp1252 (default: detected)")
     _add_conversions(parser)
     _add_layout(parser)
 
@@ -65,7 +63,7 @@ def _add_conversions(parser: Parser) -> None:
         action="extend",
         metavar="NAME=TYPE,...",
         help=f"set column types: {', '.join(TYPES)}; a type without a name applies to all other "
-        "columns (detected by default)",
+        "columns (default: detected)",
     )
     add(
         "--null",
@@ -77,12 +75,12 @@ def _add_conversions(parser: Parser) -> None:
     add(
         "--decimal",
         metavar="CHAR",
-        help="decimal separator, ',' or '.' (detected by default)",
+        help="decimal separator, ',' or '.' (default: detected)",
         **one_of([",", "."]),
     )
     add(
         "--dates",
-        help="order of day and month in dates such as 03/04/2024 (detected by default)",
+        help="order of day and month in dates such as 03/04/2024 (default: detected)",
         **one_of(DATE_ORDERS),
     )
     add(
@@ -95,7 +93,7 @@ def _add_conversions(parser: Parser) -> None:
     add(
         "--timezone",
         metavar="ZONE",
-        help="time zone of times without a UTC offset, such as Europe/Oslo (none by default)",
+        help="time zone of times without a UTC offset, such as Europe/Oslo (default: none)",
     )
     add(
         "--rename",
@@ -109,16 +107,16 @@ def _add_conversions(parser: Parser) -> None:
 
 def _add_layout(parser: Parser) -> None:
     add = parser.add_argument_group("layout of CSV, TSV and Excel files").add_argument
-    add("--separator", metavar="CHAR", help="field delimiter (detected by default)")
+    add("--separator", metavar="CHAR", help="field delimiter (default: detected)")
     add(
         "--quote",
         metavar="CHAR",
-        help="character that encloses cells, or 'none' (\" by default)",
+        help="character that encloses cells, or 'none' (default: \")",
     )
     add(
         "--escape",
         metavar="CHAR",
-        help="character that precedes a quote within a quoted cell (a second quote by default)",
+        help="character that precedes a quote within a quoted cell (default: a second quote)",
     )
     add(
         "--header",
@@ -130,14 +128,14 @@ def _add_layout(parser: Parser) -> None:
         "--header-row",
         type=int,
         metavar="N",
-        help="line or row of the header, counted from 1 (detected by default)",
+        help="line or row of the header, counted from 1 (default: detected)",
     )
-    add("--range", metavar="CELLS", help="cells of the table, such as B3:F20 (all by default)")
+    add("--range", metavar="CELLS", help="cells of the table, such as B3:F20 (default: all)")
     add(
         "--skip-footer",
         type=int,
         metavar="N",
-        help="skip the last N lines or rows that are not empty (0 by default)",
+        help="skip the last N lines or rows that are not empty (default: 0)",
     )
     add(
         "--no-guess",

@@ -13,6 +13,7 @@ from itertools import accumulate
 
 from velocity._core.document import Document
 from velocity._core.errors import NotFoundError, SchemaError
+from velocity._core.plurals import counted
 from velocity.py.colonyos.automation.generator_args import arg_fields
 from velocity.py.colonyos.automation.generators import generator_of
 from velocity.py.colonyos.constants import ZERO_TIME
@@ -167,7 +168,7 @@ def _check_size(data: Data, size: int, workflow: str) -> None:
     if size > _room(data, workflow.count("{")):  # a bound on the roots that needs no parsing
         room = _room(data, len(_roots(WorkflowSpec.from_json(workflow))))
         if size > room:
-            raise SchemaError(f"arg must have at most {room} bytes as JSON, got {size}")
+            raise SchemaError(f"arg must have at most {counted(room, 'bytes')} as JSON, got {size}")
 
 
 def _fitting(args: list[Document], room: int) -> list[Document]:

@@ -15,6 +15,7 @@ from contextlib import suppress
 from time import monotonic
 from typing import Any
 
+from velocity._core.plurals import counted
 from velocity.py.colonyos.server.bodies import Bodies
 from velocity.py.colonyos.server.http_connection import Connection, Handler
 from velocity.py.colonyos.server.listener import Listener
@@ -116,7 +117,7 @@ class Connections:
 
     def _make_room(self) -> bool:
         if len(self._open) >= self._limit:
-            self._warn(f"the limit of {self._limit:,} connections is reached")
+            self._warn(f"the limit of {counted(self._limit, 'connections')} is reached")
             if not self._deadlines:
                 return False
             self._drop(next(iter(self._deadlines)))

@@ -59,7 +59,7 @@ def _arguments(request: Request, **kinds: type) -> tuple[Queue, dict[str, Any]]:
             raise InputError(f"{name} must be {_KINDS[kinds[name]]}, got {value!r:.80}")
     if error := refusal(request, given["queue"]):
         raise error
-    logger.info("web UI: %s %.1000r", request.path, given)
+    logger.info("web console: %s %.1000r", request.path, given)
     return request.db.queue(given["queue"], create=False), given
 
 

@@ -112,7 +112,7 @@ class Recorder:
                 pause, is_failing = min(PAUSE_FACTOR * (steady_clock() - began), PAUSE_MAX), False
             except Exception as error:  # recording must continue
                 if not (isinstance(error, VelocityError) or is_failing):
-                    logger.exception("web UI: reading the queues failed")
+                    logger.exception("web console: reading the queues failed")
                 pause, is_failing = 0.0, True
                 self._close_meters([])
                 for series in self._series.copy().values():

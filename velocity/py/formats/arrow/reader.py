@@ -7,6 +7,7 @@ import os
 from collections.abc import Callable, Iterable, Iterator
 from typing import IO, Any
 
+from velocity._core.plurals import counted
 from velocity.py.formats.arrow.values import Convert, Converters, nanoseconds_note
 from velocity.py.formats.errors import CorruptInputError, InputError, library
 from velocity.py.formats.limits import DOCUMENT_MAX, ENCODED_MAX, too_large
@@ -110,7 +111,7 @@ def _parquet_batches(source: Any, columns: list[str] | None = None) -> Iterator[
             total += batch.num_rows
             yield batch
     if total != source.metadata.num_rows:
-        raise EOFError(f"it has {total:,} rows instead of {source.metadata.num_rows:,}")
+        raise EOFError(f"it has {counted(total, 'rows')} instead of {source.metadata.num_rows:,}")
 
 
 def _has_nanoseconds(coarse: Any, fine: Any, path: str) -> bool:

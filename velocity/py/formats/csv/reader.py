@@ -14,6 +14,7 @@ from contextlib import suppress
 from itertools import repeat
 from typing import Any, NamedTuple
 
+from velocity._core.plurals import counted
 from velocity._core.suggestions import did_you_mean
 from velocity.py.formats.csv.blocks import Block, Cells
 from velocity.py.formats.csv.body import Body, Failure
@@ -210,7 +211,8 @@ class Delimited:
         notes = [note for decision in decisions for note in decision.notes]
         self._notes += notes[:COLUMN_NOTES_MAX]
         if notes[COLUMN_NOTES_MAX:]:
-            self._notes.append(f"{len(notes) - COLUMN_NOTES_MAX} more notes on columns are omitted")
+            more = counted(len(notes) - COLUMN_NOTES_MAX, "more notes")
+            self._notes.append(f"omitted {more} on columns")
         self._notes += padding_notes(self._header.names, decisions, self._options.native_types)
         return decisions
 

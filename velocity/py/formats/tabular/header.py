@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from itertools import pairwise
 from typing import Any, NamedTuple
 
+from velocity._core.plurals import counted
 from velocity.py.formats.errors import InputError
 from velocity.py.formats.notes import quoted
 from velocity.py.formats.options import ReadOptions
@@ -120,7 +121,7 @@ def _header_notes(rows: list[Row], at: int, options: ReadOptions, unit: str) -> 
     if at:
         above = quoted([" ".join(_names(each.cells)) for each in rows[:at]])
         return [
-            f"skipped {at} {'row' if at == 1 else 'rows'} above the header ({above}): {choice}. "
+            f"skipped {counted(at, 'rows')} above the header ({above}): {choice}. "
             "Use --header-row to change that"
         ]
     first = row.cells[0][:200].strip()

@@ -11,6 +11,7 @@ from typing import Any
 from kombu.transport import base, virtual
 
 import velocity
+from velocity._core.plurals import counted
 from velocity.py.integrations.celery import framework
 from velocity.py.integrations.celery.broker import MAILBOX, Broker, report_outage
 from velocity.py.integrations.celery.messages import Message, job_of, message_of, new_tag
@@ -40,7 +41,10 @@ class QoS(virtual.QoS):  # type: ignore[misc]
             return job.retry(error=REJECTED)
         if held := job.fail(REJECTED):
             logger.error(
-                "message %s in queue %r is dead after %d attempts", job.id, job.topic, job.attempts
+                "message %s in queue %r is dead after %s",
+                job.id,
+                job.topic,
+                counted(job.attempts, "attempts"),
             )
         return held
 

@@ -10,6 +10,7 @@ from typing import Any, NamedTuple, TypeVar
 from velocity._core.document import Document
 from velocity._core.engine import QueryResult, decoded_size
 from velocity._core.errors import PerformanceWarning, QueryTimeoutError
+from velocity._core.plurals import counted
 from velocity.py.api.cursor import Batch, Batches
 from velocity.py.api.methods import METHODS, Call
 from velocity.py.api.usage import QUERIES, query_of
@@ -145,7 +146,7 @@ def _excess(transfer: Transfer, count: int | None, size: int | None = None) -> s
     """Describe a transfer if it is excessive for a result with this count and size in bytes."""
     if transfer.documents > max(DOCUMENTS_MIN, RATIO * (count or 0)):
         amount = f"{transfer.documents:,} documents"
-        result = "" if count is None else f" for {count:,} result{'s' * (count != 1)}"
+        result = "" if count is None else f" for {counted(count, 'results')}"
     elif transfer.remedies and size is not None and transfer.bytes > max(BYTES_MIN, RATIO * size):
         amount = f"about {transfer.bytes >> 20:,} MiB"
         result = f" for a result of {size >> 10:,} KiB"
