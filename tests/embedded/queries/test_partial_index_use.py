@@ -6,6 +6,7 @@ from datetime import datetime, timezone
 import pytest
 
 import velocity
+from velocity._core.engine import work_count_start, work_examined
 from velocity._core.filter import Filter
 from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.language.expressions.sort import sort_key
@@ -158,6 +159,40 @@ def test_a_cached_plan_serves_only_values_that_imply_the_filter(
     jobs.explain(planned)
     monkeypatch.setattr(EmbeddedCollection, "_query", None)
     assert len(jobs.find(inside)) == jobs._count_filter(inside) > 0
+
+
+@pytest.mark.parametrize("first", [2, 3])
+@pytest.mark.parametrize(
+    ("where", "condition"),
+    [
+        ({"s": {"$gte": 3}}, lambda s: s),
+        ({"s": {"$gte": 3}}, lambda s: {"$in": [s, 4]}),
+        ({"s": {"$gte": 3}}, lambda s: {"$gte": s}),
+        ({"s": 3}, lambda s: {"$eq": s}),
+        ({"s": {"$ne": 2}}, lambda s: {"$ne": 5 - s}),
+        ({"$or": [{"s": 3}, {"s": 5}]}, lambda s: s),
+    ],
+    ids=["equal", "in", "range", "constant", "not-equal", "or"],
+)
+def test_a_plan_for_other_values_does_not_hide_a_partial_index(
+    where, condition, first, monkeypatch
+):
+    def check(s):
+        before = work_examined()
+        assert c.find_one({"s": condition(s), "t": {"$gte": 0}}, "t")["s"] == s
+        assert work_examined() - before < 10
+
+    work_count_start()
+    with velocity.open() as db:
+        c = db.create_collection("c")
+        c.add_many([{"s": 2 if t < 800 else 3, "t": t} for t in range(801)])
+        c.create_index("t")
+        c.create_index(["t", "s"] if "$ne" in str(where) else ["s", "t"], where=where)
+        check(first)
+        check(5 - first)
+        monkeypatch.setattr(EmbeddedCollection, "_query", None)  # both plans are cached
+        for s in (3, 2, 3):
+            check(s)
 
 
 @pytest.mark.parametrize("index", ["a", "-a"])

@@ -177,19 +177,19 @@ def test_plan_is_cached_despite_residual_filter_and_other_indexes(jobs, plans):
 def test_plan_is_cached_for_each_query_shape(jobs, plans):
     """There are more shapes than hash values, and each lookup uses new str objects.
 
-    The cache keeps four plans per hash value. Where more shapes collide, each is evicted before its
-    next use.
+    The cache keeps eight plans per hash value. Where more shapes collide, each is evicted before
+    its next use.
     """
     jobs.create_index("n")
-    names = [f"x{i}" for i in range(300)]
+    names = [f"x{i}" for i in range(1100)]
     jobs.put("all", {"n": 7, **dict.fromkeys(names, 7)})
     for again in range(2):
         for name in names:
             assert ids(jobs.find({"n": 7, name[:1] + name[1:]: 7}, limit=5)) == ["all"]
         if not again:
-            assert len(plans) == 300
+            assert len(plans) == len(names)
     alike = Counter(jobs._shape({"n": 7, name: 7}, None).hash for name in names)
-    assert len(plans) == 300 + sum(count for count in alike.values() if count > 4)
+    assert len(plans) == len(names) + sum(count for count in alike.values() if count > 8)
 
 
 def test_oversized_query_shape_is_not_cached(jobs, plans):

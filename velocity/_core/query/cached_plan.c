@@ -303,9 +303,9 @@ static vel_status check_guard(const plan_guard *g, const plan_values *values, ve
     vel_status status = values->keys_of(values->all, g->position, keys);
     for (size_t at = 0, size; !status && at < keys->size; at += size) {
         size = g->each ? value_key_size(keys->data + at, keys->size - at) : keys->size;
-        if (!guard_allows(g, keys->data + at, size)) status = VEL_MISMATCH;
+        if (!guard_allows(g, keys->data + at, size)) return g->excludes ? VEL_OK : VEL_MISMATCH;
     }
-    return status;
+    return !status && g->excludes && keys->size ? VEL_MISMATCH : status;
 }
 
 static vel_status count_entries(const plan_source *sources, uint32_t count,

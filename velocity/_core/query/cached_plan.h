@@ -35,6 +35,7 @@ typedef struct {
     uint32_t position, range_count;
     query_range *ranges;  /* sorted and disjoint */
     bool each;            /* test each key of a list, not their concatenation */
+    bool excludes;        /* the reverse: a partial index may suit such a value better */
 } plan_guard;
 
 typedef struct { const uint8_t *path; uint32_t size; bool descending; } plan_order;

@@ -4,7 +4,7 @@
 # so a frequent query costs a dict lookup and the encoding of its keys. CachedPlan, in
 # py/embedded/planner/, defines what is cached, and query/cached_plan.h binds it to values.
 
-DEF SHAPES_PER_HASH = 4    # plans that a handle caches for each of the 256 hashes
+DEF SHAPES_PER_HASH = 8    # plans that a handle caches for each of the 256 hashes
 DEF SHAPE_FILTERS = 64     # compiled filters that a plan caches
 DEF TEMPORARY_USES = 64    # lookups of a temporary plan before the index walk is retried
 DEF FILTER_ITEMS = 64      # a filter with more items in its lists is not cached
@@ -28,7 +28,7 @@ cdef extern from "query/cached_plan.h":
     ctypedef struct plan_guard:
         uint32_t position, range_count
         query_range *ranges
-        bint each
+        bint each, excludes
     ctypedef struct plan_order:
         const uint8_t *path
         uint32_t size
@@ -154,10 +154,10 @@ cdef class _Shape:
         cdef query_range *to
         cdef bytes begin, end
         cdef Py_ssize_t i
-        for i, (position, ranges, each) in enumerate(guards):
+        for i, (position, ranges, each, excludes) in enumerate(guards):
             to = <query_range *>self.array_for(ranges, sizeof(query_range))
             made[i].position, made[i].ranges, made[i].each = position, to, each
-            made[i].range_count = <uint32_t>len(ranges)
+            made[i].range_count, made[i].excludes = <uint32_t>len(ranges), excludes
             for begin, end in ranges:
                 to.begin, to.begin_size = begin, <uint32_t>len(begin)
                 to.end, to.end_size = end, <uint32_t>len(end)
@@ -176,11 +176,15 @@ cdef class _Shape:
         return made
 
     cdef bint replaces(self, _Shape other) except -1:
-        """Return whether an older plan is obsolete. Rivals coexist: each query selects one."""
+        """Return whether an older plan is obsolete. Rivals coexist, and so do plans for different
+        values: each query selects one.
+        """
         if self.parts != other.parts:
             return False
         if self.temporary:
             return other.temporary and self.definition.guards == other.definition.guards
+        if not other.temporary and self.definition.guards != other.definition.guards:
+            return False
         return (not self.definition.rivals or not other.definition.rivals
                 or self.plan.sources.index == other.plan.sources.index)
 

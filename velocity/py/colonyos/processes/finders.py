@@ -236,9 +236,7 @@ def _oldest(data: Data, filter: dict[str, Any], count: int | None) -> list[Proce
 def _since(seconds: int, state: int) -> dict[str, Any]:
     checked(seconds, int, "seconds")
     checked(state, int, "state")
-    # Plans are cached by the filter's shape, and these states have an index of their own.
-    wanted = {"$eq": state, "$gte": FAILED} if state >= FAILED else state
-    return {"state": wanted, "submissiontime": {"$gte": after(now(), -seconds)}}
+    return {"state": state, "submissiontime": {"$gte": after(now(), -seconds)}}
 
 
 def _merged(

@@ -109,6 +109,21 @@ def implied_by(where: Conditions, query: Conditions) -> dict[str, Origin]:
     return found
 
 
+def helpful_values(where: Conditions, native_types: bool) -> Iterator[tuple[str, str, Allowed]]:
+    """Yield a path, an operator, and the arguments with which that implies a part of `where`."""
+    for atom in _atoms(where.terms, native_types):
+        if atom.path == "$or":
+            for branch in atom.argument:
+                yield from helpful_values(conditions_of(branch), native_types)
+        elif atom.operator == "$ne" and (types := _comparable(atom.argument)):
+            yield atom.path, "$ne", Allowed(types, among=frozenset([order_key(atom.argument)]))
+        else:
+            for operator in ("$eq", "$in", *_LOWER, *_UPPER):
+                allowed = _arguments(atom, operator, NOT_NULL.types)
+                if allowed is not None and allowed.types:
+                    yield atom.path, operator, allowed
+
+
 def _proof(wanted: Sequence[_Atom], given: Sequence[_Atom]) -> Proof | None:
     proofs = []
     for atom in wanted:

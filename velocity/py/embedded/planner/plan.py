@@ -59,6 +59,7 @@ class Plan:
     cacheable = True  # valid for other filter values, within `guards`
     # The values that a part of the filter may have. None allows only its present ones.
     guards: Sequence[tuple[Origin, Allowed | None]] = ()
+    unusable: Sequence[UsableIndex] = ()  # partial indexes that other values may make usable
     rivals: Sequence[Plan] = ()  # may be cheaper for other values
     fallback: Plan | None = None  # replaces a walk that gets too long
     temporary = False  # a fallback in use, cached only until the data may have changed
@@ -90,6 +91,7 @@ class Plan:
         ]
         plan.guards = [*plan.guards, *((origin, None) for origin in own if origin is not None)]
         plan.temporary, plan.fallback, plan.candidates = True, None, self.candidates
+        plan.unusable = self.unusable
         walked = f"index {self.sources[0].index.name}" if self.kind == "index" else "the ids"
         plan.why = f"an ordered scan of {walked} found too few matches"
         return plan
@@ -133,6 +135,8 @@ class Planner:
         best = min(plans, key=lambda plan: plan.cost)
         if wanted:
             best.rivals = _rivals(best, single)
+        if not (best.unique or _lists_ids(conditions) or (best.covered and best.ordered)):
+            best.unusable = self._unusable(conditions, [index for index, _ in usable])
         best.candidates = [
             {
                 "plan": plan.kind,
@@ -153,6 +157,16 @@ class Planner:
         """
         plans = (plan for _, plan in self._by_indexes(conditions, (), None))
         return next((plan for plan in plans if plan.covered and not plan.multikey), None)
+
+    def _unusable(self, conditions: Conditions, usable: list[UsableIndex]) -> list[UsableIndex]:
+        """Return the other partial indexes, unless they require a path that the filter lacks."""
+        return [
+            index
+            for index in self.indexes
+            if index.where is not None
+            and index not in usable
+            and index.where.paths.keys() <= conditions.names()
+        ]
 
     def _scan(
         self, conditions: Conditions, sort: Sort, wanted: int | None, others: list[Plan]

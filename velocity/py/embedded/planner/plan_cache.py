@@ -7,14 +7,14 @@ specifies the positions of the values that form its index keys (query/cached_pla
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
-from typing import Any
+from collections.abc import Iterator, Mapping
+from typing import Any, NamedTuple
 
 from velocity._core.document import order_key
 from velocity._core.engine import SOURCES_MAX
 from velocity._core.errors import SchemaError
 from velocity.py.embedded.planner.index_bounds import Range
-from velocity.py.embedded.planner.index_use import IndexUse, Restriction, Sort
+from velocity.py.embedded.planner.index_use import IndexUse, Restriction, Sort, UsableIndex
 from velocity.py.embedded.planner.plan import Plan
 from velocity.py.language.conditions import Bound, Origin
 from velocity.py.language.id_field import names_id
@@ -22,6 +22,15 @@ from velocity.py.language.id_field import names_id
 End = tuple[int, bool] | None  # the position of a bound, and whether it is included
 _PREFIX = ("\0prefix",)  # ends the origin of a pattern's prefix
 _NOT_SCALAR = (dict, list, tuple, re.Pattern)
+
+
+class CachedGuard(NamedTuple):
+    """The keys that the value at a position must have, or with `excludes` must not have."""
+
+    position: int
+    ranges: list[Range]
+    each: bool  # the ranges apply to each item of a list
+    excludes: bool = False
 
 
 class _Values:
@@ -86,7 +95,7 @@ class CachedPlan:
         rest_positions: The positions of their values.
         sources: Empty for a collection scan.
         rivals: They are counted to revalidate the plan.
-        guards: A position, the allowed keys, and whether they apply to each item of a list.
+        guards: They select the values that the plan serves.
     """
 
     keyset: CachedSource | None = None
@@ -116,6 +125,7 @@ class CachedPlan:
         self.guards = [
             guard for origin, allowed in plan.guards for guard in _guards(origin, allowed, values)
         ]
+        self.guards += [guard for index in plan.unusable for guard in _exclusions(index, values)]
 
 
 def cached_plan(plan: Plan, filter: Mapping[str, Any], order: Sort) -> CachedPlan | None:
@@ -138,17 +148,35 @@ def _rival(plan: Plan, values: _Values) -> CachedSource | None:
         return None
 
 
-def _guards(origin: Origin, allowed: Any, values: _Values) -> list[tuple[int, list[Range], bool]]:
+def _guards(origin: Origin, allowed: Any, values: _Values) -> list[CachedGuard]:
     """Return the guards of the values at an origin. A last "$eq" need not be in the filter."""
     found = values.under(origin)
     if not found and origin[-1] == "$eq":
         found = values.under(origin[:-1])
     if allowed is not None:
-        return [(values.positions[each], allowed.key_ranges(), True) for each in found]
+        return [CachedGuard(values.positions[each], allowed.key_ranges(), True) for each in found]
     guards = []
     for each in found:
         if each[-1:] != _PREFIX:
-            value = values.values[each]
-            keys = b"".join(map(order_key, value if isinstance(value, (list, tuple)) else [value]))
-            guards.append((values.positions[each], [(keys, keys + b"\0")], False))
+            keys = b"".join(map(order_key, _items(values.values[each])))
+            guards.append(CachedGuard(values.positions[each], [(keys, keys + b"\0")], False))
     return guards
+
+
+def _exclusions(index: UsableIndex, values: _Values) -> Iterator[CachedGuard]:
+    """Yield guards against values that meet more of a partial index's filter than these do."""
+    from velocity.py.embedded.planner.implication import helpful_values
+
+    assert index.where is not None
+    for path, operator, allowed in helpful_values(index.where, index.native_types):
+        for origin, value in values.values.items():
+            if not origin or isinstance(value, re.Pattern):
+                continue
+            if (path, operator) in (origin[-2:], (origin[-1], "$eq")):
+                items = _items(value)
+                if not items or not all(map(allowed.has, items)):
+                    yield CachedGuard(values.positions[origin], allowed.key_ranges(), True, True)
+
+
+def _items(value: Any) -> list[Any]:
+    return list(value) if isinstance(value, (list, tuple)) else [value]
