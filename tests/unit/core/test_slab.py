@@ -145,6 +145,16 @@ def test_a_huge_spare_does_not_exclude_a_small_one(slab):
     assert slab.memory == memory
 
 
+def test_trim_releases_idle_small_spares_beside_a_huge_one(slab):
+    empty, small = slab.memory, [slab.alloc(size) for size in (8, 16, 300)]
+    for ref in filled(slab, 4096, 5 * 512) + small:
+        slab.free(ref)
+    slab.trim()
+    assert slab.memory > empty + REGION
+    slab.trim()
+    assert slab.memory == empty + REGION
+
+
 def test_spare_is_reused_by_any_class(slab):
     ref = slab.alloc(64)
     memory = slab.memory

@@ -50,7 +50,7 @@ struct vel_slab {
     bool overdraws;         /* like `soft`, but temporary: see slab_alloc; commit lock */
     bool spare_needed;      /* a spare huge-page region should be preallocated; commit lock */
     bool has_preallocator;  /* a thread services spare_needed; commit lock */
-    bool trims;             /* slab_trim has mappings of large blocks to release; commit lock */
+    bool trims;             /* slab_trim may have spares to release; commit lock */
     struct slab_private *p; /* classes and regions: slab.c */
 };
 
@@ -81,7 +81,7 @@ typedef struct {
 slab_mapping *slab_hold(const vel_slab *s, vel_ref ref);
 void slab_release(slab_mapping *m);
 /* Release the spare mappings of large blocks, unless such a block was allocated or freed since the
- * last call. */
+ * last call. Likewise release the small spare regions that exceed one region's worth in total. */
 void slab_trim(vel_slab *s);
 /* Release one spare mapping or region. Returns false if there is none. */
 bool slab_spare_drop(vel_slab *s);

@@ -88,7 +88,7 @@ vel_status slab_check(const vel_slab *s, const char **why) {
     CHECK(spares == s->p->spare_count && spare_bytes == s->p->spare_bytes, "spares are miscounted");
     uint64_t large = 0;
     for (uint32_t at = 0; at < s->p->large_spare_count; at++) large += s->p->large_spares[at].bytes;
-    CHECK(large == s->p->large_spare_bytes && s->trims == (large > 0),
+    CHECK(large == s->p->large_spare_bytes && (s->trims || !large),
           "spare large blocks are miscounted");
     memory += large;
     CHECK(memory == s->memory, "memory is miscounted");

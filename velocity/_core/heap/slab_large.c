@@ -25,7 +25,6 @@ static large_spare spare_remove(vel_slab *s, uint32_t at) {
             (p->large_spare_count - at) * sizeof spare);
     p->large_spare_bytes -= spare.bytes;
     slab_memory_add(s, -(int64_t)spare.bytes);
-    s->trims = p->large_spare_count > 0;
     return spare;
 }
 
@@ -133,9 +132,4 @@ void slab_large_free(vel_slab *s, uint32_t number) {
         slab_large_spare_drop(s);
     spare_add(s, freed);
     p->large_used = true;
-}
-
-void slab_trim(vel_slab *s) {
-    while (!s->p->large_used && slab_large_spare_drop(s)) {}
-    s->p->large_used = false;
 }

@@ -193,9 +193,21 @@ void slab_region_close(vel_slab *s, uint32_t number) {
     if (spare_fits(p, r) && !slab_exceeds_budget(s)) {
         p->spares[p->spare_count++] = number;
         p->spare_bytes += r->touched;
+        p->region_closed = true;
+        s->trims |= p->spare_bytes > SLAB_REGION_SIZE;
     } else {
         region_unmap(s, number);
     }
+}
+
+void slab_trim(vel_slab *s) {
+    struct slab_private *p = s->p;
+    uint32_t small;
+    while (!p->large_used && slab_large_spare_drop(s)) {}
+    while (!p->region_closed && p->spare_bytes > SLAB_REGION_SIZE && (small = spare_take(s, false)))
+        region_unmap(s, small);
+    s->trims = p->large_spare_count || (p->region_closed && p->spare_bytes > SLAB_REGION_SIZE);
+    p->large_used = p->region_closed = false;
 }
 
 uint8_t *slab_spare_map(void) {

@@ -70,6 +70,7 @@ struct slab_private {
     uint64_t large_spare_bytes;
     uint32_t large_spare_count;
     bool large_used;       /* a large block was allocated or freed since the last slab_trim */
+    bool region_closed;    /* a region has become a spare since then */
     large_spare large_spares[LARGE_SPARES_MAX];  /* slab_large.c; the oldest first */
     slab_class classes[CLASS_COUNT];
 };
