@@ -89,6 +89,7 @@ def compile_flags():
     flags = [
         "-std=gnu11",
         "-fvisibility=hidden",
+        "-ffp-contract=off",  # fused multiply-add would round differently on Arm than on x86-64
         "-Wall",
         "-Wextra",
         "-Wno-unused-parameter",

@@ -128,8 +128,9 @@ def test_invalid_query_still_raises_with_the_slow_query_log():
         assert db.slow_queries()[0]["call"] == "find"
 
 
-def test_fast_queries_are_not_logged(caplog):
-    with velocity.open(slow_query=60) as db:
+@pytest.mark.parametrize("seconds", [60, 1e12, float("inf")])
+def test_fast_queries_are_not_logged(seconds, caplog):
+    with velocity.open(slow_query=seconds) as db:
         db.create_collection("users").find({"a": 1})
         assert db.slow_queries() == [] and "slow" not in caplog.text
 

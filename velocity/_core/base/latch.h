@@ -6,6 +6,11 @@
  * for the current readers and blocks new ones.
  *
  * A zeroed latch is unlocked. A thread that holds it must not wait for anything, not even the GIL.
+ *
+ * Ordering: a reader raises `readers` and loads `closed`, and a writer does the reverse. All four
+ * accesses are sequentially consistent, so at least one sees the other and waits. latch_open
+ * releases the writer's changes to the load of `closed`. latch_leave releases to the load of
+ * `readers`, for all readers at once, since every change of it is a read-modify-write.
  */
 #ifndef VEL_LATCH_H
 #define VEL_LATCH_H

@@ -21,7 +21,8 @@ static vel_status clear_index(vel_engine *e, vel_index *ix, contents *old) {
     latch_close(&ix->latch);
     *old = (contents){ix->tree, ix->lists, index_state_of(ix)};
     ix->tree = tree;
-    ix->lists = (index_multikey_state){.fields = ((old->lists.fields >> 32) + 1) << 32};
+    uint64_t no_lists = ((old->lists.fields >> 32) + 1) << 32;
+    index_multikey_replace(ix, (index_multikey_state){.fields = no_lists});
     atomic_set_release(&ix->state, INDEX_BUILDING);
     latch_open(&ix->latch);
     return VEL_OK;
@@ -48,7 +49,7 @@ static vel_status rebuild_indexes(vel_engine *e, vel_collection *c, vel_error *e
             old[i].tree.shape = ix->tree.shape + 1;
             btree_close(&ix->tree);
             ix->tree = old[i].tree;
-            ix->lists = old[i].lists;
+            index_multikey_replace(ix, old[i].lists);
         } else {
             btree_close(&old[i].tree);
         }

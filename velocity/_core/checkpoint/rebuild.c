@@ -282,7 +282,7 @@ vel_status rebuild_nonresident(vel_engine *e, vel_error *error) {
     recovery r = {.e = e, .error = error, .nonresident = true};
     vel_status status = seen_open(&r.seen, 0);
     for (uint32_t i = 0; i < e->collection_count; i++)
-        partitions_move_begin(e->collections[i], SEQ_REBUILDING);
+        partitions_set_rebuilding(e->collections[i], true);
     for (uint32_t i = e->log.count; i-- > 0 && !status;) status = rebuild_segment(&r, i);
     for (uint32_t i = 0; i < e->collection_count && !status; i++)
         partitions_set_resident(e->collections[i]);

@@ -1,6 +1,10 @@
 /* block.h: a document's block in the slab. engine.h describes its layout.
  *
  * Threads: see the requirements of each function.
+ *
+ * Ordering: a record never changes after its slot has published it (table.h). An update, an
+ * eviction or a move publishes another block. In the header only BLOCK_VISITED changes, which is a
+ * hint, so relaxed accesses suffice. Readers do not access the cache state.
  */
 #ifndef VEL_BLOCK_H
 #define VEL_BLOCK_H

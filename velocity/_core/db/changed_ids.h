@@ -6,6 +6,9 @@
  * overwritten completely. A reader whose point is no longer covered takes a write lock instead.
  *
  * Threads: commit_lock, unless stated otherwise.
+ *
+ * Ordering: none is needed for `tracked_until`. A writer that misses it leaves a gap in the change
+ * counts, which changed_ids_visit detects.
  */
 #ifndef VEL_CHANGED_IDS_H
 #define VEL_CHANGED_IDS_H

@@ -18,7 +18,11 @@
  *
  * Threads: commit_lock guards the ring. One thread at a time uses a reader, except for changes_wait
  * and changes_stop. watch_lock, an innermost lock like wake_lock, guards waiting and the engine's
- * list of readers. Adding a reader takes both. Writers take watch_lock only when a reader exists.
+ * list of readers. Adding a reader takes both.
+ *
+ * Ordering: a commit takes watch_lock only if a reader exists, which it checks under commit_lock. A
+ * synced write always takes it: durable_seq advances without commit_lock, so the writer and a new
+ * reader could each miss the other's store.
  */
 #ifndef VEL_CHANGES_H
 #define VEL_CHANGES_H

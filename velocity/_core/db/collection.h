@@ -3,12 +3,18 @@
  * The struct lives until the engine is freed, even if the collection is dropped, so a handle never
  * dangles. Once the collection is dropped and no handle remains, its hash table, blocks, names and
  * metadata are freed.
+ *
+ * Ordering: `documents`, `change_count`, `ids_added` and `metadata_changes` are released after the
+ * change that they count, so a reader that acquires a value sees that change. It may also see one
+ * that is not counted yet. `replacers` is relaxed, because only the batch of the call that raised
+ * it depends on it.
  */
 #ifndef VEL_COLLECTION_H
 #define VEL_COLLECTION_H
 
 #include "base/base.h"
 #include "base/latch.h"
+#include "base/seqlock.h"
 #include "db/expiry.h"
 #include "db/queue_state.h"
 #include "db/waiters.h"
@@ -37,12 +43,13 @@ typedef struct vel_collection {
     vel_table table;
     /* Atomic: the partitions that are not resident (keydir/partition.h); NULL if there are none. */
     struct vel_partitions *partitions;
-    uint64_t partition_seq;   /* atomic: changes when documents are faulted in or evicted */
+    vel_seqlock partition_seq;  /* changes when documents are faulted in or evicted */
     struct tag_filter *filter;  /* owned; may be NULL (keydir/tag_filter.h) */
     uint32_t partition_pins;  /* atomic: pins that block eviction (keydir/partition.h) */
     uint32_t keydir;          /* keyspace of its keydir; 0: none */
     uint64_t documents;       /* including those that are not resident */
     uint64_t cached;          /* documents in the cache, in bounded modes */
+    bool rebuilding;          /* atomic: see partitions_set_rebuilding */
     bool records_keydir;      /* keydir changes are recorded in the write buffer */
     bool listed;              /* in the current or next manifest; also needs manifest_lock */
     uint32_t handles;         /* atomic: Python references; after a drop the last frees `names` */
@@ -54,7 +61,7 @@ typedef struct vel_collection {
     uint64_t metadata_changes;  /* atomic: count since open; a change invalidates cached plans */
     uint64_t checked_changes;  /* atomic: change_count when columns were last considered */
     uint64_t change_count;    /* incremented by each applied operation */
-    uint64_t replacements;    /* atomic: see collection_replacements */
+    vel_seqlock replacements; /* see collection_replacements */
     uint64_t replacers;       /* atomic: calls whose batch replaces all documents */
     uint64_t tracked_until;   /* atomic: position in the ring of changed ids (changed_ids.h) */
     struct vel_rules *rules;  /* schema state; NULL: no schema */
@@ -111,7 +118,10 @@ VEL_INLINE bool collection_gone(const vel_collection *c, const char *name) {
             (strcmp(current, name) || name_is_native(current) != name_is_native(name)));
 }
 VEL_INLINE uint64_t collection_metadata_changes(const vel_collection *c) {
-    return atomic_get_relaxed(&c->metadata_changes);
+    return atomic_get_acquire(&c->metadata_changes);
+}
+VEL_INLINE void collection_metadata_changed(vel_collection *c) {
+    __atomic_fetch_add(&c->metadata_changes, 1, __ATOMIC_RELEASE);
 }
 VEL_INLINE uint64_t collection_changes(const vel_collection *c) {
     return atomic_get_acquire(&c->change_count);
@@ -139,14 +149,10 @@ VEL_INLINE bool collection_written(const vel_collection *c, uint64_t since) {
  * reads it first, and discards its result if collection_replaced_since. It is odd only while the
  * writer holds commit_lock. */
 VEL_INLINE uint64_t collection_replacements(const vel_collection *c) {
-    return atomic_get_acquire(&c->replacements);
+    return seqlock_read(&c->replacements);
 }
 VEL_INLINE bool collection_replaced_since(const vel_collection *c, uint64_t seen) {
-    __atomic_thread_fence(__ATOMIC_ACQUIRE);  /* order the reads before the validation */
-    return vel_unlikely(seen % 2 || atomic_get_relaxed(&c->replacements) != seen);
-}
-VEL_INLINE void collection_bump_replacements(vel_collection *c) {
-    __atomic_fetch_add(&c->replacements, 1, __ATOMIC_SEQ_CST);
+    return vel_unlikely(!seqlock_validate(&c->replacements, seen));
 }
 VEL_INLINE void collection_add_replacers(vel_collection *c, int64_t count) {
     atomic_add_relaxed(&c->replacers, (uint64_t)count);
@@ -156,7 +162,7 @@ VEL_INLINE uint64_t collection_ids_added(const vel_collection *c) {
 }
 /* The number of documents, including expired ones that are not reaped yet. */
 VEL_INLINE uint64_t collection_count(const vel_collection *c) {
-    return atomic_get_relaxed(&c->documents);
+    return atomic_get_acquire(&c->documents);
 }
 /* Whether collection_count, the indexes and the ids may include a document that has expired by
  * `now`. Takes no lock. */

@@ -30,6 +30,11 @@
  * A block in the slab is [header u64] [cache state u64, in bounded modes] record. A cold block has
  * only the header (block.h). Without a log or a cache, a block has only the record. `record_offset`
  * is accordingly 0, 8 or 16.
+ *
+ * Ordering: engine_enter raises `busy` and loads `closed`, and close does the reverse, all
+ * sequentially consistent, so one sees the other. A pinned reader loads `closed` relaxed, because
+ * close calls epoch_wait after storing it. It loads `has_cold` relaxed, because that is cleared
+ * only after epoch_wait has outlasted the readers of cold blocks.
  */
 #ifndef VEL_ENGINE_H
 #define VEL_ENGINE_H
@@ -107,7 +112,9 @@ struct vel_engine {
     vel_collection **alive;   /* excluding dropped ones, in the same order */
     uint32_t alive_count, collection_count, collection_capacity, next_collection_id;
     vel_stamps stamps;
-    uint64_t index_seq;       /* atomic: engine_bump_index_seq */
+    /* An index entry and its document are not updated atomically. They are consistent if this
+     * seqlock validates the reads of both. */
+    vel_seqlock index_seq;
     vel_expiries expiry;
     pthread_cond_t ids_built; /* a collection's `ids_building` has been cleared */
     vel_slab overflow;        /* open while an id tree exceeds max_memory (write/ids.h) */
@@ -197,14 +204,6 @@ VEL_INLINE bool engine_uses_memtables(const vel_engine *e) {
  * as engine_usable. */
 vel_status engine_enter(vel_engine *e);
 void engine_leave(vel_engine *e);
-
-/* Mark the start or end of a change, as in a seqlock. An index entry and its document are not
- * updated atomically. A document is consistent with the entry that led to it if index_seq was even
- * before the entry was read and is unchanged after the document was read. Requires commit_lock. */
-VEL_INLINE void engine_bump_index_seq(vel_engine *e) {
-    engine_requires_lock(e);
-    atomic_set_release(&e->index_seq, e->index_seq + 1);
-}
 
 VEL_INLINE uint64_t engine_hash(const vel_engine *e, const void *id, size_t id_size) {
     return xxh3_64(id, id_size, e->hash_seed) & e->hash_mask;

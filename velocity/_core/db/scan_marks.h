@@ -10,6 +10,10 @@
  *
  * Threads: the owner of the marks holds commit_lock or their `lock`, and writers hold both. That is
  * an innermost lock, held briefly.
+ *
+ * Ordering: a writer publishes and then loads the list, while a scan joins the list and then takes
+ * its snapshot. The asymmetric fences of epoch.h make one see the other. Links and `abandoned` are
+ * released and acquired, and only a holder of commit_lock follows links or frees marks.
  */
 #ifndef VEL_SCAN_MARKS_H
 #define VEL_SCAN_MARKS_H

@@ -231,7 +231,7 @@ void filter_resolve_new(vel_filter *f) {
     uint64_t mask = 0;
     for (uint32_t i = 0; i < f->fused_count; i++) {
         uint32_t number = atomic_get_relaxed(&filter_fused_path(f, i)->parts[0].number);
-        if (number) atomic_set_relaxed(&f->fused[i].number, number);  /* as in path_resolve_more */
+        if (number) atomic_set_relaxed(&f->fused[i].number, number);  /* as in names_resolve */
         mask |= (uint64_t)1 << number % 64;
     }
     __atomic_fetch_or(&f->fused_mask, mask, __ATOMIC_RELAXED);

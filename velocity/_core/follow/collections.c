@@ -5,7 +5,9 @@
 #include "ddl/catalog_change.h"
 #include "index/index.h"
 
-static void count_change(vel_follower *f) { atomic_add_relaxed(&f->catalog_changes, 1); }
+static void count_change(vel_follower *f) {
+    __atomic_fetch_add(&f->catalog_changes, 1, __ATOMIC_RELEASE);
+}
 
 static uint32_t last_id(const vel_engine *e) {
     return e->collection_count ? e->collections[e->collection_count - 1]->id : 0;
@@ -25,7 +27,7 @@ static vel_status update_metadata(vel_follower *f, vel_collection *c,
     c->metadata = metadata;
     c->metadata_size = size;
     catalog_adopt_types(f->e, c);
-    atomic_add_relaxed(&c->metadata_changes, 1);
+    collection_metadata_changed(c);
     count_change(f);
     return VEL_OK;
 }

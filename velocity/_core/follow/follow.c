@@ -130,7 +130,7 @@ vel_status follow_run(vel_follower *f, int64_t ns) {
 }
 
 uint64_t follow_catalog_changes(const vel_follower *f) {
-    return atomic_get_relaxed(&f->catalog_changes);
+    return atomic_get_acquire(&f->catalog_changes);
 }
 
 int64_t follow_lag(const vel_follower *f) {

@@ -60,7 +60,7 @@ VEL_INLINE bool follow_is_behind(const vel_engine *e, const vel_engine *owner) {
     return atomic_get_acquire(&e->log.seq) < atomic_get_acquire(&owner->log.seq);
 }
 /* Call it when a collection's indexes have changed: it invalidates the cached query plans. */
-VEL_INLINE void follow_replan(vel_collection *c) { atomic_add_relaxed(&c->metadata_changes, 1); }
+VEL_INLINE void follow_replan(vel_collection *c) { collection_metadata_changed(c); }
 /* Free a follower and its engine, as engine_free does. Requires: the engine is closed. */
 void follow_free(vel_follower *f);
 

@@ -36,10 +36,12 @@ static vel_status read_window(vel_buffer *window, frame_cursor *c, uint64_t limi
     size_t read_size = c->size ? WINDOW : WINDOW_FIRST, got;
     c->size = 0;
     if (window->capacity > 4 * WINDOW) buffer_free(window);
+    __atomic_thread_fence(__ATOMIC_ACQUIRE);
     for (int failures = 0;;) {
         vel_status status = buffer_reserve(window, read_size);
         if (!status) status = segment_read(c->segment, c->at, window->data, read_size, &got, error);
         if (status) return status;
+        __atomic_thread_fence(__ATOMIC_ACQUIRE);
         const char *why = accept_frames(c, window->data, got, limit);
         if (c->size) return VEL_OK;
         uint32_t length = got < sizeof length ? 0 : load_u32(window->data);

@@ -4,6 +4,11 @@
  * the first of them is applied.
  *
  * Threads: requires the follower's lock.
+ *
+ * Ordering: the owner releases a frame by storing its length in a shared mapping. A read call
+ * copies bytes in any order, and is no barrier. So checksums validate each frame, and acquire
+ * fences order each read after that of the watermark, and before a retry or the check of the
+ * manifest.
  */
 #ifndef VEL_FRAMES_H
 #define VEL_FRAMES_H

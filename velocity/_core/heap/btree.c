@@ -217,7 +217,7 @@ void btree_link(vel_btree *t, btree_path *w, uint32_t level, node_entry right) {
 
 /* Count an insertion or removal and record it in the write buffer. Returns true. */
 VEL_INLINE bool record_change(vel_btree *t, const uint8_t *key, uint32_t size, bool inserted) {
-    atomic_set_relaxed(&t->count, inserted ? t->count + 1 : t->count - 1);
+    t->count = inserted ? t->count + 1 : t->count - 1;
     if (t->write_buffer) write_buffer_add(t->write_buffer, t->keyspace, key, size, inserted);
     return true;
 }

@@ -20,6 +20,12 @@
  *
  * Threads: the tree does no locking. Functions that take a const tree may run concurrently. The
  * others require the slab's commit lock and exclusive access to the tree.
+ *
+ * Ordering: there are no optimistic reads. A reader holds the commit lock or the owner's latch
+ * (latch.h), and a writer holds both. So nodes are changed in place, split, merged and freed with
+ * plain stores, and without epochs. Only `memory` and `keyspace` change outside the latch while
+ * readers load them, and they publish nothing, so they are relaxed. Even these need the latch or
+ * the lock, because eviction and rebuilds replace the whole struct.
  */
 #ifndef VEL_BTREE_H
 #define VEL_BTREE_H
@@ -34,8 +40,8 @@
 
 typedef struct {
     vel_slab *slab;
-    uint64_t count;        /* keys; written under the commit lock, read relaxed */
-    uint64_t memory;       /* bytes of nodes, reserved ones included; likewise */
+    uint64_t count;        /* keys */
+    uint64_t memory;       /* bytes of nodes, reserved ones included; read relaxed */
     uint32_t root;         /* btree_node.h: node_at */
     uint32_t height;       /* levels, 1: the root is a leaf */
     struct {

@@ -8,7 +8,7 @@ void btree_begin_unloaded(vel_btree *t, uint64_t count) {
     if (!count) return;
     root->unloaded = true;
     store_u64(root->below, count);
-    atomic_set_relaxed(&t->count, count);
+    t->count = count;
     t->unloaded_count = 1;
     t->began_unloaded = true;
 }

@@ -5,7 +5,7 @@
  * GIL. A writer first removes every published reference to a block and then retires the block. The
  * block is freed when all pins that predate the retirement have been released.
  *
- * A pin is one plain store to a slot with a cache line of its own. The thread that frees memory
+ * A pin is one release store to a slot with a cache line of its own. The thread that frees memory
  * makes pins visible with membarrier(2) (PRIVATE_EXPEDITED). Without membarrier a pin is a
  * sequentially consistent store.
  *
@@ -18,6 +18,12 @@
  * So on a GIL build a writer that holds the GIL needs no barrier: the only slot without a fence is
  * not pinned, and the thread that pinned it last has since released the GIL (epoch_limbo.attached).
  * Pins of one slot do not nest.
+ *
+ * Ordering: a reader stores its pin and loads references, while a writer unlinks a block and loads
+ * the pins. Each has a full fence in between, so one sees the other (epoch.c). membarrier is
+ * outside C11: it acts as such a fence at the reader's compiler fence. The writer acquires each
+ * slot, which orders earlier reads before the reuse of a block. It may find the unpin or already
+ * the next pin, possibly of another thread, so both are release stores.
  */
 #ifndef VEL_EPOCH_H
 #define VEL_EPOCH_H
@@ -51,7 +57,7 @@ VEL_INLINE void epoch_pin(epoch_slot *slot) {
     if (vel_unlikely(epoch_needs_fence)) {
         epoch_pin_fenced(slot);
     } else {
-        atomic_set_relaxed(&slot->epoch, now);
+        atomic_set_release(&slot->epoch, now);
         __atomic_signal_fence(__ATOMIC_SEQ_CST);
     }
 }

@@ -25,6 +25,16 @@
  * probe. Writers change only the current leaf, so a reader that is still in a replaced leaf sees a
  * complete one, no older than its acquire load. A writer updates an existing id with a single
  * atomic store to its slot.
+ *
+ * Ordering: a directory, a leaf or a block is filled with plain stores, and published by a release
+ * store to `directory`, an entry or a slot. Readers acquire each of these in turn, which also shows
+ * them the slab's base address for the reference. Beyond that:
+ *   - An entry has a leaf's address and size in one word, and a slot has a tag and a reference, so
+ *     no two loads have to agree. A published `depth` never changes.
+ *   - Within a leaf, entries never move, and no slot on the way to one becomes EMPTY. A probe finds
+ *     an id that is present throughout, whichever newer values of other slots it sees.
+ *   - Writers load without atomics, because their lock orders all stores. `used` and `memory` are
+ *     statistics.
  */
 #ifndef VEL_TABLE_H
 #define VEL_TABLE_H
@@ -116,7 +126,7 @@ VEL_INLINE void table_prefetch(const vel_table *t, uint64_t hash) {
 VEL_INLINE void table_prefetch_counts(const vel_table *t, uint64_t hash) {
     const table_directory *d = atomic_get_acquire(&t->directory);
     const table_entry *entry = &d->entries[table_tag(hash) >> (TABLE_TAG_BITS - d->depth)];
-    __builtin_prefetch(slab_at(t->slab, atomic_get_relaxed(&entry->leaf)), 1);
+    __builtin_prefetch(slab_at(t->slab, atomic_get_acquire(&entry->leaf)), 1);
 }
 
 /* The reference of the next candidate, and its position in the leaf. Returns 0 when there is no

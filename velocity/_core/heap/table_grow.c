@@ -48,7 +48,7 @@ static void publish(vel_table *t, uint64_t at, uint64_t count, vel_ref leaf_ref)
     const table_leaf *leaf = (const table_leaf *)(const void *)slab_at(t->slab, leaf_ref);
     uint64_t entry = entry_value(t, leaf->block, leaf->log2);
     for (uint64_t i = at; i < at + count; i++) {
-        atomic_set_relaxed(&d->entries[i].leaf, leaf_ref);
+        atomic_set_release(&d->entries[i].leaf, leaf_ref);
         atomic_set_release(&d->entries[i].slots, entry);
     }
 }

@@ -6,6 +6,10 @@
  *
  * Threads: the owner's commit lock guards a write buffer. Entries never change once they are
  * published, so other threads can read them through a view.
+ *
+ * Ordering: the release store of `published` pairs with the acquire load that opens a view. It
+ * covers the entries, the links to their chunks, `used`, `keyspaces` and `lost`. Those three only
+ * grow and a view stops at its own size, so a relaxed load of a newer value is harmless.
  */
 #ifndef VEL_WRITE_BUFFER_H
 #define VEL_WRITE_BUFFER_H

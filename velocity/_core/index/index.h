@@ -25,6 +25,9 @@
  *
  * A document may have changed since its entry was read, so readers must recheck it. Entries of
  * expired documents remain until the documents are reaped.
+ *
+ * Ordering: a writer begins its change of the engine's index_seq, and marks multikey fields, before
+ * it changes a tree. The latch shows both to a reader of the new entries.
  */
 #ifndef VEL_INDEX_H
 #define VEL_INDEX_H
@@ -113,11 +116,17 @@ VEL_INLINE bool index_covers(const vel_index *ix, uint64_t hash) {
 VEL_INLINE uint64_t index_multikey(const vel_index *ix) {
     return atomic_get_acquire(&ix->lists.fields);
 }
-VEL_INLINE uint64_t index_entries(const vel_index *ix) {
-    return atomic_get_relaxed(&ix->tree.count);
+VEL_INLINE uint64_t index_entries(vel_index *ix) {
+    latch_enter(&ix->latch);
+    uint64_t count = ix->tree.count;
+    latch_leave(&ix->latch);
+    return count;
 }
-VEL_INLINE uint64_t index_bytes(const vel_index *ix) {
-    return atomic_get_relaxed(&ix->tree.memory);
+VEL_INLINE uint64_t index_bytes(vel_index *ix) {
+    latch_enter(&ix->latch);
+    uint64_t bytes = atomic_get_relaxed(&ix->tree.memory);
+    latch_leave(&ix->latch);
+    return bytes;
 }
 
 /* --- index_list.c: the list of a collection --------------------------------------------------- */
@@ -198,6 +207,8 @@ void index_multikey_remove(vel_index *ix);
 void index_multikey_mark(vel_index *ix, uint32_t fields);
 /* Call it when writes are rolled back: any field that ever had a list may have one again. */
 void index_multikey_restore(vel_collection *c);
+/* Replace the whole state, while readers may load its fields. */
+void index_multikey_replace(vel_index *ix, index_multikey_state with);
 
 /* --- index_apply.c: changes indexes together with the writes of a batch ----------------------- */
 

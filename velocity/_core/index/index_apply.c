@@ -439,7 +439,7 @@ vel_status index_reserve(vel_engine *e) {
     engine_requires_lock(e);
     index_batch *b = e->index_batch;
     bool late = false;
-    engine_bump_index_seq(e);
+    seqlock_begin(&e->index_seq);
     vel_status status = insert_early(b, &late);
     for (size_t i = 0; late && i < b->count; i++) {
         vel_index *ix = b->changes[i].index;

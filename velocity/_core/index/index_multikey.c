@@ -28,6 +28,13 @@ void index_multikey_remove(vel_index *ix) {
     if (!--ix->lists.documents) set_fields(ix, 0);
 }
 
+void index_multikey_replace(vel_index *ix, index_multikey_state with) {
+    ix->lists.documents = with.documents;
+    ix->lists.ever = with.ever;
+    ix->lists.unsure = with.unsure;
+    atomic_set_release(&ix->lists.fields, with.fields);
+}
+
 void index_multikey_restore(vel_collection *c) {
     for (uint32_t i = 0; c->indexes && i < c->indexes->count; i++) {
         vel_index *ix = c->indexes->at[i];

@@ -43,7 +43,7 @@ void partitions_close(vel_collection *c) {
 
 void partitions_set_resident(vel_collection *c) {
     vel_partitions *p = c->partitions;
-    partitions_move_end(c, SEQ_REBUILDING);
+    partitions_set_rebuilding(c, false);
     for (uint32_t i = 0; p && i < p->count; i += 64) atomic_set_release(&p->nonresident[i / 64], 0);
     if (p) p->left = 0;
 }
@@ -105,12 +105,12 @@ static vel_status insert_cold(vel_engine *e, vel_collection *c, const uint64_t *
         store_u64(slab_at(&e->slab, ref), refs[allocated] | BLOCK_COLD);
         refs[allocated] = ref;
     }
-    partitions_move_begin(c, SEQ_MOVING);
+    seqlock_begin(&c->partition_seq);
     for (size_t i = 0; i < allocated; i++) {
         if (status) slab_free(&e->slab, refs[i]);
         else table_insert(&c->table, hashes[i], refs[i]);
     }
-    partitions_move_end(c, SEQ_MOVING);
+    seqlock_end(&c->partition_seq);
     if (status) table_unreserve(&c->table);
     return status;
 }

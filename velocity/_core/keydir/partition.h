@@ -12,7 +12,15 @@
  * A lookup of a tag faults in its whole partition as long as the table is likely to fit in memory.
  * A *sparse* table faults in only that tag.
  *
- * Threads: commit_lock, unless stated otherwise. */
+ * Threads: commit_lock, unless stated otherwise.
+ *
+ * Ordering: a reader reads partition_seq (seqlock.h), probes, loads the partition's bit, and checks
+ * that partition_seq is unchanged. Slots, bits and `partitions` are released and acquired.
+ *   - Eviction sets the bit before it empties a slot, so a probe that misses finds the bit set.
+ *   - A fault-in ends its change before it clears the bit, so a reader that probed too early and
+ *     finds the bit clear also finds partition_seq changed.
+ * A clear bit can therefore be trusted even if partition_seq is odd. `sparse` is only a hint.
+ */
 #ifndef VEL_PARTITION_H
 #define VEL_PARTITION_H
 
@@ -47,31 +55,32 @@ VEL_INLINE bool partition_is_nonresident(const vel_collection *c, uint64_t hash)
     return vel_unlikely(p != NULL) && partition_bit_is_set(p, table_tag(hash) >> p->shift);
 }
 
-/* Bits of a collection's partition_seq. While one is set, the table may hold only some documents of
- * a tag: briefly for SEQ_MOVING, and until partitions_set_resident for SEQ_REBUILDING. */
-#define SEQ_MOVING 1u
-#define SEQ_REBUILDING 2u
-#define SEQ_STEP 4u
+/* The table may hold only some documents of a tag: briefly while partition_seq is odd, and during a
+ * rebuild from the log, which lasts until partitions_set_resident. */
+VEL_INLINE void partitions_set_rebuilding(vel_collection *c, bool rebuilding) {
+    seqlock_begin(&c->partition_seq);
+    atomic_set_release(&c->rebuilding, rebuilding);
+    seqlock_end(&c->partition_seq);
+}
+/* These two need no lock. */
+VEL_INLINE bool partitions_rebuilding(const vel_collection *c) {
+    return atomic_get_acquire(&c->rebuilding);
+}
 VEL_INLINE uint64_t partitions_seq(const vel_collection *c) {
-    return atomic_get_acquire(&c->partition_seq);
-}
-VEL_INLINE void partitions_move_begin(vel_collection *c, uint64_t bit) {
-    atomic_set_release(&c->partition_seq, c->partition_seq | bit);
-}
-VEL_INLINE void partitions_move_end(vel_collection *c, uint64_t bit) {
-    atomic_set_release(&c->partition_seq, (c->partition_seq & ~bit) + SEQ_STEP);
+    return seqlock_read(&c->partition_seq);
 }
 /* Whether a probe has seen all documents with a tag. `seen_seq` was read before the probe; `any` is
  * whether it found one. Requires: pinned throughout, or commit_lock. */
 VEL_INLINE bool partitions_probe_complete(const vel_collection *c, uint64_t hash, uint64_t seen_seq,
                                           bool any) {
-    return ((any && seen_seq % SEQ_STEP == 0) || !partition_is_nonresident(c, hash)) &&
-           partitions_seq(c) == seen_seq;
+    bool whole_tag = any && seen_seq % 2 == 0 && !partitions_rebuilding(c);
+    return (whole_tag || !partition_is_nonresident(c, hash)) &&
+           seqlock_unchanged(&c->partition_seq, seen_seq);
 }
 
 /* A partition may change while not resident if the reader includes the write buffer. */
 VEL_INLINE bool partitions_load_by_tag(const vel_engine *e, const vel_collection *c) {
-    return e->keyspaces.read && !(c->partition_seq & SEQ_REBUILDING);
+    return e->keyspaces.read && !c->rebuilding;
 }
 
 /* Allocate partitions for `count` documents, all resident. Returns NULL if out of memory. */

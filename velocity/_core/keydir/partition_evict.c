@@ -62,7 +62,7 @@ void partitions_evict(vel_engine *e, vel_collection *c, uint64_t bytes) {
     left.count = 0;
     refine_partitions(c);
     vel_partitions *p = c->partitions;
-    partitions_move_begin(c, SEQ_MOVING);
+    seqlock_begin(&c->partition_seq);
     while (slots && p && passed < TABLE_TAGS &&
            (before - c->table.used) * COLD_ENTRY_BYTES < bytes) {
         bool done;
@@ -78,7 +78,7 @@ void partitions_evict(vel_engine *e, vel_collection *c, uint64_t bytes) {
         }
         for (size_t i = 0; i < count; i++) table_tighten(&c->table, slots[i]);
     }
-    partitions_move_end(c, SEQ_MOVING);
+    seqlock_end(&c->partition_seq);
     epoch_retire_group(&e->limbo, &e->slab, &left);
     free(slots);
 }

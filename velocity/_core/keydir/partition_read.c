@@ -56,7 +56,7 @@ bool partitions_count_lookups(vel_engine *e, const vel_collection *c, uint64_t c
  * a snapshot, because it caches pages and loads whole partitions. Requires: pinned. */
 static vel_status find_missing(tag_search *s, vel_error *error) {
     bool has_lock = !partitions_count_lookups(s->e, s->c, 1) && snapshot_try_lock(s->e);
-    if (!has_lock && !(partitions_seq(s->c) & SEQ_REBUILDING)) {
+    if (!has_lock && !partitions_rebuilding(s->c)) {
         vel_status status = keydir_lookup(s->e, s->c, s->hash, &s->found);
         if (status == VEL_MISMATCH) return list_blocks(s->c, s->hash, &s->found);
         if ((s->looked_up = !status)) return VEL_OK;

@@ -53,7 +53,7 @@ void publish_put(vel_engine *e, vel_collection *c, uint64_t hash, const vel_publ
     if (e->options.bounded) publish_cached(e, c, hash, old->ref, with->ref);
     if (old->ref) table_replace(&c->table, hash, old->ref, with->ref);
     else table_insert(&c->table, hash, with->ref);
-    if (!old->ref) atomic_set_relaxed(&c->documents, c->documents + 1);
+    if (!old->ref) atomic_set_release(&c->documents, c->documents + 1);
     if (!old->ref && vel_unlikely(c->filter != NULL)) tag_filter_add(c->filter, table_tag(hash));
     count_live(e, c, hash, with, 1);
     /* A document that keeps its expiry also keeps its heap entry. */
@@ -69,7 +69,7 @@ void publish_delete(vel_engine *e, vel_collection *c, uint64_t hash, const vel_p
     /* If the others with its tag were evicted, a rollback would restore this document alone. */
     if (e->options.sync_writes && table_has_tag(&c->table, hash))
         e->keyspaces.no_evict_seq = e->log.seq;
-    atomic_set_relaxed(&c->documents, c->documents - 1);
+    atomic_set_release(&c->documents, c->documents - 1);
     count_live(e, c, hash, old, -1);
     if (e->options.bounded && !block_is_cold(e, slab_at(&e->slab, old->ref)))
         cache_remove(e, c, old->ref);

@@ -45,7 +45,7 @@ static void find_headers(batch *b) {
     }
     /* Runs that are not packed are read faster with the page cache of the keyspaces' reader. */
     if (!count || !atomic_get_relaxed(&b->e->keyspaces.packed_memory) ||
-        (partitions_seq(b->c) & SEQ_REBUILDING) || !partitions_count_lookups(b->e, b->c, count))
+        partitions_rebuilding(b->c) || !partitions_count_lookups(b->e, b->c, count))
         return;
     keydir_lookup_many(b->e, b->c, hashes, count, found);
     for (size_t i = 0; i < count; i++) b->headers[positions[i]] = found[i];

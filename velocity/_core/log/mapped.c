@@ -8,10 +8,13 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "base/seqlock.h"
+
 /* Nodes are reused (map NULL), never freed: the handler reads them without a lock. */
 typedef struct mapped_node {
     uint8_t *map;              /* atomic */
-    uint64_t size;
+    uint64_t size;             /* atomic */
+    vel_seqlock reuse;         /* around the change of both */
     uint32_t lost;             /* atomic */
     struct mapped_node *next;  /* immutable */
 } mapped_node;
@@ -35,8 +38,9 @@ static mapped_node *node_find(const uint8_t *map) {
 static bool replace_page(uintptr_t at) {
     mapped_node *node = atomic_get_acquire(&nodes);
     for (; node; node = node->next) {
+        uint64_t seen = seqlock_read(&node->reuse), size = atomic_get_relaxed(&node->size);
         uintptr_t map = (uintptr_t)atomic_get_acquire(&node->map);
-        if (map && at >= map && at - map < node->size) break;
+        if (seqlock_validate(&node->reuse, seen) && map && at >= map && at - map < size) break;
     }
     if (!node) return false;
     void *page = mmap((void *)(at & ~(page_size - 1)), page_size, PROT_READ | PROT_WRITE,
@@ -101,8 +105,10 @@ vel_status mapped_begin(uint8_t *map, uint64_t size) {
         atomic_set_release(&nodes, node);
     }
     if (node) {
-        node->size = size;
+        seqlock_begin(&node->reuse);
+        atomic_set_relaxed(&node->size, size);
         atomic_set_release(&node->map, map);
+        seqlock_end(&node->reuse);
     }
     pthread_mutex_unlock(&nodes_mutex);
     return node ? VEL_OK : VEL_E_NOMEM;

@@ -13,6 +13,9 @@
  * handler later, this one is reinstalled in front of it when the next file is mapped.
  *
  * Thread-safe; only one thread at a time may write to a mapping and check it.
+ *
+ * Ordering: the handler runs in the writing thread, so a compiler fence keeps the check after the
+ * stores. It skips a mapping that is being registered, which cannot be the faulting one.
  */
 #ifndef VEL_MAPPED_H
 #define VEL_MAPPED_H
@@ -27,6 +30,7 @@ extern uint32_t mapped_losses; /* atomic: mappings with a failed write, not yet 
 bool mapped_is_lost(const uint8_t *map);
 /* Whether a write to this mapping failed to reach its file. */
 VEL_INLINE bool mapped_lost(const uint8_t *map) {
+    __atomic_signal_fence(__ATOMIC_SEQ_CST);
     return vel_unlikely(atomic_get_relaxed(&mapped_losses)) && mapped_is_lost(map);
 }
 /* Clear the flag after the file has been remapped. */

@@ -6,6 +6,9 @@
  *
  * Threads: segment_hold and segment_release take no lock while the file is open. The lock of
  * vel_open_files is the innermost lock.
+ *
+ * Ordering: setting SEGMENT_OPEN in `holds` releases the descriptor, and each hold acquires it.
+ * segment_release pairs with the exchange that closes an idle file. `recently_read` is a hint.
  */
 #ifndef VEL_SEGMENT_FILE_H
 #define VEL_SEGMENT_FILE_H

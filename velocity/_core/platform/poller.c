@@ -41,7 +41,7 @@ void poller_wake(vel_poller *p) {
 static void drain_wake(vel_poller *p) {
     char bytes[8];
     while (read(p->wake[0], bytes, sizeof bytes) < 0 && errno == EINTR) {}
-    __atomic_store_n(&p->woken, 0, __ATOMIC_SEQ_CST);
+    (void)__atomic_exchange_n(&p->woken, 0, __ATOMIC_SEQ_CST);
 }
 
 static bool open_pipe(vel_poller *p) {

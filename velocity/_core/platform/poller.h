@@ -1,6 +1,9 @@
 /* poller.h: readiness notification for many sockets: epoll on Linux, and poll on macOS.
  *
  * Threads: one thread uses a poller. Any thread may call poller_wake.
+ *
+ * Ordering: the woken thread sees all stores that preceded poller_wake. Both sides exchange one
+ * flag, so clearing it acquires from every thread that found it set and wrote no byte.
  */
 #ifndef VEL_POLLER_H
 #define VEL_POLLER_H

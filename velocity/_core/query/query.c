@@ -163,7 +163,7 @@ static void compact_slice(vel_query *q) {
         memmove(q->hashes, q->hashes + s->at, s->count * sizeof *q->hashes);
         memmove(s->keys.data, s->keys.data + s->key_at, s->keys.size);
     } else {
-        s->seq = atomic_get_acquire(&q->e->index_seq);
+        s->seq = seqlock_read(&q->e->index_seq);
     }
     s->at = s->key_at = 0;
 }
@@ -249,8 +249,9 @@ static vel_status has_key_in(vel_query *q, const query_source *s, const vel_reco
 
 /* Whether an entry certainly belongs to the only document found for its hash: no write intervened,
  * and no colliding document can have been skipped as expired. */
-VEL_INLINE bool is_current(const vel_query *q) {
-    return (q->locked || q->stable) && !atomic_get_relaxed(&q->e->expiry.live);
+VEL_INLINE bool is_current(const vel_query *q, uint64_t seq) {
+    return !atomic_get_relaxed(&q->e->expiry.live) &&
+           (q->locked || seqlock_validate(&q->e->index_seq, seq));
 }
 
 /* Replace *records with the documents of entries that were scanned after index_seq had the value
@@ -260,8 +261,7 @@ static vel_status read_documents(vel_query *q, uint64_t seq, index_read *reads, 
     records->size = 0;
     vel_status status = engine_read_hashes_within(q->e, q->c, reads, count, QUERY_STEP_BYTES, mode,
                                                   q->locked, records, error);
-    __atomic_thread_fence(__ATOMIC_ACQUIRE);  /* order the reads before the validation */
-    q->stable = !(seq % 2) && atomic_get_relaxed(&q->e->index_seq) == seq;
+    q->stable = is_current(q, seq);
     if (status) records->size = 0;
     q->bytes_examined += records->size;
     return status == VEL_NOT_FOUND ? VEL_MISMATCH : status;  /* the collection was dropped */
@@ -289,7 +289,7 @@ static vel_status evaluate(vel_query *q, bool shared, const uint8_t *record, boo
     record_read(record, &r);
     q->documents_examined++;
     *matches = !q->newest || r.created <= q->newest;
-    if (q->recheck && s->index && (shared || !is_current(q))) keyed = s;
+    if (q->recheck && s->index && (shared || !q->stable)) keyed = s;
     vel_status status = keyed && *matches ? has_key_in(q, keyed, &r, matches, error) : VEL_OK;
     if (status || !*matches || !q->filter) return status;
     filter_resolve(q->filter);
@@ -380,7 +380,7 @@ static vel_status read_first(vel_query *q, call_mode mode, vel_error *error) {
     size_t count, capacity = q->locked ? 1 + CLAIM_PREFETCH : 1;
     index_cursor_open(&q->cursor, s->index, range->begin, range->begin_size, range->end,
                       range->end_size, q->reverse);
-    uint64_t seq = atomic_get_acquire(&q->e->index_seq);
+    uint64_t seq = seqlock_read(&q->e->index_seq);
     vel_status status = scan(q, false, hashes, capacity, &count, mode, error);
     if (status) return status == VEL_NOT_FOUND ? VEL_MISMATCH : status;
     if (index_multikey(s->index) != s->multikey) return VEL_MISMATCH;

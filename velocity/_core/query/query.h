@@ -98,7 +98,7 @@ struct vel_query {
     bool other_read;
     bool positioned;
     bool first_only;            /* one document of one range is needed; none examined yet */
-    bool stable;                /* no index has changed since the slice was scanned */
+    bool stable;                /* the documents last read agree with their entries */
     query_merge *merge;         /* the cursors of the merged ranges; NULL if not merged */
     vel_query *by_id;           /* finds the first ids of a large tie; owned, may be NULL */
     hash_set seen;              /* hashes visited: all if distinct, else only colliding ones */

@@ -81,7 +81,7 @@ vel_status queue_open(vel_queue *q) {
     vel_status status = state->has_rules ? VEL_OK : load_rules(q, state);
     if (state->key_index != q->keys) queue_request_sweep(state);
     state->key_index = q->keys;
-    if (!q->keys || !index_entries(q->keys)) state->swept.size = state->sweeps = 0;
+    if (!q->keys || !q->keys->tree.count) state->swept.size = state->sweeps = 0;
     return status;
 }
 

@@ -129,7 +129,7 @@ vel_status queue_find_due_in(vel_queue *q, const char *state, job_topics topics,
 
 vel_status queue_find_due(vel_queue *q, found_job *out) {
     entries s;
-    if (!index_entries(q->timers)) return VEL_NOT_FOUND;
+    if (!q->timers->tree.count) return VEL_NOT_FOUND;
     entries_open_range(&s, q->timers, NO_PREFIX, 0, q->now);
     return entries_read(&s, q, is_due, &q->now, out);
 }

@@ -56,7 +56,7 @@ static bool run_upkeep(vel_queue *q) {
 
 /* Wake a waiter for each ready job that one of them accepts. */
 static void offer_again(vel_queue *q) {
-    uint64_t left = index_entries(q->ready);
+    uint64_t left = q->ready->tree.count;
     for (vel_waiter *w = q->c->waiters.first, *after; w && left; w = after) {
         after = w->after;
         if (queue_has_ready(q, w->topics) == VEL_NOT_FOUND) continue;

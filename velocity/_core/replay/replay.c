@@ -111,7 +111,7 @@ static vel_status replay_document(vel_engine *e, uint64_t address, vel_collectio
         publish(&x);
     }
     if (e->index_batch->count) index_batch_clear(e->index_batch);
-    if (e->index_seq % 2) engine_bump_index_seq(e);
+    seqlock_end(&e->index_seq);
     return status;
 }
 

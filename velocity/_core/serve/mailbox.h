@@ -6,6 +6,11 @@
  * bytes.
  *
  * Threads: one client thread at a time, and one server thread.
+ *
+ * Ordering: the store of `count` releases a message, and the receiver acquires it. The sides take
+ * turns, which orders the reuse of each buffer. A sender stores `count` and loads `awaited`, and a
+ * receiver does the reverse, all sequentially consistent, so no wake-up is lost. Clearing `awaited`
+ * late costs only a system call. The atomics are lock-free, so they work between processes.
  */
 #ifndef VEL_MAILBOX_H
 #define VEL_MAILBOX_H

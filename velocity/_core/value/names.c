@@ -129,8 +129,9 @@ vel_status names_add(vel_names *n, const uint8_t *name, size_t size, uint32_t *n
     *number = 0;
     if (size > NAME_SIZE_MAX) return VEL_OK;
     uint64_t hash = xxh3_64(name, size, n->seed);
+    bool full = names_findable(n) == NAMES_MAX;  /* first, or the lookup could miss the last name */
     *number = find_hashed(n, name, size, hash);
-    if (*number || n->read_only || names_count(n) == NAMES_MAX) return VEL_OK;
+    if (*number || n->read_only || full) return VEL_OK;
     vel_status status = VEL_OK;
     leaf_lock(&n->lock);
     *number = find_hashed(n, name, size, hash);

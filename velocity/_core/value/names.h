@@ -9,6 +9,10 @@
  * its bytes and number never change, and its entry does not move until names_free. The names_*
  * functions do not need the GIL. The pynames_* functions (pynames.h) require an attached thread
  * state and cache one interned str per name.
+ *
+ * Ordering: a new entry is released by `count`, then by its slot, then by `findable`, and readers
+ * acquire one of them or a record that has the number. A cached number changes once, from 0, and is
+ * only compared, so it is relaxed. Paths, filters and programs release theirs with `names_seen`.
  */
 #ifndef VEL_NAMES_H
 #define VEL_NAMES_H
@@ -81,6 +85,13 @@ VEL_INLINE vel_name *names_entry(const vel_names *n, uint32_t number) {
 const uint8_t *names_bytes(const vel_names *n, uint32_t number, uint32_t *size);
 /* Find a name's number; 0 when it has none. */
 uint32_t names_find(const vel_names *n, const uint8_t *name, size_t size);
+/* Cache the result of names_find in an atomic that threads share. It never stores 0, because
+ * another thread may have found the name since this lookup. */
+VEL_INLINE void names_resolve(const vel_names *n, const uint8_t *name, size_t size,
+                              uint32_t *cached) {
+    uint32_t number = atomic_get_relaxed(cached) ? 0 : names_find(n, name, size);
+    if (number) atomic_set_relaxed(cached, number);
+}
 /* Find a name, or add it. *number is 0 when all numbers are used, the names are read-only, or the
  * name is longer than NAME_SIZE_MAX: then write the name inline. Requires: the bytes are UTF-8.
  * Returns VEL_OK or VEL_E_NOMEM. */

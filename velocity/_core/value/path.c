@@ -48,13 +48,8 @@ void path_free(vel_path *p) {
 
 void path_resolve_more(vel_path *p, const vel_names *n) {
     uint32_t count = names_findable(n);
-    for (uint32_t i = 0; i < p->count; i++) {
-        path_part *part = &p->parts[i];
-        if (atomic_get_relaxed(&part->number)) continue;
-        /* Never store 0: another thread may have resolved the name since this lookup. */
-        uint32_t number = names_find(n, part->name, part->size);
-        if (number) atomic_set_relaxed(&part->number, number);
-    }
+    for (uint32_t i = 0; i < p->count; i++)
+        names_resolve(n, p->parts[i].name, p->parts[i].size, &p->parts[i].number);
     atomic_set_release(&p->names_seen, count);
 }
 

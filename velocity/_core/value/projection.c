@@ -42,8 +42,7 @@ static vel_status count_end(vel_buffer *out, size_t at, uint32_t count) {
 /* A name is published before any record that uses it, so resolve after the record was found. */
 static void resolve(const vel_projection *p, projection_node *children, uint32_t count) {
     for (projection_node *child = children; child < children + count; child++)
-        if (!atomic_get_relaxed(&child->number))
-            atomic_set_relaxed(&child->number, names_find(p->names, child->name, child->size));
+        names_resolve(p->names, child->name, child->size, &child->number);
 }
 
 VEL_INLINE bool is_named(const vel_field *f, const projection_node *node) {

@@ -472,10 +472,10 @@ VEL_INLINE vel_status apply_chosen(vel_engine *e, vel_write *writes, size_t coun
             status = apply_locked(e, writes, plans, 1, now, flags, retry.headroom, outcome, error);
         } else if (!status) {
             bool replaces = count && atomic_get_relaxed(&writes->collection->replacers);
-            if (replaces) collection_bump_replacements(writes->collection);
+            if (replaces) seqlock_begin(&writes->collection->replacements);
             status =
                 apply_locked(e, writes, plans, count, now, flags, retry.headroom, outcome, error);
-            if (replaces) collection_bump_replacements(writes->collection);
+            if (replaces) seqlock_end(&writes->collection->replacements);
         }
         if (vel_unlikely(status)) retry.rebuilt = e->keyspaces.rebuilt_at != rebuilt_at;
         commit_end(e, outcome, next_expiry);

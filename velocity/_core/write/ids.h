@@ -65,7 +65,7 @@ VEL_INLINE bool ids_overflow(const vel_engine *e, const vel_collection *c) {
 }
 /* Whether there is no tree yet, but all ids are recorded in the write buffer and the runs. */
 VEL_INLINE bool ids_buffered_only(const vel_collection *c) {
-    return c->ids.write_buffer && !c->ids.root;
+    return !c->ids.root && c->ids.write_buffer;  /* a rebuild sets a tree's outside the latch */
 }
 /* Create the tree as one unloaded range. Returns VEL_OK, VEL_E_NOMEM or VEL_E_MEMORY_LIMIT. */
 vel_status ids_open(vel_engine *e, vel_collection *c);

@@ -7,6 +7,9 @@
  *
  * Threads: a mark belongs to one connection and describes its latest request. All fields are
  * atomic, and are stored in an order that keeps the mark valid if the process dies at any point.
+ *
+ * Ordering: the stores release, as does that of the frame's length, so a complete frame implies its
+ * mark. A thread depends only on its own increment of marked_threads, which is therefore relaxed.
  */
 #ifndef VEL_REQUEST_MARK_H
 #define VEL_REQUEST_MARK_H

@@ -21,7 +21,7 @@ vel_status engine_wait_synced(vel_engine *e, uint64_t seq, vel_error *error) {
             pthread_mutex_unlock(&e->commit_lock);
         }
         sync_queue_leave(&e->log.syncs, &e->log.durable_seq, &e->log.failed);
-    } else if (vel_unlikely(atomic_get_relaxed(&e->changes) != NULL)) {
+    } else {
         changes_wake(e);
     }
     return status;

@@ -38,13 +38,13 @@ void engine_undo(vel_engine *e) {
     engine_undo_trim(e);
     /* The rollback may write to unloaded ranges. */
     if (e->undo_count && engine_uses_memtables(e)) atomic_set_relaxed(&e->keyspaces.read, true);
-    engine_bump_index_seq(e);
+    seqlock_begin(&e->index_seq);
     while (e->undo_count && e->undo[e->undo_count - 1].seq > durable) {
         vel_undo *u = &e->undo[--e->undo_count];
         undo_one(e, u);
         free(u->indexes);
     }
-    engine_bump_index_seq(e);
+    seqlock_end(&e->index_seq);
     vel_assert(!e->undo_count);
 }
 

@@ -39,7 +39,7 @@ def count_calls(Engine engine not None, slow=None):
     if calls == NULL:
         raise MemoryError("out of memory for call statistics")
     if slow is not None:
-        calls.slow_ns = <int64_t>(slow * 1e9)
+        calls.slow_ns = <int64_t>(min(slow, TTL_MAX) * 1e9)
 
 
 cdef tuple times_of(const vel_histogram *t):

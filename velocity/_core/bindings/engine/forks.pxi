@@ -53,12 +53,14 @@ cdef inline bint has_moved(CollectionBase collection) except -1:
 
 cdef bint follow_fork(CollectionBase collection) except -1:
     handle_fork()
-    if collection._moved is None:
-        successor = collection._successor()
-        with cython.critical_section(collection):
-            if collection._moved is None:
-                collection._moved = successor
-    return collection._moved is not None
+    with cython.critical_section(collection):  # acquires the successor that another thread set
+        if collection._moved is not None:
+            return True
+    successor = collection._successor()
+    with cython.critical_section(collection):
+        if collection._moved is None:
+            collection._moved = successor
+        return collection._moved is not None
 
 
 # Where the hooks do run, inherited sockets are closed before the program can reuse their numbers.

@@ -6,7 +6,7 @@ from libc.stdlib cimport calloc
 cdef extern from "db/engine.h" nogil:
     """
     #define engine_changed_ids(e) (&(e)->changed_ids)
-    #define indexes_are_stable(e) (!(atomic_get_acquire(&(e)->index_seq) % 2))
+    #define indexes_are_stable(e) (!(seqlock_read(&(e)->index_seq) % 2))
     #define commit_lock_try(e) (!pthread_mutex_trylock(&(e)->commit_lock))
     """
     ctypedef struct vel_write_lock:
