@@ -128,6 +128,7 @@ nav:
   - Operations:
       - operations/durability.md
       - operations/backup.md
+      - operations/copying.md
       - operations/monitoring.md
       - operations/troubleshooting.md
       - operations/web-console.md
@@ -138,13 +139,16 @@ nav:
           - operations/kubernetes.md
           - operations/cluster-maintenance.md
           - operations/cluster-recovery.md
-      - sharding.md
+      - MongoDB:
+          - operations/sharding.md
+          - operations/mongodb.md
       - operations/security.md
       - operations/upgrading.md
       - operations/performance.md
       - operations/benchmarks.md
   - ColonyOS:
       - colonyos/index.md
+      - colonyos/configuration.md
       - colonyos/moving.md
       - colonyos/processes.md
       - colonyos/security.md
@@ -172,6 +176,9 @@ nav:
       - reference/change-streams.md
       - reference/queues.md
       - reference/caching.md
+      - reference/server.md
+      - reference/clustering.md
+      - reference/mongodb.md
       - reference/storage-backends.md
       - reference/errors.md
       - reference/cli.md
