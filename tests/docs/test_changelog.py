@@ -1,0 +1,44 @@
+"""The changelog is easy to scan, and the pages on releases agree with the product."""
+
+from __future__ import annotations
+
+import re
+
+import velocity
+from support.manual import ROOT, read_page
+from velocity.py.cli.program import make_parser
+from velocity.py.runtime.aliases import ALIASES
+
+LINE_MAX = 130  # characters, without the targets of links
+CHANGELOG = read_page("CHANGELOG.md")
+UPGRADING = read_page("docs/operations/upgrading.md")
+
+
+def test_each_change_is_one_short_line():
+    text = re.sub(r"\[([^]]*)\]\([^)]*\)", r"\1", CHANGELOG)
+    assert [line for line in text.splitlines() if len(line) > LINE_MAX] == []
+    assert re.findall(r"^ *- .*\n(?! *- ).+", text, re.MULTILINE) == []
+
+
+def test_required_actions_come_first():
+    for release in CHANGELOG.split("\n## ")[1:]:
+        assert "Required actions" not in re.findall(r"^### (.*)", release, re.MULTILINE)[1:]
+
+
+def test_the_current_version_is_the_newest_release():
+    assert re.findall(r"^## (\d.*)", CHANGELOG, re.MULTILINE)[0] == velocity.__version__
+    assert velocity.__version__ in read_page("SECURITY.md")
+
+
+def test_upgrading_lists_every_hidden_name():
+    hidden = set(ALIASES.values())
+    for parser in make_parser().commands.values():
+        accepted = {name for action in parser.arguments for name in action.option_strings}
+        hidden |= accepted - set(parser.visible_options)
+    section = UPGRADING.partition("### Old names and flags")[2]
+    assert [name for name in hidden if f"{name}`" not in section] == []
+
+
+def test_upgrading_lists_every_public_module():
+    names = {path.stem for path in (ROOT / "velocity").glob("[a-z]*")}
+    assert [name for name in names if f"`velocity.{name}`" not in UPGRADING] == []
