@@ -1,0 +1,34 @@
+#!/usr/bin/env bash
+# Cross-builds a release wheel for aarch64, and installs it for build/arm-python/bin/emulated, which
+# is free-threaded CPython under qemu. It requires Debian on x86-64, and `make .venv/.uv`.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+venv=$PWD/.venv copy=$PWD/build/arm prefix=$PWD/build/arm-python
+python=$prefix/bin/emulated
+install=("$venv/bin/uv" pip install -q --python "$python")
+
+tools/install-debian.sh qemu-user gcc-aarch64-linux-gnu libc6-dev-arm64-cross
+tools/install-conda.sh arm-python --platform linux-aarch64 --no-pyc 'python=3.14.4=*_cp314t' libstdcxx
+# This script becomes sys.executable, so subprocesses need no binfmt_misc.
+cat > "$python" << END
+#!/bin/sh
+exec qemu-aarch64 -cpu neoverse-n1 -L /usr/aarch64-linux-gnu -0 "\$0" "$prefix/bin/python3" "\$@"
+END
+chmod +x "$python"
+"${install[@]}" setuptools cython cyclonedx-python-lib
+
+# The copy keeps its extensions and the modification times, so an unchanged core is not rebuilt.
+mkdir -p "$copy"
+find "$copy" -type f ! -name '*.so' -delete
+tar -cf - --exclude='*.so' --exclude=__pycache__ LICENSE README.md pyproject.toml setup.py velocity |
+    tar -xf - -C "$copy"
+cd "$copy"
+# Only setup.py is emulated. The compiler and Cython, which it starts, run natively.
+CC=aarch64-linux-gnu-gcc "$python" - "$venv/bin/python" << END
+import sys
+from setuptools import build_meta
+sys.executable = sys.argv[1]
+build_meta.build_wheel("dist", {"--global-option": "--quiet"})
+END
+extras=apscheduler,celery,cluster,django,files,huey  # for the data of earlier releases
+"${install[@]}" --reinstall-package velocitydb "$(echo dist/*.whl)[$extras]" --group wheel-tests
