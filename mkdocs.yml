@@ -195,6 +195,7 @@ nav:
           - reference/api/exceptions.md
           - reference/api/operations.md
           - reference/api/backend.md
+      - reference/platforms.md
       - reference/glossary.md
       - changelog.md
   - Internals:
