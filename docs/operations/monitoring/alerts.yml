@@ -53,7 +53,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }}: p99 latency of {{ $labels.call }} is {{ $value | humanizeDuration }}"
-          description: "Check the log output or the web UI for slow queries. High sync latency indicates a slow disk."
+          description: "Check the log output or the web console for slow queries. High sync latency indicates a slow disk."
       - alert: VelocityGarbageGrows
         expr: velocity_garbage_ratio > 0.7 and velocity_disk_bytes > 1e9
         for: 1h

@@ -54,7 +54,7 @@ tests:
           - exp_labels: {severity: ticket, instance: a, call: find}
             exp_annotations:
               summary: "a: p99 latency of find is 985ms"
-              description: "Check the log output or the web UI for slow queries. High sync latency indicates a slow disk."
+              description: "Check the log output or the web console for slow queries. High sync latency indicates a slow disk."
   - name: a check and its alias raise one alert
     interval: 1m
     input_series:

@@ -44,7 +44,7 @@ def add_commands(commands: Any, program: Parser, main: Main) -> None:
         "start an interactive prompt",
         ["shell shop", "shell --connect 127.0.0.1:7001"],
         "At the prompt, omit 'velocity' and the database options. JSON needs no quotes, and may "
-        "span lines. The extra 'cli' adds multi-line editing, colour and relaxed JSON.",
+        "span lines. The extra 'cli' adds multi-line editing, color and relaxed JSON.",
     )
     add_database(parser)
     add_place(parser)

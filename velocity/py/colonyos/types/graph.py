@@ -40,8 +40,8 @@ class GraphStyle(JSONObject):
     """The style of a node in a graph drawing.
 
     Attributes:
-        color: The CSS colour of the text.
-        background: The CSS colour of the background.
+        color: The CSS color of the text.
+        background: The CSS color of the background.
     """
 
     color: str = ""
@@ -57,7 +57,7 @@ class GraphNode(JSONObject):
         data: The label.
         position: The position.
         type: `"input"` for a root, `"output"` for any other leaf, else `""`.
-        style: The colours.
+        style: The colors.
     """
 
     id: str = ""
