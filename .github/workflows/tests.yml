@@ -46,7 +46,9 @@ jobs:
       - uses: actions/checkout@v7
         with:
           fetch-depth: 0  # the upgrade test builds an earlier release
-      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: |
+          git config --global --add safe.directory "$GITHUB_WORKSPACE"
+          git config --global --add safe.directory "$GITHUB_WORKSPACE/.git"  # pip clones it
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
