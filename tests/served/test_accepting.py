@@ -21,6 +21,7 @@ from velocity.py.rpc.deadline import bounded
 from velocity.py.rpc.session import HANDLERS
 from velocity.py.server import clients, rejections, serving
 from velocity.py.wire.addresses import address_of
+from velocity.py.wire.tcp import KEEPALIVE
 
 
 @pytest.fixture(scope="module")
@@ -48,14 +49,13 @@ def test_connections_have_keepalive_and_survive_a_close_in_a_fork(tls, tls_mode)
     with Served(tls) as served:
         client = served.connect()
         before = sockets_at(served.address.text, socket.socket.getpeername)
-        for level, option, value in (
-            (socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1),
-            (socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, 5),
-        ):
-            assert (
-                sockets_at(served.address.text, methodcaller("getsockopt", level, option))
-                == [value] * 2
-            )
+
+        def values_of(level, option):
+            return sockets_at(served.address.text, methodcaller("getsockopt", level, option))
+
+        assert all(values_of(socket.SOL_SOCKET, socket.SO_KEEPALIVE))
+        for option, value in KEEPALIVE.items():
+            assert values_of(socket.IPPROTO_TCP, option) == [value] * 2
 
         def in_child():
             assert sockets_at(served.address.text) == []

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 import threading
 
 import pytest
@@ -94,6 +95,7 @@ def test_a_node_runs_no_more_reads_than_its_client_receives(blocked):
 
 
 @pytest.mark.slow
+@pytest.mark.skipif(sys.platform != "linux", reason="reads /proc")
 def test_sent_replies_are_freed_while_others_are_waiting(tmp_path):
     address = f"unix:{tmp_path}/s"  # its small buffer keeps the output from draining
     with Owner(tmp_path) as owner:

@@ -23,6 +23,8 @@ from velocity._core.engine import WAITING
 from velocity.py.client.pool import Connection
 from velocity.py.wire.frames import APPLY, CALL, ERROR, MAILBOX, READ, RESULT, FramedSocket
 
+pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="only Linux has mailboxes")
+
 
 @pytest.fixture
 def db():

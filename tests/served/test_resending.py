@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import signal
 import socket
+import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, nullcontext
@@ -106,6 +107,7 @@ def is_in(function_name):
     return any(name == function_name for _, name in active_functions())
 
 
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux has mailboxes")
 def test_a_put_that_the_owner_never_took_is_resent(owner, db):
     c = db["c"]
     c.put("a", {"n": 1})

@@ -12,6 +12,7 @@ import socket
 import threading
 
 from support.waiting import DEADLINE, join
+from velocity.py.platform.sockets import shut_down
 
 BUFFER_SIZE = 1 << 16
 
@@ -92,8 +93,7 @@ class Links:
                         await asyncio.sleep(len(data) / self.rate)
                     self.relayed += len(data)
                     await self._loop.sock_sendall(sink, data)
-            with contextlib.suppress(OSError):
-                sink.shutdown(socket.SHUT_RDWR)  # ends the other direction, too
+            shut_down(sink.shutdown)  # ends the other direction, too
 
         with contextlib.suppress(OSError), socket.socket(socket.AF_UNIX) as there:
             here.setblocking(False)

@@ -5,9 +5,11 @@ from __future__ import annotations
 import socket
 import threading
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, contextmanager
 from http.client import LineTooLong
 from io import BufferedIOBase
+
+from velocity.py.platform.sockets import shut_down
 
 CONNECTIONS_MAX = 256
 UNSENT_MAX = 128 << 20  # bytes in the responses that clients are still receiving
@@ -44,8 +46,8 @@ class Connections:
 
     def _disconnect(self, connection: socket.socket) -> None:
         del self._idle[connection]
-        with suppress(OSError):  # SSLSocket.shutdown is not safe during a read
-            socket.socket.shutdown(connection, socket.SHUT_RDWR)
+        # SSLSocket.shutdown is not safe during a read.
+        shut_down(lambda how: socket.socket.shutdown(connection, how))
 
     @contextmanager
     def busy(self, connection: socket.socket) -> Iterator[None]:

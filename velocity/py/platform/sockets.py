@@ -7,8 +7,8 @@ import os
 import select
 import socket
 import sys
-from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
 
 if sys.platform == "linux":
     PATH_MAX = 107  # bytes in a socket path
@@ -49,6 +49,15 @@ def inherit_options(accepted: socket.socket, listener: socket.socket) -> None:
     if sys.platform != "linux":
         idle = listener.getsockopt(socket.IPPROTO_TCP, TCP_KEEPIDLE)
         set_option(accepted, socket.IPPROTO_TCP, TCP_KEEPIDLE, idle)
+
+
+def shut_down(shutdown: Callable[[int], None]) -> None:
+    """End both directions of a connection with its `shutdown` method, and ignore errors."""
+    try:
+        shutdown(socket.SHUT_RDWR)
+    except OSError:  # macOS leaves the output open if the input has already ended
+        with suppress(OSError):
+            shutdown(socket.SHUT_WR)
 
 
 def has_hung_up(connection: socket.socket) -> bool:

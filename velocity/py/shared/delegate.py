@@ -26,6 +26,7 @@ from pathlib import Path
 
 from velocity._core.interrupts import reraise_interrupt
 from velocity.py.config.settings import Config
+from velocity.py.platform.sockets import shut_down
 from velocity.py.runtime.forks import reset_on_fork
 from velocity.py.wire.errors import error_of
 from velocity.py.wire.values import decoded
@@ -128,8 +129,7 @@ class Delegate:
         """Make the delegate release the directory, and wait until it has exited. Idempotent."""
         if self._worker != os.getpid():
             return
-        with contextlib.suppress(OSError):
-            self._socket.shutdown(_socket.SHUT_RDWR)
+        shut_down(self._socket.shutdown)
         end = time.monotonic() + EXIT_TIMEOUT
         while not self.has_exited() and time.monotonic() < end:
             time.sleep(POLL)

@@ -40,9 +40,9 @@ def main(settings: str) -> None:
 def _detach(worker: socket.socket) -> None:
     """Send the lifeline, and continue in a process that is not the worker's child."""
     ours, theirs = socket.socketpair()
-    ours.detach()  # it stays open until the process exits
-    with theirs:
-        socket.send_fds(worker, [b"\0"], [theirs.fileno()])
+    # Both stay open until the process exits: macOS may shut down a socket that is only in transit.
+    ours.detach()
+    socket.send_fds(worker, [b"\0"], [theirs.detach()])
     if os.fork():
         os._exit(0)
 

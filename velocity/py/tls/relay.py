@@ -11,6 +11,7 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from velocity._core.waiting import Wait
+from velocity.py.platform.sockets import shut_down
 from velocity.py.runtime.forks import reset_on_fork
 from velocity.py.runtime.threads import BackgroundThread, native_lock
 from velocity.py.tls.errors import without_internals
@@ -99,8 +100,8 @@ class Relay:
 
     def _shut_down(self) -> None:
         for each in (self._network, self._server):
-            with self._lock, contextlib.suppress(OSError):
-                each.shutdown(socket.SHUT_RDWR)
+            with self._lock:
+                shut_down(each.shutdown)
 
     def _close(self) -> None:
         with self._lock:

@@ -10,10 +10,10 @@ import os
 import socket
 import struct
 from collections.abc import Callable, Iterator
-from contextlib import suppress
 from typing import Any, NamedTuple, cast
 
 from velocity._core.errors import UnavailableError
+from velocity.py.platform.sockets import shut_down
 from velocity.py.runtime.forks import closed_on_fork
 from velocity.py.wire.readiness import Readiness
 
@@ -200,8 +200,7 @@ class FramedSocket:
 
     def shut_down(self) -> None:
         """Disconnect, which wakes whoever waits for the socket. Any thread may call this."""
-        with suppress(OSError):
-            self.socket.shutdown(socket.SHUT_RDWR)
+        shut_down(self.socket.shutdown)
 
     def close(self) -> None:
         self.socket.close()

@@ -114,7 +114,7 @@ def _reader_has_left() -> bool:
     """Whether the output is a closed pipe. Otherwise only the next change would reveal that."""
     poll = select.poll()
     try:
-        poll.register(sys.stdout, 0)
+        poll.register(sys.stdout, select.POLLOUT)  # macOS ignores an entry without events
     except OSError:  # it is not a file
         return False
     return any(events & (select.POLLERR | select.POLLHUP) for _, events in poll.poll(0))

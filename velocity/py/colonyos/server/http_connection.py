@@ -14,7 +14,7 @@ from velocity.py.colonyos.server.protocol.envelope import Reply, failure
 from velocity.py.colonyos.server.request_reader import HTTPRequest, RequestReader
 from velocity.py.colonyos.server.responses import CLOSE, CONTINUE, JSON, KEEP_ALIVE, encode_response
 from velocity.py.colonyos.server.settings import ServerSettings
-from velocity.py.platform.sockets import tcp_has_ended
+from velocity.py.platform.sockets import shut_down, tcp_has_ended
 
 READ_BUFFER = 1 << 16  # bytes of unparsed input above which reading pauses
 RATE_MIN = 10_000  # bytes per second of a body, on top of the request timeout
@@ -120,8 +120,7 @@ class Connection(asyncio.Protocol):
         self._is_finished = True
         if self._is_open:
             self.transport.abort()
-        with suppress(OSError):
-            self.socket.shutdown(socket.SHUT_RDWR)
+        shut_down(self.socket.shutdown)
         self._abandon_request()
 
     def connection_made(self, transport: Any) -> None:

@@ -1,0 +1,1 @@
+"""Imitations of macOS and of large memory pages, for Linux with glibc."""
