@@ -22,7 +22,7 @@ python=${PYTHON:-.venv/bin/python}
 out=build/fuzz
 flags=(-std=gnu11 -g -O1 -DVEL_DEBUG -fno-omit-frame-pointer -Wall -Wextra -Wno-unused-parameter
     -fsanitize=fuzzer-no-link,address,undefined -fno-sanitize-recover=all -Ivelocity/_core)
-core=(files pages threads
+core=(entropy files locks pages threads
     base buffer xxh3 lz value value_check value_compare value_lookup value_merge value_key
     value_order names record fileio descriptors faults mapped directory segment compressed manifest
     run_manifest run_read backup_file path filter_build filter_match index_fields index_keys column
@@ -31,7 +31,7 @@ core=(files pages threads
     query_call query_call_filter query_call_update edit_check edit_apply
     cell key_table program evaluator operator_numbers operator_dates operator_containers
     operator_reshape join pipeline pattern_compile pattern_search nested_column
-    decimal decimal_key decimal_text unknown_tags)
+    decimal decimal_key decimal_text unknown_tags fence lease random thread)
 codec=(pynames pycodec pydecimal pydecode pydict pyshape pytime)
 
 if ! command -v "$clang" > /dev/null; then

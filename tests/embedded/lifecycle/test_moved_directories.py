@@ -187,6 +187,7 @@ def test_deleted_lock_file_does_not_admit_a_second_owner(durable):
         )
         assert "DatabaseLockedError" in done.stderr
         assert f"process {os.getpid()}" in done.stderr
-    db.close()
+    with pytest.raises(StorageError, match="no longer owns"):
+        db.close()
     with velocity.open(durable.path) as again:
         assert again["users"].get("a") == {"n": 1}

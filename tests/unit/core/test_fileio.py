@@ -373,12 +373,12 @@ def finish(child):
 
 def test_lock_is_exclusive(tmp_path):
     fd = storage.lock_take(tmp_path)
-    assert (tmp_path / "LOCK").read_text() == f"{os.getpid()} {socket.gethostname()}\n"
+    assert (tmp_path / "LOCK").read_text().startswith(f"{os.getpid()} {socket.gethostname()} ")
     locked(tmp_path, os.getpid())
     storage.lock_release(fd)
     fd = storage.lock_take(tmp_path)
     storage.lock_release(fd)
-    assert (tmp_path / "LOCK").exists()
+    assert (tmp_path / "LOCK").read_text() == ""
 
 
 def test_releasing_unlocks_while_the_file_is_shared(tmp_path):
@@ -446,7 +446,6 @@ def test_the_pid_of_a_dead_process_is_not_reported(tmp_path):
     (tmp_path / "LOCK").write_text(f"{child.pid}\n")
     locked(tmp_path, None)
     storage.lock_release(fd)
-    assert (tmp_path / "LOCK").read_text() == ""
 
 
 @pytest.mark.parametrize("point", ["open", "truncate", "write"])

@@ -22,9 +22,9 @@ typedef struct {
     bool owned;
 } owner_probe;
 
-static bool is_owned(const vel_directory *in) {
+static bool is_owned(const vel_directory *in, bool watch) {
     int64_t pid;
-    return lock_probe(in, &pid, NULL) == VEL_E_LOCKED;
+    return lock_probe(in, watch, &pid, NULL) == VEL_E_LOCKED;
 }
 
 static void probe_begin(owner_probe *p, const char *path) {
@@ -32,14 +32,14 @@ static void probe_begin(owner_probe *p, const char *path) {
     if (directory_open(&p->in, path, NULL)) return;
     if (manifest_open(&p->in, &p->manifest, NULL) || manifest_snapshot(&p->in, &p->manifest, NULL))
         manifest_close(&p->manifest);
-    p->owned = is_owned(&p->in);
+    p->owned = is_owned(&p->in, false);
 }
 
 /* An owner that opened and closed the directory in between has replaced the manifest. */
 static bool probe_end(owner_probe *p) {
     if (p->in.fd < 0) return false;
     bool obsolete = p->manifest.fd >= 0 && !manifest_is_current(&p->in, &p->manifest);
-    bool owned = p->owned || obsolete || is_owned(&p->in);
+    bool owned = p->owned || obsolete || is_owned(&p->in, false);
     manifest_close(&p->manifest);
     directory_close(&p->in);
     return owned;
@@ -95,7 +95,7 @@ static vel_status wait_synced(vel_follower *f, vel_error *error) {
         if (!status) status = tailer_durable(&f->tailer, f->current, &durable, error);
         if (status || durable >= f->e->log.seq || durable_in_manifest(f) >= f->e->log.seq)
             return status;
-        if (clock_monotonic_ns() > end) return VEL_BUSY;
+        if (clock_monotonic_ns() > end) return is_owned(f->e->directory, true) ? VEL_BUSY : VEL_OK;
         usleep(RETRY_DELAY);
     }
     return VEL_OK;

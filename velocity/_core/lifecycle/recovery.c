@@ -405,6 +405,8 @@ static vel_status recover(recovery *r) {
      * now on, and those of the discovered segments, which the next manifest lists. After a clean
      * close, catalog_store syncs the directory. */
     if (!status && !r->m.clean) status = directory_sync(e->directory, r->error);
+    /* With a lease, a paused predecessor may still append to the old manifest. */
+    r->changed |= fence_lease(e->directory) != NULL;
     if (!status && (r->changed || r->m.clean || !r->m.whole)) status = catalog_store(e, r->error);
     if (!status) status = remove_segments(r);
     if (!status) remove_legacy_files(r);

@@ -82,6 +82,10 @@ void engine_health(vel_engine *e, bool probe, vel_health *out) {
     vel_error error;
     memset(out, 0, sizeof *out);
     bool gone = e->directory && manifest_check_exists(e->directory, &error);
+    if (!gone && e->directory && !engine_enter(e)) {
+        gone = fence_check(e->directory, &error) != VEL_OK;
+        engine_leave(e);
+    }
     bool locked = lock_for_health(e, probe);
     /* Compaction removes files that a read-only process still has open. */
     if (locked && !gone && e->directory && !e->options.read_only)

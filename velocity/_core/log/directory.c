@@ -11,6 +11,7 @@
 
 vel_status directory_open(vel_directory *d, const char *path, vel_error *error) {
     d->fd = -1;
+    d->fence = NULL;
     if (strlen(path) >= sizeof d->path)
         return vel_fail(error, VEL_E_INVALID, 0, path, 0, "the path is too long");
     strcpy(d->path, path);

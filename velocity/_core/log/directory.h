@@ -5,7 +5,8 @@
  * files of a database by name, relative to this descriptor. Paths are used only for messages and
  * file observers (faults.h).
  *
- * Errors are reported as in fileio.h. Thread-safe: an open vel_directory is immutable.
+ * Errors are reported as in fileio.h. Thread-safe: an open vel_directory is immutable, except in
+ * lock_take and lock_release.
  */
 #ifndef VEL_DIRECTORY_H
 #define VEL_DIRECTORY_H
@@ -18,6 +19,7 @@
 typedef struct {
     int fd;                   /* -1: not open */
     bool read_only;           /* no file in it is created, changed or removed */
+    struct vel_fence *fence;  /* set while this process is the owner (fence.h) */
     char path[VEL_PATH_MAX];  /* the path that was opened */
 } vel_directory;
 

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "log/faults.h"
+#include "log/fence.h"
 #include "log/mapped.h"
 #include "platform/files.h"
 #include "platform/pages.h"
@@ -82,10 +83,11 @@ vel_status file_open(const vel_directory *in, const char *path, int mode, int *f
     file_call call;
     int e = call_begin(&call, FAULT_OPEN, path, NULL);
     bool is_new = (mode & O_CREAT) && !file_exists(in, path);
-    *fd = e ? -1 : file_open_at(in->fd, name_of(path), mode);
-    if (!e && *fd < 0) e = errno;
-    if (!e && is_new) inherit_owner(in, *fd);
+    *fd = -1;
+    if (!e) e = fence_open(in, name_of(path), mode, fd);
+    if (!e && (is_new || (mode & O_TRUNC && fence_lease(in)))) inherit_owner(in, *fd);
     if (!call_end(&call, e)) return VEL_OK;
+    if (mode != O_RDONLY && fence_check(in, error)) return VEL_E_IO;
     return file_fail(error, e, path, mode & O_CREAT ? "open or create the file" : "open the file");
 }
 
@@ -216,8 +218,8 @@ uint64_t file_allocated(const vel_directory *in, const char *name) {
 void file_set_allocated(const vel_directory *in, const char *name, uint64_t size) {
     bool is_new = !file_exists(in, name);
     uint64_t old_size = 0, allocated = file_allocated(in, name);
-    int fd = file_open_at(in->fd, name, O_RDWR | O_CREAT | O_NOFOLLOW), e = 0;
-    if (fd < 0) return;
+    int fd, e = fence_open(in, name, O_RDWR | O_CREAT | O_NOFOLLOW, &fd);
+    if (e) return;
     if (is_new) inherit_owner(in, fd);
     bool failed = file_size(fd, name, &old_size, NULL) ||
                   (size < old_size && RETRY_INTERRUPTED(ftruncate(fd, (off_t)size)) < 0);
@@ -257,18 +259,18 @@ vel_status file_rename(const vel_directory *in, const char *from, const char *to
                        vel_error *error) {
     file_call call;
     int e = call_begin(&call, FAULT_RENAME, from, to);
-    if (!e && RETRY_INTERRUPTED(renameat(in->fd, name_of(from), in->fd, name_of(to))) < 0)
-        e = errno;
+    if (!e) e = fence_rename(in, name_of(from), name_of(to));
     if (!call_end(&call, e)) return VEL_OK;
+    if (fence_check(in, error)) return VEL_E_IO;
     return file_fail(error, e, to, "rename a new file into place");
 }
 
 vel_status file_remove(const vel_directory *in, const char *path, vel_error *error) {
     file_call call;
     int e = call_begin(&call, FAULT_REMOVE, path, NULL);
-    if (!e && RETRY_INTERRUPTED(unlinkat(in->fd, name_of(path), 0)) < 0 && errno != ENOENT)
-        e = errno;
+    if (!e && (e = fence_remove(in, name_of(path))) == ENOENT) e = 0;
     if (!call_end(&call, e)) return VEL_OK;
+    if (fence_check(in, error)) return VEL_E_IO;
     return file_fail(error, e, path, "remove the file");
 }
 

@@ -4,9 +4,9 @@
  * on the directory itself. The second is needed because users delete a LOCK that they believe to be
  * stale, and the next process would then lock a new file. A forked child drops its share of the
  * locks immediately (descriptors.h), so they are released when the owner exits or calls
- * lock_release.
+ * lock_release. Where flock cannot be trusted, the owner also holds a lease (lease.h).
  *
- * Thread-safe.
+ * Threads: taking and releasing require exclusive use of `in`. The rest is thread-safe.
  */
 #ifndef VEL_LOCK_H
 #define VEL_LOCK_H
@@ -18,13 +18,16 @@
  * back a write until it is durable. Returns VEL_OK with LOCK's descriptor in *fd, for lock_release;
  * VEL_E_LOCKED with *holder_pid (0: unknown); VEL_E_IO; VEL_E_NOMEM; or VEL_E_INVALID if the path
  * is too long. On failure *fd is -1. */
-vel_status lock_take(const vel_directory *in, bool synced, int *fd, int64_t *holder_pid,
+vel_status lock_take(vel_directory *in, bool synced, int *fd, int64_t *holder_pid,
                      vel_error *error);
-/* VEL_OK if the directory has no owner; otherwise returns as lock_take. Writes nothing. */
-vel_status lock_probe(const vel_directory *in, int64_t *holder_pid, vel_error *error);
+/* Like lock_take, without LOCK, for a directory into which a database will be moved. */
+vel_status lock_take_directory(vel_directory *in, vel_error *error);
+/* VEL_OK if the directory has no owner; otherwise returns as lock_take. Writes nothing. Without
+ * `watch` it never waits for a heartbeat, and may be wrong about an owner beyond flock's reach. */
+vel_status lock_probe(const vel_directory *in, bool watch, int64_t *holder_pid, vel_error *error);
 /* Whether there is an owner that passed `synced` to lock_take. Writes nothing. */
 bool lock_owner_syncs(const vel_directory *in);
-/* Release the locks. An fd below 0 is ignored. `in` must still be open. */
-void lock_release(const vel_directory *in, int fd);
+/* Release the locks. `fd` is -1 after lock_take_directory. `in` must still be open. */
+void lock_release(vel_directory *in, int fd);
 
 #endif

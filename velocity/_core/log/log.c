@@ -164,6 +164,13 @@ vel_status log_refuse(const vel_log *log, vel_error *error) {
                     log->failed_text);
 }
 
+vel_status log_check_owner(vel_log *log, vel_error *error) {
+    vel_error cause;
+    if (!fence_check(log->directory, &cause)) return VEL_OK;
+    log_fail(log, &cause);
+    return log_refuse(log, error);
+}
+
 /* Call after a mapped write whose failure is harmless. If it failed, remap the file so that later
  * writes reach it. Requires commit_lock. */
 static void restore_map(vel_log *log, const vel_segment *s) {
@@ -175,6 +182,7 @@ static void restore_map(vel_log *log, const vel_segment *s) {
 
 void log_discard(vel_log *log) {
     log_requires_lock(log);
+    if (fence_check(log->directory, NULL)) return;  /* a successor may have recovered them */
     for (uint32_t i = 0; i < log->count; i++) {
         vel_segment *s = log->list[i];
         uint64_t from = s->synced > SEGMENT_HEADER_SIZE ? s->synced : SEGMENT_HEADER_SIZE;
@@ -227,6 +235,7 @@ vel_status log_check_segments(const vel_log *log, bool all, vel_error *error) {
 vel_status log_check_exists(const vel_log *log, pthread_mutex_t *commit_lock, bool all,
                             vel_error *error) {
     vel_status status = manifest_check_exists(log->directory, error);
+    if (!status) status = fence_check(log->directory, error);
     pthread_mutex_lock(commit_lock);
     if (!status) status = log_check_segments(log, all, error);
     pthread_mutex_unlock(commit_lock);
@@ -267,6 +276,8 @@ static vel_status sync_unsealed(vel_log *log, pthread_mutex_t *commit_lock, vel_
         if (!status) status = check_linked(s, error);
     }
     if (!status && count) status = manifest_check_exists(log->directory, error);
+    /* After the sync, so that any successor reads these frames. It also explains a failure. */
+    if (count && fence_check(log->directory, error)) status = VEL_E_IO;
     if (!status && created) status = directory_sync(log->directory, error);
     if (!status && created) {
         pthread_mutex_lock(commit_lock);

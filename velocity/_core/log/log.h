@@ -20,6 +20,7 @@
 
 #include "base/base.h"
 #include "base/histogram.h"
+#include "log/fence.h"
 #include "log/fileio.h"
 #include "log/mapped.h"
 #include "log/reserve.h"
@@ -160,7 +161,7 @@ void log_maps_free(vel_log_map *map);
  * closing a removed file frees its blocks, which can be slow. */
 void log_segment_drop(const vel_log *log, vel_segment *s);
 
-/* The slow path of log_begin, for when too little space is preallocated. */
+/* The slow path of log_begin, for when too little space is preallocated or the fence is due. */
 vel_status log_reserve(vel_log *log, uint64_t size, bool nonblock, uint8_t **to,
                        vel_error *error);
 /* The bytes to keep preallocated past the tail: none while the log is small, then an eighth of its
@@ -179,19 +180,21 @@ VEL_INLINE vel_status log_begin(vel_log *log, uint64_t size, bool nonblock, uint
                                 vel_error *error) {
     log_requires_lock(log);
     const vel_segment *s = log->active;
-    if (vel_unlikely(!s || s->tail + size > s->ready))
+    if (vel_unlikely(!s || s->tail + size > s->ready || !fence_is_current(log->directory)))
         return log_reserve(log, size, nonblock, to, error);
     *to = s->map + s->tail;
     return VEL_OK;
 }
-/* The slow path of log_check_stored, after a failed mapped write. */
+/* The slow path of log_check_stored, after a failed mapped write or a pause. */
 vel_status log_recover_store(vel_log *log, vel_error *error);
 /* Check that the frame written at the address from log_begin, which the caller has sealed with
- * seq + 1, reached the file: a mapped write can fail on a full disk (mapped.h). Returns VEL_OK;
- * VEL_LOG_FULL: retry from log_begin; or VEL_E_IO. Requires commit_lock. */
+ * seq + 1, reached the file before a successor could read it. A mapped write can fail on a full
+ * disk (mapped.h). Returns VEL_OK; VEL_LOG_FULL: retry from log_begin; VEL_E_IO; or VEL_E_FAILED.
+ * Requires commit_lock. */
 VEL_INLINE vel_status log_check_stored(vel_log *log, vel_error *error) {
     log_requires_lock(log);
-    return mapped_lost(log->active->map) ? log_recover_store(log, error) : VEL_OK;
+    bool stored = !mapped_lost(log->active->map) && fence_is_current(log->directory);
+    return vel_likely(stored) ? VEL_OK : log_recover_store(log, error);
 }
 /* Commit that frame: advance the tail and the sequence number. Requires commit_lock. */
 VEL_INLINE void log_end(vel_log *log, uint64_t size) {
@@ -243,7 +246,7 @@ vel_status log_sync_all(vel_log *log, pthread_mutex_t *commit_lock, vel_error *e
 /* Retry listing the `unlisted` segments in the manifest. Requires: commit_lock is not held. */
 void log_retry_listing(vel_log *log, pthread_mutex_t *commit_lock);
 /* Check that the manifest and the newest segment (with `all`, every segment) still exist in the
- * open directory. Returns VEL_OK, or VEL_E_IO with ENOENT. */
+ * open directory, and that this process still owns it. Returns VEL_OK or VEL_E_IO. */
 vel_status log_check_exists(const vel_log *log, pthread_mutex_t *commit_lock, bool all,
                             vel_error *error);
 /* Like log_check_exists, for the segments only. Requires commit_lock. */
@@ -258,6 +261,8 @@ void log_roll(vel_log *log);
  * that reopening does not resurrect rejected writes. Requires: commit_lock, and the log is in the
  * failed state. */
 void log_discard(vel_log *log);
+/* Enter the failed state if fence_check fails. Returns VEL_OK or VEL_E_FAILED. */
+vel_status log_check_owner(vel_log *log, vel_error *error);
 /* Enter the failed state. */
 void log_fail(vel_log *log, const vel_error *error);
 /* Reject all further writes. */

@@ -214,6 +214,7 @@ vel_status log_reserve(vel_log *log, uint64_t size, bool nonblock, uint8_t **to,
                         "a batch must be at most 1 GiB, got %llu bytes. Split it into smaller ones",
                         (unsigned long long)size);
     if (nonblock) return VEL_LOG_FULL;
+    if (log_check_owner(log, error)) return VEL_E_FAILED;
     vel_segment *s = log->active;
     bool begins = !s || s->tail + size > s->map_size;
     if (begins && must_seal_first(log)) return VEL_LOG_FULL;
@@ -243,6 +244,8 @@ vel_status log_reserve(vel_log *log, uint64_t size, bool nonblock, uint8_t **to,
 vel_status log_recover_store(vel_log *log, vel_error *error) {
     vel_segment *s = log->active;
     uint64_t bytes = 0;
+    if (log_check_owner(log, error)) return VEL_E_FAILED;
+    if (!mapped_lost(s->map)) return VEL_OK;
     vel_status status = file_remap(s->fd, s->path, s->map_size, s->map, error);
     if (!status) status = file_size(s->fd, s->path, &bytes, error);
     if (!status && bytes < s->tail)
@@ -369,6 +372,7 @@ void log_fit_reserve(vel_log *log, pthread_mutex_t *commit_lock) {
 }
 
 void log_trim(vel_log *log, pthread_mutex_t *commit_lock) {
+    if (fence_check(log->directory, NULL)) return;
     log_drop_next(log, commit_lock);
     pthread_mutex_lock(&log->prealloc_lock);
     pthread_mutex_lock(commit_lock);
@@ -388,6 +392,7 @@ void log_trim(vel_log *log, pthread_mutex_t *commit_lock) {
 }
 
 void log_preallocate(vel_log *log, pthread_mutex_t *commit_lock) {
+    if (fence_check(log->directory, NULL)) return;
     pthread_mutex_lock(&log->prealloc_lock);
     pthread_mutex_lock(commit_lock);
     vel_segment *s = log->active, copy;

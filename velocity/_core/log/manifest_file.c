@@ -3,6 +3,8 @@
 
 #include <fcntl.h>
 
+#include "log/fence.h"
+
 #define APPENDED_MIN ((uint64_t)64 << 10)  /* entry bytes allowed before a small one is rewritten */
 
 vel_status manifest_path(char *out, const vel_directory *in, vel_error *error) {
@@ -129,7 +131,8 @@ static vel_status append(const vel_directory *in, const char *path, const manife
     if (!status) {
         *in_place = true;
         status = file_sync(fd, path, error);
-        if (status && !file_truncate(fd, path, tail->end, NULL)) *in_place = false;
+        if (fence_check(in, error)) status = VEL_E_IO;
+        else if (status && !file_truncate(fd, path, tail->end, NULL)) *in_place = false;
     }
     /* The slot becomes durable with the next entry, or by kernel writeback. The entry is valid
      * without it, so a full disk is not an error here. */

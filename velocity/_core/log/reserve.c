@@ -1,6 +1,7 @@
 /* reserve.c: see reserve.h. */
 #include "log/reserve.h"
 
+#include "log/fence.h"
 #include "log/manifest.h"
 
 #define PAGE ((uint64_t)4096)
@@ -23,13 +24,17 @@ void reserve_open(vel_reserve *r, const vel_directory *directory) {
 
 void reserve_close(vel_reserve *r) { pthread_mutex_destroy(&r->lock); }
 
+static uint64_t open_bytes(const vel_reserve *r) {
+    return OPEN_BYTES + (fence_lease(r->directory) ? LEASE_BLOCKS * PAGE : 0);
+}
+
 /* The part of the reserve that depends on the log. */
 static uint64_t share(uint64_t log_bytes) {
     return smaller(log_bytes / SHARE_DIVISOR, SHARE_MAX) & ~(SHARE_STEP - 1);
 }
 
 static uint64_t least_size(const vel_reserve *r) {
-    return OPEN_BYTES + r->metadata_bytes + SHARE_MIN;
+    return open_bytes(r) + r->metadata_bytes + SHARE_MIN;
 }
 
 /* The size of a complete reserve, after the log has grown by `growth`. */
@@ -45,7 +50,7 @@ static uint64_t full_size(const vel_reserve *r, uint64_t growth) {
 static uint64_t kept_from(const reserve_loan *loan) {
     const vel_reserve *r = loan->reserve;
     if (!loan->size) return 0;
-    return OPEN_BYTES + r->metadata_bytes + round_to_pages(share(r->log_bytes) / MARGIN_DIVISOR);
+    return open_bytes(r) + r->metadata_bytes + round_to_pages(share(r->log_bytes) / MARGIN_DIVISOR);
 }
 
 static void measure(vel_reserve *r) {

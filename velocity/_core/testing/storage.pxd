@@ -70,9 +70,9 @@ cdef extern from "log/fileio.h" nogil:
                                        uint64_t size_max, vel_buffer *out, vel_error *error)
 
 cdef extern from "log/lock.h" nogil:
-    vel_status lock_take_c "lock_take"(const vel_directory *d, bint synced, int *fd,
+    vel_status lock_take_c "lock_take"(vel_directory *d, bint synced, int *fd,
                                        int64_t *holder_pid, vel_error *error)
-    void lock_release_c "lock_release"(const vel_directory *d, int fd)
+    void lock_release_c "lock_release"(vel_directory *d, int fd)
 
 cdef extern from "value/record.h" nogil:
     enum: RECORD_TOMBSTONE

@@ -15,7 +15,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from typing import IO, Any
 
-from velocity._core.engine import BackupReader, Engine, write_backup
+from velocity._core.engine import BackupReader, Engine, locks_are_trusted, write_backup
 from velocity._core.errors import BackupError, CorruptionError, StorageError, UnavailableError
 from velocity._core.interrupts import reraise_interrupt
 from velocity.py.config.values import path_setting
@@ -123,8 +123,7 @@ def new_file(path: str) -> Iterator[IO[bytes]]:
         raise BackupError(f"{path} is a device, pipe or socket. Specify a regular file")
     if is_database_file(target):
         raise BackupError(f"{path}: this name is reserved in a data directory. Choose another name")
-    partial = f"{target}.partial"
-    with reporting_write_errors(path), open(partial, "ab", buffering=0) as out:
+    with reporting_write_errors(path), open(partial := _partial(target), "ab", buffering=0) as out:
         try:
             fcntl.flock(out, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
@@ -136,10 +135,28 @@ def new_file(path: str) -> Iterator[IO[bytes]]:
             with suppress(FileNotFoundError):
                 retry_interrupted(shutil.copymode, target, partial)
             retry_interrupted(os.replace, partial, target)
-        except BaseException:
+        except BaseException as error:
+            if isinstance(error, OSError) and not os.path.exists(partial):
+                raise BackupError(f"{path}: another process has removed {partial}") from None
             retry_interrupted(os.unlink, partial)
             raise
         sync_directory(os.path.dirname(target))
+
+
+def _partial(target: str) -> str:
+    """Name the temporary file. Without trusted locks it is unique, and supersedes earlier ones."""
+    directory, name = os.path.split(target)
+    fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
+    try:
+        if locks_are_trusted(fd):
+            return f"{target}.partial"
+    finally:
+        os.close(fd)
+    earlier = re.compile(re.escape(name) + r"\.[0-9a-f]{16}\.partial")
+    for each in filter(earlier.fullmatch, retry_interrupted(os.listdir, directory)):
+        with suppress(FileNotFoundError):
+            retry_interrupted(os.unlink, os.path.join(directory, each))
+    return f"{target}.{os.urandom(8).hex()}.partial"
 
 
 @contextmanager

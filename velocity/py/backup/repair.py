@@ -9,10 +9,10 @@ import fcntl
 import os
 import tempfile
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from importlib import import_module
 
-from velocity._core.engine import BackupReader, salvage
+from velocity._core.engine import BackupReader, DirectoryLock, salvage
 from velocity._core.errors import (
     BackupError,
     ConfigError,
@@ -99,6 +99,9 @@ def _not_in_use(path: str) -> Iterator[None]:
         raise StorageError(error.errno, f"{path}: {error.strerror}") from None
     try:
         fcntl.flock(directory, fcntl.LOCK_SH | fcntl.LOCK_NB)
+        with closing(DirectoryLock(path)) as lock:
+            if owner := lock.owner():  # beyond the reach of flock
+                raise DatabaseLockedError(f"{path}: cannot repair: {owner}")
         yield
     except BlockingIOError:
         raise DatabaseLockedError(

@@ -7,7 +7,7 @@ starts from the beginning.
 
 from __future__ import annotations
 
-import fcntl
+import errno
 import json
 import os
 import shutil
@@ -15,11 +15,13 @@ import stat
 import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import ExitStack, closing, contextmanager, nullcontext, suppress
+from contextvars import ContextVar
 from typing import Any
 
 from velocity._core.engine import (
     BackupReader,
     CollectionBase,
+    DirectoryLock,
     Engine,
     make_directory,
     skip_collection_numbers,
@@ -28,6 +30,7 @@ from velocity._core.errors import (
     BackupError,
     CorruptionError,
     DatabaseLockedError,
+    StorageError,
 )
 from velocity.py.backup.create import Progress, collection_ids, open_backup, reporting_write_errors
 from velocity.py.backup.verify import verify
@@ -38,11 +41,14 @@ from velocity.py.values.clock import fixed_time
 
 WORK = "restore.tmp"  # the subdirectory in which the database is built
 STATE = "restore.state"  # exists until the end: the backup's id and the files to move
+LEASE = ".owner"  # the heartbeat of `new_directory`, where file locks cannot be trusted
 CACHE = 128 << 20  # bytes
 RECOUNT_TIMEOUT = 5.0  # seconds
 
 Path = str | os.PathLike[str]
 Chain = list[tuple[str, BackupReader]]  # with their paths, for error messages
+
+_lock: ContextVar[DirectoryLock] = ContextVar("lock")  # set inside `new_directory`
 
 
 def restore(
@@ -104,11 +110,18 @@ def install(target: str, id: bytes, build: Callable[[str], None]) -> None:
 
     `id` identifies the contents, as in `is_done`. The caller must be inside `new_directory`.
     """
+    _check_lock(target)
     if not is_done(target, id):
         build(os.path.join(target, WORK))
+        _check_lock(target)
         _move_up(target, id)
     _remove(target, WORK)
     _remove(target, STATE)
+
+
+def _check_lock(target: str) -> None:
+    if _lock.get().is_lost():
+        raise StorageError(errno.ESTALE, f"{target}: another process has taken over the directory")
 
 
 def is_unfinished(target: str) -> bool:
@@ -137,20 +150,25 @@ def new_directory(target: str) -> Iterator[None]:
     """
     existed = os.path.isdir(target)
     make_directory(target)
-    directory = os.open(target, os.O_RDONLY | os.O_DIRECTORY)
     try:
-        fcntl.flock(directory, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        with reporting_write_errors(target):
-            yield
-    except BlockingIOError:
-        raise DatabaseLockedError(f"{target} is in use by another process") from None
+        with closing(DirectoryLock(target)) as lock:
+            if not lock.acquire():
+                existed = True  # the other process needs it
+                raise DatabaseLockedError(f"{target} is in use by another process")
+            token = _lock.set(lock)
+            try:
+                with reporting_write_errors(target):
+                    yield
+            except BaseException:
+                if not lock.is_lost():
+                    _remove(target, WORK)
+                raise
+            finally:
+                _lock.reset(token)
     except BaseException:
-        _remove(target, WORK)
         if not existed and not retry_interrupted(os.listdir, target):
             retry_interrupted(os.rmdir, target)
         raise
-    finally:
-        os.close(directory)
 
 
 def _remove(directory: str, name: str) -> None:
@@ -167,7 +185,7 @@ def is_done(target: str, id: bytes) -> bool:
     Otherwise remove what a killed restore has left. Raises BackupError if the directory contains
     anything else.
     """
-    existing = set(retry_interrupted(os.listdir, target)) - {WORK, STATE, f"{STATE}.tmp"}
+    existing = set(retry_interrupted(os.listdir, target)) - {LEASE, WORK, STATE, f"{STATE}.tmp"}
     state: dict[str, Any] = {"id": "", "files": []}
     with suppress(FileNotFoundError), open(os.path.join(target, STATE), encoding="utf-8") as file:
         state = json.load(file)

@@ -175,7 +175,7 @@ def directory_owner(Engine engine not None):
     if root.follower == NULL:
         return e.pid, ""
     with nogil:
-        status = lock_probe(e.directory, &pid, &error)
+        status = lock_probe(e.directory, True, &pid, &error)
     return pid or None, text_of(error.what) if status == VEL_E_LOCKED else ""
 
 

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
 from velocity._core.document import Document
-from velocity._core.engine import ChangeReader, CollectionBase, QueryBase, Scan
+from velocity._core.engine import ChangeReader, CollectionBase, QueryBase, Scan, is_replaced
 from velocity._core.errors import (
     ConfigError,
     HistoryLostError,
@@ -100,6 +100,7 @@ class SearchIndex:
         with self._lock:
             reader, writer = self._reader, self._writer
             self._index = self._writer = self._reader = self._linked = None
+            self._leave_files_if_replaced()
             if reader is None or self._files is None:
                 return
             writer.wait_merging_threads()
@@ -180,8 +181,14 @@ class SearchIndex:
         if self._dirty:
             self._commit()
 
+    def _leave_files_if_replaced(self) -> None:
+        """The files then belong to the directory's next owner."""
+        if self._files and is_replaced(self._collection._engine):
+            self._files = None
+
     def _open(self) -> None:
         """Open the index on disk, or build one."""
+        self._leave_files_if_replaced()
         engine: Any = self._collection._engine.root
         if self._files is None and engine.config.read_only:
             self._linked = LinkedFiles(engine, self._collection._number)
@@ -208,6 +215,7 @@ class SearchIndex:
     def _build(self) -> None:
         """Rebuild the index from all documents."""
         self._index = self._writer = self._reader = self._linked = None
+        self._leave_files_if_replaced()
         if self._files:
             engine = self._collection._engine
             alive = {CollectionBase(engine, name)._number for name in engine.list_collections()}

@@ -1,0 +1,1 @@
+"""Processes that compete for a directory across mounts and sandboxes."""
