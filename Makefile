@@ -228,8 +228,8 @@ lint: build $(VENV)/.dev
 	$(VENV)/bin/mypy
 	$(VENV)/bin/lint-imports --no-cache
 
-# Checks that the C sources compile for macOS and Linux with musl. See docs/internals/testing.md.
-portability: $(VENV)/.zig
+# Checks that the core compiles for macOS and Linux with musl. See docs/internals/testing.md.
+portability: build $(VENV)/.zig
 	$(PY) tools/check_portability.py
 
 # Builds the documentation site in build/site. Warnings are errors.

@@ -7,6 +7,7 @@ import gc
 import os
 import pkgutil
 import re
+import resource
 import shutil
 import signal
 import sys
@@ -107,6 +108,10 @@ def pytest_configure(config):
     root = os.environ.get("VELOCITY_TEST_ROOT")
     if root is None and os.path.isdir(MEMORY_ROOT) and os.access(MEMORY_ROOT, os.W_OK):
         root = MEMORY_ROOT if shutil.disk_usage(MEMORY_ROOT).free >= MIN_FREE_BYTES else None
+    if sys.platform == "darwin":
+        root = root or "/tmp"  # $TMPDIR is too long for the sockets that tests bind themselves
+        soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)  # 256 by default
+        resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, min(hard, 10_240)), hard))
     if root is not None:
         os.environ.setdefault("PYTEST_DEBUG_TEMPROOT", root)
 

@@ -1,9 +1,9 @@
-"""Check that the C sources compile for macOS and for Linux with musl.
+"""Check that the core compiles for macOS and for Linux with musl.
 
     python tools/check_portability.py [FILE.c ...]
 
 The `ziglang` package has clang and the system headers of these platforms. Python's headers are
-those of the running interpreter. The C code that Cython generates is not checked.
+those of the running interpreter. Cython's output is taken from the last build.
 """
 
 from __future__ import annotations
@@ -14,17 +14,20 @@ import sys
 import sysconfig
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
-from itertools import product
 from pathlib import Path
 
 import ziglang
 
 ZIG = Path(ziglang.__file__).with_name("zig")
-CORE = Path(__file__).parents[1] / "velocity" / "_core"
+ROOT = Path(__file__).resolve().parents[1]
+CORE = ROOT / "velocity" / "_core"
+GENERATED = ROOT / "build" / "generated"
 TARGETS = ("x86_64-macos.11.0", "aarch64-macos.11.0", "x86_64-linux-musl", "aarch64-linux-musl")
 FLAGS = (
     "-std=gnu11",
     "-g0",
+    "-O0",
+    "-DCYTHON_USE_TYPE_SPECS=0",
     "-fno-sanitize=undefined",
     "-I",
     CORE,
@@ -38,26 +41,42 @@ FLAGS = (
 CANARY = "#include <stdlib.h>\nint canary(void) { return on_exit(0, 0); }\n"
 
 
-def errors(source: Path, target: str) -> str:
-    """Return the compiler's messages if it rejects the file, otherwise an empty string."""
-    with tempfile.TemporaryDirectory() as directory:  # `zig cc -fsyntax-only` always fails
-        command = [ZIG, "cc", "-target", target, *FLAGS, "-c", source, "-o", f"{directory}/out.o"]
-        done = subprocess.run(command, capture_output=True, text=True)
+def errors(target: str, *arguments: str | Path) -> str:
+    """Return the messages of the compiler or linker if it fails, otherwise an empty string."""
+    command = [ZIG, "cc", "-target", target, *arguments]
+    done = subprocess.run(command, capture_output=True, text=True)
     return f"{target}: {done.stderr}" if done.returncode else ""
 
 
-def main() -> None:
-    with tempfile.TemporaryDirectory() as directory:
-        canary = Path(directory, "canary.c")
-        canary.write_text(CANARY)
-        for target in TARGETS:
-            if "undeclared function 'on_exit'" not in (found := errors(canary, target)):
-                sys.exit(f"{target}: the canary's error was not reported\n{found}")
-    sources = [Path(name) for name in sys.argv[1:]] or sorted(CORE.glob("*/*.c"))
+def check(target: str, sources: list[Path], directory: Path) -> str:
+    """Compile the sources, and link those of the platform layer with the system's libraries."""
+
+    def compile(source: Path) -> str:
+        name = f"{source.parent.name}-{source.stem}.o"
+        return errors(target, *FLAGS, "-c", source, "-o", directory / name)
+
+    (canary := directory / "canary.c").write_text(CANARY)
+    if "undeclared function 'on_exit'" not in (found := compile(canary)):
+        return f"{target}: the canary's error was not reported\n{found}"
     with ThreadPoolExecutor(os.cpu_count()) as pool:
-        found = "".join(pool.map(lambda job: errors(*job), product(sources, TARGETS)))
-    if found:
-        sys.exit(found)
+        found = "".join(pool.map(compile, sources))
+    layer = sorted(CORE.glob("platform/*.c"))
+    return found or errors(target, *FLAGS, "-shared", "-Wl,-z,defs", *layer, "-o", directory / "so")
+
+
+def all_sources() -> list[Path]:
+    generated = [
+        GENERATED / each.relative_to(ROOT).with_suffix(".c") for each in CORE.glob("*.pyx")
+    ]
+    return [*generated, *sorted(CORE.glob("*/*.c"))]
+
+
+def main() -> None:
+    sources = [Path(name) for name in sys.argv[1:]] or all_sources()
+    for target in TARGETS:
+        with tempfile.TemporaryDirectory() as directory:
+            if found := check(target, sources, Path(directory)):
+                sys.exit(found)
     print(f"{len(sources)} C files compile for {', '.join(TARGETS)}")
 
 

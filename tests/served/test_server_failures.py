@@ -192,22 +192,27 @@ def test_server_that_stops_during_the_handshake_is_skipped(db, tmp_path):
         join(stopping)
 
 
+def stop_accepting(thread, stopping, path):
+    """A last connection wakes the thread, since macOS cannot shut down a listener."""
+    stopping.set()
+    with socket.socket(socket.AF_UNIX) as last:
+        last.connect(str(path))
+    join(thread)
+
+
 class Unreliable:
     """A server that applies the first write it gets, and disconnects without a reply."""
 
     def __init__(self, db, path):
         self.listener = Listener(address_of(f"unix:{path}")).socket
-        self.db, self.calls = db, 0
+        self.db, self.calls, self.path, self.stopping = db, 0, path, threading.Event()
         self.thread = threading.Thread(target=self.run)
         self.thread.start()
 
     def run(self):
         answers = FastPathHandler(self.db._backend.engine)
-        while True:
-            try:
-                connection = accept(self.listener)
-            except OSError:
-                return
+        while not self.stopping.is_set():
+            connection = accept(self.listener)
             with (
                 contextlib.closing(FramedSocket(connection)) as channel,
                 contextlib.suppress(EOFError, OSError),
@@ -228,8 +233,7 @@ class Unreliable:
                     channel.send(request, *reply)
 
     def close(self):
-        self.listener.shutdown(socket.SHUT_RD)
-        join(self.thread)
+        stop_accepting(self.thread, self.stopping, self.path)
         self.listener.close()
 
 
@@ -373,13 +377,13 @@ HANDSHAKE_REPLIES = {
 @pytest.mark.parametrize("what", HANDSHAKE_REPLIES)
 def test_invalid_handshake_reply_is_reported(what, tmp_path):
     reply, message = HANDSHAKE_REPLIES[what]
+    stopping = threading.Event()
 
     def greet():
-        with contextlib.suppress(OSError):
-            while True:
-                with accept(listener) as client, contextlib.suppress(ConnectionError):
-                    receive(client)
-                    client.sendall(reply)
+        while not stopping.is_set():
+            with accept(listener) as client, contextlib.suppress(OSError):
+                receive(client)
+                client.sendall(reply)
 
     with socket.socket(socket.AF_UNIX) as listener:
         listener.bind(str(tmp_path / "s"))
@@ -389,8 +393,7 @@ def test_invalid_handshake_reply_is_reported(what, tmp_path):
         try:
             eventually(lambda: message in connect_error(f"unix:{tmp_path}/s"))
         finally:
-            listener.shutdown(socket.SHUT_RDWR)
-            join(thread)
+            stop_accepting(thread, stopping, tmp_path / "s")
 
 
 def connect_error(address):

@@ -16,12 +16,13 @@ from bench.colonyos.client import ErrorReply, Identity, result_of
 from support.colonyos.raw_http import chunked, head, post
 from support.colonyos.sites import COLONY, connect, open_site, server_thread, spec
 from support.faults import stalled_disk
-from support.waiting import DEADLINE, accept, eventually, receive, repeat_until
+from support.sockets import sockets_at
+from support.waiting import DEADLINE, eventually, receive, repeat_until
 from velocity import Config
 from velocity.py.colonyos.adapter import ColonyOSAdapter
 from velocity.py.colonyos.server.bodies import SMALL
-from velocity.py.colonyos.server.listener import Listener
 from velocity.py.colonyos.server.settings import ServerSettings
+from velocity.py.wire.tcp import KEEPALIVE
 
 VERSION = Identity("01" * 32).envelope("version")  # test ids must be the same in every worker
 
@@ -201,12 +202,15 @@ def test_a_new_client_replaces_the_longest_idle_one(adapter, dial):
         assert status_from(first) == 200
 
 
-def test_connections_have_tcp_keepalive(dial):
-    with Listener("127.0.0.1", 0) as listener:
-        listener.listen()
-        dial(listener.port)
-        with accept(listener) as accepted:
-            assert accepted.getsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE)
+def test_connections_have_tcp_keepalive(adapter, dial):
+    def keepalive_of(each):
+        times = {option: each.getsockopt(socket.IPPROTO_TCP, option) for option in KEEPALIVE}
+        return each.getsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE) and times
+
+    with server_thread(adapter) as port:
+        assert status_from(dial(port, post(VERSION))) == 200
+        found = sockets_at(f"127.0.0.1:{port}", keepalive_of)
+    assert len(found) > 1 and all(each == KEEPALIVE for each in found)
 
 
 @pytest.fixture

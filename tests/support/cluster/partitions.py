@@ -13,6 +13,7 @@ import threading
 
 from support.cluster.deployment import Deployment
 from support.waiting import DEADLINE, wait_until_set
+from velocity.py.platform.sockets import shut_down
 from velocity.py.wire.frames import PEER, FramedSocket, framed
 from velocity.py.wire.values import decoded
 
@@ -29,8 +30,7 @@ def _forward(chunks, sink, passes=None):
             if passes:
                 wait_until_set(passes)
             sink.sendall(chunk)
-    with contextlib.suppress(OSError):
-        sink.shutdown(socket.SHUT_RDWR)  # ends the other direction, too
+    shut_down(sink.shutdown)  # ends the other direction, too
 
 
 class Relay(socketserver.ThreadingTCPServer):

@@ -20,6 +20,12 @@ ROOT = HERE.parents[2]
 OUT = ROOT / "build" / "imitation"
 CORE = Path("velocity", "_core")
 CC = "cc", "-O1", "-g", "-fPIC", "-pthread", "-Werror=implicit-function-declaration"
+# The tests would also pass if the imitation had no effect.
+CANARY = """
+import mmap, sys
+from velocity.py.platform.sockets import PATH_MAX
+assert [str(mmap.PAGESIZE), str(PATH_MAX)] == sys.argv[1:], "the imitation has no effect"
+"""
 
 
 def run(*command: str | Path) -> None:
@@ -73,12 +79,9 @@ def main() -> None:
         sources.append(HERE / "darwin.c")
     run(*CC, "-shared", f"-DPAGE={options.page_size}", *sources, "-ldl", "-o", library)
     os.chdir(tree)
-    variables = {
-        "LD_PRELOAD": str(library),
-        "PYTHONPATH": str(tree),
-        "VELOCITY_TEST_IMITATED": f"{'darwin' if options.macos else 'linux'} {options.page_size}",
-    }
-    os.execve(sys.executable, [sys.executable, "-m", "pytest", *arguments], os.environ | variables)
+    os.environ.update(LD_PRELOAD=str(library), PYTHONPATH=str(tree))
+    run(sys.executable, "-c", CANARY, str(options.page_size), str(103 if options.macos else 107))
+    os.execv(sys.executable, [sys.executable, "-m", "pytest", *arguments])
 
 
 if __name__ == "__main__":
