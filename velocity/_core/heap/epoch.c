@@ -24,16 +24,7 @@
 
 #include <sched.h>
 
-#ifdef __linux__
-#include <sys/syscall.h>
-#include <unistd.h>
-#endif
-
-#if defined(__linux__) && defined(SYS_membarrier) && !defined(__SANITIZE_THREAD__)
-#define HAVE_MEMBARRIER 1
-#define MEMBARRIER_PRIVATE_EXPEDITED (1 << 3)           /* linux/membarrier.h, 4.14 */
-#define MEMBARRIER_REGISTER_PRIVATE_EXPEDITED (1 << 4)
-#endif
+#include "platform/threads.h"
 
 #define COLLECT_COUNT 128             /* retired blocks between reclamations */
 #define COLLECT_BYTES (1u << 20)      /* retired bytes between reclamations */
@@ -51,23 +42,10 @@ static __thread epoch_slot *slot_own; /* free-threaded builds: held until the th
 static pthread_key_t slot_own_key;
 static pthread_once_t init_once = PTHREAD_ONCE_INIT;
 
-static bool barrier_register(void) {
-#ifdef HAVE_MEMBARRIER
-    /* Test the barrier itself too: a system call filter may allow only the registration. */
-    return syscall(SYS_membarrier, MEMBARRIER_REGISTER_PRIVATE_EXPEDITED, 0, 0) == 0 &&
-           syscall(SYS_membarrier, MEMBARRIER_PRIVATE_EXPEDITED, 0, 0) == 0;
-#else
-    return false;
-#endif
-}
-
 /* all_fenced: every pin that another thread may be setting includes its own fence. */
 static void barrier(bool all_fenced) {
     __atomic_thread_fence(__ATOMIC_SEQ_CST);
-#ifdef HAVE_MEMBARRIER
-    if (!epoch_needs_fence && !all_fenced)
-        (void)syscall(SYS_membarrier, MEMBARRIER_PRIVATE_EXPEDITED, 0, 0);
-#endif
+    if (!epoch_needs_fence && !all_fenced) platform_barrier();
 }
 
 void epoch_fence_heavy(void) { barrier(false); }
@@ -80,13 +58,13 @@ static void fork_child(void) {
     }
     epoch_gil_slot.epoch = 0;
     fork_generation++;
-    if (!epoch_needs_fence && !barrier_register()) epoch_needs_fence = true;
+    if (!epoch_needs_fence && !platform_barrier_register()) epoch_needs_fence = true;
 }
 
 static void thread_end(void *slot) { atomic_set_release(&((epoch_slot *)slot)->taken, 0); }
 
 static void init(void) {
-    epoch_needs_fence = !barrier_register();
+    epoch_needs_fence = !platform_barrier_register();
     pthread_key_create(&slot_own_key, thread_end);
     pthread_atfork(NULL, NULL, fork_child);
 }

@@ -4,11 +4,9 @@
 
 #include <fcntl.h>
 #include <unistd.h>
-#ifdef __linux__
-#include <sys/random.h>
-#endif
 
 #include "log/manifest.h"
+#include "platform/entropy.h"
 
 #define SEGMENT_SIZE_MIN ((uint64_t)16 << 20)
 #define SEGMENTS_TARGET 256u             /* segment size grows to keep about this many segments */
@@ -23,13 +21,8 @@
 
 static uint64_t random_u64(void) {
     uint64_t v = 0;
-#ifdef __linux__
-    if (getrandom(&v, sizeof v, 0) == (ssize_t)sizeof v) return v;
+    if (platform_entropy(&v, sizeof v)) return v;
     return (uint64_t)clock_wall_ns() * 0x9E3779B97F4A7C15u ^ (uint64_t)getpid();
-#else
-    arc4random_buf(&v, sizeof v);
-    return v;
-#endif
 }
 
 static uint64_t segment_size_min = SEGMENT_SIZE_MIN;  /* atomic */

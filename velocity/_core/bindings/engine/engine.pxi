@@ -8,6 +8,11 @@ def set_memory_limit(uint64_t limit):
     budget_set_limit(limit)
 
 
+cdef extern from "platform/files.h" nogil:
+    enum: PLATFORM_PATH_MAX
+    int platform_directory_path(int fd, char *out)
+
+
 @cython.no_gc  # `index_filters` forms no cycles, and must not be cleared before the close
 cdef class Engine:
     """A handle of an open database. All methods are thread-safe.
@@ -179,11 +184,12 @@ cdef class Engine:
 
     @property
     def directory(self):
-        """A path to the open data directory. On Linux it stays valid if the directory is moved."""
+        """A path to the open data directory, even if it has been moved."""
+        cdef char path[PLATFORM_PATH_MAX]
         raise_unusable(self.e)
-        if sys.platform == "linux":
-            return f"/proc/self/fd/{self.e.directory.fd}"
-        return text_of(self.e.options.data_dir)
+        if platform_directory_path(self.e.directory.fd, path):
+            return os.fsdecode(self.e.options.data_dir)
+        return os.fsdecode(<char *>path)
 
     def __reduce__(self):
         raise TypeError("cannot pickle a database. Send its data directory instead, and open it "
