@@ -109,6 +109,18 @@ def workers(mode: str) -> None:
             assert sorted(number for each in drained for number in each) == list(range(jobs))
 
 
+def watched(mode: str) -> None:
+    """A watch retains the log that it has not read."""
+    size = SEGMENT // 5
+    with velocity.open(DATA, storage_mode=mode) as db:
+        fill_queue(db, size)
+        fill_disk()
+        with db["jobs"].watch(), pytest.raises(velocity.StorageError):
+            drain(db, size)
+        db.compact()
+        assert drain(db, size) and not db.queue("jobs").counts()["ready"]
+
+
 def exhausted(mode: str) -> None:
     """Kept results use up the part for queues, but not that for deletes."""
     with velocity.open(DATA, storage_mode=mode) as db:

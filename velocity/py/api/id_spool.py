@@ -54,9 +54,12 @@ class IdSpool:
     def _write_run(self, ids: Iterator[str]) -> None:
         import tempfile
 
+        from velocity.py.platform.temporary import temporary_directory
+
         try:
             if self._file is None:
-                self._file = tempfile.TemporaryFile(buffering=0)  # noqa: SIM115
+                directory = temporary_directory()
+                self._file = tempfile.TemporaryFile(buffering=0, dir=directory)  # noqa: SIM115
             start = end = self._file.seek(0, 2)
             while block := list(islice(ids, BLOCK_IDS)):
                 data = zlib.compress(marshal.dumps(block), 1)

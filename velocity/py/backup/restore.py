@@ -35,7 +35,8 @@ from velocity._core.errors import (
 from velocity.py.backup.create import Progress, collection_ids, open_backup, reporting_write_errors
 from velocity.py.backup.verify import verify
 from velocity.py.config.values import path_setting
-from velocity.py.runtime.files import retry_interrupted, sync_directory, sync_file
+from velocity.py.platform.cgroup import budget
+from velocity.py.runtime.files import retry_interrupted, sync_directory, sync_file, visible_entries
 from velocity.py.runtime.sequence_base import create_sequence_base
 from velocity.py.values.clock import fixed_time
 
@@ -185,7 +186,7 @@ def is_done(target: str, id: bytes) -> bool:
     Otherwise remove what a killed restore has left. Raises BackupError if the directory contains
     anything else.
     """
-    existing = set(retry_interrupted(os.listdir, target)) - {LEASE, WORK, STATE, f"{STATE}.tmp"}
+    existing = visible_entries(target) - {LEASE, WORK, STATE, f"{STATE}.tmp"}
     state: dict[str, Any] = {"id": "", "files": []}
     with suppress(FileNotFoundError), open(os.path.join(target, STATE), encoding="utf-8") as file:
         state = json.load(file)
@@ -222,7 +223,7 @@ def building(
     """
     make_directory(path)
     last = chain[-1][1]
-    engine = Engine(path, bounded=True, cache_size=CACHE, deterministic=replica)
+    engine = Engine(path, bounded=True, cache_size=budget(CACHE, 8), deterministic=replica)
     with closing(engine), fixed_time(1) if replica else nullcontext():
         collections = create_collections(engine, last.collections(), keep_numbers=replica)
         _load([reader for _, reader in chain], engine, collections, progress)

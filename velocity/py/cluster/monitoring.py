@@ -144,7 +144,7 @@ class NodeAdmin(EmbeddedAdmin):
     def _alerts(self, checks: Mapping[str, str]) -> dict[str, str | None]:
         alerts = super()._alerts(checks)
         alerts["clock"] = alerts["clock"] or clocks_alert(self._node.peers.clock_offsets())
-        if self._config.max_memory is not None:
+        if self._config.max_memory is not None and not alerts["memory"]:
             alerts["memory"] = memory_alert(self._node.state.engines, self._config.max_memory)
         alerts["collections"] = self._names.alert()
         alerts["settings"] = settings_alert(self._node.members)

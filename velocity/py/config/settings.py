@@ -18,6 +18,7 @@ from velocity._core.errors import ConfigError
 from velocity._core.foreign import plain
 from velocity._core.suggestions import similar, unknown_name_error
 from velocity.py.config.values import path_setting, reject, size_of
+from velocity.py.platform.cgroup import budget, memory_limit
 from velocity.py.records.by_fields import ByFields
 from velocity.py.records.enums import Consistency, ModeName, StorageMode, choices
 
@@ -33,10 +34,16 @@ MEGABYTE = 1 << 20
 # Seconds for which a client may cache a collection's handle by name. A drop waits that long.
 NAME_LEASE = 0.01
 MEGABYTES_MAX = 1 << 43  # more would overflow the core's byte counts
-CACHE_SIZE = 100  # the default, in MiB
 CACHE_SIZE_MAX = 1 << 50  # bytes; larger sizes are clamped
 IN_MEMORY = ":memory:"  # the conventional name of an in-memory database
 _PATH_OR_NONE = "a path, or None for an in-memory database"
+
+
+class _Default(int):
+    """A default that is distinct from the same number as an argument."""
+
+
+CACHE_SIZE = _Default(100)  # MiB
 
 
 def _cluster(cluster: Any) -> ClusterConfig:
@@ -97,6 +104,8 @@ def _integer(name: str, value: object, maximum: int, allowed: str) -> int:
 
 def _cache_size(value: object) -> float:
     """Return the cache size in MiB."""
+    if value is CACHE_SIZE:
+        return budget(CACHE_SIZE * MEGABYTE, 8) // MEGABYTE
     allowed = "a positive number of MiB (at most 2**43) or a string such as '64MB'"
     size = size_of(value) if isinstance(value, str) else None
     if size is not None:
@@ -195,8 +204,8 @@ class Config(ByFields):
             `"local"`, `"eventual"`, `"quorum"` or `"strong"`, or a `Consistency`. Default:
             `"local"`.
         cache_size: Size of the document cache in `hybrid` and `persistent` mode, in MiB or as
-            a size string. Default: 100. Any other value also limits the cache of a read-only
-            process in `memory-first` mode.
+            a size string. Default: 100, or 1/8 of a container's memory limit if that is less.
+            Any other value also limits the cache of a read-only process in `memory-first` mode.
         max_memory: Memory limit in `memory-only` and `memory-first` mode, in bytes or as a size
             string. A write that would exceed it raises `MemoryLimitError`. Default: `None`, no
             limit.
@@ -237,7 +246,7 @@ class Config(ByFields):
             server's clients, unless a call has its own `timeout`. Default: `None`, no limit.
         query_memory: Memory that each sort, group table or result of a client's query may use on
             a server, in bytes or as a size string. Default: `None`, half of the machine's memory
-            but at least 4 GiB.
+            but at least 4 GiB, and at most 1/16 of a container's memory limit.
         native_types: Give the collections and queues that this handle creates native `Decimal`,
             `date` and naive `datetime` values, unless the call specifies otherwise. It does not
             apply to a server's clients. Default: `False`.
@@ -431,15 +440,15 @@ class Config(ByFields):
     def engine_settings(self) -> dict[str, Any]:
         """Return the settings as keyword arguments for the storage engine. For internal use."""
         bounded = self.storage_mode.bounded or self.read_only  # read_only caches what it reads
-        limited = self.storage_mode.bounded or self.cache_size != CACHE_SIZE
+        cache_size = min(int(self.cache_size * MEGABYTE), CACHE_SIZE_MAX)
+        if not self.storage_mode.bounded and self.cache_size == CACHE_SIZE:
+            cache_size = memory_limit() // 8  # 0 is unlimited
         return {
             "data_dir": self.data_dir,
             "create": self.create,
             "read_only": self.read_only,
             "bounded": bounded or self.evict,
-            "cache_size": (
-                min(int(self.cache_size * MEGABYTE), CACHE_SIZE_MAX) if bounded and limited else 0
-            ),
+            "cache_size": cache_size if bounded else 0,
             "max_memory": self.max_memory or 0,
             "sync_writes": self.sync_writes,
             "flush_interval": self.flush_interval,

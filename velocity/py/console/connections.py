@@ -9,10 +9,11 @@ from contextlib import ExitStack, contextmanager
 from http.client import LineTooLong
 from io import BufferedIOBase
 
+from velocity.py.platform.cgroup import budget
 from velocity.py.platform.sockets import shut_down
 
 CONNECTIONS_MAX = 256
-UNSENT_MAX = 128 << 20  # bytes in the responses that clients are still receiving
+UNSENT_MAX = budget(128 << 20, 8)  # bytes in the responses that clients are still receiving
 HEADERS_MAX = 64 << 10  # bytes per request
 QUERIES_RUNNING, QUERIES_ADMITTED = 8, 128  # the other connections stay free for health checks
 QUERY_WAIT = 10.0  # seconds

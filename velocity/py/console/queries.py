@@ -25,6 +25,7 @@ from velocity.py.console.subject import Access
 from velocity.py.formats.json_arguments import document_wrappers, load_object, query_wrappers
 from velocity.py.formats.json_text import Wrappers, dump_json, from_plain
 from velocity.py.language.id_field import ID
+from velocity.py.platform.cgroup import budget
 
 DOCUMENTS_MAX = 200  # per response
 BYTES_MAX = 4 << 20  # per response; the first document is sent whatever its size
@@ -50,7 +51,7 @@ def _limits(request: Request) -> Limits:
     config = request.db.config
     return Limits(
         min(config.query_timeout or SECONDS_MAX, SECONDS_MAX),
-        memory=min(int(config.query_memory or MEMORY_MAX), MEMORY_MAX),
+        memory=min(int(config.query_memory or budget(MEMORY_MAX, 16)), MEMORY_MAX),
         remedy="Narrow the filter, or add an index",
     )
 

@@ -22,7 +22,9 @@ from velocity.py.demo.jobs import Body, TraceError, synthetic_jobs, trace_jobs
 from velocity.py.demo.latency import Latencies
 from velocity.py.demo.proof import prove
 from velocity.py.demo.report import WorkerResult, facts_of, print_table
+from velocity.py.platform.temporary import temporary_directory
 from velocity.py.records.enums import StorageMode
+from velocity.py.runtime.files import visible_entries
 
 BATCH = 1000
 BAD_LINES_SHOWN = 5
@@ -54,9 +56,9 @@ class Demo:
 
     def _directory(self) -> str:
         if self._keep is None:
-            return tempfile.mkdtemp(prefix="velocity-demo-")
+            return tempfile.mkdtemp(prefix="velocity-demo-", dir=temporary_directory())
         os.makedirs(self._keep, exist_ok=True)
-        if os.listdir(self._keep):
+        if visible_entries(self._keep):
             raise ConfigError(f"--keep must be a new or empty directory, got {self._keep!r}")
         return self._keep
 

@@ -15,6 +15,7 @@ from velocity.py.api.arrow_types import DecimalWidth, kind_of
 from velocity.py.api.collection import Collection
 from velocity.py.formats.errors import InputError
 from velocity.py.language.id_field import ID
+from velocity.py.platform.temporary import temporary_directory
 from velocity.py.wire.values import decode_value, encode_value
 
 FIELDS_SHOWN = 10  # in one warning
@@ -75,7 +76,7 @@ class Selection:
     @contextmanager
     def table(self) -> Iterator[Table]:
         """Provide the rows as a table, which has a column for every field of any document."""
-        with tempfile.TemporaryFile() as file:
+        with tempfile.TemporaryFile(dir=temporary_directory()) as file:
             table = Table(self.rows(), self.id_field, file)
             for name in table.shape.optional_fields():
                 self.warn(name, None, "missing fields are exported as null")

@@ -26,6 +26,7 @@ from velocity.py.formats.json_text import (
 from velocity.py.formats.limits import ENCODED_MAX, too_large
 from velocity.py.formats.selection import Selection, Table
 from velocity.py.formats.tabular.cells import text_of
+from velocity.py.platform.temporary import temporary_sqlite_name
 
 # Declared types with which export marks the columns whose values SQLite has no type for. The second
 # word selects the affinity, and distinguishes them from the types that other programs declare.
@@ -133,7 +134,7 @@ def quoted(name: str) -> str:
 @contextmanager
 def staged(selections: Sequence[Selection]) -> Iterator[sqlite3.Connection]:
     """Provide a temporary database with a table for each selection."""
-    with closing(sqlite3.connect("")) as connection:  # on disk, and removed even after a kill
+    with closing(sqlite3.connect(temporary_sqlite_name())) as connection:
         for selection in selections:
             try:
                 with selection.table() as table, connection:

@@ -15,6 +15,7 @@ from contextlib import ExitStack, suppress
 from typing import IO, Any, TextIO
 
 from velocity.py.formats.errors import CorruptInputError, InputError
+from velocity.py.platform.temporary import temporary_directory
 
 CHUNK = 1 << 16  # bytes read at a time
 START = 4096  # bytes that identify a format
@@ -93,7 +94,7 @@ def seekable(file: io.BufferedReader, opened: ExitStack) -> io.BufferedReader:
 
 def temporary_copy(file: IO[bytes], opened: ExitStack) -> io.BufferedReader:
     """Copy the rest of the file to a named temporary file, which `opened` closes and removes."""
-    copy = opened.enter_context(tempfile.NamedTemporaryFile())
+    copy = opened.enter_context(tempfile.NamedTemporaryFile(dir=temporary_directory()))
     shutil.copyfileobj(file, copy, 1 << 20)
     copy.flush()
     return opened.enter_context(open(copy.name, "rb"))

@@ -19,6 +19,7 @@ from velocity._core.errors import DatabaseClosedError, MemoryLimitError
 from velocity._core.interrupts import reraise_interrupt
 from velocity._core.waiting import steady_clock
 from velocity.py.config.values import shown
+from velocity.py.platform.cgroup import memory_usage
 
 if TYPE_CHECKING:
     from velocity.py.records.results import Level
@@ -26,6 +27,7 @@ if TYPE_CHECKING:
 logger = logging.getLogger("velocity")
 
 DISK_PART, DISK_BYTES = 20, 4 << 30  # nearly full: below both 1/20 and 4 GiB free
+MEMORY_FULL = 0.9  # of a cgroup's limit
 LAG = 10.0  # seconds
 CLOCK = timedelta(minutes=1)
 CLOCK_SET = 3600.0  # seconds for which a clock change is reported
@@ -55,6 +57,18 @@ def space_alert(free: int, total: int, owner: str) -> str | None:
         f"warning: only {shown(free)} of {shown(total)} are free on the disk of "
         f"{owner}. Free some space: writes fail when the disk is full"
     )
+
+
+def memory_limit_alert() -> str | None:
+    """Return an alert if a cgroup of this process is near its memory limit."""
+    for used, limit in memory_usage():
+        if used >= limit * MEMORY_FULL:
+            return (
+                f"warning: the container (cgroup) uses {shown(used)} of its memory limit of "
+                f"{shown(limit)}, at which the kernel kills or throttles the process. Raise the "
+                "limit, lower cache_size or query_memory, or use storage_mode 'persistent'"
+            )
+    return None
 
 
 def memory_alert(replicated: Iterable[Engine], limit: int) -> str | None:

@@ -67,10 +67,12 @@ def _end_without_cryptography(pem: bytes) -> datetime:
     import ssl
     import tempfile
 
+    from velocity.py.platform.temporary import temporary_directory
+
     decode = getattr(getattr(ssl, "_ssl", None), "_test_decode_cert", None)
     if decode is None:
         raise ValueError("this Python cannot decode certificates")
-    with tempfile.NamedTemporaryFile(suffix=".pem", buffering=0) as file:
+    with tempfile.NamedTemporaryFile(suffix=".pem", buffering=0, dir=temporary_directory()) as file:
         file.write(pem)
         seconds = ssl.cert_time_to_seconds(decode(file.name)["notAfter"])
     return datetime.fromtimestamp(seconds, timezone.utc)

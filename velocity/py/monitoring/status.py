@@ -20,6 +20,7 @@ from velocity.py.monitoring.alerts import (
     disk_alert,
     lag_alert,
     log_changes,
+    memory_limit_alert,
 )
 from velocity.py.monitoring.call_stats import SLOW_KEPT, calls_of
 from velocity.py.runtime.sequence_base import sequence_base
@@ -98,6 +99,7 @@ class Monitoring:
     def _alerts(self, checks: Mapping[str, str]) -> dict[str, str | None]:
         now = datetime.now(timezone.utc)
         alerts = {"clock": clock_alert(checks["clock"], now) or self._clock.alert()}
+        alerts["memory"] = memory_limit_alert()
         directory = getattr(self._engine.root, "data_dir", None) or self._config.data_dir
         if directory is not None:
             alerts["disk"] = disk_alert(os.fspath(directory))

@@ -30,6 +30,12 @@ def retry_interrupted(call: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -
             reraise_interrupt(error)
 
 
+def visible_entries(directory: str) -> set[str]:
+    """List a directory without what a fresh volume contains, like list_files in recovery.c."""
+    names = retry_interrupted(os.listdir, directory)
+    return {name for name in names if name != "lost+found" and not name.startswith(".")}
+
+
 def inherit_permissions(file: int | str, directory: os.stat_result) -> None:
     """Give a file, socket or subdirectory the mode, group and owner of a directory.
 

@@ -12,10 +12,11 @@ from velocity._core.limits import Limits
 from velocity.py.api.batched_writes import has_progress
 from velocity.py.api.outcomes import SETTLED
 from velocity.py.config.settings import Config
+from velocity.py.platform.cgroup import budget
 from velocity.py.rpc.dispatch import WireCall
 from velocity.py.wire.handshake import shutting_down
 
-MEMORY_MIN = 4 << 30  # the default query_memory is at least four times the largest reply
+MEMORY_MIN = 4 << 30  # of the default query_memory on a machine: four times the largest reply
 GRACE, POLL = 1.0, 0.005  # seconds that running queries get during a shutdown
 
 _DEFAULT_REMEDY = (
@@ -26,7 +27,8 @@ _DEFAULT_REMEDY = (
 def query_memory(config: Config) -> int:
     """Return the bytes that one sort, group table or result may use."""
     physical = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
-    return config.query_memory or max(MEMORY_MIN, physical // 2)
+    # A result is copied several times on its way to the client.
+    return config.query_memory or budget(max(MEMORY_MIN, physical // 2), 16)
 
 
 class RunningQueries:

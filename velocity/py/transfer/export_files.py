@@ -7,7 +7,6 @@ import os
 import shutil
 import sqlite3
 import tempfile
-import threading
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from typing import IO
@@ -22,6 +21,7 @@ from velocity.py.formats.selection import Selection
 from velocity.py.formats.sqlite import is_database, staged
 from velocity.py.formats.sqlite_tables import replace_tables
 from velocity.py.formats.streams import open_stream, seekable
+from velocity.py.platform.temporary import temporary_directory
 from velocity.py.runtime.files import retry_interrupted, sync_file
 
 # The formats with several tables: their first bytes, and a description.
@@ -79,7 +79,7 @@ def replacing(path: str) -> Iterator[IO[bytes]]:
             yield content
         return
     target = os.path.realpath(path)  # preserve a symbolic link
-    temporary = f"{target}.{os.getpid()}.{threading.get_native_id()}.tmp"
+    temporary = f"{target}.{os.urandom(6).hex()}.tmp"  # process ids repeat in containers
     try:
         with open_stream(temporary, "xb", named=path) as file:
             if os.path.exists(target):
@@ -129,7 +129,7 @@ def _in_place(path: str) -> Iterator[str]:
 @contextmanager
 def _through_copy(path: str) -> Iterator[str]:
     """Yield a temporary file with the content of the output, and then write it there."""
-    with tempfile.NamedTemporaryFile() as copy:
+    with tempfile.NamedTemporaryFile(dir=temporary_directory()) as copy:
         if _has_content(path):
             with _content(path) as content:
                 shutil.copyfileobj(content, copy)

@@ -22,6 +22,7 @@ from velocity.py.formats.options import ReadOptions
 from velocity.py.formats.readers import Source, read, read_database, read_folder
 from velocity.py.formats.sqlite import is_database
 from velocity.py.formats.streams import open_stream
+from velocity.py.platform.temporary import temporary_directory
 from velocity.py.records.importing import ImportReport
 from velocity.py.transfer.destination import OUT_OF_MEMORY, writing
 from velocity.py.transfer.documents import Documents, Model
@@ -105,7 +106,7 @@ def _validate_and_store(
 ) -> list[str]:
     """Return the notes on the files."""
     notes: list[str] = []
-    with TemporaryFile(buffering=0) as file:
+    with TemporaryFile(buffering=0, dir=temporary_directory()) as file:
         spool = Spool(file)
         with _scratch_database() as scratch:
             validation = Validation(settings, target, scratch, summary, ids, spool)
@@ -132,7 +133,7 @@ def _validate_and_store(
 @contextmanager
 def _scratch_database() -> Iterator[VelocityDB]:
     """It is on disk because the input may be larger than memory."""
-    with TemporaryDirectory() as directory:
+    with TemporaryDirectory(dir=temporary_directory()) as directory:
         try:
             with VelocityDB(Config(data_dir=directory, storage_mode="persistent")) as db:
                 yield db

@@ -17,6 +17,7 @@ from typing import NamedTuple
 
 from velocity.py.cli.admin.certificate_profile import CA_NAME, CLOCK_SKEW, VALIDITY
 from velocity.py.formats.errors import InputError
+from velocity.py.platform.temporary import temporary_directory
 
 _TIMEOUT = 120  # seconds
 _CERTIFICATE = re.compile(rb"-----BEGIN CERTIFICATE-----.+?-----END CERTIFICATE-----", re.DOTALL)
@@ -170,7 +171,7 @@ def _extension(pair: KeyPair, name: str) -> str:
 def _openssl(command: str, stdin: bytes, **files: bytes) -> bytes:
     """Run a subcommand in a temporary directory with these files, and return its output."""
     arguments = ["openssl", *command.split()]
-    with tempfile.TemporaryDirectory() as directory:
+    with tempfile.TemporaryDirectory(dir=temporary_directory()) as directory:
         for name, contents in files.items():
             Path(directory, name).write_bytes(contents)
         try:

@@ -45,6 +45,7 @@ from velocity.py.cluster.raft.versions import check_version, supported_versions
 from velocity.py.cluster.state.machine import DocumentStateMachine
 from velocity.py.cluster.state.replica import Failure, Reply
 from velocity.py.config.cluster import ClusterConfig
+from velocity.py.platform.cgroup import budget
 from velocity.py.rpc.deadline import bounded, bounded_by_client, current_caller
 from velocity.py.runtime.threads import no_op
 from velocity.py.values.clock import commit_time
@@ -55,9 +56,9 @@ logger = logging.getLogger("velocity")
 
 TIMEOUT_CHECK_INTERVAL = 0.05  # seconds between two checks for expired calls
 RETAINED_ENTRIES = 10_000  # kept after log compaction, for lagging followers
-RETAINED_BYTES = 64 << 20  # limit on their size, since they are also in memory
+RETAINED_BYTES = budget(64 << 20, 32)  # limit on their size, since they are also in memory
 # The most that the log retains for a follower that is catching up from a snapshot.
-CATCH_UP_ENTRIES, CATCH_UP_BYTES = 1_000_000, 1 << 30
+CATCH_UP_ENTRIES, CATCH_UP_BYTES = budget(1_000_000, 4096), budget(1 << 30, 8)
 COMPACTION_RETRY = 1.0  # seconds between two log compactions while entries must be retained
 CLOCK_INTERVAL = 0.25  # seconds between two updates of the cluster's time
 CALL_MAX = ENTRY_MAX - (64 << 10)  # bytes

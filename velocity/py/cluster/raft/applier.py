@@ -13,6 +13,7 @@ from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
 from velocity.py.cluster.raft.members import Members
+from velocity.py.platform.cgroup import budget
 from velocity.py.runtime.threads import no_op
 
 if TYPE_CHECKING:
@@ -33,7 +34,7 @@ class Applier:
     """`run_next` may be called on another thread than the other methods."""
 
     # The backlog at which a leader stops accepting proposals, and a follower receiving entries.
-    backlog_entries, backlog_bytes = 10_000, 64 << 20
+    backlog_entries, backlog_bytes = 10_000, budget(64 << 20, 16)
 
     def __init__(self, consensus: Consensus) -> None:
         self.c = consensus

@@ -5,6 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import timezone, tzinfo
 
+from velocity.py.platform.cgroup import budget
+
 
 @dataclass(frozen=True)
 class ServerSettings:
@@ -25,7 +27,7 @@ class ServerSettings:
     allow_reregistration: bool = False
     verbose: bool = False
     request_max: int = 64 << 20  # bytes; 1,000 of JSON for each process of the largest workflow
-    bodies_max: int = 256 << 20  # bytes of all requests in flight
+    bodies_max: int = max(request_max, budget(256 << 20, 8))  # bytes of all requests in flight
     connections_max: int = 16_384
     pending_max: int = 4096  # calls that run in a worker thread or wait for one
     request_timeout: float = 30.0  # for a first request to arrive, and for a pause in a body
@@ -34,4 +36,4 @@ class ServerSettings:
     long_polls_max: int = 10_000
     subscriptions_max: int = 4000
     new_sockets_max: int = 1024  # WebSockets that have not sent a request
-    channel_bytes_max: int = 512 << 20
+    channel_bytes_max: int = budget(512 << 20, 4)

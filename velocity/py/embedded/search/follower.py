@@ -21,8 +21,8 @@ from velocity._core.interrupts import reraise_interrupt
 from velocity.py.api.attempts import Attempts
 from velocity.py.embedded.search.files import SEGMENT_LIST, checked_state, directories_of
 from velocity.py.platform.files import path_of
+from velocity.py.platform.temporary import MEMORY, temporary_directory
 
-MEMORY = "/dev/shm"
 PREFIX = "velocity-search-"
 CATCH_UP_TIMEOUT = 5.0  # seconds to wait for the owner's latest writes
 
@@ -61,7 +61,7 @@ class LinkedFiles:
 
 def private_directory(user: object) -> Path:
     """Create a directory that is removed with `user`, or after a crash by a later call."""
-    for parent in (MEMORY, tempfile.gettempdir()):
+    for parent in (MEMORY, temporary_directory()):
         try:
             remove_abandoned(parent)
             attempts = Attempts("search", cause="removals of its temporary directory")

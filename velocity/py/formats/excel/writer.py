@@ -23,6 +23,7 @@ from velocity.py.formats.excel.workbooks import (
 )
 from velocity.py.formats.selection import EXACT_MAX, Selection, Table
 from velocity.py.formats.tabular.cells import text_of
+from velocity.py.platform.temporary import temporary_directory
 from velocity.py.values.native import as_datetime, is_naive
 
 TITLE_MAX = 31  # characters of a sheet's name
@@ -53,7 +54,7 @@ def write(file: IO[bytes], selections: Sequence[Selection]) -> None:
         for sheet in book.worksheets:
             sheet.close()
         raise
-    with tempfile.TemporaryFile() as saved:
+    with tempfile.TemporaryFile(dir=temporary_directory()) as saved:
         book.save(saved)
         _copy(saved, file)
 

@@ -27,6 +27,7 @@ from velocity.py.mongodb.pipelines.stages import add_step, finish
 from velocity.py.mongodb.reads.cursors import BATCH, results
 from velocity.py.mongodb.reads.queries import Query
 from velocity.py.mongodb.reads.source import Source
+from velocity.py.platform.temporary import temporary_directory
 
 
 class Environment(NamedTuple):
@@ -100,7 +101,7 @@ class Plan:
             first = list(map(decode_row, islice(stored, BATCH)))
             others: Iterator[Stored] = iter(())
             if len(first) == BATCH:
-                file = files.enter_context(TemporaryFile())
+                file = files.enter_context(TemporaryFile(dir=temporary_directory()))
                 for row in stored:
                     decode_row(row)
                     file.write(bson.encode(row))

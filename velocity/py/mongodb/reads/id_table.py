@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager
 
 from velocity._core.errors import StorageError
+from velocity.py.platform.temporary import temporary_sqlite_name
 
 
 class IdTable:
@@ -37,7 +38,7 @@ class IdTable:
 def id_table() -> Iterator[IdTable]:
     """SQLite keeps 2 MB of an unnamed database in memory, and the rest in a temporary file."""
     try:
-        with closing(sqlite3.connect("", check_same_thread=False)) as database:
+        with closing(sqlite3.connect(temporary_sqlite_name(), check_same_thread=False)) as database:
             yield IdTable(database)
     except sqlite3.OperationalError as error:
         raise StorageError(f"cannot write the ids of a cursor to a temporary file: {error}").amend(

@@ -1,0 +1,25 @@
+"""Nodes in containers of different sizes have different budgets, but the same data."""
+
+from __future__ import annotations
+
+import pytest
+
+import velocity
+from support.cluster.clusters import Cluster
+
+
+@pytest.mark.slow
+def test_a_node_applies_writes_that_exceed_its_own_query_memory(tmp_path):
+    with Cluster(tmp_path, storage_mode="persistent") as cluster:
+        cluster.stop("n3")
+        cluster.settings |= {"query_memory": "64KB", "cache_size": 1}
+        cluster.start("n3")
+        urls = [f"velocity://{cluster.addresses[name]}?timeout=30" for name in ("n1", "n3")]
+        with velocity.from_url(urls[0]) as large, velocity.from_url(urls[1]) as small:
+            users = large.create_collection("users", consistency="strong")
+            users.put_many((str(n), {"n": n, "x": "x" * 500}) for n in range(3000))
+            users.update_where({"n": {"$gte": 0}}, {"$set": {"seen": True}})
+            assert small["users"].count({"seen": True}) == 3000
+            with pytest.raises(velocity.MemoryLimitError):
+                small["users"].find({}, sort="n")
+        cluster.agree()

@@ -1,0 +1,118 @@
+"""Memory limits are read from directory trees like those of the kernel."""
+
+from __future__ import annotations
+
+import pytest
+
+import velocity
+from velocity.py.platform import cgroup
+from velocity.py.server.limits import query_memory
+
+MIB = 1 << 20
+V1, V2 = "cgroup cgroup rw,cpu,memory", "cgroup2 cgroup2 rw,nsdelegate"
+V1_LIMIT, V1_NONE = "memory.limit_in_bytes", "9223372036854771712\n"
+
+
+@pytest.fixture
+def enter(tmp_path, monkeypatch):
+    """Integers in `files` are MiB."""
+
+    def enter(files, groups="0::/", kind=V2, root="/"):
+        (tmp_path / "cgroup").write_text(f"{groups}\n")
+        (tmp_path / "mountinfo").write_text(
+            f"odd - {kind}\n30 20 0:25 / {tmp_path}/pids rw - cgroup cgroup rw,pids\n"
+            f"31 20 0:26 {root} {tmp_path}/the\\040mount rw shared:9 - {kind}\n"
+        )
+        for name, value in files.items():
+            path = tmp_path / "the mount" / name
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.write_text(value if isinstance(value, str) else f"{value * MIB}\n")
+        cgroup.memory_limit.cache_clear()
+
+    monkeypatch.setattr(cgroup, "PROCESS", str(tmp_path))
+    yield enter
+    cgroup.memory_limit.cache_clear()
+
+
+def statistics(**mebibytes):
+    return "".join(f"{name} {value * MIB}\n" for name, value in mebibytes.items())
+
+
+LIMITS = {
+    "namespace": (200, {"memory.max": 200, "memory.high": "max\n"}),
+    "high": (100, {"memory.max": 200, "memory.high": 100}),
+    "unlimited": (0, {"memory.max": "max\n"}),
+    "tiny": (64, {"memory.high": 1}),
+    "ancestor": (100, {"a/memory.max": 100, "a/b:c/memory.max": 200}, "0::/a/b:c/d"),
+    "sibling": (0, {"b/memory.max": 100}, "0::/a"),
+    "outside the namespace": (0, {"memory.max": 100}, "0::/../a"),
+    "mount of an outer namespace": (0, {"memory.max": 100}, "0::/", V2, "/.."),
+    "mount of another group": (0, {"memory.max": 100}, "0::/ab", V2, "/a"),
+    "escaped root": (100, {"memory.max": 100}, r"0::/a\x2db", V2, r"/a\134x2db"),
+    "malformed": (0, {"memory.max": "", "memory.high": "-1"}),
+    "unreadable": (100, {"memory.max/x": 1, "memory.high": 100}),
+    "no groups": (0, {"memory.max": 100}, "odd"),
+    "not mounted": (0, {"memory.max": 100}, "0::/", "tmpfs none rw"),
+    "v1 unlimited": (0, {V1_LIMIT: V1_NONE}, "4:memory:/", V1),
+    "v1 beside v2": (100, {f"a/{V1_LIMIT}": 100}, "4:cpu,memory:/a/b\n0::/", V1),
+    "v1 container": (100, {V1_LIMIT: 100}, "4:memory:/docker/a", V1, "/docker/a"),
+    "v1 flat": (0, {V1_LIMIT: 100, "memory.use_hierarchy": "0\n"}, "4:memory:/a", V1),
+    "v1 hidden ancestor": (
+        100,
+        {"memory.stat": statistics(hierarchical_memory_limit=100)},
+        "4:memory:/",
+        V1,
+    ),
+}
+
+
+@pytest.mark.parametrize("case", LIMITS)
+def test_limit(enter, case):
+    expected, *tree = LIMITS[case]
+    enter(*tree)
+    assert cgroup.memory_limit() == expected * MIB
+    assert list(cgroup.memory_usage()) == []
+
+
+def test_defaults_follow_the_limit_and_settings_win(enter):
+    enter({"memory.max": 256})
+    default, given = velocity.Config(), velocity.Config(cache_size=100, query_memory="1GiB")
+    assert (default.cache_size, query_memory(default)) == (32, 16 * MIB)
+    assert (given.cache_size, query_memory(given)) == (100, 1024 * MIB)
+
+
+def test_defaults_are_not_stored(enter, tmp_path):
+    for limit, cache_size in (256, 32), ("max", 100):
+        enter({"memory.max": limit})
+        with velocity.open(tmp_path / "data", storage_mode="persistent") as db:
+            assert db.config.cache_size == cache_size
+
+
+@pytest.mark.parametrize(("limit", "cache_size"), [(256, 32), (4096, 512), ("max", 0)])
+def test_the_cache_of_a_reader(enter, limit, cache_size):
+    enter({"memory.max": limit})
+    assert velocity.Config("d", read_only=True).engine_settings()["cache_size"] == cache_size * MIB
+
+
+@pytest.mark.parametrize(
+    ("counters", "warns"),
+    [
+        ({"inactive_file": 50}, True),
+        ({"file": 900, "shmem": 900, "inactive_file": 0}, True),
+        ({"active_file": 40, "inactive_file": 40, "slab_reclaimable": 40}, False),
+        ({}, False),
+    ],
+)
+def test_health_warns_of_unreclaimable_memory_in_an_ancestor(enter, counters, warns):
+    files = {"memory.max": 1000, "memory.current": 1000, "memory.stat": statistics(**counters)}
+    enter(files | {"a/memory.max": 500}, "0::/a")
+    with velocity.open() as db:
+        assert db.health().ok and db.health().checks["memory"].startswith("warning") == warns
+        enter({"memory.max": 2000}, "0::/a")
+        assert db.health().checks["memory"] == "ok"
+
+
+def test_usage_in_v1(enter):
+    counters = statistics(rss=1, total_rss=30, total_shmem=5, total_cache=60)
+    enter({V1_LIMIT: 100, "memory.stat": counters}, "4:memory:/", V1)
+    assert list(cgroup.memory_usage()) == [(35 * MIB, 100 * MIB)]
