@@ -18,6 +18,7 @@ vel_status log_open(vel_log *log, const vel_directory *directory) {
     open_files_begin(&log->files, directory);
     reserve_open(&log->reserve, directory);
     pthread_mutex_init(&log->prealloc_lock, NULL);
+    pthread_mutex_init(&log->failure_lock, NULL);
     return VEL_OK;
 }
 
@@ -40,6 +41,7 @@ void log_close(vel_log *log) {
     open_files_end(&log->files);
     reserve_close(&log->reserve);
     pthread_mutex_destroy(&log->prealloc_lock);
+    pthread_mutex_destroy(&log->failure_lock);
     log->map = NULL;
     log->list = NULL;
     log->active = log->next = NULL;
@@ -144,12 +146,17 @@ uint64_t log_disk_usage(const vel_log *log) {
 /* --- syncing ---------------------------------------------------------------------------------- */
 
 void log_fail(vel_log *log, const vel_error *error) {
-    if (atomic_get_acquire(&log->failed)) return;
+    leaf_lock(&log->failure_lock);
+    if (atomic_get_relaxed(&log->failed)) {
+        pthread_mutex_unlock(&log->failure_lock);
+        return;
+    }
     log->failed_errno = error->sys_errno ? error->sys_errno : EIO;
     snprintf(log->failed_text, sizeof log->failed_text,
              "%.250s. The database is read-only until reopened",
              error->what);
     atomic_set_release(&log->failed, 1);
+    pthread_mutex_unlock(&log->failure_lock);
     vel_report(REPORT_ERROR, error->path[0] ? error->path : log->directory->path, "%s",
                log->failed_text);
 }

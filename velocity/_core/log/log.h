@@ -14,6 +14,10 @@
  * is read by pinned readers; a segment is removed from it, and closed, only after epoch_wait. The
  * sync leader (`syncs`) works on sealed segments and the active file without commit_lock. A file's
  * contents below a committed tail never change, except for its watermark slots.
+ *
+ * Ordering: `map` and its `count` release the items, and `failed` its cause. A segment is mapped,
+ * and `next_address` raised, before a slot or a write buffer publishes an address in it. A reader
+ * has acquired that address, so it loads `next_address` relaxed.
  */
 #ifndef VEL_LOG_H
 #define VEL_LOG_H
@@ -78,6 +82,7 @@ typedef struct vel_log {
     /* Atomic. 1: the failed state, entered after an I/O error that may have lost acknowledged data;
      * the log is read-only until reopened. Or LOG_READ_ONLY. */
     uint32_t failed;
+    pthread_mutex_t failure_lock;  /* innermost; only the first failure is recorded */
     int failed_errno;         /* both set before `failed` */
     char failed_text[VEL_WHAT_MAX];
     char full_text[VEL_WHAT_MAX]; /* last failure to grow, "" after a success; commit_lock */
