@@ -35,3 +35,17 @@ def test_an_incremental_backup_restores_the_changes(db, users, full, tmp_path):
     users.delete("u2")
     db.backup(tmp_path / "incremental.vdb", since=full)
     assert_restores([full, tmp_path / "incremental.vdb"], users, tmp_path / "restored")
+
+
+def test_backup_replaces_only_a_backup_or_an_empty_file(db, tmp_path):
+    db.create_collection("orders").put("a", {})
+    file = tmp_path / "orders.csv"
+    file.write_text("id,total\n")
+    with pytest.raises(velocity.BackupError, match="exists and is not a backup"):
+        db.backup(file)
+    assert file.read_text() == "id,total\n"
+    assert list(tmp_path.glob("orders.*")) == [file]
+    for size in (0, 4, 50, None):
+        file.write_bytes(file.read_bytes()[:size])
+        assert db.backup(file).documents == 1
+        assert velocity.verify(file).ok

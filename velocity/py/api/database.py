@@ -742,7 +742,7 @@ class VelocityDB:
         """Write a consistent snapshot of the database to a file, while writes continue.
 
         Args:
-            file: The path of the backup. An existing file is replaced only when the new one is
+            file: The path of the backup. An existing backup is replaced only when the new one is
                 complete.
             since: The path of an earlier backup on which to base an incremental backup. If the
                 database's history has diverged from that backup, a full backup is written instead.
@@ -752,7 +752,8 @@ class VelocityDB:
             A report that describes the backup.
 
         Raises:
-            BackupError: `since` is a backup of a different database.
+            BackupError: `file` has data other than a backup, or `since` is a backup of a
+                different database.
         """
         return self._backend.admin.backup(file, since, progress)
 

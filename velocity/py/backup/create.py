@@ -23,6 +23,7 @@ from velocity.py.runtime.aliases import repr_without_aliases
 from velocity.py.runtime.files import retry_interrupted, sync_directory, sync_file
 
 ATTEMPTS_MAX = 5  # a backup restarts when writers outpace it
+MAGIC = b"VELBACK1"  # the start of every backup
 DATABASE_FILE = re.compile(
     r"(LOCK|MANIFEST|RESERVE|RUNS|SESSIONS|SHARED|WATCHES)(\.tmp)?|.*\.(seg|run)"
 )
@@ -84,6 +85,8 @@ def make_backup(
     path = path_setting("file", file)
     before = None if since is None else read_summary(path_setting("since", since))
     with new_file(path) as out:
+        if _has_other_data(path):
+            raise BackupError(f"{path} exists and is not a backup. Remove it, or use another name")
         if before is not None and _is_backup(path, before["id"]):
             raise BackupError(
                 f"{path}: an incremental backup cannot overwrite its base backup. Choose another "
@@ -192,6 +195,15 @@ def read_summary(path: str) -> Summary:
 def collection_ids(reader: BackupReader) -> list[int]:
     """Return the ids that the collections of a backup had in its database."""
     return [number for number, *_ in reader.collections()]
+
+
+def _has_other_data(path: str) -> bool:
+    """Whether the file exists, and is neither empty nor a backup, even a truncated one."""
+    try:
+        with open(path, "rb") as file:
+            return not MAGIC.startswith(file.read(len(MAGIC)))
+    except FileNotFoundError:
+        return False
 
 
 def _is_backup(path: str, id: bytes) -> bool:
