@@ -200,6 +200,7 @@ nav:
       - changelog.md
   - Internals:
       - internals/architecture.md
+      - internals/ownership.md
       - internals/replication.md
       - internals/mongodb.md
       - internals/queue.md

@@ -161,6 +161,7 @@ def test_paused_owner_continues_if_nobody_has_replaced_it(start, path):
     assert stored_ids(path) == {"100", "200"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "call",
     ["ctypes.PyDLL(None).pause()", "imitate(sync_delay=10**6), put('a')"],

@@ -7,8 +7,11 @@ import os
 import signal
 import subprocess
 import sys
+from contextlib import suppress
+from pathlib import Path
 
 import velocity
+from support.processes.programs import Program
 from support.waiting import DEADLINE, eventually, read_some, waitpid
 
 PROGRAM = """
@@ -48,26 +51,29 @@ class Refused(Exception):
 
 class Contender:
     def __init__(self, prefix=(), **environment) -> None:
-        self.process = subprocess.Popen(
+        self._output, output = os.pipe()
+        self.process = Program(
             [*prefix, sys.executable, "-c", PROGRAM],
             stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
+            stdout=output,
             bufsize=0,
             env=os.environ | {"PYTHONPATH": os.pathsep.join(sys.path)} | environment,
         )
-        os.set_blocking(self.process.stdout.fileno(), False)
+        os.close(output)
+        os.set_blocking(self._output, False)
         self._reply = b""
 
     def send(self, expression: str) -> None:
         self.process.stdin.write(f"{expression}\n".encode())
 
     def has_replied(self) -> bool:
-        self._reply += self.process.stdout.read(65536) or b""
+        with suppress(BlockingIOError):
+            self._reply += os.read(self._output, 65536)
         return self._reply.endswith(b"\n")
 
     def reply(self):
         while not self.has_replied():
-            self._reply += (more := read_some(self.process.stdout.fileno()))
+            self._reply += (more := read_some(self._output))
             assert more, "the process has exited"
         (error, value), self._reply = ast.literal_eval(self._reply.decode()), b""
         if error:
@@ -95,10 +101,10 @@ class Contender:
 
     def stops_before_replying(self) -> bool:
         def is_stopped():
-            return os.waitid(os.P_PID, self.process.pid, os.WSTOPPED | os.WNOHANG | os.WNOWAIT)
+            return ") T " in Path(f"/proc/{self.process.pid}/stat").read_text()
 
         eventually(lambda: is_stopped() or self.has_replied(), every=0.001)
-        return bool(is_stopped())
+        return is_stopped() and bool(waitpid(self.process.pid, os.WUNTRACED))  # all threads
 
     def resume(self) -> None:
         self.process.send_signal(signal.SIGCONT)
@@ -108,9 +114,10 @@ class Contender:
         self.finish()
 
     def finish(self) -> None:
-        self.process.stdin.close()
-        self.process.wait(DEADLINE)
-        self.process.stdout.close()
+        if not self.process.stdin.closed:
+            self.process.stdin.close()
+            self.process.wait(DEADLINE)
+            os.close(self._output)
 
 
 def stored_ids(path) -> set[str]:
