@@ -37,8 +37,8 @@ def memory_usage() -> Iterator[tuple[int, int]]:
             if reclaimable is not None:
                 yield max(used - reclaimable, 0), limit
         # The total of v1 includes kernel caches, and does not show which are reclaimable.
-        elif used := _statistic(group, "total_rss", "total_shmem"):
-            yield used, limit
+        elif anonymous := _statistic(group, "total_rss", "total_shmem"):
+            yield anonymous, limit
 
 
 def _limits() -> Iterator[tuple[str, int]]:
