@@ -5,7 +5,7 @@ from __future__ import annotations
 _ENDINGS = {"ies": "y", "shes": "sh", "sses": "ss", "xes": "x", "s": ""}
 
 
-def counted(count: int, plural: str, singular: str = "", *, separator: str = ",") -> str:
+def counted(count: float, plural: str, singular: str = "", *, separator: str = ",") -> str:
     """Format a count with its noun, such as "1 document" or "1,000 documents".
 
     Pass `singular` if it differs by more than a regular ending. `separator` groups the digits.

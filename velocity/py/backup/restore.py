@@ -32,6 +32,7 @@ from velocity._core.errors import (
     DatabaseLockedError,
     StorageError,
 )
+from velocity._core.plurals import counted
 from velocity.py.backup.create import Progress, collection_ids, open_backup, reporting_write_errors
 from velocity.py.backup.verify import verify
 from velocity.py.config.values import path_setting
@@ -235,7 +236,7 @@ def building(
     if report.errors or found < expected:
         raise CorruptionError(
             f"{chain[-1][0]}: the restored database failed verification: "
-            + (report.errors or [f"expected {expected} documents, found {found}"])[0]
+            + (report.errors or [f"expected {counted(expected, 'documents')}, found {found}"])[0]
         )
 
 
