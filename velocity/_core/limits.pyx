@@ -78,7 +78,8 @@ cdef class Limits:
         self.remedy, self.nested = remedy, nested
         self.seconds = seconds_of(timeout)
         if self.seconds != INFINITY:
-            self.scope.limits.deadline = clock_monotonic_ns() + <int64_t>(self.seconds * 1e9)
+            # Whole microseconds, as on macOS's clock, so that a shorter timeout expires at once.
+            self.scope.limits.deadline = clock_monotonic_ns() + <int64_t>(self.seconds * 1e6) * 1000
         if memory is not None:
             self.scope.limits.memory = min(memory, LIMITS_NO_BUDGET)
 

@@ -1,5 +1,6 @@
 """Slab allocator: size classes, reuse, freeing regions, large blocks, alignment and the budget."""
 
+import mmap
 import random
 
 import pytest
@@ -8,7 +9,7 @@ from velocity._core.testing.memory import LimitError, Slab, class_size
 
 REGION = 2 << 20
 BLOCK_MAX = 512 << 10
-PAGE = 4096
+PAGE = 4096  # the unit of accounting; large blocks have whole pages of the system
 TAIL = 24  # bytes of a large block's pages that record its holder
 
 
@@ -27,7 +28,7 @@ def test_classes_are_multiples_of_8_then_eight_steps_per_power_of_two():
     assert [class_size(n) for n in (1, 8, 9, 64, 65, 121, 128)] == [8, 8, 16, 64, 72, 128, 128]
     assert [class_size(n) for n in (129, 144, 145, 241, 256, 257)] == [144, 144, 160, 256, 256, 288]
     assert class_size(BLOCK_MAX) == BLOCK_MAX
-    assert class_size(BLOCK_MAX + 1) == BLOCK_MAX + PAGE - TAIL
+    assert class_size(BLOCK_MAX + 1) == BLOCK_MAX + mmap.PAGESIZE - TAIL
 
 
 def test_a_class_wastes_at_most_an_eighth_and_never_shrinks():
@@ -97,7 +98,7 @@ def test_pages_are_counted_as_they_are_touched(slab):
 
 def test_used_counts_class_sizes(slab):
     a, b = slab.alloc(100), slab.alloc(BLOCK_MAX + 5)
-    assert slab.used == 104 + BLOCK_MAX + PAGE - TAIL
+    assert slab.used == 104 + BLOCK_MAX + mmap.PAGESIZE - TAIL
     slab.free(a)
     slab.free(b)
     assert slab.used == 0
@@ -168,7 +169,7 @@ def test_large_block_mapping_is_reused_until_trimmed(slab):
     slab.alloc(8)
     memory = slab.memory
     first = slab.alloc(5 << 20)
-    assert memory + (5 << 20) <= slab.memory <= memory + (5 << 20) + 2 * PAGE
+    assert memory + (5 << 20) <= slab.memory <= memory + (5 << 20) + mmap.PAGESIZE + PAGE
     taken = slab.memory
     address = slab.address(first)
     slab.free(first)
