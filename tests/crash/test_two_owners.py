@@ -18,6 +18,7 @@ import pytest
 
 import velocity
 from support import owners
+from support.cluster.clusters import free_ports
 from support.owners.contender import REPLACED, Contender, Refused, contents, stored_ids
 from support.waiting import DEADLINE, eventually
 
@@ -45,8 +46,10 @@ def library(tmp_path_factory):
 def start(library):
     started = []
 
-    def start(**variables):
-        started.append(Contender(LD_PRELOAD=f"{os.environ.get('LD_PRELOAD', '')} {library}"))
+    def start(prefix=(), **variables):
+        started.append(
+            Contender(prefix, LD_PRELOAD=f"{os.environ.get('LD_PRELOAD', '')} {library}")
+        )
         defaults = {"is_9p": 1, "ignores_flock": 1, "stop_signal": int(signal.SIGSTOP)}
         started[-1](f"imitate(**{defaults | variables})")
         return started[-1]
@@ -277,6 +280,33 @@ def test_reader_sees_the_owner_and_leaves_its_lease_alone(start, path):
     owner("put('b'), close()")
 
 
+@pytest.mark.slow
+def test_reader_stops_waiting_for_the_sync_of_a_killed_owner(start, path):
+    owner = start().own(path, sync_writes=True, flush_interval=3600)
+    owner.send("put('a'), imitate(stops_at=1), put('b')")
+    assert owner.stops_before_replying()
+    owner.kill()
+    assert "a" in start(clock_rate=HASTY)(
+        f"list(velocity.open('{path}', read_only=True)['orders'])"
+    )
+
+
+@pytest.mark.slow
+def test_owner_opens_and_takes_over_on_a_full_disk(start, tmp_path):
+    image = tmp_path / "image"  # on ext4, the lease's directories need blocks
+    mount = f"truncate -s 16M {image} && mkfs.ext4 -qF -b 4096 {image} && mount {image} /mnt"
+    inside = ["unshare", "--mount", "sh", "-c", f'{mount} && exec "$@"', "sh"]
+    if subprocess.run([*inside, "true"], capture_output=True, timeout=DEADLINE).returncode:
+        pytest.skip("cannot mount a small file system on this machine")
+    image.unlink()
+    owner = start(inside, clock_rate=HASTY).own("/mnt/data")
+    fill = "os.system('for _ in 1 2; do cat /dev/zero >> /mnt/full; sync -f /mnt; done 2>&-')"
+    owner(f"put('a'), put('b'), close(), {fill}")
+    assert owner("os.wait()[1] if os.fork() else (own('/mnt/data'), os._exit(0))") == 0
+    owner(f"{fill}, own('/mnt/data'), {fill}, orders.delete('a'), close()")
+    assert owner.own("/mnt/data")("list(orders)") == ["b"]
+
+
 def test_repair_refuses_a_directory_with_a_heartbeat(start, path, tmp_path):
     owner, repair = start().own(path), f"velocity.repair('{path}', '{tmp_path}/new').documents"
     owner("put('a')")
@@ -326,3 +356,21 @@ def test_replaced_owner_leaves_the_search_index_alone(start, path):
     old.resume()
     assert old(search) == 1
     assert os.listdir(path / "search") == before
+
+
+@pytest.mark.slow
+def test_second_cluster_node_is_refused_and_a_replaced_one_stops(start, path):
+    (port,) = free_ports(1)
+    settings = {"cluster": {"node_id": "n1", "listen": f"127.0.0.1:{port}"}, "timeout": DEADLINE}
+    old, new = start().own(path, **settings), start(clock_rate=PATIENT)
+    old("bool(db.create_collection('strong', consistency='strong').put('a', {}))")
+    with pytest.raises(Refused, match=LOCKED):
+        new.own(path, **settings)
+    old.pause()
+    journal = path / "journal"  # a whole node cannot start while the paused one has its port
+    new(f"imitate(clock_rate={HASTY}), velocity.open('{journal}').close()")
+    before = contents(journal)
+    old.resume()
+    with pytest.raises(Refused, match=REPLACED):
+        old("imitate(clock_offset=3), bool(db['strong'].put('late', {}))")
+    assert contents(journal) == before
