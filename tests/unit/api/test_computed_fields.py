@@ -1,4 +1,4 @@
-"""A query on a computed field warns, because updates do not recompute its stored value."""
+"""A query on a computed field warns if updates cannot recompute its stored value."""
 
 from __future__ import annotations
 
@@ -13,11 +13,12 @@ pytestmark = pytest.mark.filterwarnings("error::velocity.UsageWarning")
 class Box(pydantic.BaseModel):
     size: int = pydantic.Field(alias="Size")
     inner: list[Box] = []
+    _scale: int = 2
 
     @pydantic.computed_field
     @property
     def twice(self) -> int:
-        return self.size * 2
+        return self.size * self._scale
 
 
 QUERIES = {

@@ -11,7 +11,8 @@ from typing import Any, get_args, get_origin
 
 from velocity.py.schema.model_fields import declared_fields, is_qualified, is_typed_dict
 from velocity.py.schema.models import UNIONS, Reader, value_reader
-from velocity.py.schema.stored import codec_of, is_pydantic
+from velocity.py.schema.places import Place
+from velocity.py.schema.stored import LEGACY, codec_of, is_pydantic
 
 COMPUTED = object()  # the default of a field whose factory may return any value
 
@@ -90,6 +91,16 @@ class FieldRule:
             return bool(_config_of(self.kind).get("extra") == "forbid")
         config = getattr(self.kind, "__struct_config__", None)
         return config is not None and config.forbid_unknown_fields
+
+    @cached_property
+    def is_recomputed(self) -> bool:
+        """Whether updates store the model's computed fields.
+
+        They must not overwrite a value that may come from an attribute that is not stored, such as
+        the hash of an excluded password.
+        """
+        place = Place([self.kind], LEGACY)
+        return place.has_computed and not place.has_unstored
 
     def walk(self, path: str) -> Iterator[tuple[FieldRule, str, FieldRule | None]]:
         """Yield (parent, name, rule) for each part of a path, up to the first without a rule."""

@@ -274,6 +274,22 @@ class Place:
         return any(each.exclude for codec in self._codecs for each in codec.fields.values())
 
     @cached_property
+    def computed(self) -> frozenset[str]:
+        """The stored names of the computed fields of the pydantic models here."""
+        models = filter(is_pydantic, self._own_classes)
+        return frozenset(name for model in models for name in codec_of(model).computed)
+
+    @cached_property
+    def has_computed(self) -> bool:
+        """Whether a pydantic model here or below has a computed field."""
+        return any(codec.computed for codec in self._codecs)
+
+    @cached_property
+    def has_unstored(self) -> bool:
+        """Whether a pydantic model here or below has attributes that are not stored."""
+        return self.has_excluded or any(codec.has_private for codec in self._codecs)
+
+    @cached_property
     def has_serializers(self) -> bool:
         """Whether a pydantic model here or below may change a value when it is written."""
         return any(codec.has_serializers for codec in self._codecs)

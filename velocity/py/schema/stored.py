@@ -206,10 +206,11 @@ class PydanticCodec:
         decorators = model.__pydantic_decorators__
         computed = {name: each.info for name, each in decorators.computed_fields.items()}
         self._stores_aliases = bool(config.get("serialize_by_alias")) and not self._is_dataclass
-        self._computed = {self.stored_name(*each) for each in computed.items()}
+        self.computed = {self.stored_name(*each) for each in computed.items()}
         self.names = frozenset(self.stored_name(*each) for each in self.fields.items()).union(
-            self._computed
+            self.computed
         )
+        self.has_private = bool(getattr(model, "__private_attributes__", None))
         self.is_root = issubclass(model, pydantic.RootModel)
         self.may_be_scalar = self.is_root or bool(decorators.model_serializers)
 
@@ -267,8 +268,8 @@ class PydanticCodec:
     def read(self, value: Any) -> Any:
         """Return the instance for a stored value. Raises ValueError if it is invalid."""
         given = value
-        if self._computed and isinstance(value, dict):  # some models reject them
-            given = {name: each for name, each in value.items() if name not in self._computed}
+        if self.computed and isinstance(value, dict):  # some models reject them
+            given = {name: each for name, each in value.items() if name not in self.computed}
         try:
             instance = self._validate(given, **self._validation)
         except (TypeError, ValueError, AttributeError) as error:  # a validator may expect JSON
@@ -324,7 +325,7 @@ class PydanticCodec:
             python = fields_of(instance)
         elif self._round_trip:
             python = instance.model_dump(round_trip=True)  # which omits computed fields
-            if self._computed and isinstance(python, dict):
+            if self.computed and isinstance(python, dict):
                 python |= instance.model_dump(include=set(self._model.model_computed_fields))
         else:
             python = instance.model_dump()

@@ -583,7 +583,8 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         changes = self._update(update, None, exclude_unset)
         if type(update) is not dict or "$set" not in update:
             check_update(update)
-        is_simple = return_new and not upsert and fields is None and array_filters is None
+        is_read_enough = return_new and fields is None and not self._rule.is_recomputed
+        is_simple = is_read_enough and not upsert and array_filters is None
         if is_simple and ttl is None and consistency is None and timeout is None:
             claimed = self._binding.try_claim(
                 self.untyped, matching, changes, order, CompiledUpdate
@@ -596,7 +597,7 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
 
         # The new document is converted before the write, but has no revision until then.
         again = bool(return_new and self._binding.revision)
-        is_checked = (return_new and fields is None) or is_harmless(self._rule, changes)
+        is_checked = is_read_enough or is_harmless(self._rule, changes)
         compile = CompiledUpdate if is_checked else partial(ValidatedUpdate, self._validate)
         steps = *arguments, convert, create, again, compile
         found = self._atomic(

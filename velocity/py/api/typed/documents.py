@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
@@ -487,13 +488,19 @@ class TypedTransaction(TypedDocuments[T]):
     def _update_validated(self, key: str, update: Any, **options: Any) -> int:
         if (old := self._transaction.get(self._name, key)) is not None:
             filters = options.get("array_filters")
-            ValidatedUpdate(self._validate, self._collection, update, None, filters).write_of(old)
+            compiled = ValidatedUpdate(self._validate, self._collection, update, None, filters)
+            kind, changed = compiled.write_of(old)
+            if compiled.has_recomputed:
+                fields = {**old.to_dict(), **changed} if kind == "update" else changed
+                ttl = options.get("ttl")
+                return self._transaction._write("rewrite", self._name, key, fields, ttl)
         return self._transaction.update(self._name, key, update, **options)
 
     def _swap_validated(self, request: CASRequest, **options: Any) -> CASResult:
         swap = checked_swap(self._transaction._handle(self._name), request)
         if (old := self._transaction.get(self._name, request.key)) is not None and swap.holds(old):
-            self._validate(old, swap.write(old)[1])
+            computed = self._validate(old, swap.write(old)[1])
+            request = dataclasses.replace(request, value={**swap.value, **computed})
         return self._transaction.compare_and_swap(self._name, request, **options)
 
     @forwarder

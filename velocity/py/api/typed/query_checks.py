@@ -135,7 +135,7 @@ class QueryChecks:
             if rule is None:
                 if parent.fields:
                     checks.append((_unknown_path, ".".join(names), parent))
-            elif rule is OUTPUT_ONLY:
+            elif rule is OUTPUT_ONLY and not self._rule.is_recomputed:
                 checks.append((_computed_field, ".".join(names)))
             elif not _is_one_of(rule.default, (None, MISSING, *neutral)):
                 checks.append((_missing_default, ".".join(names)))
@@ -215,8 +215,8 @@ def _time_form(value: Any) -> Any:
 def _computed_field(collection: Collection, path: str) -> Finding:
     return (
         f"{path!r:.80} is a computed field, whose stored value in {collection.name!r} is out of "
-        "date after an update. Query the fields that it depends on, or use `untyped` if you write "
-        "only entire instances"
+        "date after an update, because the model has excluded fields or private attributes. Query "
+        "the fields that it depends on, or use `untyped` if you write only entire instances"
     )
 
 

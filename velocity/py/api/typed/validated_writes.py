@@ -23,7 +23,7 @@ from velocity.py.api.batched_writes import next_batch, restricted
 from velocity.py.api.collection import Collection
 from velocity.py.api.filtered_writes import APPLICATION_LEASE, FilteredWrite
 from velocity.py.api.swap import checked_swap, swap_result
-from velocity.py.api.typed.validation import Validate, ValidatedUpdate
+from velocity.py.api.typed.validation import Validate, ValidatedUpdate, warn_of_stale_fields
 from velocity.py.language.id_field import ID
 from velocity.py.records.enums import Consistency
 from velocity.py.records.results import CASRequest
@@ -57,6 +57,8 @@ def update_one(
                 with suppress(ConflictError):
                     return collection._backend.apply([op])[0]
         _warn_of_race(collection)
+        if update.has_recomputed:
+            _warn_of_computed(collection)
         changes, _, filters = update.given
         return collection.update(id, changes, ttl=ttl, array_filters=filters)
 
@@ -70,10 +72,12 @@ def swap(collection: Collection, request: CASRequest, validate: Validate) -> CAS
             if (old := collection.get(request.key)) is None or not terms.holds(old):
                 return swap_result(False, old)
             _, fields = terms.write(old)
-            validate(old, fields)
+            fields |= (computed := validate(old, fields))
             if left and (written := collection._rewrite(old, fields, request.ttl)) is not None:
                 return swap_result(True, written)
         _warn_of_race(collection)
+        if computed:
+            _warn_of_computed(collection)
         return collection.compare_and_swap(request)
 
 
@@ -105,6 +109,8 @@ def update_matches(
             attempts.escalate()
         if not is_current:
             _warn_of_race(collection, ". Pass a small batch_size to avoid that")
+        if update.has_recomputed:
+            _warn_of_computed(collection, "it is too large or keeps conflicting. Pass a batch_size")
         filter, (changes, _, filters) = write.filter, update.given
         if len(ids) == write.limit and next_batch(iter(ids), len(ids)) == ids:
             filter = restricted(filter, ids)  # the limit could select other matches
@@ -156,6 +162,12 @@ def _attempts(name: str, collection: Collection) -> Attempts:
 def _attempts_max(collection: Collection) -> int:
     """The last attempt has no conditions."""
     return 1 if collection.consistency is Consistency.EVENTUAL else CONDITIONAL_MAX + 1
+
+
+def _warn_of_computed(collection: Collection, cause: str = "the document keeps changing") -> None:
+    if collection.consistency is Consistency.EVENTUAL:
+        cause = "the collection is eventual. Use put"
+    warn_of_stale_fields(collection.name, cause)
 
 
 def _warn_of_race(collection: Collection, remedy: str = "") -> None:

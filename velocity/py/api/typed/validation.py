@@ -1,4 +1,4 @@
-"""Keeps updates from making a document unreadable.
+"""Keeps updates from making a document unreadable, or its computed fields out of date.
 
 Most updates are proven harmless field by field, and run as untyped ones do. Any other is computed
 and validated before it is written (validated_writes.py).
@@ -16,18 +16,23 @@ from typing import Any
 
 from velocity._core.document import Document
 from velocity._core.errors import NOTHING_CHANGED, SchemaError
+from velocity._core.usage import warn_application
 from velocity.py.api.filtered_writes import CompiledUpdate, Write
 from velocity.py.schema.binding import Binding
+from velocity.py.schema.computed import corrections
 from velocity.py.schema.field_rules import FieldRule, rule_of
 from velocity.py.values.equality import copied
 
-Validate = Callable[[Document, Mapping[str, Any]], None]  # gets a document and its new fields
+# Gets a document and its new fields, and returns those that computed values change in addition.
+Validate = Callable[[Document, Mapping[str, Any]], dict[str, Any]]
 
 
 def is_harmless(root: FieldRule, update: Any) -> bool:
     """Whether a stored update leaves every valid document valid, or is itself invalid."""
     if type(update) is not dict:
         return not isinstance(update, list)
+    if root.is_recomputed:
+        return False
     fields = root.fields
     for name, value in update.items():
         if name in fields:
@@ -87,14 +92,31 @@ def _is_harmless(operator: str, rule: FieldRule | bool, operand: Any) -> bool:
 
 def validate_result(
     binding: Binding[Any], collection: str, old: Document, fields: Mapping[str, Any]
-) -> None:
-    """Raise SchemaError if a document's new fields are unreadable."""
+) -> dict[str, Any]:
+    """A `Validate`, which raises SchemaError if the new fields are unreadable."""
     try:
-        binding.read(collection, old.id, old.version + 1, copied(fields))  # it may modify them
+        own = copied(fields)  # reading may modify them
+        instance = binding.read(collection, old.id, old.version + 1, own)
     except SchemaError as error:
         if not _is_repair(binding, old, fields):
             error.amend(problem=f"after this update, {error.problem}", effect=NOTHING_CHANGED)
             raise
+        return {}
+    if not rule_of(binding.model).is_recomputed:
+        return {}
+    try:
+        dumped = binding._stored(old.id, instance, set())
+    except Exception as error:  # a property may raise anything, but the document is valid
+        warn_of_stale_fields(collection, f"computing them raised {error!r:.200}")
+        return {}
+    return corrections(binding.root, fields, dumped)
+
+
+def warn_of_stale_fields(collection: str, cause: str) -> None:
+    warn_application(
+        f"this update of {collection!r} leaves the stored values of computed fields out of date, "
+        f"because {cause}"
+    )
 
 
 def _is_repair(binding: Binding[Any], old: Document, fields: Mapping[str, Any]) -> bool:
@@ -110,16 +132,22 @@ def _is_repair(binding: Binding[Any], old: Document, fields: Mapping[str, Any]) 
 
 
 class ValidatedUpdate(CompiledUpdate):
-    """An update that validates each resulting document before it is written."""
+    """An update that validates each resulting document before it is written.
 
-    __slots__ = ("_validate",)
+    Attributes:
+        has_recomputed: Whether a result has computed values that the ordinary update would not set.
+    """
+
+    __slots__ = ("_validate", "has_recomputed")
 
     def __init__(self, validate: Validate, *arguments: Any) -> None:
         super().__init__(*arguments)
-        self._validate = validate
+        self._validate, self.has_recomputed = validate, False
 
     def write_of(self, document: Document) -> Write:
         kind, changed = super().write_of(document)
         fields = {**document.to_dict(), **changed} if kind == "update" else changed
-        self._validate(document, fields)
+        if computed := self._validate(document, fields):
+            self.has_recomputed = True
+            return kind, {**changed, **computed}
         return kind, changed
