@@ -12,7 +12,10 @@ from support.threads import run_threads
 from velocity import Schema, UsageWarning
 
 pydantic = pytest.importorskip("pydantic")
-pytestmark = pytest.mark.filterwarnings("error::velocity.UsageWarning")
+pytestmark = [
+    pytest.mark.needs("atomic"),
+    pytest.mark.filterwarnings("error::velocity.UsageWarning"),
+]
 
 
 class Line(pydantic.BaseModel):
