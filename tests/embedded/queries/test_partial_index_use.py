@@ -195,6 +195,26 @@ def test_a_plan_for_other_values_does_not_hide_a_partial_index(
             check(s)
 
 
+@pytest.mark.parametrize(
+    ("kinds", "sort", "planned"), [(3, None, 1), (12, None, 1), (6, "t", 7), (12, "t", 1)]
+)
+def test_a_partial_index_per_kind_leaves_other_plans_cached(kinds, sort, planned, monkeypatch):
+    def check(n):
+        assert c.find_one({"user": n, "kind": n}, sort)["t"] == n
+
+    with velocity.open() as db:
+        c = db.create_collection("c")
+        c.add_many([{"user": n, "kind": n % 13, "t": n} for n in range(1300)])
+        c.create_index("user")
+        for kind in range(kinds):
+            c.create_index("t", where={"kind": kind}, name=f"t{kind}")
+        for n in range(planned):
+            check(n)
+        monkeypatch.setattr(EmbeddedCollection, "_query", None)
+        for n in range(13):
+            check(n)
+
+
 @pytest.mark.parametrize("index", ["a", "-a"])
 def test_cached_ranges_agree_with_a_scan_for_bounds_of_any_type_and_size(index):
     bounds = [*VALUES[1:-1], False, -1e300, 1e300, "a" * 100_000]

@@ -31,6 +31,7 @@ if TYPE_CHECKING:
 
 PLANS_MAX = 4  # of a query whose indexes keep changing; it then uses none
 INTERSECTED_MAX = 4  # indexes that are considered for pairwise intersection
+UNUSABLE_MAX = 6  # partial indexes; a plan for each of more would overflow the plan cache
 COST_SEEK = 10.0  # finding the first entry of a range
 COST_ENTRY = 0.3  # one entry that is only compared
 COST_FETCH = 5.0  # one entry and its document
@@ -136,7 +137,7 @@ class Planner:
         if wanted:
             best.rivals = _rivals(best, single)
         if not (best.unique or _lists_ids(conditions) or (best.covered and best.ordered)):
-            best.unusable = self._unusable(conditions, [index for index, _ in usable])
+            best.unusable = self._unusable(conditions, sort, usable)
         best.candidates = [
             {
                 "plan": plan.kind,
@@ -158,15 +159,20 @@ class Planner:
         plans = (plan for _, plan in self._by_indexes(conditions, (), None))
         return next((plan for plan in plans if plan.covered and not plan.multikey), None)
 
-    def _unusable(self, conditions: Conditions, usable: list[UsableIndex]) -> list[UsableIndex]:
-        """Return the other partial indexes, unless they require a path that the filter lacks."""
-        return [
-            index
-            for index in self.indexes
-            if index.where is not None
-            and index not in usable
-            and index.where.paths.keys() <= conditions.names()
-        ]
+    def _unusable(
+        self, conditions: Conditions, sort: Sort, usable: list[tuple[UsableIndex, Plan]]
+    ) -> list[UsableIndex]:
+        """Return the partial indexes that `_by_indexes` may add for other values, if only a few."""
+        is_limited = any(plan.limits for _, plan in usable)
+        found = []
+        for index in self.indexes:
+            if index.where is None or any(index is each for each, _ in usable):
+                continue
+            if index.where.paths.keys() <= conditions.names():
+                use = use_of(index, conditions, sort)
+                if use.used or (sort and use.ordered) or not is_limited:
+                    found.append(index)
+        return found if len(found) <= UNUSABLE_MAX else []
 
     def _scan(
         self, conditions: Conditions, sort: Sort, wanted: int | None, others: list[Plan]
