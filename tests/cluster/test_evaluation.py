@@ -64,6 +64,9 @@ def on_all(handles, threads, work):
 
 CALLS = {
     "pipeline": (lambda c, db: c.update("j0", DRAW), "_effects"),
+    "$exp": (lambda c, db: c.update_where(WAITING, [{"$set": {"n": {"$exp": "$n"}}}]), "_effects"),
+    "$sin": (lambda c, db: c.update_where({"$expr": {"$sin": "$n"}}, RUN), "_effects"),
+    "$regex": (lambda c, db: c.delete_where({"state": re.compile("W", re.I)}), "_effects"),
     "$pull": (lambda c, db: c.update("j0", {"$pull": {"tags": re.compile("a")}}), "_effects"),
     "positional": (lambda c, db: c.update("j0", {"$set": {"tags.$[]": "b"}}), "_effects"),
     "update_where": (lambda c, db: c.update_where(WAITING, RUN), "_write_matches"),
