@@ -153,7 +153,7 @@ static bool names_valid_in(const uint8_t *value, const uint8_t *end, const vel_n
 static bool may_be_inline(const vel_field *f, const vel_names *names, bool outermost) {
     if (f->name_size && f->name[0] == '$') return !outermost;
     return f->name_size > NAME_SIZE_MAX ||
-           (names_count(names) == NAMES_MAX && !names_find(names, f->name, f->name_size));
+           (names_findable(names) == NAMES_MAX && !names_find(names, f->name, f->name_size));
 }
 
 static bool names_valid(const uint8_t *body, const uint8_t *end, const vel_names *names,
