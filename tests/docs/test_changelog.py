@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
+import json
 import re
+from datetime import datetime, timezone
+
+import pytest
 
 import velocity
 from support.manual import ROOT, read_page
@@ -42,3 +46,26 @@ def test_upgrading_lists_every_hidden_name():
 def test_upgrading_lists_every_public_module():
     names = {path.stem for path in (ROOT / "velocity").glob("[a-z]*")}
     assert [name for name in names if f"`velocity.{name}`" not in UPGRADING] == []
+
+
+def test_the_stage_for_merge_restores_dropped_rows():
+    (stage,) = re.findall(r"`\$merge`, add the stage `(.*)`", CHANGELOG)
+    rows = [{"$unwind": "$sku"}, json.loads(stage), {"$merge": {"into": "items", "on": "sku"}}]
+    with velocity.open() as db:
+        db.create_collection("orders").put("o", {"sku": ["a", "b", "c"]})
+        db.create_collection("items").create_index("sku", unique=True)
+        db["items"].put("o", {"sku": "c"})
+        db["orders"].aggregate(rows)
+        assert sorted(db["items"].distinct("sku")) == ["a", "b", "c"]
+
+
+def test_times_are_converted_once_their_serializer_is_removed():
+    pydantic = pytest.importorskip("pydantic")
+    model = pydantic.create_model("Reminder", at=(pydantic.AwareDatetime, ...))
+    with velocity.open() as db:
+        reminders = db.create_collection("reminders", type=model)
+        reminders.untyped.put("late", {"at": "2026-01-01T09:00:00-05:00"})
+        reminders.untyped.put("due", {"at": "2026-01-01T12:00:00+02:00"})
+        now = datetime(2026, 1, 1, 11, tzinfo=timezone.utc)
+        found = reminders.migrate_types().untyped.find({"at": {"$lte": now}})
+        assert [each.id for each in found] == ["due"]
