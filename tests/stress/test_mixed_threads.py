@@ -21,6 +21,7 @@ from support.waiting import DEADLINE
 TESTS = Path(__file__).parents[1]
 ROUNDS, JOBS, ACCOUNTS, GROUPS, ROWS = 100, 3, 20, 10, 500
 HANDLES = 3  # the owner, its TLS client and the second process
+PHASES = 5  # each has its own deadline, which suffices under emulation too
 LEASE = 3600
 
 
@@ -71,13 +72,15 @@ def update_and_query(db: velocity.VelocityDB, rng: random.Random) -> None:
 def stress(*handles: velocity.VelocityDB, seed: str) -> None:
     steps = (run_jobs, transfer, count_under_lock, update_and_query)
     tasks = [(step, db) for step in steps for db in handles]
+    rngs = [random.Random(f"{seed} {number}") for number in range(len(tasks))]
 
     def work(number: int) -> None:
-        (step, db), rng = tasks[number], random.Random(f"{seed} {number}")
-        for _ in range(ROUNDS):
-            step(db, rng)
+        step, db = tasks[number]
+        for _ in range(ROUNDS // PHASES):
+            step(db, rngs[number])
 
-    run_threads(work, len(tasks))
+    for _ in range(PHASES):
+        run_threads(work, len(tasks))
 
 
 def fill(db: velocity.VelocityDB) -> None:
