@@ -270,7 +270,7 @@ def restart_with_indexes(options: argparse.Namespace) -> Section:
 
 def cache_libraries(options: argparse.Namespace) -> Section:
     results = libraries.measure(
-        accesses=min(options.documents, libraries.ACCESSES),
+        accesses=min(10 * options.documents, libraries.ACCESSES),
         rounds=options.rounds,
         block_s=options.block_ms / 1e3,
     )
@@ -313,7 +313,7 @@ def colonyos_server(options: argparse.Namespace) -> Section:
     other, size = http.other_server(options), min(options.documents // 100, http.SIZE_MAX)
     results = http.measure(other, size, options.rounds, options.block_ms / 5, options.dir)
     peers = [f"ColonyOS {options.colonyos_version}"]
-    return Section(asdict(results), http.server_tables(results), peers=peers)
+    return Section(vars(results), http.server_tables(results), peers=peers)
 
 
 SUMMARIZED = ("peers", "filters", "cold")  # the sections that have a table for the README
