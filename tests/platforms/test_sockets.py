@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import socket
 import struct
+import subprocess
 import sys
 import tempfile
 from contextlib import ExitStack
@@ -58,6 +59,39 @@ def test_a_short_path_is_private_and_temporary(deep):
         assert len(path) <= sockets.PATH_MAX and file.samefile(path)
         assert os.stat(os.path.dirname(os.path.dirname(path))).st_mode & 0o077 == 0
     assert file.exists() and not os.path.exists(path)
+
+
+@pytest.mark.other_user
+@pytest.mark.skipif(os.getuid() != 0, reason="needs root to switch users")
+def test_a_short_path_needs_no_access_to_the_temporary_directory(deep, monkeypatch):
+    def reach():
+        os.seteuid(65534)
+        with reachable(str(file)) as path:
+            assert file.samefile(path)
+
+    deep.chmod(0o755)
+    (file := deep / "file").touch()
+    with tempfile.TemporaryDirectory(dir="/tmp") as private:
+        monkeypatch.setenv("TMPDIR", private)
+        assert run_in_fork(reach) == ""
+
+
+OLD_HEADERS = """
+import os, socket
+option = vars(socket).pop("TCP_USER_TIMEOUT", None)
+vars(os).pop("O_PATH", None)
+import velocity
+from velocity.py.platform.sockets import set_send_timeout
+
+with velocity.open(sys.argv[1], share=True), socket.socket() as connection:
+    set_send_timeout(connection, 3)
+    assert option is None or connection.getsockopt(socket.IPPROTO_TCP, option) == 3000
+"""
+
+
+def test_python_may_have_been_built_with_old_headers(deep):
+    program = f"import sys; sys.path[:] = {sys.path!r}\n{OLD_HEADERS}"
+    subprocess.run([sys.executable, "-c", program, deep], check=True, timeout=DEADLINE)
 
 
 def test_a_name_that_cannot_be_shortened_is_rejected(deep):

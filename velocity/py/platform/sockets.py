@@ -15,7 +15,9 @@ if sys.platform == "linux":
     HUNG_UP = select.POLLRDHUP
     RECEIVE_CLOEXEC = socket.MSG_CMSG_CLOEXEC
     TCP_KEEPIDLE = socket.TCP_KEEPIDLE
-    _SEND_TIMEOUT, _UNITS_PER_SECOND = socket.TCP_USER_TIMEOUT, 1000
+    # A Python that was built with old headers, as many of conda's were, lacks these two.
+    _SEND_TIMEOUT, _UNITS_PER_SECOND = 18, 1000  # TCP_USER_TIMEOUT
+    _O_PATH = getattr(os, "O_PATH", 0o10000000)
 else:
     PATH_MAX = 103
     HUNG_UP = select.POLLHUP
@@ -103,7 +105,7 @@ def short_path(directory: str, name: str) -> Iterator[str]:
     """Yield a path of at most PATH_MAX bytes to a file, whose name has at most NAME_MAX bytes."""
     with ExitStack() as cleanup:
         if sys.platform == "linux":
-            held = os.open(directory, os.O_PATH | os.O_DIRECTORY)
+            held = os.open(directory, _O_PATH | os.O_DIRECTORY)
             cleanup.callback(os.close, held)
             yield f"/proc/self/fd/{held}/{name}"
         else:
@@ -117,9 +119,10 @@ def short_path(directory: str, name: str) -> Iterator[str]:
 def _private_directory(size_max: int) -> str:
     """Create a directory that no other user can change, with a path of at most `size_max` bytes."""
     name = f"vel-{os.urandom(6).hex()}"
-    parent = os.environ.get("TMPDIR", "")
-    path = os.path.join(parent, name)
-    if len(os.fsencode(path)) > size_max or not os.access(parent, os.W_OK | os.X_OK):
-        path = f"/tmp/{name}"
-    os.mkdir(path, 0o700)
+    path = os.path.join(os.environ.get("TMPDIR", ""), name)
+    if os.path.isabs(path) and len(os.fsencode(path)) <= size_max:
+        with suppress(OSError):  # it may be missing, or belong to the user who started the process
+            os.mkdir(path, 0o700)
+            return path
+    os.mkdir(path := f"/tmp/{name}", 0o700)
     return path
