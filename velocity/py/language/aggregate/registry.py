@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Mapping
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn, Protocol
 
-from velocity._core.limits import checked
+from velocity._core.limits import checked, held
 from velocity.py.language.expressions.compiler import Compiler
 from velocity.py.language.expressions.registry import Expression
 from velocity.py.language.expressions.values import Fields, fail
@@ -24,6 +24,7 @@ if TYPE_CHECKING:
 Stage = Callable[[Iterable[Fields]], Iterable[Fields]]
 
 FIND = "find"  # Context.within for the projection of a query
+STREAMED_MAX = 100  # consecutive stages; each adds frames to the C stack
 
 
 class Target(Protocol):
@@ -191,6 +192,8 @@ def _check_position(context: Context, name: str, position: int, count: int) -> N
 
 
 def run_stages(stages: Iterable[Stage], documents: Iterable[Fields]) -> Iterable[Fields]:
-    for each in stages:
+    for number, each in enumerate(stages, 1):
+        if number % STREAMED_MAX == 0:
+            documents = list(held(documents))
         documents = each(checked(documents))
     return documents
