@@ -31,7 +31,7 @@ core=(entropy files locks pages threads
     query_call query_call_filter query_call_update edit_check edit_apply
     cell key_table program evaluator operator_numbers operator_dates operator_containers
     operator_reshape join pipeline pattern_compile pattern_search nested_column
-    decimal decimal_key decimal_text unknown_tags fence lease random thread)
+    decimal decimal_key decimal_text unknown_tags fence file_version lease random thread)
 codec=(pynames pycodec pydecimal pydecode pydict pyshape pytime)
 
 if ! command -v "$clang" > /dev/null; then

@@ -118,6 +118,76 @@ def test_replaced_owner_changes_nothing(start, path, sync_writes, mount):
     assert stored_ids(path) == {"old", "new", "again"}
 
 
+READS = [
+    "orders.get('a')",
+    "orders.get('new')",
+    "orders.get_many(['a'])",
+    "'a' in orders",
+    "len(orders)",
+    "list(orders)",
+    "list(orders.find({'n': None}))",
+    "db.run_transaction(lambda tx: tx.get('orders', 'a'))",
+]
+
+
+@pytest.mark.parametrize("through_guest", [False, True])
+def test_replaced_owner_returns_no_stale_documents(start, path, through_guest):
+    old = start().own(path, share=through_guest)
+    reader = start().own(path, share=True) if through_guest else old
+    reader(f"put('a'), len([eval(each) for each in {READS} * 3])")
+    old.pause()
+    take_over(start(), path)("orders.delete('a'), put('new')")
+    old.resume()
+    old("imitate(clock_offset=3)")
+    for read in READS:
+        with pytest.raises(Refused, match=f"StorageError.*{REPLACED}"):
+            reader(f"bool({read})")
+    assert REPLACED in reader("db.health().checks['log']")
+
+
+@pytest.mark.parametrize("mount", [{}, HOST], ids=["sandbox", "host"])
+def test_removed_database_says_so_and_stays_readable(start, path, mount):
+    owner = start(**mount).own(path, flush_interval=3600)
+    owner("put('a')")
+    owner.pause()
+    shutil.rmtree(path)
+    owner.resume()
+    with pytest.raises(Refused, match="removed while"):
+        owner("imitate(clock_offset=3), db.flush()")
+    assert owner("list(orders)") == ["a"]
+
+
+def test_writes_resume_after_an_outage_of_the_file_system(start, path):
+    owner = start().own(path, flush_interval=3600)
+    owner(f"put('a'), imitate(heartbeat_errno={errno.EIO}, clock_offset=3)")
+    for call in "put('b')", "db.flush()":
+        with pytest.raises(Refused, match="cannot renew the heartbeat"):
+            owner(call)
+    owner("imitate(heartbeat_errno=0), put('c'), close()")
+    assert stored_ids(path) == {"a", "c"}
+
+
+def test_heartbeat_continues_after_a_stale_file_handle(start, path):
+    owner = start().own(path)
+    owner(f"imitate(heartbeat_errno={errno.ESTALE})")
+    eventually(
+        lambda: owner("ctypes.c_int.in_dll(ctypes.CDLL(None), 'failed_heartbeats').value > 2")
+    )
+    names = os.listdir(path / ".owner")
+    owner("imitate(heartbeat_errno=0)")
+    eventually(lambda: os.listdir(path / ".owner") != names)
+
+
+def test_entries_of_a_file_server_do_not_prevent_a_takeover(start, path):
+    start(ignores_flock=0).own(path).kill()
+    for name in ".AppleDouble", "@eaDir/nested":
+        (path / ".owner" / name).mkdir(parents=True)
+        (path / ".owner" / name / "file").touch()
+    (path / ".owner/link").symlink_to(path)
+    start(ignores_flock=0, clock_rate=PATIENT).own(path)("put('a'), close()")
+    assert not (path / ".owner").exists() and stored_ids(path) == {"a"}
+
+
 LIFE = [
     "own(path, sync_writes=True)",
     *(f"put('{id}')" for id in "aab"),
@@ -221,7 +291,7 @@ def test_failover_without_flock_waits_for_the_heartbeat(start, path):
 def test_lock_of_a_killed_owner_without_a_heartbeat_must_be_deleted(start, path):
     start(**HOST).own(path).kill()
     second = start()
-    with pytest.raises(Refused, match="If that process has exited, delete the LOCK file"):
+    with pytest.raises(Refused, match="or this directory is a copy, delete the LOCK file"):
         second.own(path)
     (path / "LOCK").unlink()
     second.own(path)
@@ -354,7 +424,9 @@ def test_replaced_owner_leaves_the_search_index_alone(start, path):
     assert take_over(start(), path)(search) == 1
     before = os.listdir(path / "search")
     old.resume()
-    assert old(search) == 1
+    with pytest.raises(Refused, match=REPLACED):
+        old(f"imitate(clock_offset=3), {search}")
+    old.finish()
     assert os.listdir(path / "search") == before
 
 

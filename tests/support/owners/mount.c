@@ -16,6 +16,8 @@ int stops_at;         /* the process stops itself before this many further calls
 int stop_signal;
 int sync_delay;       /* milliseconds */
 int loses_replies;    /* this many heartbeats take effect, but fail with ENOENT */
+int heartbeat_errno;  /* heartbeats fail with this */
+int failed_heartbeats;
 const char *cached;   /* a directory that is listed instead of .owner */
 
 #define ARGUMENTS long a, long b, long c, long d
@@ -60,6 +62,7 @@ long renameat(ARGUMENTS) {
     const char *from = (char *)b;
     int is_heartbeat = !strncmp(from, ".owner/", 7) && !strchr(from + 7, '/');
     if (!is_heartbeat) count();
+    if (is_heartbeat && (errno = heartbeat_errno)) return failed_heartbeats++, -1;
     long result = REAL(renameat);
     if (!is_heartbeat || !loses_replies) return result;
     loses_replies--;

@@ -93,6 +93,8 @@ struct vel_engine {
     uint32_t closing;         /* atomic: set by the closing thread; long operations stop early */
     uint32_t released;        /* atomic: close has finished */
     uint32_t closed;          /* atomic; set under commit_lock */
+    bool leased;              /* it has taken a lease on its directory (log/lease.h) */
+    bool superseded;          /* atomic: see engine_is_superseded */
     char pad[64];             /* separates read-mostly fields from those that writes modify */
     pthread_mutex_t commit_lock, catalog_lock, compaction_lock, manifest_lock, lookup_lock;
     uint32_t catalog_waiters;  /* atomic: creates and drops that wait for catalog_lock */
@@ -204,6 +206,14 @@ VEL_INLINE bool engine_uses_memtables(const vel_engine *e) {
  * as engine_usable. */
 vel_status engine_enter(vel_engine *e);
 void engine_leave(vel_engine *e);
+
+/* The slow path of engine_is_superseded. */
+bool engine_detect_successor(vel_engine *e);
+/* Whether another process has taken over the lease, so that reads could be stale. The log is then
+ * in the failed state. It waits for the file system only if the heartbeat is overdue. */
+VEL_INLINE bool engine_is_superseded(const vel_engine *e) {
+    return vel_unlikely(e->leased) && engine_detect_successor((vel_engine *)(uintptr_t)e);
+}
 
 VEL_INLINE uint64_t engine_hash(const vel_engine *e, const void *id, size_t id_size) {
     return xxh3_64(id, id_size, e->hash_seed) & e->hash_mask;

@@ -96,6 +96,7 @@ VEL_INLINE vel_status find_resident(const vel_engine *e, const vel_collection *c
 vel_status engine_readable(const vel_engine *e, const vel_collection *c) {
     vel_status status = engine_usable(e);
     if (vel_unlikely(status)) return status;
+    if (engine_is_superseded(e)) return VEL_E_LOCKED;
     return vel_unlikely(atomic_get_acquire(&c->dropped)) ? VEL_NOT_FOUND : VEL_OK;
 }
 

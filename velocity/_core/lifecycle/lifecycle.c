@@ -43,6 +43,7 @@ static vel_status open_directory(vel_engine *e, vel_error *error) {
     if (!status) status = engine_recover(e, error);
     for (uint32_t i = 0; !status && i < e->collection_count; i++)
         catalog_detect_queue(e, e->collections[i]);
+    e->leased = fence_lease(e->directory) != NULL;
     if (e->options.read_only) log_set_read_only(&e->log);
     else if (!status) log_fit_reserve(&e->log, &e->commit_lock);
     return status;

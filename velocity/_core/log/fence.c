@@ -27,6 +27,8 @@ static const char *lock_change(const vel_directory *in) {
     const vel_fence *f = in->fence;
     char line[LOCK_LINE_MAX];
     if (!*f->line) return NULL;
+    /* One system call instead of three. Other file systems may answer it from a cache. */
+    if (!f->lease && file_version_matches(&f->version, in, LOCK_NAME)) return NULL;
     int e = fence_read_line(in, f->lease != NULL, line);
     if (e == ENOENT || e == ESTALE) return "its LOCK file was removed";
     return !e && strcmp(line, f->line) ? "its LOCK file was replaced" : NULL;

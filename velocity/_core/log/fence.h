@@ -11,6 +11,7 @@
 
 #include "base/base.h"
 #include "log/directory.h"
+#include "log/file_version.h"
 #include "log/lease.h"
 
 #define LOCK_NAME "LOCK"
@@ -20,6 +21,7 @@ typedef struct vel_fence {
     owner_lease *lease;        /* NULL: flock alone protects the directory */
     const char *lost;          /* how the owner was replaced, or NULL; atomic */
     char line[LOCK_LINE_MAX];  /* what it has written to LOCK; empty until then */
+    file_version version;      /* of LOCK with that line; zero until it has been read back */
 } vel_fence;
 
 VEL_INLINE owner_lease *fence_lease(const vel_directory *in) {
@@ -31,7 +33,11 @@ int fence_read_line(const vel_directory *in, bool uncached, char line[LOCK_LINE_
 
 /* Ask the file system whether this process is still the owner. VEL_OK or VEL_E_IO. */
 vel_status fence_check(const vel_directory *in, vel_error *error);
-/* Whether it may assume so without asking. Makes no system call. */
+/* Whether a failure of fence_check is permanent. */
+VEL_INLINE bool fence_is_lost(const vel_directory *in) {
+    return in->fence && atomic_get_relaxed(&in->fence->lost);
+}
+/* Whether this process may assume that it is the owner. Makes no system call. */
 VEL_INLINE bool fence_is_current(const vel_directory *in) {
     const vel_fence *f = in->fence;
     return !f || (!atomic_get_relaxed(&f->lost) && (!f->lease || lease_is_current(f->lease)));

@@ -20,6 +20,7 @@
 #define TIMEOUT ((int64_t)3000000000)  /* a successor waits for one for this long */
 #define POLL_US 20000
 #define ATTEMPTS_MAX 3
+#define DISCARDED_NAME ".discarded"
 #define SESSION_SIZE 33  /* the lock domain, a hyphen and a random number, in hex */
 
 struct owner_lease {
@@ -84,11 +85,18 @@ static const char *next_name(const vel_buffer *names, const char *name) {
     return at < names->size ? first + at : NULL;
 }
 
-/* Whether there are entries, and all have a prefix. File systems add hidden ones of their own. */
+/* Whether a holder has created an entry, rather than the file system or another program. */
+static bool is_of_session(const char *name) {
+    return strspn(name, "0123456789abcdef-") == SESSION_SIZE;
+}
+
+static bool is_heartbeat(const char *name) { return is_of_session(name) && name[SESSION_SIZE]; }
+
+/* Whether there are entries of sessions, and all have a prefix. */
 static bool all_start_with(const vel_buffer *names, const char *prefix) {
     bool any = false;
     for (const char *name = NULL; (name = next_name(names, name));) {
-        if (*name == '.') continue;
+        if (!is_of_session(name)) continue;
         if (strncmp(name, prefix, strlen(prefix))) return false;
         any = true;
     }
@@ -115,13 +123,25 @@ static int make_directory(int at, const char *path) {
     return 0;
 }
 
-static int remove_transit(int at, const char *session) {
+/* NFS and FUSE keep an unlinked file under a hidden name while it is open, which would make .owner
+ * impossible to remove. So it is unlinked outside, under a name that anyone may unlink. */
+static int discard(int at, const char *path) {
+    if (ERRNO_OF(renameat(at, path, at, DISCARDED_NAME))) return ERRNO_OF(unlinkat(at, path, 0));
+    RETRY_INTERRUPTED(unlinkat(at, DISCARDED_NAME, 0));
+    return 0;
+}
+
+/* Remove a file or a directory with its contents. File servers add their own, such as @eaDir. */
+static int remove_tree(int at, const char *path) {
     vel_buffer names = {0};
-    (void)list_names(at, entry_path(session).text, &names);
+    lease_path child;
+    int e = list_names(at, path, &names);
     for (const char *name = NULL; (name = next_name(&names, name));)
-        RETRY_INTERRUPTED(unlinkat(at, transit_path(session, name).text, 0));
+        if (snprintf(child.text, sizeof child.text, "%s/%s", path, name) < (int)sizeof child.text)
+            (void)remove_tree(at, child.text);
     buffer_free(&names);
-    return ERRNO_OF(unlinkat(at, entry_path(session).text, AT_REMOVEDIR));
+    if (e == ENOTDIR || e == ELOOP) return discard(at, path);
+    return ERRNO_OF(unlinkat(at, path, AT_REMOVEDIR));
 }
 
 /* --- watching another holder ------------------------------------------------------------------ */
@@ -199,9 +219,9 @@ static int evict(int at, bool *timed_out) {
     int e = list_names(at, LEASE_NAME, &names);
     if (!e && !has_exited(at, &names) && !(e = await_timeout(at, &names))) *timed_out = true;
     for (const char *name = NULL; !e && (name = next_name(&names, name));)
-        if (strchr(name, '.')) e = ERRNO_OF(unlinkat(at, entry_path(name).text, 0));
+        if (is_heartbeat(name)) e = ERRNO_OF(unlinkat(at, entry_path(name).text, 0));
     for (const char *name = NULL; !e && (name = next_name(&names, name));)
-        if (!strchr(name, '.')) e = remove_transit(at, name);
+        if (!is_heartbeat(name)) e = remove_tree(at, entry_path(name).text);
     buffer_free(&names);
     return e ? e : ERRNO_OF(unlinkat(at, LEASE_NAME, AT_REMOVEDIR));
 }
@@ -237,14 +257,17 @@ static void *heartbeat_main(void *argument) {
     platform_name_thread("vel-heartbeat");
     owner_lease *l = argument;
     pthread_mutex_lock(&l->lock);
-    while (!l->stop && send_heartbeat(l) != ESTALE) cond_wait_ns(&l->wake, &l->lock, INTERVAL);
+    while (!l->stop) {
+        (void)send_heartbeat(l);  /* even ESTALE can be transient */
+        cond_wait_ns(&l->wake, &l->lock, INTERVAL);
+    }
     pthread_mutex_unlock(&l->lock);
     return NULL;
 }
 
 /* Remove this session's entries. .owner stays if it has those of another. */
 static void withdraw(const owner_lease *l) {
-    (void)remove_transit(l->at, l->session);
+    (void)remove_tree(l->at, entry_path(l->session).text);
     RETRY_INTERRUPTED(unlinkat(l->at, beat_path(l, l->beat).text, 0));
     RETRY_INTERRUPTED(unlinkat(l->at, LEASE_NAME, AT_REMOVEDIR));
 }
@@ -254,6 +277,7 @@ static int claim(owner_lease *l) {
     vel_buffer names = {0};
     int e = make_directory(l->at, LEASE_NAME);
     if (e) return e;
+    RETRY_INTERRUPTED(unlinkat(l->at, DISCARDED_NAME, 0));  /* left by a crash */
     e = create_empty(l->at, beat_path(l, l->beat).text);
     if (!e) e = make_directory(l->at, entry_path(l->session).text);
     /* After a pause since the first step, .owner may be a successor's. */
@@ -307,7 +331,7 @@ void lease_release(owner_lease *l) {
 
 static int move_out(const owner_lease *l, const lease_path *transit, const char *name) {
     int e = ERRNO_OF(renameat(l->at, transit->text, l->at, name));
-    if (e) RETRY_INTERRUPTED(unlinkat(l->at, transit->text, 0));
+    if (e) (void)discard(l->at, transit->text);
     return e;
 }
 
@@ -326,5 +350,5 @@ int lease_rename_file(const owner_lease *l, const char *from, const char *to) {
 int lease_remove_file(const owner_lease *l, const char *name) {
     lease_path transit = transit_path(l->session, name);
     int e = ERRNO_OF(renameat(l->at, name, l->at, transit.text));
-    return e ? e : ERRNO_OF(unlinkat(l->at, transit.text, 0));
+    return e ? e : discard(l->at, transit.text);
 }

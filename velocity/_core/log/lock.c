@@ -87,7 +87,8 @@ static vel_status refuse_flock_only(const vel_directory *in, const char *path, i
     lock_owner owner = owner_read(in, true);
     if (!owner.flock_only) return VEL_OK;
     return fail_open(&owner, ", whose lock is not visible through this mount. If that process has "
-                             "exited, delete the LOCK file", path, holder_pid, error);
+                             "exited, or this directory is a copy, delete the LOCK file",
+                     path, holder_pid, error);
 }
 
 /* Open and lock LOCK. Retry if no live owner is recorded, because lock_probe holds the lock briefly
@@ -163,9 +164,13 @@ static vel_status become_owner(vel_directory *in, const char *path, bool synced,
         status = lock_file(in, path, O_TRUNC, fd, holder_pid, error);
     }
     if (!status) status = owner_store(in, *fd, path, synced, error);
-    if (!status && ((!fence_lease(in) && lease_exists(in)) || fence_check(in, NULL)))
+    if (status) return status;
+    file_version version = {0};
+    (void)file_version_read(&version, *fd);
+    if ((!fence_lease(in) && lease_exists(in)) || fence_check(in, NULL))
         return fail_open(&(lock_owner){0}, "", path, holder_pid, error);
-    return status;
+    in->fence->version = version;
+    return VEL_OK;
 }
 
 vel_status lock_take(vel_directory *in, bool synced, int *fd, int64_t *holder_pid,

@@ -284,7 +284,8 @@ static vel_status sync_unsealed(vel_log *log, pthread_mutex_t *commit_lock, vel_
     }
     if (!status && count) status = manifest_check_exists(log->directory, error);
     /* After the sync, so that any successor reads these frames. It also explains a failure. */
-    if (count && fence_check(log->directory, error)) status = VEL_E_IO;
+    if (count && (!status || manifest_exists(log->directory)) && fence_check(log->directory, error))
+        status = status || fence_is_lost(log->directory) ? VEL_E_IO : VEL_E_FULL;  /* retried */
     if (!status && created) status = directory_sync(log->directory, error);
     if (!status && created) {
         pthread_mutex_lock(commit_lock);

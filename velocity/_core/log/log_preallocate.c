@@ -207,7 +207,8 @@ vel_status log_reserve(vel_log *log, uint64_t size, bool nonblock, uint8_t **to,
                         "a batch must be at most 1 GiB, got %llu bytes. Split it into smaller ones",
                         (unsigned long long)size);
     if (nonblock) return VEL_LOG_FULL;
-    if (log_check_owner(log, error)) return VEL_E_FAILED;
+    if (fence_check(log->directory, error))  /* nothing is stored yet, so an outage is harmless */
+        return fence_is_lost(log->directory) ? log_check_owner(log, error) : VEL_E_IO;
     vel_segment *s = log->active;
     bool begins = !s || s->tail + size > s->map_size;
     if (begins && must_seal_first(log)) return VEL_LOG_FULL;

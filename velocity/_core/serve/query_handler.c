@@ -245,7 +245,9 @@ static vel_status execute(execution *x, const vel_statement *statement, vel_buff
     const query_call *call = &x->call;
     vel_collection *c = x->collection = statement->collection;
     x->name = statement->name;
-    if (engine_usable(x->table->engine) || collection_gone(c, x->name)) return VEL_MISMATCH;
+    if (engine_usable(x->table->engine) || engine_is_superseded(x->table->engine) ||
+        collection_gone(c, x->name))
+        return VEL_MISMATCH;
     /* One more document shows whether more follow. */
     x->limit = call->limit + (call->verb == QUERY_FIND && call->limit != UINT64_MAX);
     x->found = (record_list){.names = c->names};

@@ -206,6 +206,8 @@ cdef class CollectionBase:
         dropped or renamed.
         """
         self._engine._check(write)
+        if engine_is_superseded(self.e):
+            raise_status(self.e, VEL_E_LOCKED, NULL)
         if self._is_gone():
             wait_for_catalog(self._engine.root)
             raise_gone(self.c, self._name)
@@ -215,7 +217,8 @@ cdef class CollectionBase:
     cdef inline int _check_nowait(self, bint write) except -1:
         """An inline `_check` for hot paths."""
         yield_gil()
-        if self._engine._limits or engine_usable(self.e) or self._is_gone():
+        if (self._engine._limits or engine_usable(self.e) or engine_is_superseded(self.e)
+                or self._is_gone()):
             return self._check(write)
         return 0
 

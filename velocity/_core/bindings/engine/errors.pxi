@@ -11,6 +11,10 @@ cdef extern from "python/pyinterrupt.h":
     void watch_interrupts(uint64_t documents)
     int check_interrupts() except -1
 
+cdef extern from "db/engine.h":
+    enum: ESTALE
+    bint engine_is_superseded(const vel_engine *e)
+
 DEF DOCUMENT_SIZE = 128  # bytes that a Document in a result needs in addition to its record
 
 limits_attach()
@@ -56,6 +60,10 @@ cdef int raise_status(vel_engine *e, vel_status status, vel_error *error) except
             path = text_of(e.options.data_dir)
             location = f"{path}: "
         raise CorruptionError(location + text_of(error.what), path, error.offset)
+    if status == VEL_E_LOCKED and e != NULL and engine_is_superseded(e):
+        raise StorageError(
+            ESTALE, f"{text_of(e.options.data_dir)}: this process no longer owns the data "
+            "directory, because another process has taken over. Close and reopen the database")
     if status == VEL_E_LOCKED:
         raise locked_error(f"{error_location(error)}{text_of(error.what)}", error.offset or None)
     if status == VEL_E_CLOSED:
