@@ -86,7 +86,7 @@ def test_sandbox_whose_cache_hides_the_heartbeat_is_refused(start, path):
 
 @pytest.mark.parametrize("access", ["shared", "exclusive"])
 def test_paused_owner_is_replaced_and_changes_nothing(start, path, tmp_path, access):
-    old = start(access).own(path)
+    old = start(access).own(path, flush_interval=3600)  # a paused sync still stores its watermark
     wait = f"until grep -q 1 {tmp_path}/resume; do sleep 0.1; done"
     (tmp_path / "resume").write_text("0")
     script = f"kill -STOP $PPID; : > {tmp_path}/paused; {wait}; kill -CONT $PPID"
