@@ -6,13 +6,15 @@ test_full_disk.py runs this script in a process that has the file system to itse
 from __future__ import annotations
 
 import errno
+import os
 import random
+import shutil
 import sys
 from concurrent.futures import ThreadPoolExecutor
 from itertools import count
 
 import pytest
-from shared_disk import DATA, fill_disk
+from shared_disk import DATA, OTHER, fill_disk
 
 import velocity
 from velocity._core import engine
@@ -107,6 +109,34 @@ def workers(mode: str) -> None:
         with ThreadPoolExecutor(6) as pool:
             drained = pool.map(drain, [db] * 6, [size] * 6)
             assert sorted(number for each in drained for number in each) == list(range(jobs))
+
+
+def upgraded(mode: str) -> None:
+    """A directory of an earlier release has no reserve, and needs its free space for writes."""
+    reserve, size = DATA / "RESERVE", SEGMENT // 50
+    with velocity.open(DATA, storage_mode=mode) as db:
+        db.queue("jobs").put_many(body(number, size) for number in range(100))
+    reserve.unlink()
+    OTHER.write_bytes(bytes(shutil.disk_usage(DATA).free - SEGMENT))
+    for _ in range(3):
+        with velocity.open(DATA, storage_mode=mode) as db:
+            db.queue("jobs").put_many([body(0, size)] * 5)
+            assert len(drain(db, size, 2)) == 2 and not reserve.exists()
+    with velocity.open(DATA, storage_mode=mode) as db:
+        OTHER.unlink()
+        db.queue("jobs").put_many([body(0, size)] * 50)
+        assert reserve.stat().st_size > SEGMENT
+
+
+def incomplete(mode: str) -> None:
+    """No segment can be rewritten, but each pass still renews the entire allowance."""
+    with velocity.open(DATA, storage_mode=mode) as db:
+        fill_queue(db, 4200, 20_000)
+    os.truncate(DATA / "RESERVE", SEGMENT * 3 // 4)
+    fill_disk()
+    with velocity.open(DATA, storage_mode=mode) as db:
+        assert len(drain(db, 4200, 200)) == 200
+        assert db.stats().compactions < 25, db.stats().compactions
 
 
 def watched(mode: str) -> None:

@@ -103,7 +103,10 @@ def test_a_file_system_that_another_program_fills(scenario, mode, tmp_path):
 @pytest.mark.parametrize(("system", "mode"), [("tmpfs", "memory-first"), ("ext4", "persistent")])
 @pytest.mark.parametrize(
     "scenario",
-    ["large", "small", "interleaved", "compressed", "one_batch", "workers", "watched", "exhausted"],
+    [
+        *("large", "small", "interleaved", "compressed", "one_batch", "workers"),
+        *("upgraded", "incomplete", "watched", "exhausted"),
+    ],
 )
 def test_a_queue_is_drained_on_a_full_file_system(scenario, system, mode, tmp_path):
     run_on_small_disk(system, tmp_path, QUEUE, scenario, mode)

@@ -460,6 +460,7 @@ vel_status engine_compact(vel_engine *e, compact_extent extent, uint64_t *reclai
     pthread_mutex_lock(&e->compaction_lock);
     pthread_mutex_lock(&e->catalog_lock);
     k.picker.pass = e->compaction_count + 1;
+    reserve_begin_pass(&e->log.reserve);
     if (for_garbage) background_notify_pass(e, PASS_BEGINS);
     k.last_seq = atomic_get_acquire(&e->log.seq);
     if (atomic_get_relaxed(&e->log.failed)) status = log_refuse(&e->log, error);
@@ -476,6 +477,7 @@ vel_status engine_compact(vel_engine *e, compact_extent extent, uint64_t *reclai
     if ((int64_t)k.reclaimed < 0) k.reclaimed = 0;  /* merging alone may cost a few bytes */
     if (for_garbage) record_pass(&k, status);
     else record_compression(&k, status);
+    if (k.for_jobs || extent == COMPACT_ALL) reserve_renew_allowance(&e->log.reserve);
     if (for_garbage) background_notify_pass(e, PASS_ENDS);
     pthread_mutex_unlock(&e->catalog_lock);
     pthread_mutex_unlock(&e->compaction_lock);

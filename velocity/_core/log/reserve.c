@@ -75,6 +75,8 @@ static void resize(vel_reserve *r, uint64_t size) {
 
 static void fit(vel_reserve *r) {
     measure(r);
+    r->postponed = r->postponed && file_system_free(r->directory->fd) / 2 < full_size(r, 0);
+    if (r->postponed) return;
     /* A database that has never stored a document has no reserve. */
     if (r->log_bytes || file_exists(r->directory, RESERVE_NAME)) resize(r, full_size(r, 0));
 }
@@ -84,6 +86,7 @@ void reserve_fit(vel_reserve *r, uint64_t log_bytes, uint64_t live_bytes) {
     r->job_debt = excess(r->job_debt, excess(r->log_bytes, log_bytes));
     r->log_bytes = log_bytes;
     r->live_bytes = live_bytes;
+    r->postponed = log_bytes && !file_exists(r->directory, RESERVE_NAME);
     fit(r);
     pthread_mutex_unlock(&r->lock);
 }
@@ -104,7 +107,7 @@ void reserve_grow(vel_reserve *r, uint64_t bytes) {
 
 uint64_t reserve_shortfall(vel_reserve *r, uint64_t bytes) {
     pthread_mutex_lock(&r->lock);
-    uint64_t missing = excess(full_size(r, bytes), r->held);
+    uint64_t missing = r->postponed ? 0 : excess(full_size(r, bytes), r->held);
     pthread_mutex_unlock(&r->lock);
     return missing;
 }
@@ -115,14 +118,23 @@ bool reserve_admit_jobs(vel_reserve *r, uint64_t bytes) {
     uint64_t half = share(r->log_bytes) / 2, size = round_to_pages(bytes);
     bool admits = r->job_debt < ALLOWANCE_MIN + half &&
                   r->held + file_system_free(r->directory->fd) >= least_size(r) + half + size;
-    if (admits) r->job_debt += size;
+    if (admits) {
+        r->job_debt += size;
+        r->recent_debt += size;
+    }
     pthread_mutex_unlock(&r->lock);
     return admits;
 }
 
+void reserve_begin_pass(vel_reserve *r) {
+    pthread_mutex_lock(&r->lock);
+    r->recent_debt = 0;
+    pthread_mutex_unlock(&r->lock);
+}
+
 void reserve_renew_allowance(vel_reserve *r) {
     pthread_mutex_lock(&r->lock);
-    r->job_debt = 0;
+    r->job_debt = smaller(r->job_debt, r->recent_debt);
     pthread_mutex_unlock(&r->lock);
 }
 

@@ -10,6 +10,9 @@
  * enough to rewrite its segment, which repays the loan. Once jobs have borrowed their allowance,
  * they wait for that.
  *
+ * A directory of an earlier release has no reserve, and may need its free space for writes. The
+ * file is postponed until it would take at most half of that space.
+ *
  * Thread-safe. No other lock is taken while `lock` is held.
  */
 #ifndef VEL_RESERVE_H
@@ -28,6 +31,8 @@ typedef struct {
     uint64_t live_bytes;      /* at least the uncompressed size of the log's live records */
     uint64_t segment_bytes;   /* the size of a full segment; 0 without a queue */
     uint64_t job_debt;        /* bytes that jobs have borrowed, and compaction has not repaid */
+    uint64_t recent_debt;     /* bytes that they have borrowed since the last pass began */
+    bool postponed;
     uint32_t loans;           /* the file does not grow while there are any */
 } vel_reserve;
 
@@ -52,7 +57,8 @@ void reserve_grow(vel_reserve *r, uint64_t bytes);
 uint64_t reserve_shortfall(vel_reserve *r, uint64_t bytes);
 /* Whether a change of jobs may borrow `bytes`. If so, they count against the allowance. */
 bool reserve_admit_jobs(vel_reserve *r, uint64_t bytes);
-/* Call when compaction cannot repay what jobs have borrowed. */
+void reserve_begin_pass(vel_reserve *r);
+/* Call after a full compaction. It cancels the earlier debt, which no further pass would repay. */
 void reserve_renew_allowance(vel_reserve *r);
 /* Call after every attempt of an operation, and repeat the operation while it returns true. Each
  * retry shrinks the file. failed: the attempt set *error (may be NULL), and is safe to repeat. */

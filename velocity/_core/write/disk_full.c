@@ -10,9 +10,7 @@ static bool wait_for_space(vel_engine *e, bool for_jobs, disk_full_state *state)
         state->futile_passes = 0;
         return true;
     }
-    if (!for_jobs || ++state->futile_passes > FUTILE_PASSES_MAX) return false;
-    reserve_renew_allowance(&e->log.reserve);
-    return true;
+    return for_jobs && ++state->futile_passes <= FUTILE_PASSES_MAX;
 }
 
 bool disk_full_retry(vel_engine *e, int flags, disk_full_state *state, const vel_error *error) {
