@@ -81,6 +81,28 @@ def test_defaults_follow_the_limit_and_settings_win(enter):
     assert (given.cache_size, query_memory(given)) == (100, 1024 * MIB)
 
 
+def test_a_larger_container_gives_queries_a_larger_part(enter):
+    enter({"memory.max": 2048})
+    assert query_memory(velocity.Config()) == 240 * MIB
+
+
+def test_a_write_may_have_more_matches_than_a_result(enter):
+    enter({"memory.max": 64})
+    with velocity.open() as db, velocity.serve(db, "127.0.0.1:0") as server:
+        db.create_collection("users").put_many((str(n), {"n": n}) for n in range(30_000))
+        with velocity.connect(*server.addresses) as client:
+            with pytest.raises(velocity.MemoryLimitError):
+                client["users"].find({})
+            assert client["users"].delete_where({"n": {"$gte": 0}}) == 30_000
+
+
+def test_handles_that_agree_outside_a_container_also_agree_inside(enter, tmp_path):
+    enter({"memory.max": 256})
+    with velocity.open(tmp_path / "data"), velocity.open(tmp_path / "data", cache_size=100):
+        with pytest.raises(velocity.VelocityError, match="cache_size=32"):
+            velocity.open(tmp_path / "data", cache_size=50)
+
+
 def test_defaults_are_not_stored(enter, tmp_path):
     for limit, cache_size in (256, 32), ("max", 100):
         enter({"memory.max": limit})

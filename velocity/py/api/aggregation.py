@@ -20,7 +20,6 @@ from velocity._core.codec import Codec
 from velocity._core.engine import pipeline_shape, unshared
 from velocity._core.errors import NotFoundError, QueryError, VelocityError
 from velocity._core.limits import held
-from velocity.py.api.dry_run import validate_documents
 from velocity.py.api.pipeline_operands import plain_pipeline
 from velocity.py.language.aggregate.equality_join import INDEX_LOOKUP_COST
 from velocity.py.language.aggregate.group import Group, SortByCount
@@ -167,6 +166,8 @@ class _Collections:
 
     def create(self, name: str, documents: Mapping[str, Fields]) -> Collection:
         backend, level = self.source._backend, self.source.consistency
+        from velocity.py.api.dry_run import validate_documents
+
         validate_documents(name, documents, self._source_is_native)
         if self._source_is_native:
             backend.create_native_collection(name, None, level, True)

@@ -18,13 +18,16 @@ from velocity._core.errors import ConfigError
 from velocity._core.foreign import plain
 from velocity._core.suggestions import similar, unknown_name_error
 from velocity.py.config.values import path_setting, reject, size_of
-from velocity.py.platform.cgroup import budget, memory_limit
 from velocity.py.records.by_fields import ByFields
 from velocity.py.records.enums import Consistency, ModeName, StorageMode, choices
+from velocity.py.runtime.deferred import Deferred
 
 if TYPE_CHECKING:
     from velocity.py.config.access import Grant
     from velocity.py.config.cluster import ClusterConfig
+    from velocity.py.platform import cgroup
+else:
+    cgroup = Deferred(globals(), "velocity.py.platform.cgroup")
 
 _E = TypeVar("_E", bound=Enum)
 
@@ -105,7 +108,7 @@ def _integer(name: str, value: object, maximum: int, allowed: str) -> int:
 def _cache_size(value: object) -> float:
     """Return the cache size in MiB."""
     if value is CACHE_SIZE:
-        return budget(CACHE_SIZE * MEGABYTE, 8) // MEGABYTE
+        return cgroup.budget(CACHE_SIZE * MEGABYTE, 8) // MEGABYTE
     allowed = "a positive number of MiB (at most 2**43) or a string such as '64MB'"
     size = size_of(value) if isinstance(value, str) else None
     if size is not None:
@@ -246,7 +249,7 @@ class Config(ByFields):
             server's clients, unless a call has its own `timeout`. Default: `None`, no limit.
         query_memory: Memory that each sort, group table or result of a client's query may use on
             a server, in bytes or as a size string. Default: `None`, half of the machine's memory
-            but at least 4 GiB, and at most 1/16 of a container's memory limit.
+            but at least 4 GiB, or less in a container.
         native_types: Give the collections and queues that this handle creates native `Decimal`,
             `date` and naive `datetime` values, unless the call specifies otherwise. It does not
             apply to a server's clients. Default: `False`.
@@ -442,7 +445,7 @@ class Config(ByFields):
         bounded = self.storage_mode.bounded or self.read_only  # read_only caches what it reads
         cache_size = min(int(self.cache_size * MEGABYTE), CACHE_SIZE_MAX)
         if not self.storage_mode.bounded and self.cache_size == CACHE_SIZE:
-            cache_size = memory_limit() // 8  # 0 is unlimited
+            cache_size = cgroup.memory_limit() // 8  # 0 is unlimited
         return {
             "data_dir": self.data_dir,
             "create": self.create,

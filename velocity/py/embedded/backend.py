@@ -23,25 +23,29 @@ from velocity._core.errors import ConfigError
 from velocity.py.api.backend import Admin, Backend, Capabilities, DocumentScan, Op
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
-from velocity.py.api.dry_run import validate_ops
 from velocity.py.api.handles import ProxyCollection
 from velocity.py.config.settings import NAME_LEASE, Config
 from velocity.py.embedded import evolve, indexes
 from velocity.py.embedded.collection import EmbeddedCollection, direct
 from velocity.py.embedded.copies import reject_copy_name
-from velocity.py.embedded.follower import refresh
 from velocity.py.embedded.metadata import SHARD, mark_unsharded, pack_definition, read_metadata
 from velocity.py.embedded.opening import close_handle, open_handle
 from velocity.py.monitoring.status import Monitoring
 from velocity.py.records.enums import Consistency
+from velocity.py.runtime.deferred import Deferred
 from velocity.py.runtime.shutdown import end_daemons_quietly
 
 if TYPE_CHECKING:
+    from velocity.py.api import dry_run
     from velocity.py.api.watch import MakeEvent, Watch
     from velocity.py.backup.create import BackupReport, Summary
+    from velocity.py.embedded import follower
     from velocity.py.records.change_event import ChangeEvent
     from velocity.py.records.index_info import IndexDefinition, IndexInfo
     from velocity.py.schema.definition import Schema
+else:
+    dry_run = Deferred(globals(), "velocity.py.api.dry_run")
+    follower = Deferred(globals(), "velocity.py.embedded.follower")
 
 
 class EmbeddedAdmin(Monitoring, Admin):
@@ -56,7 +60,7 @@ class EmbeddedAdmin(Monitoring, Admin):
 
     def refresh(self, timeout: float) -> None:
         for engine in self.engines():
-            refresh(engine, timeout)
+            follower.refresh(engine, timeout)
 
     def backup(
         self,
@@ -258,7 +262,7 @@ class EmbeddedBackend(Backend):
         kind, collection, id, fields, ttl, _ = op
         stored = validated_fields(direct(collection), id, fields, kind != "rewrite")
         if ttl is not None:
-            validate_ops(self.engine, (kind, collection, id, stored, ttl, None))
+            dry_run.validate_ops(self.engine, (kind, collection, id, stored, ttl, None))
         return stored
 
     def apply(self, ops: Iterable[Op]) -> list[int]:

@@ -39,11 +39,10 @@ from velocity._core.errors import (
 )
 from velocity._core.interrupts import reraise_interrupt
 from velocity.py.api.attempts import Attempts
-from velocity.py.config.settings import MEGABYTE, Config
+from velocity.py.config.settings import CACHE_SIZE, MEGABYTE, Config
 from velocity.py.config.values import shown, warn_of_unit
 from velocity.py.embedded.copies import drop_copies
 from velocity.py.embedded.evolve import make_ready
-from velocity.py.embedded.follower import refresh, start_following
 from velocity.py.embedded.indexes import build_all
 from velocity.py.monitoring.call_stats import SLOW_KEPT
 from velocity.py.platform.cgroup import memory_limit
@@ -254,13 +253,15 @@ def _check_same_settings(current: Config, requested: Config) -> None:
 
     A read-only handle inherits those that it leaves at their defaults.
     """
-    defaults = Config(requested.data_dir) if requested.read_only else None
+    defaults, ignored = Config(requested.data_dir), set(PER_HANDLE)
+    if {current.cache_size, requested.cache_size} == {CACHE_SIZE, defaults.cache_size}:
+        ignored.add("cache_size")  # they differ only in a small container
     other = [
         f"{name}={_shown(current, name)} (requested {_shown(requested, name)})"
         for name in (field.name for field in fields(Config))
-        if name not in PER_HANDLE
+        if name not in ignored
         and getattr(current, name) != getattr(requested, name)
-        and (defaults is None or getattr(requested, name) != getattr(defaults, name))
+        and (not requested.read_only or getattr(requested, name) != getattr(defaults, name))
     ]
     if other:
         raise OtherSettingsError(
@@ -306,7 +307,10 @@ def _open_engine(config: Config, entry: _Directory) -> OpenEngine:
             drop_copies(engine)
         for name in engine.list_collections():  # complete work that a crash interrupted
             make_ready(CollectionBase(engine, name))
-        refresh(engine)  # the owner may have changed the catalog during a read-only open
+        if config.read_only:
+            from velocity.py.embedded.follower import refresh, start_following
+
+            refresh(engine)  # the owner may have changed the catalog meanwhile
     except BaseException:
         engine.close()
         raise

@@ -10,13 +10,15 @@ from typing import Any
 from velocity._core.errors import QueryTimeoutError, UnavailableError
 from velocity._core.limits import Limits
 from velocity.py.api.batched_writes import has_progress
+from velocity.py.api.methods import Access
 from velocity.py.api.outcomes import SETTLED
 from velocity.py.config.settings import Config
-from velocity.py.platform.cgroup import budget
+from velocity.py.platform.cgroup import memory_limit
 from velocity.py.rpc.dispatch import WireCall
 from velocity.py.wire.handshake import shutting_down
 
 MEMORY_MIN = 4 << 30  # of the default query_memory on a machine: four times the largest reply
+SERVER_MEMORY = 128 << 20  # the part of a container's limit that queries cannot use
 GRACE, POLL = 1.0, 0.005  # seconds that running queries get during a shutdown
 
 _DEFAULT_REMEDY = (
@@ -24,18 +26,22 @@ _DEFAULT_REMEDY = (
 )
 
 
-def query_memory(config: Config) -> int:
+def query_memory(config: Config, access: Access = Access.READ) -> int:
     """Return the bytes that one sort, group table or result may use."""
-    physical = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
-    # A result is copied several times on its way to the client.
-    return config.query_memory or budget(max(MEMORY_MIN, physical // 2), 16)
+    default = max(MEMORY_MIN, os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") // 2)
+    if limit := memory_limit():
+        available = max(limit - SERVER_MEMORY, limit // 2)
+        # With its copies on the way to the client, a result takes about five times its size.
+        default = min(default, available // (8 if access is Access.READ else 2))
+    return config.query_memory or default
 
 
 class RunningQueries:
     """The queries and bulk writes of one connection. Thread-safe."""
 
     def __init__(self, config: Config) -> None:
-        self._timeout, self._memory = config.query_timeout, query_memory(config)
+        self._timeout = config.query_timeout
+        self._memory = {access: query_memory(config, access) for access in Access}
         self._running: set[Limits] = set()
         self._stopped = False
 
@@ -44,7 +50,7 @@ class RunningQueries:
         timeout, remedy = call.timeout, None
         if timeout is None and not call.method.untimed:
             timeout, remedy = self._timeout, _DEFAULT_REMEDY
-        limits = Limits(timeout, memory=self._memory, remedy=remedy)
+        limits = Limits(timeout, memory=self._memory[call.method.access], remedy=remedy)
         self._running.add(limits)
         try:
             if self._stopped:

@@ -94,7 +94,7 @@ def _add_query_limits(parser: Parser) -> None:
         "--query-memory",
         metavar="SIZE",
         help="limit each sort, group and result of a query to this size, such as 512MB "
-        "(default: from --config, else half of the memory, at least 4GiB)",
+        "(default: from --config, else half of the memory, at least 4GiB, or less in a container)",
     )
 
 
