@@ -14,6 +14,7 @@ typedef struct {
 
 /* Whether a batch may use the reserve's part for queues. Requires: commit_lock. */
 VEL_INLINE bool disk_full_admits_jobs(const vel_engine *e, int flags) {
+    engine_requires_lock(e);
     return flags & (APPLY_HEADROOM | APPLY_DRAINS) && e->log.has_queue;
 }
 
