@@ -188,7 +188,7 @@ def test_the_roots_of_a_generator_share_the_limit_of_its_arguments(adapter, monk
         monkeypatch.setattr(submission, name, 10_000)
     roots = WorkflowSpec(functionspecs=[spec(nodename=str(n)) for n in range(10)]).to_json()
     adapter.add_generator(Generator("g", colonyname=COLONY, trigger=3, workflowspec=roots))
-    with pytest.raises(SchemaError, match="at most 1000 bytes"):
+    with pytest.raises(SchemaError, match="at most 1,000 bytes"):
         adapter.pack_generator("g", "x" * 1000)
     for letter in "abcde":
         adapter.pack_generator("g", letter * 400)

@@ -168,7 +168,8 @@ def _check_size(data: Data, size: int, workflow: str) -> None:
     if size > _room(data, workflow.count("{")):  # a bound on the roots that needs no parsing
         room = _room(data, len(_roots(WorkflowSpec.from_json(workflow))))
         if size > room:
-            raise SchemaError(f"arg must have at most {counted(room, 'bytes')} as JSON, got {size}")
+            most = counted(room, "bytes")
+            raise SchemaError(f"arg must have at most {most} as JSON, got {size:,}")
 
 
 def _fitting(args: list[Document], room: int) -> list[Document]:
