@@ -10,12 +10,10 @@ from bench.harness.data import Fields
 
 # The durability classes and their labels. After `put` has returned:
 #   none      the write is lost when the process exits
-#   buffered  the write is lost if the process is killed within 50 ms
 #   os        the write survives a killed process, but not necessarily a power failure
 #   fsync     the write is on disk; a batch shares one fsync
 DURABILITY = {
     "none": "In memory",
-    "buffered": "Buffered",
     "os": "No fsync",
     "fsync": "With fsync",
 }

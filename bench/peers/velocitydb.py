@@ -48,10 +48,9 @@ VARIANTS = [
         lambda _: Velocity(None, "memory-only"),
         persistent=False,
     ),
-    _variant("memory-first", "buffered"),
-    _variant("hybrid", "buffered"),
-    _variant("persistent", "os"),
     # The first variant of a class is the reference for speedups.
+    _variant("persistent", "os"),
+    _variant("memory-first", "os"),
     _variant("persistent", "fsync", sync=True),
     _variant("memory-first", "fsync", sync=True),
 ]
