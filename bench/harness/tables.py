@@ -50,7 +50,9 @@ def format_number(value: float) -> str:
 def quotient(numerator: str, denominator: str) -> str:
     """Format the ratio of two figures as they are printed, so that a reader can recompute it."""
     value = float(numerator.replace(",", "")) / float(denominator.replace(",", ""))
-    return f"{_rounded(value, 0)}×"
+    # Rounding up to 1 would hide that a peer wins.
+    decimals = -floor(log10(1 - value)) if 0.995 <= value < 1 else 0
+    return f"{_rounded(value, decimals)}×"
 
 
 def microseconds(nanoseconds: float) -> str:

@@ -36,6 +36,11 @@ def test_speedup_is_that_of_the_rounded_figures() -> None:
     assert latency_cell([78_000], [494]) == "78.0 (159×)"
 
 
+def test_a_narrow_loss_is_not_rounded_to_a_tie() -> None:
+    assert latency_cell([2390], [2400]) == "2.39 (0.996×)"
+    assert throughput_cell([20_001], [20_000]) == "20,001 (0.99995×)"
+
+
 def test_small_values_keep_two_digits() -> None:
     assert latency_cell([235e3], [31_500e3]) == "235 (0.0075×)"
     assert latency_cell([4], [2]) == "0.0040 (2.0×)"
