@@ -239,6 +239,15 @@ def test_every_bit_flip_is_rejected():
             manifest_decode(bytes(damaged))
 
 
+@pytest.mark.parametrize("version", [1, 3])
+def test_change_to_another_valid_version_is_reported_at_the_version(version):
+    damaged = bytearray(manifest_encode(MANIFEST))
+    damaged[8] = version
+    with pytest.raises(CorruptionError) as caught:
+        manifest_decode(bytes(damaged))
+    assert caught.value.offset == 8
+
+
 def test_every_truncation_is_rejected_even_with_a_valid_checksum():
     data = manifest_encode(MANIFEST)
     for size in range(len(data)):
@@ -256,15 +265,15 @@ def test_every_truncation_is_rejected_even_with_a_valid_checksum():
         (b"", 0, "truncated"),
         (seal(python_payload(SMALL), magic=b"VELMANI2"), 0, "magic"),
         (seal(python_payload(SMALL), version=4), 8, "newer format version"),
-        (seal(python_payload(SMALL), version=3), 12, "checksum mismatch"),
+        (seal(python_payload(SMALL), version=3), 8, "checksum mismatch"),
         (seal(python_payload(SMALL), version=0), 8, "version is unknown"),
         (
             seal(python_payload(SMALL, version=1), version=1) + b"\0",
-            12,
+            8,
             "does not match its header",
         ),
-        (seal(python_payload(SMALL))[:-1], 12, "does not match its header"),
-        (seal(python_payload(SMALL))[:-1] + b"\1", 12, "checksum"),
+        (seal(python_payload(SMALL))[:-1], 8, "does not match its header"),
+        (seal(python_payload(SMALL))[:-1] + b"\1", 8, "checksum"),
         (seal(python_payload(SMALL)) + b"\0", HEADER + 88, "unexpected data after the manifest"),
         (seal(python_payload(SMALL) + b"\0"), HEADER + 88, "unexpected data after the manifest"),
         (
@@ -322,7 +331,7 @@ def test_corruption_reports_file_and_offset(tmp_path):
     path.write_bytes(path.read_bytes()[:-1])
     with pytest.raises(CorruptionError, match="does not match its header") as caught:
         manifest_load(tmp_path)
-    assert (caught.value.path, caught.value.offset) == (str(path), 12)
+    assert (caught.value.path, caught.value.offset) == (str(path), 8)
     path.write_bytes(b"")
     with pytest.raises(CorruptionError, match="truncated"):
         manifest_load(tmp_path)

@@ -293,14 +293,13 @@ static const char *header_check(const uint8_t *data, size_t size, uint32_t *form
     *where = 0;
     if (size < HEADER_SIZE_1) return "the manifest header is truncated";
     if (memcmp(data, MANIFEST_MAGIC, 8) != 0) return "not a manifest (wrong magic number)";
-    *where = 8;
+    *where = 8;  /* also for the size and the checksum, which depend on the format */
     *format = load_u32(data + 8);
     if (*format > MANIFEST_FORMAT_NATIVE)
         return "the manifest has a newer format version. Open the database with the version of "
                "VelocityDB that wrote it";
     if (!*format) return "the manifest's format version is unknown";
     *begin = *format == 1 ? HEADER_SIZE_1 : MANIFEST_HEADER_SIZE;
-    *where = 12;
     uint32_t payload = load_u32(data + 12);
     if (size < *begin || payload > size - *begin || (*format == 1 && payload < size - *begin))
         return "the size of the manifest does not match its header";
