@@ -960,10 +960,13 @@ def fault_clear() -> None:
     """For tests: remove the injected faults."""
 
 def file_watch(
-    watcher: Callable[[str, str, str | None, bool, int], object] | None, point: str | None = None, /
+    watcher: Callable[[str, str, str | None, bool, int], object] | None,
+    point: str | None = None,
+    with_files: bool = False,
+    /,
 ) -> None:
     """For tests: call watcher(point, path, to, done, sys_errno) before and after each file
-    operation, or only at `point`, which may be a pause point.
+    operation, or only at `point`, which may be a pause point. `with_files` selects both.
 
     It runs on the calling thread, which may hold engine locks. None removes it.
     """

@@ -73,6 +73,7 @@ class Disk:
     def __init__(self, directory: Path, image: Image | None = None) -> None:
         self.directory = directory
         self.on_call: Callable[[str, str, bool], object] = lambda point, name, done: None
+        self.on_compaction: Callable[[], None] = lambda: None  # called in each pass
         self.errors: list[tuple[str, str, int]] = []  # calls that failed: point, name, errno
         image = image or synced({})
         self._files = {n: File(list(versions)) for n, versions in image.contents.items()}
@@ -102,6 +103,9 @@ class Disk:
     # --- what a call does -----------------------------------------------------------------------
 
     def called(self, point: str, path: str, to: str | None, done: bool, error: int) -> None:
+        if point == "compaction":
+            self.on_compaction()
+            return
         name = os.path.basename(path)
         if error:
             self.errors.append((point, name, error))
@@ -208,13 +212,13 @@ def watched(disk: Disk) -> Iterator[Disk]:
             before(point, path, to, done, error)
 
     engine_watcher[0] = watcher
-    engine.file_watch(watcher)
+    engine.file_watch(watcher, "compaction", True)
     try:
         yield disk
     finally:
         disk.end()
         engine_watcher[0] = before
-        engine.file_watch(before)
+        engine.file_watch(before, "compaction", True)
 
 
 engine_watcher: list[Callable[[str, str, str | None, bool, int], None] | None] = [None]

@@ -6,12 +6,15 @@ Rejected writes are not applied, health() reports the failure, and reads continu
 from __future__ import annotations
 
 import errno
+import threading
 from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
 
+from support.crash.disk import Image
 from support.crash.run import Run, State, differences
+from support.waiting import wait_until_set
 from velocity import StorageError
 from velocity._core import engine
 
@@ -43,6 +46,8 @@ class FaultyRun(Run):
         self._fault = fault
         self._latched = False
         self._sequence = 0  # of the log, before the step
+        self._compactor_released = threading.Event()
+        self._compactor_released.set()
         once = fault.lasting == "once"
         engine.fault_set(fault.point, fault.after, fault.error, once, fault.short)
         super().__init__(root, mode, sync, seed)
@@ -82,6 +87,24 @@ class FaultyRun(Run):
             engine.fault_clear()
             return super().contents()
 
+    def _called(self, point: str, name: str, done: bool) -> None:
+        """Hold a background pass that follows compact() until health() has been read.
+
+        health() reports the result of the last pass, and one may already be queued. The hold
+        begins once compact() has the compaction lock, which a held pass would keep from it.
+        """
+        super()._called(point, name, done)
+        if threading.get_ident() == self._thread and self._compacting:
+            self._compactor_released.clear()
+
+    def _begin_disk(self, image: Image | None) -> None:
+        super()._begin_disk(image)
+        self._disk.on_compaction = self._hold_compactor
+
+    def _hold_compactor(self) -> None:
+        if threading.get_ident() != self._thread:
+            wait_until_set(self._compactor_released)
+
     def _interleave(self, point: str, name: str, done: bool) -> None:
         """Skipped on a full disk, where the write and the compaction would wait for each other."""
         if self._fault.error != errno.ENOSPC:
@@ -111,13 +134,17 @@ class FaultyRun(Run):
 
     def step_compact(self) -> bool:
         self._sequence = self.db.stats().sequence
-        done = super().step_compact()
-        if not done and not self._latched:
-            self._check_failure(self.states[-1])
+        try:
+            done = super().step_compact()
+            if not done and not self._latched:
+                self._check_failure(self.states[-1])
+        finally:
+            self._compactor_released.set()
         return done
 
     def _check_failure(self, state: State) -> None:
         health = self.db.health()
+        self._compactor_released.set()
         # The removal of an expired document is a successful write, which clears the error.
         if self._fault.point != "read" and self.db.stats().sequence == self._sequence:
             assert not health.ok, "health() does not report the failure"

@@ -53,7 +53,8 @@ static void call_watcher(const file_event *event) {
 static PyObject *watch(PyObject *module, PyObject *args) {
     PyObject *callable;
     const char *name = NULL;
-    if (!PyArg_ParseTuple(args, "O|z", &callable, &name)) return NULL;
+    int with_files = 0;
+    if (!PyArg_ParseTuple(args, "O|zp", &callable, &name, &with_files)) return NULL;
     if (name && point_named(name) == FAULT_POINTS)
         return PyErr_Format(PyExc_ValueError, "invalid point: %s", name);
     PyObject *with = callable == Py_None ? NULL : Py_NewRef(callable);
@@ -61,6 +62,7 @@ static PyObject *watch(PyObject *module, PyObject *args) {
     PyObject *before = watcher;
     watcher = with;
     watched = name ? 1u << point_named(name) : FILE_POINTS;
+    if (with_files) watched |= FILE_POINTS;
     pthread_mutex_unlock(&watcher_lock);
     file_watch(with ? call_watcher : NULL);
     Py_XDECREF(before);
@@ -131,9 +133,9 @@ static PyMethodDef METHODS[] = {
     {"fault_clear", clear_faults, METH_NOARGS,
      "fault_clear($module)\n--\n\nRemove all injected faults."},
     {"file_watch", watch, METH_VARARGS,
-     "file_watch($module, watcher, point=None, /)\n--\n\n"
+     "file_watch($module, watcher, point=None, with_files=False, /)\n--\n\n"
      "Call watcher(point, path, to, done, sys_errno) before and after each file operation, or "
-     "only at `point`, which may be a pause point."},
+     "only at `point`, which may be a pause point. `with_files` selects both."},
     {"segment_size_set", set_segment_size, METH_O,
      "segment_size_set($module, size_min)\n--\n\n"
      "Set the minimum size of log segments. 0 restores the default."},
