@@ -50,7 +50,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     for (uint32_t i = 0; i < GIVEN; i++) {
         vel_status status = sort_add(&s, given[i % 2]->record, &error);
         CHECK(status == VEL_OK || (status == VEL_E_CORRUPT && !given[i % 2]->valid && error.what[0]));
-        taken += !status;
+        if (status) sort_clear(&s);
+        taken = status ? 0 : taken + 1;
     }
     CHECK(sort_end(&s) == VEL_OK);
     CHECK(sort_count(&s) == (taken < wanted ? taken : wanted));

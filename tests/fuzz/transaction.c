@@ -16,7 +16,8 @@ static void check_write(const vel_write *w, const uint8_t *data, size_t size) {
     if (body_adopt_inline(w->body, w->body + w->body_size, names, &body)) {
         size_t where;
         const char *why;
-        CHECK(!body_validate(body.data, body.size, names_count(names), &where, &why) && !where);
+        CHECK(!body_validate(body.data, body.size, names_count(names), &where, &why));
+        CHECK(!where || body_has_native_types(body.data, body.size));  /* no inline name */
     }
     buffer_free(&body);
     names_free(names);

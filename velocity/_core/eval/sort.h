@@ -46,7 +46,8 @@ VEL_INLINE void sort_keep_headers(vel_sort *s) { s->headers = true; }
 void sort_clear(vel_sort *s);
 /* Add a field to sort by. Returns VEL_OK, VEL_E_INVALID (no path, or too many), VEL_E_NOMEM. */
 vel_status sort_by(vel_sort *s, const uint8_t *dotted, size_t size, bool descending);
-/* Add a copy of a record. Returns VEL_OK, VEL_E_NOMEM, VEL_E_CORRUPT, VEL_E_STOPPED. */
+/* Add a copy of a record. Returns VEL_OK, VEL_E_NOMEM, VEL_E_CORRUPT, VEL_E_STOPPED. A failure may
+ * leave the record added, so clear or close the sort. */
 vel_status sort_add(vel_sort *s, const uint8_t *record, vel_error *error);
 /* Add all records of a buffer, each 8-aligned, and empty it. Returns as sort_add does. */
 vel_status sort_records(vel_sort *s, vel_buffer *records, vel_error *error);
