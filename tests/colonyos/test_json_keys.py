@@ -27,7 +27,7 @@ def swapped(value, written):
 
 
 @pytest.mark.parametrize("cls", TYPES)
-@settings(max_examples=5, derandomize=True)
+@settings(max_examples=5)
 @given(data=st.data())
 def test_every_field_is_read_in_any_case(cls, data):
     value = data.draw(objects(cls))

@@ -96,7 +96,7 @@ def check_encoding(value):
 
 
 @pytest.mark.parametrize("cls", TYPES)
-@settings(max_examples=5, derandomize=True)
+@settings(max_examples=5)
 @given(data=st.data())
 def test_a_reply_has_the_values_of_to_json(cls, data):
     check_encoding(data.draw(objects(cls)))

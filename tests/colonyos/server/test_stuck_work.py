@@ -91,7 +91,7 @@ def test_a_generator_splits_a_batch_that_is_too_large(site):
     adapter.add_generator(generator)
     id = generator.generatorid
     escaped = "\x01" * (3 << 20)  # six bytes each in JSON
-    with pytest.raises(ValueError, match="at most 15728640 bytes as JSON"):
+    with pytest.raises(ValueError, match="at most 15,728,640 bytes as JSON"):
         adapter.pack_generator(id, escaped)
     for arg in (HALF, HALF + "y", "z"):
         adapter.pack_generator(id, arg)

@@ -114,7 +114,7 @@ def test_small_runs_are_also_killed_halfway(jobs, capfd):
     """The kill must come during the work, even if all jobs could finish before the first report."""
     assert main(["demo", "--jobs", str(jobs), "--workers", "2"]) == 0
     out = capfd.readouterr().out
-    done = int(re.search(r"\(SIGKILL\) after ([\d,]+) jobs", out)[1].replace(",", ""))
+    done = int(re.search(r"\(SIGKILL\) after ([\d,]+) jobs?", out)[1].replace(",", ""))
     assert jobs // 2 <= done <= max(jobs // 2, 3 * jobs // 4) < jobs
 
 
