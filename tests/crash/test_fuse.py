@@ -11,7 +11,10 @@ import pytest
 from support.owners.contender import Contender, stored_ids
 from support.waiting import DEADLINE
 
-pytestmark = pytest.mark.skipif(not shutil.which("bindfs"), reason="bindfs is not installed")
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.skipif(not shutil.which("bindfs"), reason="bindfs is not installed"),
+]
 
 
 @pytest.fixture
