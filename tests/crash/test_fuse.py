@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import shutil
 import subprocess
 from contextlib import ExitStack
@@ -22,10 +23,12 @@ def path(tmp_path):
     backing, mount = tmp_path / "backing", tmp_path / "mount"
     backing.mkdir()
     mount.mkdir()
-    if subprocess.run(["bindfs", "--no-allow-other", backing, mount], timeout=DEADLINE).returncode:
+    plain = {**os.environ, "LD_PRELOAD": ""}  # a sanitizer would fail these programs
+    command = ["bindfs", "--no-allow-other", backing, mount]
+    if subprocess.run(command, env=plain, timeout=DEADLINE).returncode:
         pytest.skip("cannot mount FUSE on this machine")
     yield mount / "data"
-    subprocess.run(["fusermount", "-uz", mount], check=True, timeout=DEADLINE)
+    subprocess.run(["fusermount", "-uz", mount], env=plain, check=True, timeout=DEADLINE)
 
 
 @pytest.mark.parametrize("closes", [True, False])
