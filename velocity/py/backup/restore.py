@@ -43,7 +43,6 @@ from velocity.py.values.clock import fixed_time
 
 WORK = "restore.tmp"  # the subdirectory in which the database is built
 STATE = "restore.state"  # exists until the end: the backup's id and the files to move
-LEASE = ".owner"  # the heartbeat of `new_directory`, where file locks cannot be trusted
 CACHE = 128 << 20  # bytes
 RECOUNT_TIMEOUT = 5.0  # seconds
 
@@ -187,7 +186,7 @@ def is_done(target: str, id: bytes) -> bool:
     Otherwise remove what a killed restore has left. Raises BackupError if the directory contains
     anything else.
     """
-    existing = visible_entries(target) - {LEASE, WORK, STATE, f"{STATE}.tmp"}
+    existing = visible_entries(target) - {WORK, STATE, f"{STATE}.tmp"}
     state: dict[str, Any] = {"id": "", "files": []}
     with suppress(FileNotFoundError), open(os.path.join(target, STATE), encoding="utf-8") as file:
         state = json.load(file)
