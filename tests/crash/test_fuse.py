@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import shutil
 import subprocess
 from contextlib import ExitStack
@@ -10,6 +9,7 @@ from contextlib import ExitStack
 import pytest
 
 from support.owners.contender import Contender, stored_ids
+from support.preload import without_sanitizer
 from support.waiting import DEADLINE
 
 pytestmark = [
@@ -23,7 +23,7 @@ def path(tmp_path):
     backing, mount = tmp_path / "backing", tmp_path / "mount"
     backing.mkdir()
     mount.mkdir()
-    plain = {**os.environ, "LD_PRELOAD": ""}  # a sanitizer would fail these programs
+    plain = without_sanitizer()
     command = ["bindfs", "--no-allow-other", backing, mount]
     if subprocess.run(command, env=plain, timeout=DEADLINE).returncode:
         pytest.skip("cannot mount FUSE on this machine")

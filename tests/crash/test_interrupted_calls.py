@@ -9,6 +9,7 @@ import sys
 
 import pytest
 
+from support.preload import build_preload
 from support.waiting import DEADLINE
 
 # While INTERRUPT is set, every other call of each function fails without having done anything.
@@ -54,11 +55,7 @@ run("interrupted")
 )
 def test_backup_restore_and_repair_survive_interrupted_calls(tmp_path):
     source = LIBRARY + "".join(f"INTERRUPT({name}, -1)\n" for name in CALLS.split())
-    library = tmp_path / "interrupt.so"
-    command = ["cc", "-w", "-shared", "-fPIC", "-o", library, "-xc", "-", "-ldl"]
-    plain = {**os.environ, "LD_PRELOAD": ""}  # a sanitizer would report the compiler's leaks
-    subprocess.run(command, input=source, env=plain, text=True, check=True, timeout=DEADLINE)
-    preload = f"{os.environ.get('LD_PRELOAD', '')} {library}"
+    preload = build_preload(source, tmp_path / "interrupt.so", "-w")
     environment = {**os.environ, "LD_PRELOAD": preload, "PYTHONPATH": os.pathsep.join(sys.path)}
     with open(tmp_path / "output", "w") as output:
         result = subprocess.run(

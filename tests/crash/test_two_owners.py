@@ -20,6 +20,7 @@ import velocity
 from support import owners
 from support.cluster.clusters import free_ports
 from support.owners.contender import REPLACED, Contender, Refused, contents, stored_ids
+from support.preload import build_preload
 from support.waiting import DEADLINE, eventually
 
 pytestmark = pytest.mark.skipif(
@@ -33,23 +34,17 @@ LOCKED = "DatabaseLockedError"
 
 
 @pytest.fixture(scope="module")
-def library(tmp_path_factory):
-    path = tmp_path_factory.mktemp("mount") / "mount.so"
-    source = Path(owners.__file__).with_name("mount.c")
-    plain = {**os.environ, "LD_PRELOAD": ""}  # a sanitizer would report the compiler's leaks
-    command = ["cc", "-shared", "-fPIC", "-o", path, source, "-ldl"]
-    subprocess.run(command, env=plain, check=True, timeout=DEADLINE)
-    return path
+def preload(tmp_path_factory):
+    source = Path(owners.__file__).with_name("mount.c").read_text()
+    return build_preload(source, tmp_path_factory.mktemp("mount") / "mount.so")
 
 
 @pytest.fixture
-def start(library):
+def start(preload):
     started = []
 
     def start(prefix=(), **variables):
-        started.append(
-            Contender(prefix, LD_PRELOAD=f"{os.environ.get('LD_PRELOAD', '')} {library}")
-        )
+        started.append(Contender(prefix, LD_PRELOAD=preload))
         defaults = {"is_9p": 1, "ignores_flock": 1, "stop_signal": int(signal.SIGSTOP)}
         started[-1](f"imitate(**{defaults | variables})")
         return started[-1]
