@@ -239,6 +239,12 @@ def test_a_workbook_is_replaced_only_if_all_its_sheets_are_exported(path):
     assert_rejected("is an Excel workbook", "--format", "json", to=path)
 
 
+def test_a_backup_is_not_replaced():
+    with velocity.open("db") as db:
+        db.backup("nightly")
+    assert_rejected("nightly is a backup", "--format", "json", to="nightly")
+
+
 def test_a_directory_and_the_files_of_a_database_are_not_replaced():
     assert_rejected("reserved in a data directory", to="db/MANIFEST")
     assert export("--format", "sqlite", to="db") == (2, "velocity export: db: Is a directory\n")

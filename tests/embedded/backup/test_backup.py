@@ -182,6 +182,30 @@ def test_existing_file_is_replaced_only_by_a_complete_backup(db, tmp_path):
     assert sorted(p.name for p in tmp_path.iterdir() if p.is_file()) == ["a.vdb"]
 
 
+@pytest.mark.parametrize("db", MODES[1:], indirect=True)
+def test_rotating_names_replace_only_the_backups_of_another_chain(db, tmp_path):
+    users = db.create_collection("users")
+    week = [tmp_path / day for day in ("sunday", "monday", "tuesday", "wednesday")]
+    (tmp_path / "notes").write_text("unrelated")
+    os.mkfifo(tmp_path / "pipe")
+    for number in range(2):
+        for file, since in zip(week, [None, *week]):
+            users.put(file.name, {"week": number})
+            assert db.backup(file, since=since).full == (since is None)
+        for file in week:
+            with pytest.raises(BackupError, match="an earlier one of that chain"):
+                db.backup(file, since=week[-1])
+        assert restored(week, tmp_path / f"new{number}") == everything(db)
+
+
+def test_a_link_in_place_of_the_temporary_file_is_not_followed(db, tmp_path):
+    (notes := tmp_path / "notes.txt").write_text("unrelated")
+    (tmp_path / "a.vdb.partial").symlink_to(notes)
+    with pytest.raises(BackupError, match="is a symbolic link"):
+        db.backup(tmp_path / "a.vdb")
+    assert notes.read_text() == "unrelated"
+
+
 def test_restore_requires_an_empty_directory(db, tmp_path):
     fill(db)
     db.backup(tmp_path / "a.vdb")

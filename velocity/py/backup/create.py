@@ -10,7 +10,7 @@ import fcntl
 import os
 import re
 import shutil
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from typing import IO, Any
@@ -83,14 +83,15 @@ def make_backup(
     the backup must be restarted.
     """
     path = path_setting("file", file)
-    before = None if since is None else read_summary(path_setting("since", since))
+    base = None if since is None else path_setting("since", since)
+    before = None if base is None else read_summary(base)
     with new_file(path) as out:
         if _has_other_data(path):
             raise BackupError(f"{path} exists and is not a backup. Remove it, or use another name")
-        if before is not None and _is_backup(path, before["id"]):
+        if base is not None and _is_in_chain(path, base):
             raise BackupError(
-                f"{path}: an incremental backup cannot overwrite its base backup. Choose another "
-                "file name"
+                f"{path}: an incremental backup cannot overwrite its base backup, or an earlier "
+                "one of that chain. Choose another file name"
             )
         for _ in range(ATTEMPTS_MAX):
             try:
@@ -126,7 +127,7 @@ def new_file(path: str) -> Iterator[IO[bytes]]:
         raise BackupError(f"{path} is a device, pipe or socket. Specify a regular file")
     if is_database_file(target):
         raise BackupError(f"{path}: this name is reserved in a data directory. Choose another name")
-    with reporting_write_errors(path), open(partial := _partial(target), "ab", buffering=0) as out:
+    with reporting_write_errors(path), _open_partial(partial := _partial(target)) as out:
         try:
             fcntl.flock(out, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
@@ -144,6 +145,12 @@ def new_file(path: str) -> Iterator[IO[bytes]]:
             retry_interrupted(os.unlink, partial)
             raise
         sync_directory(os.path.dirname(target))
+
+
+def _open_partial(path: str) -> IO[bytes]:
+    if os.path.islink(path):  # the file that it points to would be emptied
+        raise BackupError(f"{path} is a symbolic link. Remove it, or use another name")
+    return open(path, "ab", buffering=0)
 
 
 def _partial(target: str) -> str:
@@ -206,12 +213,40 @@ def _has_other_data(path: str) -> bool:
         return False
 
 
-def _is_backup(path: str, id: bytes) -> bool:
-    """Whether the file contains the backup with this id."""
-    try:
-        return bool(read_summary(path)["id"] == id)
-    except (CorruptionError, StorageError):
+def _is_in_chain(path: str, last: str) -> bool:
+    """Whether restoring the backup `last` requires the one at `path`, as far as can be seen."""
+    replaced, known = _bases([path]), _bases([last])
+    if not replaced or not known:
         return False
+    (id,) = known
+    if known[id]:
+        known |= _bases({*_siblings(path), *_siblings(last)})
+    while id in known and id not in replaced:
+        id = known.pop(id)
+    return id in replaced
+
+
+def _siblings(path: str) -> Iterator[str]:
+    """Yield the paths in a backup's directory that have its extension and are safe to open."""
+    from velocity.py.runtime import sqlite_files
+
+    directory, name = os.path.split(os.path.realpath(path))
+    with suppress(PermissionError):
+        for each in retry_interrupted(os.listdir, directory):
+            if os.path.splitext(each)[1] == os.path.splitext(name)[1]:
+                sibling = os.path.join(directory, each)
+                if not is_database_file(sibling) and not sqlite_files.is_database(sibling):
+                    yield sibling
+
+
+def _bases(paths: Iterable[str]) -> dict[bytes, bytes]:
+    """Map the id of each backup among these files to that of the one it requires, or to b""."""
+    found = {}
+    for path in filter(os.path.isfile, paths):
+        with suppress(CorruptionError, StorageError), open_backup(path) as reader:
+            summary = reader.summary
+            found[summary["id"]] = b"" if summary["whole"] else summary["before"]
+    return found
 
 
 def is_database_file(path: str) -> bool:

@@ -11,7 +11,6 @@ from contextlib import closing, contextmanager, suppress
 from datetime import date, datetime
 from decimal import Decimal
 from typing import Any
-from urllib.parse import quote
 
 from velocity.py.api.arrow_types import NaiveDatetime
 from velocity.py.formats.errors import CorruptInputError, InputError, not_found
@@ -27,6 +26,7 @@ from velocity.py.formats.limits import ENCODED_MAX, too_large
 from velocity.py.formats.selection import Selection, Table
 from velocity.py.formats.tabular.cells import text_of
 from velocity.py.platform.temporary import temporary_sqlite_name
+from velocity.py.runtime.sqlite_files import read_only_uri
 
 # Declared types with which export marks the columns whose values SQLite has no type for. The second
 # word selects the affinity, and distinguishes them from the types that other programs declare.
@@ -45,30 +45,13 @@ _RESTORE: dict[str, Callable[[Any], Any]] = {
 }
 
 
-def is_database(path: str) -> bool:
-    """Only SQLite may open a database: closing it elsewhere releases this process's locks on it."""
-    if not os.path.isfile(path):
-        return False
-    uri = f"{_read_only_uri(path)}&immutable=1"
-    with (
-        suppress(sqlite3.Error, UnicodeError),
-        closing(sqlite3.connect(uri, uri=True)) as connection,
-    ):
-        return bool(connection.execute("PRAGMA page_count").fetchone()[0])
-    return False
-
-
-def _read_only_uri(path: str) -> str:
-    return f"file:{quote(os.fsencode(os.path.abspath(path)))}?mode=ro"
-
-
 def rows(path: str, table: str | None) -> Iterator[tuple[int, Any]]:
     """Yield the rows of a table as documents, each with its row number.
 
     Raises CorruptInputError.
     """
     try:
-        with closing(sqlite3.connect(_read_only_uri(path), uri=True)) as connection:
+        with closing(sqlite3.connect(read_only_uri(path), uri=True)) as connection:
             yield from _rows(connection, os.path.getsize(path), table)
     except sqlite3.DataError:
         raise CorruptInputError(str(too_large())) from None

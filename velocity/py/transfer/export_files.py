@@ -12,17 +12,18 @@ from contextlib import ExitStack, contextmanager, suppress
 from typing import IO
 
 from velocity._core.errors import StorageError
-from velocity.py.backup.create import is_database_file
+from velocity.py.backup.create import MAGIC, is_database_file
 from velocity.py.formats.compressions import compressed, decompressed, has_compression_extension
 from velocity.py.formats.errors import InputError
 from velocity.py.formats.excel.workbooks import Workbook, reporting_corruption
 from velocity.py.formats.excel.writer import titles
 from velocity.py.formats.selection import Selection
-from velocity.py.formats.sqlite import is_database, staged
+from velocity.py.formats.sqlite import staged
 from velocity.py.formats.sqlite_tables import replace_tables
 from velocity.py.formats.streams import open_stream, seekable
 from velocity.py.platform.temporary import temporary_directory
 from velocity.py.runtime.files import retry_interrupted, sync_file
+from velocity.py.runtime.sqlite_files import is_database
 
 # The formats with several tables: their first bytes, and a description.
 _CONTAINERS = {
@@ -44,6 +45,8 @@ def check_replaceable(path: str, format: str, selections: Sequence[Selection]) -
         if format in _CONTAINERS:
             raise
         return
+    if start.startswith(MAGIC):
+        raise InputError(f"{path} is a backup. {_REMEDY}")
     for container, (magic, description) in _CONTAINERS.items():
         if format != container and start.startswith(magic):
             raise InputError(

@@ -20,10 +20,10 @@ from velocity.py.formats.arrow.parquet_folders import parts_of
 from velocity.py.formats.errors import InputError
 from velocity.py.formats.options import ReadOptions
 from velocity.py.formats.readers import Source, read, read_database, read_folder
-from velocity.py.formats.sqlite import is_database
 from velocity.py.formats.streams import open_stream
 from velocity.py.platform.temporary import temporary_directory
 from velocity.py.records.importing import ImportReport
+from velocity.py.runtime.sqlite_files import is_database
 from velocity.py.transfer.destination import OUT_OF_MEMORY, writing
 from velocity.py.transfer.documents import Documents, Model
 from velocity.py.transfer.generated_ids import IdGenerator, identity_of
