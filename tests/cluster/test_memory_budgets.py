@@ -22,4 +22,9 @@ def test_a_node_applies_writes_that_exceed_its_own_query_memory(tmp_path):
             assert small["users"].count({"seen": True}) == 3000
             with pytest.raises(velocity.MemoryLimitError):
                 small["users"].find({}, sort="n")
+            few = {"n": {"$lt": 100}}  # their ids fit, but their documents do not
+            with pytest.raises(velocity.MemoryLimitError, match="batch_size"):
+                small["users"].update_where(few, {"seen": False})
+            assert users.count({"seen": False}) == 0
+            assert small["users"].update_where(few, {"seen": False}, batch_size=10) == 100
         cluster.agree()

@@ -96,6 +96,21 @@ def test_a_write_may_have_more_matches_than_a_result(enter):
             assert client["users"].delete_where({"n": {"$gte": 0}}) == 30_000
 
 
+@pytest.mark.parametrize("update", [{"$inc": {"n": 1}}, [{"$set": {"n": {"$add": ["$n", 1]}}}]])
+def test_an_update_that_would_exceed_the_container_requires_batches(enter, update):
+    enter({"memory.max": 64})
+    with velocity.open() as db, velocity.serve(db, "127.0.0.1:0") as server:
+        page = {"n": 0, "text": "x" * 50_000}
+        db.create_collection("pages").put_many((str(n), page) for n in range(200))
+        with velocity.connect(*server.addresses) as client:
+            pages = client["pages"]
+            with pytest.raises(velocity.MemoryLimitError, match=r"Nothing was changed.*batch_size"):
+                pages.update_where({}, update)
+            assert pages.update_where({"n": 0}, update, limit=100) == 100
+            assert pages.update_where({"n": 0}, update, batch_size=50) == 100
+            assert pages.delete_where({"n": 1}) == 200
+
+
 def test_handles_that_agree_outside_a_container_also_agree_inside(enter, tmp_path):
     enter({"memory.max": 256})
     with velocity.open(tmp_path / "data"), velocity.open(tmp_path / "data", cache_size=100):

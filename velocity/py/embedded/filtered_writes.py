@@ -24,12 +24,14 @@ from velocity._core.engine import (
     write_few,
     write_ids,
 )
-from velocity._core.errors import ConflictError
-from velocity._core.limits import check, hold
+from velocity._core.errors import ConflictError, MemoryLimitError
+from velocity._core.limits import Meter, check, hold
 from velocity.py.api.attempts import Attempts
 from velocity.py.api.backend import Op
 from velocity.py.api.batched_writes import all_ids, next_batch
 from velocity.py.api.filtered_writes import EDIT_FAILURES, FilteredWrite
+from velocity.py.config.settings import Config
+from velocity.py.platform.cgroup import memory_limit
 
 if TYPE_CHECKING:
     from velocity.py.embedded.collection import EmbeddedCollection
@@ -40,6 +42,7 @@ OPTIMISTIC_MAX = 128  # matches; a larger batch is too expensive to build twice
 COLLECT_AFTER = 64  # changes during a search; far fewer than the core remembers
 READ_STEP = 32  # documents that are in memory at once
 MATCH_BYTES = 400  # of one match, here and in the batch
+REWRITE_COPIES = 3  # of each updated document that are in memory during the commit
 
 
 class ChangesLostError(Exception):
@@ -74,11 +77,17 @@ class Matches:
     """
 
     def __init__(
-        self, collection: EmbeddedCollection, filter: Filter, limit: int | None, locked: bool
+        self,
+        collection: EmbeddedCollection,
+        filter: Filter,
+        limit: int | None,
+        locked: bool,
+        measured: bool,
     ) -> None:
         self._collection, self._filter, self._limit = collection, filter, limit
         self._changes, self._locked = Changes(collection), locked
-        self._steps: Iterator[list[Document]] | None = collection._match_steps(filter, limit)
+        self._steps: Iterator[list[Document]] | None
+        self._steps = held_matches(collection, filter, limit, measured)
         self._stamps: dict[str, int] = {}
         self.is_contended = False
 
@@ -106,7 +115,6 @@ class Matches:
                 else:
                     add_stamps(self._stamps, step)
                     changed.update(self._changed(COLLECT_AFTER))
-                    hold(len(self._stamps) * MATCH_BYTES)
             changed.update(self._changed(0))
             if changed:
                 self._test_again(changed)
@@ -127,6 +135,39 @@ class Matches:
             self._stamps.pop(id, None)
         for document in matching(self._collection, self._filter, ids):
             self._stamps[document.id] = document._stamp
+
+
+def measures_updates(config: Config) -> bool:
+    """Whether the size of updated documents counts. That costs a read of each, so it does not with
+    the large default budget outside containers."""
+    return Meter().active and bool(config.query_memory or memory_limit())
+
+
+def hold_matches(count: int, rewritten: int = 0) -> None:
+    """Raise MemoryLimitError unless a batch may have so many matches, and rewrite so many bytes."""
+    try:
+        hold(count * MATCH_BYTES + rewritten * REWRITE_COPIES)
+    except MemoryLimitError as error:
+        error.amend(
+            problem="the documents of the write exceed the server's query_memory",
+            remedy="Write fewer at a time with batch_size, or increase query_memory",
+        )
+        raise
+
+
+def held_matches(
+    collection: EmbeddedCollection, filter: Filter, limit: int | None, measured: bool
+) -> Iterator[list[Document]]:
+    """Yield the steps of a search, as long as one batch may write its matches."""
+    count = size = 0
+    for step in collection._match_steps(filter, limit):
+        written = step if limit is None else step[: limit - count]
+        count += len(written)
+        if measured:  # the search may have omitted their fields
+            for _, document in _documents(collection, (each.id for each in written)):
+                size += 0 if document is None else document.__sizeof__() - Document.__basicsize__
+        hold_matches(count, size)
+        yield step
 
 
 def matching(
@@ -189,6 +230,7 @@ def _commit_matches(
     filter: Filter,
     limit: int | None,
     commit: Callable[[Matches], int | None],
+    measured: bool = False,
 ) -> int:
     """Return the result of `commit`, which is None after a conflict."""
     matches = None
@@ -196,7 +238,7 @@ def _commit_matches(
         while attempts.begin():
             try:
                 if matches is None:
-                    matches = Matches(collection, filter, limit, attempts.locked)
+                    matches = Matches(collection, filter, limit, attempts.locked, measured)
                 matches.refresh()
                 if matches.is_contended or len(matches) > OPTIMISTIC_MAX:
                     attempts.escalate()
@@ -233,7 +275,8 @@ def write_matches(collection: EmbeddedCollection, write: FilteredWrite) -> int:
     def attempt(matches: Matches) -> int | None:
         return write.commit(len(matches), partial(commit, matches))
 
-    return _commit_matches(collection, write.name, write.filter, write.limit, attempt)
+    measured = write.update is not None and measures_updates(collection._backend.config)
+    return _commit_matches(collection, write.name, write.filter, write.limit, attempt, measured)
 
 
 def _computed(

@@ -12,7 +12,6 @@ from typing import Any
 
 from velocity._core.document import Document
 from velocity._core.errors import ConflictError, NotFoundError, SchemaError, UnavailableError
-from velocity._core.limits import hold
 from velocity.py.api import filtered_writes
 from velocity.py.api.backend import SEARCH_CONDITIONS, Admin, Capabilities, Op
 from velocity.py.api.collection import Collection, Filter, Objects
@@ -31,7 +30,12 @@ from velocity.py.cluster.writes.proposer import Proposer, named
 from velocity.py.config.settings import Config
 from velocity.py.embedded.backend import engine_of
 from velocity.py.embedded.collection import direct
-from velocity.py.embedded.filtered_writes import MATCH_BYTES, find_unless_none
+from velocity.py.embedded.filtered_writes import (
+    find_unless_none,
+    held_matches,
+    hold_matches,
+    measures_updates,
+)
 from velocity.py.language.arguments import sort_of
 from velocity.py.language.id_field import ID
 from velocity.py.rpc.backend import RpcBackend, first_match
@@ -179,7 +183,9 @@ class EffectsBackend(RpcBackend):
         """Have every node write the matches, so that nothing can conflict. Requires: the arguments
         are deterministic. Returns None if the call must be evaluated here after all."""
         count = self.count(collection, filter)
-        hold(count * MATCH_BYTES)
+        hold_matches(count)
+        if update is not None and measures_updates(self.config):
+            self._hold_rewritten(collection, filter)
         head = {"method": WRITE_MATCHES, "collections": [collection.name]}
         try:
             message = call_encoder(head, None, CALL_MAX)((named(collection), filter, update), {})
@@ -193,6 +199,15 @@ class EffectsBackend(RpcBackend):
         with extended(count * APPLY_TIME):
             written: int = self.proposer.propose(message, [collection.name], self._attempts.holder)
         return written
+
+    def _hold_rewritten(self, collection: Collection, filter: Mapping[str, Any]) -> None:
+        """Apply the call's memory limit now, since no node may refuse an entry of the Raft log."""
+
+        def search(db: Any) -> None:
+            for _ in held_matches(direct(handle_of(db, *named(collection))), filter, None, True):
+                pass
+
+        self.proposer.node.replica.reading(search)
 
     def _storable(self, op: Op) -> Op:
         """Return an operation with its values converted, or raise the error for an invalid one."""
