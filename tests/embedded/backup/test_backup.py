@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import os
-from contextlib import nullcontext
+import sqlite3
+import subprocess
+import sys
+from contextlib import closing, nullcontext
 
 import pytest
 
@@ -196,6 +199,23 @@ def test_rotating_names_replace_only_the_backups_of_another_chain(db, tmp_path):
             with pytest.raises(BackupError, match="an earlier one of that chain"):
                 db.backup(file, since=week[-1])
         assert restored(week, tmp_path / f"new{number}") == everything(db)
+
+
+@pytest.mark.parametrize("db", ["persistent"], indirect=True)
+@pytest.mark.parametrize("setup", ["", "CREATE TABLE a(x)", "PRAGMA journal_mode=WAL"])
+def test_an_sqlite_database_among_the_backups_keeps_its_locks(db, tmp_path, setup):
+    app, first, second, third = (tmp_path / name for name in ("app", "a", "b", "c"))
+    write = "import sqlite3; sqlite3.connect('app', timeout=0).execute('BEGIN IMMEDIATE')"
+    with closing(sqlite3.connect(app)) as connection:
+        connection.executescript(f"{setup}; BEGIN IMMEDIATE; CREATE TABLE b(x)")
+        for file, since in (third, None), (first, None), (second, first), (third, second):
+            db.backup(file, since=since)
+        with pytest.raises(BackupError, match="is not a backup"):
+            db.backup(app)
+        other = subprocess.run(
+            [sys.executable, "-c", write], cwd=tmp_path, capture_output=True, timeout=60
+        )
+        assert b"database is locked" in other.stderr
 
 
 def test_a_link_in_place_of_the_temporary_file_is_not_followed(db, tmp_path):

@@ -206,11 +206,22 @@ def collection_ids(reader: BackupReader) -> list[int]:
 
 def _has_other_data(path: str) -> bool:
     """Whether the file exists, and is neither empty nor a backup, even a truncated one."""
+    if os.path.exists(path) and _belongs_to_sqlite(path):
+        return True
     try:
         with open(path, "rb") as file:
             return not MAGIC.startswith(file.read(len(MAGIC)))
     except FileNotFoundError:
         return False
+
+
+def _belongs_to_sqlite(path: str) -> bool:
+    """Whether reading the file could release this process's SQLite locks."""
+    try:
+        from velocity.py.runtime.sqlite_files import may_be_locked
+    except ImportError:  # Python was built without SQLite
+        return False
+    return may_be_locked(path)
 
 
 def _is_in_chain(path: str, last: str) -> bool:
@@ -228,14 +239,12 @@ def _is_in_chain(path: str, last: str) -> bool:
 
 def _siblings(path: str) -> Iterator[str]:
     """Yield the paths in a backup's directory that have its extension and are safe to open."""
-    from velocity.py.runtime import sqlite_files
-
     directory, name = os.path.split(os.path.realpath(path))
     with suppress(PermissionError):
         for each in retry_interrupted(os.listdir, directory):
             if os.path.splitext(each)[1] == os.path.splitext(name)[1]:
                 sibling = os.path.join(directory, each)
-                if not is_database_file(sibling) and not sqlite_files.is_database(sibling):
+                if not is_database_file(sibling) and not _belongs_to_sqlite(sibling):
                     yield sibling
 
 
