@@ -167,7 +167,8 @@ SMALL = {
 def test_a_query_beyond_the_budget_is_rejected(budgeted, case):
     (remote, items), (name, *args) = budgeted, LARGE[case]
     before = items.change_count
-    with pytest.raises(MemoryLimitError, match=r"query_memory \(100,000 bytes\).*index.*cursor"):
+    wording = "^the write.*{}.*batch_size" if name == "update_where" else "{}.*index.*cursor"
+    with pytest.raises(MemoryLimitError, match=wording.format(r"query_memory \(100,000 bytes\)")):
         getattr(remote, name)(*args)
     assert items.change_count == before
 

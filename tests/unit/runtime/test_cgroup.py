@@ -111,6 +111,34 @@ def test_an_update_that_would_exceed_the_container_requires_batches(enter, updat
             assert pages.delete_where({"n": 1}) == 200
 
 
+@pytest.mark.parametrize(
+    "update", [{"text": "x" * 10_000}, [{"$set": {"list": {"$range": [0, 3000]}}}]]
+)
+def test_what_an_update_adds_counts_but_its_other_arguments_do_not(enter, update):
+    enter({"memory.max": 64})
+    with velocity.open() as db, velocity.serve(db, "127.0.0.1:0") as server:
+        db.create_collection("pages").put_many((str(n), {"tags": []}) for n in range(1000))
+        with velocity.connect(*server.addresses) as client:
+            with pytest.raises(velocity.MemoryLimitError, match="batch_size"):
+                client["pages"].update_where({}, update)
+            assert client["pages"].update_where({}, {"$pull": {"tags": "x" * 10_000}}) == 1000
+
+
+def test_writes_that_the_caller_cannot_divide_are_not_refused(enter):
+    enter({"memory.max": 64})
+    with velocity.open() as db, velocity.serve(db, "127.0.0.1:0") as server:
+        queue, body = db.queue("jobs"), "x" * 3_000_000
+        for id in "ab":
+            queue.put(body, id=id)
+            queue.claim(renew=False)
+            queue.put(body, id=id, replace=True)
+        db.create_collection("pages").put("a", {"text": body * 2})
+        with velocity.connect(*server.addresses) as client:
+            client.queue("jobs").purge()
+            assert queue.jobs.count({"next.topic": "default"}) == 0
+            assert client["pages"].update_where({}, {"seen": True}) == 1
+
+
 def test_handles_that_agree_outside_a_container_also_agree_inside(enter, tmp_path):
     enter({"memory.max": 256})
     with velocity.open(tmp_path / "data"), velocity.open(tmp_path / "data", cache_size=100):

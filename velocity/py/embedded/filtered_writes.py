@@ -24,12 +24,12 @@ from velocity._core.engine import (
     write_few,
     write_ids,
 )
-from velocity._core.errors import ConflictError, MemoryLimitError
+from velocity._core.errors import ConflictError, MemoryLimitError, QueryError, SchemaError
 from velocity._core.limits import Meter, check, hold
 from velocity.py.api.attempts import Attempts
 from velocity.py.api.backend import Op
 from velocity.py.api.batched_writes import all_ids, next_batch
-from velocity.py.api.filtered_writes import EDIT_FAILURES, FilteredWrite
+from velocity.py.api.filtered_writes import EDIT_FAILURES, CompiledUpdate, FilteredWrite
 from velocity.py.config.settings import Config
 from velocity.py.platform.cgroup import memory_limit
 
@@ -82,7 +82,7 @@ class Matches:
         filter: Filter,
         limit: int | None,
         locked: bool,
-        measured: bool,
+        measured: CompiledUpdate | None,
     ) -> None:
         self._collection, self._filter, self._limit = collection, filter, limit
         self._changes, self._locked = Changes(collection), locked
@@ -149,14 +149,17 @@ def hold_matches(count: int, rewritten: int = 0) -> None:
         hold(count * MATCH_BYTES + rewritten * REWRITE_COPIES)
     except MemoryLimitError as error:
         error.amend(
-            problem="the documents of the write exceed the server's query_memory",
+            problem=error.problem.replace("a sort, group or result of the query", "the write"),
             remedy="Write fewer at a time with batch_size, or increase query_memory",
         )
         raise
 
 
 def held_matches(
-    collection: EmbeddedCollection, filter: Filter, limit: int | None, measured: bool
+    collection: EmbeddedCollection,
+    filter: Filter,
+    limit: int | None,
+    measured: CompiledUpdate | None,
 ) -> Iterator[list[Document]]:
     """Yield the steps of a search, as long as one batch may write its matches."""
     count = size = 0
@@ -164,10 +167,34 @@ def held_matches(
         written = step if limit is None else step[: limit - count]
         count += len(written)
         if measured:  # the search may have omitted their fields
-            for _, document in _documents(collection, (each.id for each in written)):
-                size += 0 if document is None else document.__sizeof__() - Document.__basicsize__
-        hold_matches(count, size)
+            size += _rewritten_size(collection, (each.id for each in written), measured)
+        if count > 1:  # otherwise there is no smaller batch
+            hold_matches(count, size)
         yield step
+
+
+def _rewritten_size(
+    collection: EmbeddedCollection, ids: Iterable[str], update: CompiledUpdate
+) -> int:
+    """Estimate the bytes of the updated documents, as if each grew as much as the first."""
+    size, growth = 0, None
+    for _, document in _documents(collection, ids):
+        if document is not None:
+            size += document.__sizeof__() - Document.__basicsize__
+            if growth is None:
+                growth = _growth(document, update)
+            size += growth
+    return size
+
+
+def _growth(document: Document, update: CompiledUpdate) -> int:
+    from velocity.py.wire.values import encoded
+
+    old = document.to_dict()
+    try:
+        return max(0, len(encoded(update.change().apply(old, document.id))) - len(encoded(old)))
+    except (QueryError, SchemaError):  # the write reports it, if the document still matches
+        return 0
 
 
 def matching(
@@ -230,7 +257,7 @@ def _commit_matches(
     filter: Filter,
     limit: int | None,
     commit: Callable[[Matches], int | None],
-    measured: bool = False,
+    measured: CompiledUpdate | None = None,
 ) -> int:
     """Return the result of `commit`, which is None after a conflict."""
     matches = None
@@ -275,7 +302,7 @@ def write_matches(collection: EmbeddedCollection, write: FilteredWrite) -> int:
     def attempt(matches: Matches) -> int | None:
         return write.commit(len(matches), partial(commit, matches))
 
-    measured = write.update is not None and measures_updates(collection._backend.config)
+    measured = write.update if measures_updates(collection._backend.config) else None
     return _commit_matches(collection, write.name, write.filter, write.limit, attempt, measured)
 
 

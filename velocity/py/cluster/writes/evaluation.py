@@ -185,7 +185,7 @@ class EffectsBackend(RpcBackend):
         count = self.count(collection, filter)
         hold_matches(count)
         if update is not None and measures_updates(self.config):
-            self._hold_rewritten(collection, filter)
+            self._hold_rewritten(collection, filter, update)
         head = {"method": WRITE_MATCHES, "collections": [collection.name]}
         try:
             message = call_encoder(head, None, CALL_MAX)((named(collection), filter, update), {})
@@ -200,11 +200,15 @@ class EffectsBackend(RpcBackend):
             written: int = self.proposer.propose(message, [collection.name], self._attempts.holder)
         return written
 
-    def _hold_rewritten(self, collection: Collection, filter: Mapping[str, Any]) -> None:
+    def _hold_rewritten(
+        self, collection: Collection, filter: Mapping[str, Any], update: Any
+    ) -> None:
         """Apply the call's memory limit now, since no node may refuse an entry of the Raft log."""
 
         def search(db: Any) -> None:
-            for _ in held_matches(direct(handle_of(db, *named(collection))), filter, None, True):
+            local = direct(handle_of(db, *named(collection)))
+            measured = filtered_writes.CompiledUpdate(local, update, filter, None)
+            for _ in held_matches(local, filter, None, measured):
                 pass
 
         self.proposer.node.replica.reading(search)
