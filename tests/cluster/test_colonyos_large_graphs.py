@@ -86,5 +86,5 @@ def test_a_node_copies_at_most_64_mib_to_the_roots(adapters):
     with pytest.raises(SchemaError, match="inputs of all roots"):
         first.add_workflow(COLONY, roots, input=[text])
     first.add_generator(Generator("g", colonyname=COLONY, workflowspec=roots.to_json()))
-    with pytest.raises(SchemaError, match=f"at most {len(text)} bytes"):
+    with pytest.raises(SchemaError, match=f"at most {len(text):,} bytes"):
         first.pack_generator("g", text)
