@@ -81,6 +81,14 @@ def test_the_limit_applies_to_the_jobs_that_are_waiting(queue):
     assert jobs[2].done() and bodies(queue) == [3]
 
 
+def test_a_job_that_a_higher_limit_admits_precedes_lower_priorities(queue):
+    queue.put_many([1, 2], key="k", priority=1)
+    queue.put(3)
+    first = queue.claim()
+    queue.configure(key_limit=2)
+    assert [first.body, *bodies(queue)] == [1, 2, 3]
+
+
 @pytest.mark.parametrize("removal", ["delete", "purge", "replace", "ttl"])
 def test_any_removal_of_the_first_job_wakes_a_worker_for_the_next(db, queue, removal):
     queue.put(1, key="k", id="a", topic="t", ttl=0.2 if removal == "ttl" else None)

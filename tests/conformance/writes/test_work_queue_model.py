@@ -149,6 +149,9 @@ class Run:
                 id for id, job in self.jobs.items() if job.topic == topic and job.state in WAITING
             ]
             assert self.queue.purge(topic) == len([self.jobs.pop(id) for id in purged])
+            for job in self.jobs.values():
+                if job.next and job.topic == job.next.topic == topic:
+                    job.next = None
         elif state == "held" and self.uses_rule(0.7):
             assert self.queue.cancel(id, running=True)
             job.cancelled, job.next = True, None

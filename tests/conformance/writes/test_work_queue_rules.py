@@ -202,6 +202,23 @@ def test_a_running_job_sees_its_cancellation_and_does_not_run_again(queue, end):
     assert counted(queue) == {"held": 1, **({"done": 1} if end == "done" else {})}
 
 
+@pytest.mark.parametrize("key", [None, "k"])
+@pytest.mark.parametrize("in_transaction", [False, True])
+@pytest.mark.needs("space")
+def test_the_id_of_a_cancelled_job_is_free_once_its_worker_is_gone(db, queue, key, in_transaction):
+    def put(body):
+        if not in_transaction:
+            return queue.put(body, id="a", key=key)
+        with db.transaction() as tx:
+            return tx.enqueue(queue, body, id="a", key=key)
+
+    put("first")
+    job = queue.claim(renew=False)
+    assert queue.cancel("a", running=True) and put("early") is None and job.extend(BRIEF)
+    eventually(lambda: queue.get("a") is None)
+    assert put("second") == "a" and bodies(queue) == ["second"]
+
+
 def test_the_lease_of_a_large_job_is_extended_without_a_write_of_the_job(db, queue, backend):
     id = queue.put(LARGE)
     job = queue.claim(renew=False)

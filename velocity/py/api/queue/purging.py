@@ -1,12 +1,15 @@
-"""Removes the jobs that wait, wherever they are stored."""
+"""Removes the jobs that wait, wherever they are stored, and cancelled jobs without a worker."""
 
 from __future__ import annotations
 
 import math
 from collections.abc import Mapping
 
+from velocity._core.document import Document
 from velocity._core.errors import MemoryLimitError, StorageError
+from velocity.py.api.filtered_writes import delete_if_unchanged
 from velocity.py.api.queue.events import CANCEL
+from velocity.py.api.queue.info import info_of
 from velocity.py.api.queue.inspection import expired, is_in
 from velocity.py.api.queue.store import JobStore
 
@@ -44,3 +47,17 @@ def _purge_waiting(store: JobStore, topic: Mapping[str, str]) -> int:
     if total and topic:  # their keys may have jobs in other topics
         store.review_keys()
     return total
+
+
+def awaits_removal(store: JobStore, job: Document) -> bool:
+    """Whether this is a cancelled job whose lease has ended. The queue no longer reports it."""
+    return bool(job.get("cancelled")) and info_of(store.jobs, job, store.time()) is None
+
+
+def free_id(store: JobStore, id: str) -> bool:
+    """Remove the job with this id if it awaits its removal, and return whether it did await it."""
+    if (job := store.jobs.get(id)) is None or not awaits_removal(store, job):
+        return False
+    if delete_if_unchanged(store.jobs, job):
+        store.after_writes([job])
+    return True

@@ -38,7 +38,7 @@ from velocity.py.api.queue.info import JobInfo
 from velocity.py.api.queue.job import Job, complete_all, job_of_receipt
 from velocity.py.api.queue.late_claims import confirmed
 from velocity.py.api.queue.listener import Listener
-from velocity.py.api.queue.purging import purge
+from velocity.py.api.queue.purging import free_id, purge
 from velocity.py.api.queue.schedules import ScheduleInfo
 from velocity.py.api.queue.state import Backoff, QueueState
 from velocity.py.api.queue.timer import keep_timer
@@ -142,7 +142,9 @@ class Queue(Generic[Body]):
         if replace:
             state.require_rules("replace")
             return id if state.store.put(jobs, *times, True) else None
-        return id if state.store.put(jobs, *times) else None
+        if state.store.put(jobs, *times):
+            return id
+        return id if free_id(state.store, id) and state.store.put(jobs, *times) else None
 
     @forwarder
     def put_many(
@@ -449,6 +451,7 @@ class Queue(Generic[Body]):
             self._state.store.publish_rules()
         if "key_limit" in changed:
             self._state.store.review_keys()
+            self._state.promote()  # or else jobs of a lower priority would precede the new turns
 
     def settings(self) -> dict[str, float | None]:
         """Return the settings that `configure` has stored, with durations in seconds."""

@@ -18,6 +18,7 @@ from velocity.py.api.attempts import Attempts
 from velocity.py.api.backend import UNSUPPORTED
 from velocity.py.api.queue.arguments import SECOND, job_fields, own_id, timing
 from velocity.py.api.queue.job import Job, is_still_held
+from velocity.py.api.queue.purging import awaits_removal
 from velocity.py.api.queue.queue import Queue
 from velocity.py.api.queue.store import JobStore, completion
 
@@ -57,9 +58,13 @@ def enqueue(
     succeeds = id is not None and any(
         job.id == id and job._state is queue._state for job in tx._completed or ()
     )
-    if (queue.name, job_id) in tx._enqueued or (not succeeds and tx.contains(queue.name, job_id)):
+    if (queue.name, job_id) in tx._enqueued:
         return None
     store = queue._state.store
+    if not succeeds and (old := tx.get(queue.name, job_id)) is not None:
+        if not awaits_removal(store, old):
+            return None
+        tx.delete(queue.name, job_id)
     document = store.new_job(fields, store.time(), delay, at)
     if key is not None:
         queue._state.require_rules("key", keys=True)
