@@ -174,7 +174,7 @@ def test_a_queue(db):
     assert queue.get(first.id).result == queue.get(second.id).result == str(NEW)
 
 
-@pytest.mark.needs("atomic")
+@pytest.mark.needs("atomic", "synchronous_api")
 def test_asyncio(scratch):
     opened = scratch.open(default=default)
 

@@ -50,6 +50,7 @@ def check_others(db):
         assert each.find_one({"n": 7}).id == "7"
 
 
+@pytest.mark.needs("internals")
 def test_counts_in_other_collections_remove_nothing(store):
     db = store.open()
     fill(db)
@@ -58,6 +59,7 @@ def test_counts_in_other_collections_remove_nothing(store):
     assert expired(db) == 0
 
 
+@pytest.mark.needs("internals")
 def test_reopened_database_knows_which_collections_are_due(durable):
     fill(durable.open())
     db = durable.reopen()
@@ -83,6 +85,7 @@ FIRST_LIVE = {
 
 
 @pytest.mark.parametrize("first_live", FIRST_LIVE.values(), ids=FIRST_LIVE)
+@pytest.mark.needs("internals")
 def test_a_query_reads_cold_expired_documents_in_batches(persistent, first_live):
     cache = persistent.open().create_collection("cache")
     cache.create_index("n")
