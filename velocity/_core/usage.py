@@ -46,10 +46,9 @@ def _warn(message: str) -> None:
 
 def warn_application(message: str) -> None:
     """Warn of a call that only applications make, however deep in the library it is by now."""
-    frame, level = sys._getframe(), 1
-    while frame.f_back and str(frame.f_globals.get("__name__")).startswith("velocity."):
-        frame, level = frame.f_back, level + 1
-    warnings.warn(message, UsageWarning, stacklevel=level)
+    from velocity._core.call_sites import call_site
+
+    call_site().warn_once(UsageWarning(message))
 
 
 def check_positional_sort(method: str, sort: Any) -> None:

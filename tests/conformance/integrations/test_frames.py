@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import pickle
+import warnings
 from dataclasses import dataclass
 
 import pytest
 
 import velocity
+from support.waiting import run_async
 
 pa = pytest.importorskip("pyarrow")
 pd = pytest.importorskip("pandas")
@@ -67,6 +69,7 @@ def test_generated_ids_follow_the_rows(db):
         items.put_arrow(pa.table({"n": [1]}), "n", auto_id=True)
 
 
+@pytest.mark.needs("synchronous_api")
 def test_a_repeated_id_warns_once_before_it_replaces_a_row(db):
     items = db.create_collection("items")
     table = pa.table({"part": ["b", "a", "a", "b"], "n": [1, 2, 3, 4]})
@@ -76,3 +79,17 @@ def test_a_repeated_id_warns_once_before_it_replaces_a_row(db):
     with pytest.warns(velocity.UsageWarning, match="rows 2 and 3 have the same id 'a'") as caught:
         assert items.put_arrow(table.to_reader(max_chunksize=1), "part") == 4
     assert [each.filename for each in caught] == [__file__] and items["a"]["n"] == 3
+
+
+@pytest.mark.needs("atomic")
+def test_a_warning_of_an_awaited_call_names_its_line_once(scratch):
+    async def main():
+        async with scratch.open_async() as db:
+            items = await db.create_collection("items")
+            with warnings.catch_warnings(record=True) as caught:
+                warnings.simplefilter("default", velocity.UsageWarning)
+                for _ in range(2):
+                    await items.put_arrow(pa.table({"part": ["a", "a"]}), "part")
+        assert [each.filename for each in caught] == [__file__]
+
+    run_async(main())

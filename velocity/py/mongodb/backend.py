@@ -7,6 +7,7 @@ from contextlib import AbstractContextManager, nullcontext, suppress
 from functools import partial
 from typing import Any, cast
 
+from velocity._core.call_sites import call_site
 from velocity._core.document import Document
 from velocity._core.engine import make_documents
 from velocity._core.errors import (
@@ -37,7 +38,6 @@ from velocity.py.mongodb.writes import commit, holders
 from velocity.py.mongodb.writes.rules import RulesCache
 from velocity.py.records.change_event import ChangeEvent
 from velocity.py.records.enums import Consistency
-from velocity.py.runtime.call_sites import call_site
 from velocity.py.schema.definition import Schema
 from velocity.py.storage import reads, writes
 from velocity.py.storage.backend import StorageBackend

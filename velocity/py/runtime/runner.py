@@ -11,9 +11,9 @@ from collections.abc import Awaitable, Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, TypeVar
 
+from velocity._core.call_sites import context_for_executor
 from velocity._core.engine import after_fork, detect_fork
 from velocity._core.limits import Limits
-from velocity.py.runtime.call_sites import context_for_executor
 
 T = TypeVar("T")
 THREADS_MAX = 16  # this many writers can share one fsync

@@ -11,6 +11,7 @@ from typing import Any, TypeVar
 
 from pymongo.errors import PyMongoError
 
+from velocity._core.call_sites import call_site
 from velocity._core.errors import PerformanceWarning, SchemaError
 from velocity.py.mongodb.client.connection import Connection
 from velocity.py.mongodb.client.errors import AMBIGUOUS_POSITION, code_of
@@ -18,7 +19,6 @@ from velocity.py.mongodb.definitions import ddl
 from velocity.py.mongodb.definitions.definition import Definition
 from velocity.py.mongodb.layout import has_position
 from velocity.py.records.index_info import IndexDefinition
-from velocity.py.runtime.call_sites import call_site
 
 T = TypeVar("T")
 

@@ -7,6 +7,7 @@ from collections import deque
 from collections.abc import Callable, Iterable, Mapping, Sized
 from typing import Any, NamedTuple, TypeVar
 
+from velocity._core.call_sites import call_site
 from velocity._core.document import Document
 from velocity._core.engine import QueryResult, decoded_size
 from velocity._core.errors import PerformanceWarning, QueryTimeoutError
@@ -16,7 +17,6 @@ from velocity.py.api.methods import METHODS, Call
 from velocity.py.api.usage import QUERIES, query_of
 from velocity.py.mongodb.client.transfer import Transfer, is_measuring
 from velocity.py.monitoring.call_stats import SLOW_KEPT, report_slow_query
-from velocity.py.runtime.call_sites import call_site
 
 T = TypeVar("T")
 

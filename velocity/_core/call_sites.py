@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 import warnings
 from contextvars import Context, ContextVar, copy_context
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 _LIBRARY = ("velocity.", "contextlib", "collections.abc")
 
@@ -18,7 +18,12 @@ class CallSite(NamedTuple):
     def warn(self, warning: Warning) -> None:
         warnings.warn_explicit(warning, type(warning), *self)
 
+    def warn_once(self, warning: Warning) -> None:
+        """Like `warn`, but the default filter shows each message only once for this line."""
+        warnings.warn_explicit(warning, type(warning), *self, _shown.setdefault(self.file, {}))
 
+
+_shown: dict[str, dict[Any, Any]] = {}  # the warning registry of each file
 _awaited_at: ContextVar[CallSite] = ContextVar("awaited_at")
 
 
