@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import sys
 import warnings
+from collections.abc import Container
 from contextvars import Context, ContextVar, copy_context
+from types import CodeType
 from typing import Any, NamedTuple
 
 _LIBRARY = ("velocity.", "contextlib", "collections.abc")
@@ -27,9 +29,12 @@ _shown: dict[str, dict[Any, Any]] = {}  # the warning registry of each file
 _awaited_at: ContextVar[CallSite] = ContextVar("awaited_at")
 
 
-def call_site() -> CallSite:
+def call_site(forwarders: Container[CodeType] = ()) -> CallSite:
     frame = sys._getframe()
-    while (module := str(frame.f_globals.get("__name__"))).startswith(_LIBRARY) and frame.f_back:
+    while (
+        (module := str(frame.f_globals.get("__name__"))).startswith(_LIBRARY)
+        or frame.f_code in forwarders
+    ) and frame.f_back:
         frame = frame.f_back
     site = CallSite(frame.f_code.co_filename, frame.f_lineno, module)
     return _awaited_at.get(site) if module.startswith("concurrent.") else site

@@ -48,7 +48,7 @@ def warn_application(message: str) -> None:
     """Warn of a call that only applications make, however deep in the library it is by now."""
     from velocity._core.call_sites import call_site
 
-    call_site().warn_once(UsageWarning(message))
+    call_site(_FORWARDERS).warn_once(UsageWarning(message))
 
 
 def check_positional_sort(method: str, sort: Any) -> None:
