@@ -182,13 +182,13 @@ def test_partial_index_can_be_dropped_during_queries(db, users):
 
     def drop(_):
         try:
-            for _ in range(15):
+            for _ in range(3):
                 users.create_index("n", where={"s": "a"})
                 users.drop_index("n_1")
         finally:
             stop.set()
 
-    for _ in range(10):  # each round has its own deadline
+    for _ in range(50):  # each round has its own deadline
         stop.clear()
         run_threads(lambda number: (read, drop)[number == 0](number), 3)
 
