@@ -81,6 +81,16 @@ def test_the_limit_applies_to_the_jobs_that_are_waiting(queue):
     assert jobs[2].done() and bodies(queue) == [3]
 
 
+@pytest.mark.needs("space")
+def test_a_job_that_a_purge_admits_keeps_its_priority_after_a_restart(durable):
+    queue = durable.open().queue("jobs")
+    queue.put(1, key="k", topic="purged")
+    queue.put(2, key="k", priority=1)
+    queue.put(3)
+    assert queue.purge("purged") == 1
+    assert bodies(durable.reopen().queue("jobs")) == [2, 3]
+
+
 def test_a_job_that_a_higher_limit_admits_precedes_lower_priorities(queue):
     queue.put_many([1, 2], key="k", priority=1)
     queue.put(3)

@@ -44,8 +44,6 @@ def _purge_waiting(store: JobStore, topic: Mapping[str, str]) -> int:
     total, removed = 0, math.inf
     while removed >= BATCH:
         total += (removed := store.jobs.delete_where(waiting, limit=BATCH))
-    if total and topic:  # their keys may have jobs in other topics
-        store.review_keys()
     return total
 
 

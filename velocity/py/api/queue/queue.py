@@ -450,8 +450,7 @@ class Queue(Generic[Body]):
         if changed := settings.store_settings(self._state.jobs, changes):
             self._state.store.publish_rules()
         if "key_limit" in changed:
-            self._state.store.review_keys()
-            self._state.promote()  # or else jobs of a lower priority would precede the new turns
+            self._state.review_keys()
 
     def settings(self) -> dict[str, float | None]:
         """Return the settings that `configure` has stored, with durations in seconds."""
@@ -576,7 +575,10 @@ class Queue(Generic[Body]):
         Args:
             topic: Remove only those of this topic. None removes all.
         """
-        return purge(self._state.store, _in_topic(topic))
+        total = purge(self._state.store, _in_topic(topic))
+        if total and topic is not None:  # their keys may have jobs in other topics
+            self._state.review_keys()
+        return total
 
     def topics(self) -> list[str]:
         """Return the topics that have jobs in any state, sorted by name."""

@@ -6,6 +6,7 @@ import os
 import time
 import weakref
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from velocity._core.document import Document
@@ -19,6 +20,7 @@ from velocity._core.engine import (
 from velocity._core.errors import (
     QueryTimeoutError,
     UnavailableError,
+    VelocityError,
     database_closed,
 )
 from velocity._core.limits import Limits
@@ -185,6 +187,12 @@ class QueueState(QueueStateBase):
     def promote(self) -> None:
         """Make due jobs ready, and enqueue those of due schedules."""
         self.claim([], 0, 0, 0)
+
+    def review_keys(self) -> None:
+        """Give the next turns now. The core's gradual sweep would let lower priorities go first."""
+        self.store.review_keys()
+        with suppress(VelocityError):  # the caller's write has succeeded, and later claims do this
+            self.store.take([], 0, 0, 0, new_token(), False, self._worker, False)
 
     def settle(self, event: int, jobs: events.Targets, duration: int, backoff: int) -> list[bool]:
         """Apply an event to jobs that this process holds."""
