@@ -175,6 +175,7 @@ def test_patch_model(tasks):
 
 
 @atomic
+@pytest.mark.needs("lasting_handles")
 def test_partial_instance_cannot_overwrite_its_document(db, tasks):
     other = db.collection("c", type=Task)
     for part in tasks.find_one(fields=["-tags"]), *tasks.cursor(fields={"title": 1}):
@@ -210,6 +211,7 @@ def test_partial_instance_without_weak_references(db, tasks):
     assert tasks["a"] == STORED
 
 
+@pytest.mark.needs("lasting_handles")
 def test_copy_of_a_partial_model(tasks):
     for deep in False, True:
         made = tasks.find_one(fields=["title"]).model_copy(update={"title": "new"}, deep=deep)
@@ -235,6 +237,7 @@ class Keys(TypedDict, total=False):
 
 
 @pytest.mark.parametrize("model", [Plain, Slotted, Keys])
+@pytest.mark.needs("lasting_handles")
 def test_partial_instance_is_recognized_by_its_values(db, tasks, model):
     typed, replace = db.collection("c", type=model), dict if model is Keys else dataclasses.replace
     for changes in {}, {"title": "new"}:

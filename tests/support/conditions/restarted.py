@@ -23,7 +23,7 @@ class Restarted(Condition):
     """A restart is left out while the test has a handle that is not meant to survive it."""
 
     modes = DURABLE
-    lacks = frozenset({"cached_plans"})
+    lacks = frozenset({"cached_plans", "lasting_handles"})
 
     def impose(self, proxy, name):
         restarted = self._restart()
