@@ -37,6 +37,7 @@ def test_an_incremental_backup_restores_the_changes(db, users, full, tmp_path):
     assert_restores([full, tmp_path / "incremental.vdb"], users, tmp_path / "restored")
 
 
+@pytest.mark.needs("stats")
 def test_backup_replaces_only_a_backup_or_an_empty_file(db, tmp_path):
     db.create_collection("orders").put("a", {})
     file = tmp_path / "orders.csv"
