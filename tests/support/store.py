@@ -42,9 +42,10 @@ class Store:
         self._open.append(db)
         return db
 
-    def open_async(self):
+    def open_async(self, **more):
         """As velocity.aio.open. The servers of the database run until the store is closed."""
-        return self._async_servers.enter_context(self.backend.deploy(self.settings())).open_async()
+        deployed = self.backend.deploy(self.settings(**more))
+        return self._async_servers.enter_context(deployed).open_async()
 
     def close(self):
         while self._open:

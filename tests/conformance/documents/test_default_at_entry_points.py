@@ -9,8 +9,6 @@ import pytest
 
 from support.waiting import DEADLINE, run_async
 from velocity import BatchOperation, Compare
-from velocity.aio import AsyncVelocityDB
-from velocity.py.runtime.runner import Runner
 
 OLD, NEW = UUID(int=1), UUID(int=2)
 MATCH = {"owner": OLD}
@@ -174,19 +172,16 @@ def test_a_queue(db):
     assert queue.get(first.id).result == queue.get(second.id).result == str(NEW)
 
 
-@pytest.mark.needs("atomic", "synchronous_api")
+@pytest.mark.needs("atomic")
 def test_asyncio(scratch):
-    opened = scratch.open(default=default)
-
     async def main():
-        db = AsyncVelocityDB(opened, Runner())
-        jobs = await db.create_collection("jobs")
-        for update, filters in UPDATES.values():
-            await jobs.put("a", {"owner": OLD, "tags": [OLD]})
-            assert (await jobs.find_one(MATCH, fields=TAGGED))["tags"] == [str(OLD)]
-            await db.update("jobs", "a", update, array_filters=filters)
-            assert await jobs.count({"tags": NEW}) == 1
-        assert (await db.transact([Compare("jobs", "a", MATCH)])).succeeded
-        await db.close()
+        async with scratch.open_async(default=default) as db:
+            jobs = await db.create_collection("jobs")
+            for update, filters in UPDATES.values():
+                await jobs.put("a", {"owner": OLD, "tags": [OLD]})
+                assert (await jobs.find_one(MATCH, fields=TAGGED))["tags"] == [str(OLD)]
+                await db.update("jobs", "a", update, array_filters=filters)
+                assert await jobs.count({"tags": NEW}) == 1
+            assert (await db.transact([Compare("jobs", "a", MATCH)])).succeeded
 
     run_async(main())
