@@ -74,7 +74,7 @@ USUAL = {
     "all_permissions": "a client that may use any collection and administer the database",
     "cached_plans": "cached query plans that apply from one call to the next",
     "history": "a log that is not compacted between calls",
-    "lasting_handles": "handles that remember their reads from one call to the next",
+    "lasting_handles": "a database that is not reopened between calls, so handles keep their state",
     "pipeline_outputs": "$out and $merge to any collection",
     "stats": "statistics that count only the test's collections and documents",
     "sole_writer": "a database in which only the test writes",

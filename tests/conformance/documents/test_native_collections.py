@@ -201,7 +201,7 @@ def test_a_backup_keeps_the_option(db, users, tmp_path):
         assert not restored["users"].native_types
 
 
-@pytest.mark.needs("all_permissions", "synchronous_api")
+@pytest.mark.needs("all_permissions", "lasting_handles", "synchronous_api")
 def test_a_copy_keeps_the_option_in_both_directions(db, users):
     with velocity.open() as source, velocity.open(native_types=True) as target:
         create_orders(source, consistency=users.consistency)

@@ -91,6 +91,7 @@ def test_new_field_with_a_default(db, users):
     assert users["a"].credits == 9 and users.untyped["a"].expires
 
 
+@pytest.mark.needs("lasting_handles")
 def test_check_that_passed_is_not_repeated(db, users):
     users.put("a", User(name="Ann"))
     assert users.count({"credits": 10}) == 1

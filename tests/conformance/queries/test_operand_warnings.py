@@ -97,6 +97,7 @@ class Order:
     net: Decimal
 
 
+@pytest.mark.needs("lasting_handles")
 def test_join_with_decimals_that_are_strings(scratch):
     db = scratch.open()
     db.create_collection("orders", type=Order).add(Order(Decimal("9.50")))

@@ -15,6 +15,8 @@ from velocity import QueryTimeoutError, UniqueError
 from velocity._core.engine import file_watch, with_commit_lock
 from velocity._core.limits import Limits
 
+pytestmark = pytest.mark.needs("single_node")  # `engines_ahead` does not move a Raft log's clock
+
 BACKLOG = 20_000
 HOUR = 3600
 
