@@ -104,6 +104,7 @@ def test_core_does_not_import_the_python_layer():
 def test_python_layer_imports_only_allowed_core_modules():
     allowed = (
         "arguments",
+        "call_sites",
         "codec",
         "document",
         "engine",
