@@ -231,21 +231,23 @@ def _is_in_chain(path: str, last: str) -> bool:
         return False
     (id,) = known
     if known[id]:
-        known |= _bases({*_siblings(path), *_siblings(last)})
+        known |= _bases(_siblings(path, last))
     while id in known and id not in replaced:
         id = known.pop(id)
     return id in replaced
 
 
-def _siblings(path: str) -> Iterator[str]:
-    """Yield the paths in a backup's directory that have its extension and are safe to open."""
-    directory, name = os.path.split(os.path.realpath(path))
-    with suppress(PermissionError):
-        for each in retry_interrupted(os.listdir, directory):
-            if os.path.splitext(each)[1] == os.path.splitext(name)[1]:
-                sibling = os.path.join(directory, each)
-                if not is_database_file(sibling) and not _belongs_to_sqlite(sibling):
-                    yield sibling
+def _siblings(*backups: str) -> Iterator[str]:
+    """Yield the paths in each backup's directory that have its extension and are safe to open."""
+    paths = map(os.path.realpath, backups)
+    places = {(os.path.dirname(path), os.path.splitext(path)[1]) for path in paths}
+    for directory, extension in places:
+        with suppress(PermissionError):
+            for name in retry_interrupted(os.listdir, directory):
+                if os.path.splitext(name)[1] == extension:
+                    sibling = os.path.join(directory, name)
+                    if not is_database_file(sibling) and not _belongs_to_sqlite(sibling):
+                        yield sibling
 
 
 def _bases(paths: Iterable[str]) -> dict[bytes, bytes]:
