@@ -123,17 +123,3 @@ def test_deleted_large_documents_do_not_postpone_defragmentation(tmp_path):
             files.put_many((id, {"data": bytes(size)}) for id in ids)
             files.delete_many(ids[:-1])
             assert db.stats().memory_usage < 1.25 * limit
-
-
-def test_health_and_metrics_report_divergence(cluster, monkeypatch):
-    pytest.importorskip("prometheus_client")
-    db = cluster.nodes["n1"]
-
-    def gauge():
-        families = {each.name: each for each in db.metrics().collect()}
-        return families["velocity_replica_diverged"].samples[0].value
-
-    assert (db.health().checks["replica"], gauge()) == ("ok", 0)
-    monkeypatch.setattr(db._backend.node, "divergence", "node 'n1' has diverged")
-    health = db.health()
-    assert (health.ok, health.checks["replica"], gauge()) == (False, "node 'n1' has diverged", 1)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import threading
+
 import pytest
 
 import velocity
@@ -9,6 +11,7 @@ from support.cluster.clusters import Cluster
 from support.pauses import paused_raft
 from support.waiting import eventually, run_async
 from velocity.py.aio.database import AsyncVelocityDB
+from velocity.py.cluster.raft.divergence import OUTVOTED
 from velocity.py.cluster.state.replica import _applying
 from velocity.py.runtime.runner import Runner
 from velocity.py.values.clock import fixed_time
@@ -75,6 +78,22 @@ def test_the_leader_is_rebuilt_and_a_stopped_node_is_reported(tmp_path):
         eventually(lambda: statuses(one) == {"n1": "ok", "n2": "ok", "n3": "unreachable"})
 
 
+def test_a_node_serves_by_the_time_it_reports_its_resync(tmp_path):
+    def sample(frame, event, argument):
+        if node and node._consensus.divergence._rebuilt:
+            serving.add(node._serving)
+
+    node, serving = None, set()
+    threading.setprofile(sample)
+    try:
+        with Cluster(tmp_path, timeout=60) as cluster:
+            node = cluster.nodes["n2"]._backend.node
+            cluster.nodes["n1"].cluster.resync("n2")
+    finally:
+        threading.setprofile(None)
+    assert serving == {True}
+
+
 def test_a_single_node_has_no_successor(tmp_path):
     with Cluster(tmp_path, 1) as cluster:
         one = cluster.nodes["n1"]
@@ -83,3 +102,20 @@ def test_a_single_node_has_no_successor(tmp_path):
         for call in (one.cluster.transfer_leadership, lambda: one.cluster.resync("n1")):
             with pytest.raises(velocity.ConfigError, match="only (one )?voter"):
                 call()
+
+
+def test_health_and_metrics_report_divergence(tmp_path):
+    pytest.importorskip("prometheus_client")
+
+    def gauge():
+        families = {each.name: each for each in db.metrics().collect()}
+        return families["velocity_replica_diverged"].samples[0].value
+
+    with Cluster(tmp_path, 1) as cluster:
+        db = cluster.nodes["n1"]
+        assert (db.health().checks["replica"], gauge()) == ("ok", 0)
+        with paused_raft(db._backend.node):
+            db._backend.node._consensus.divergence.declare(OUTVOTED, "its checksum differs")
+        health = db.health()
+        assert (health.ok, gauge()) == (False, 1)
+        assert health.checks["replica"].startswith("node 'n1' has diverged")

@@ -94,8 +94,8 @@ class Node(Driver):
         self._next_compaction = 0.0
         self._logged_term = 0  # the last term whose leader was logged
         self._mismatched: list[str] = []  # the peers in the last warning about checksums
-        self._serving = True  # as of the last tick
-        self.divergence: str | None = None  # why the replica cannot be trusted
+        self._was_serving = True  # in the last tick
+        self._logged_divergence: str | None = None
         self.left = False  # this node has been removed from the cluster
         self._directories = [
             os.path.join(data_dir, directory) for directory in ("journal", "replicated", "eventual")
@@ -280,6 +280,22 @@ class Node(Driver):
     def now(self) -> int:
         """Return the cluster's time in ns since 1970."""
         return self._clock.now()
+
+    @property
+    def divergence(self) -> str | None:
+        """Why the replica cannot be trusted, and the remedy."""
+        divergence = self._consensus.divergence
+        if not divergence.state:
+            return None
+        return (
+            f"node {self.name!r} has diverged from its cluster and does not serve replicated "
+            f"data: {divergence.reason}. Rebuild it with `velocity cluster resync {self.name}`"
+        )
+
+    @property
+    def _serving(self) -> bool:
+        identity = self.identity
+        return not (self._consensus.divergence.stopped or identity.joining or identity.restored)
 
     def check_serving(self) -> None:
         """Raise UnavailableError if this node must not serve replicated data."""
@@ -485,8 +501,8 @@ class Node(Driver):
             return self.failure
         if self.left:
             return f"node {self.name!r} has left its cluster. Connect to a current member"
-        if self.divergence:
-            return self.divergence
+        if divergence := self.divergence:
+            return divergence
         if waiting := self.identity.describe_wait():
             return f"{waiting}{self.transport.describe_errors()}. Use another node"
         if not self._serving:
@@ -594,8 +610,7 @@ class Node(Driver):
         self._stop(self.failure)
 
     def _update_serving(self) -> None:
-        """Stop or resume serving replicated data, if the node has diverged or has been rebuilt."""
-        divergence = self._consensus.divergence
+        """Log changes of the replica's state, and fail the pending calls if it stops serving."""
         if self.checksums.unresolved != self._mismatched:
             self._mismatched = self.checksums.unresolved
             if self._mismatched:
@@ -605,21 +620,14 @@ class Node(Driver):
                     self.name,
                     ", ".join(self._mismatched),
                 )
-        serving = not (divergence.stopped or self.identity.joining or self.identity.restored)
-        if self._serving and serving:
+        serving = self._serving
+        if self._was_serving and serving:
             return
-        was_serving, self._serving = self._serving, serving
-        before = self.divergence
-        if not divergence.state:
-            self.divergence = None
-        else:
-            self.divergence = (
-                f"node {self.name!r} has diverged from its cluster and does not serve replicated "
-                f"data: {divergence.reason}. Rebuild it with `velocity cluster resync {self.name}`"
-            )
-            if self.divergence != before:
-                logger.error("%s", self.divergence)
-        if self._serving:
+        was_serving, self._was_serving = self._was_serving, serving
+        before, self._logged_divergence = self._logged_divergence, self.divergence
+        if self.divergence not in (None, before):
+            logger.error("%s", self.divergence)
+        if serving:
             level = logging.INFO if self._log_store.created and not before else logging.WARNING
             logger.log(level, "node %s serves replicated data again", self.name)
         elif was_serving:

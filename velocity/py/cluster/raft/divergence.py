@@ -164,6 +164,6 @@ class Divergence:
         self._objection = None
         if self.state:
             self._store("", "")
-        self._rebuilt.extend(self.tickets)
-        self.tickets = set()
+        completed, self.tickets = self.tickets, set()
+        self._rebuilt.extend(completed)  # last: a caller uses this node once it sees its ticket
         self.c.checksums.report_soon()
