@@ -190,3 +190,17 @@ def test_the_owner_has_no_budget_and_the_default_exceeds_the_largest_reply(budge
 def test_invalid_settings_are_rejected(setting, value):
     with pytest.raises(ConfigError, match=f"{setting} must be a positive"):
         velocity.Config(**{setting: value})
+
+
+def test_a_match_that_an_index_repeats_counts_once():
+    with (
+        velocity.open(query_memory="1MB") as db,
+        velocity.serve(db, "127.0.0.1:0") as server,
+        velocity.connect(*server.addresses) as client,
+    ):
+        posts = db.create_collection("posts")
+        posts.create_index("tags")
+        posts.put_many((str(n), {"tags": [*range(10)] if n < 300 else []}) for n in range(30_000))
+        tagged = {"tags": {"$gte": 0}}
+        assert posts.explain(tagged)["keys_examined"] == 3000
+        assert client["posts"].update_where(tagged, {"seen": True}) == 300

@@ -86,9 +86,9 @@ class Matches:
     ) -> None:
         self._collection, self._filter, self._limit = collection, filter, limit
         self._changes, self._locked = Changes(collection), locked
-        self._steps: Iterator[list[Document]] | None
-        self._steps = held_matches(collection, filter, limit, measured)
         self._stamps: dict[str, int] = {}
+        self._steps: Iterator[bool] | None
+        self._steps = collect_matches(self._stamps, collection, filter, limit, measured)
         self.is_contended = False
 
     def __len__(self) -> int:
@@ -110,11 +110,10 @@ class Matches:
         while True:
             changed: set[str] = set()
             while self._steps is not None and len(self) != self._limit:
-                if (step := next(self._steps, None)) is None:
-                    self._steps = None
-                else:
-                    add_stamps(self._stamps, step)
+                if next(self._steps, False):
                     changed.update(self._changed(COLLECT_AFTER))
+                else:
+                    self._steps = None
             changed.update(self._changed(0))
             if changed:
                 self._test_again(changed)
@@ -155,22 +154,25 @@ def hold_matches(count: int, rewritten: int = 0) -> None:
         raise
 
 
-def held_matches(
+def collect_matches(
+    stamps: dict[str, int],
     collection: EmbeddedCollection,
     filter: Filter,
     limit: int | None,
     measured: CompiledUpdate | None,
-) -> Iterator[list[Document]]:
-    """Yield the steps of a search, as long as one batch may write its matches."""
-    count = size = 0
+) -> Iterator[bool]:
+    """Add matches to `stamps` as long as one batch may write them. Yields True after each step."""
+    size = 0
     for step in collection._match_steps(filter, limit):
-        written = step if limit is None else step[: limit - count]
-        count += len(written)
-        if measured:  # the search may have omitted their fields
-            size += _rewritten_size(collection, (each.id for each in written), measured)
+        before = len(stamps)
+        add_stamps(stamps, step)
+        count = len(stamps) if limit is None else min(len(stamps), limit)
+        if measured:  # the search may have omitted their fields, and repeats ids
+            added = islice(reversed(stamps), len(stamps) - count, len(stamps) - before)
+            size += _rewritten_size(collection, added, measured)
         if count > 1:  # otherwise there is no smaller batch
             hold_matches(count, size)
-        yield step
+        yield True
 
 
 def _rewritten_size(

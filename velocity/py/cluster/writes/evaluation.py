@@ -31,8 +31,8 @@ from velocity.py.config.settings import Config
 from velocity.py.embedded.backend import engine_of
 from velocity.py.embedded.collection import direct
 from velocity.py.embedded.filtered_writes import (
+    collect_matches,
     find_unless_none,
-    held_matches,
     hold_matches,
     measures_updates,
 )
@@ -208,7 +208,7 @@ class EffectsBackend(RpcBackend):
         def search(db: Any) -> None:
             local = direct(handle_of(db, *named(collection)))
             measured = filtered_writes.CompiledUpdate(local, update, filter, None)
-            for _ in held_matches(local, filter, None, measured):
+            for _ in collect_matches({}, local, filter, None, measured):
                 pass
 
         self.proposer.node.replica.reading(search)
