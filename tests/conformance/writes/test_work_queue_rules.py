@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 
@@ -9,6 +10,7 @@ import pytest
 
 import velocity
 from support.queues import BRIEF, HOUR, LARGE, abandon, bodies, counted, is_readable
+from support.threads import run_threads
 from support.waiting import DEADLINE, eventually
 
 pytestmark = pytest.mark.needs("queue_rules")
@@ -217,6 +219,22 @@ def test_the_id_of_a_cancelled_job_is_free_once_its_worker_is_gone(db, queue, ke
     assert queue.cancel("a", running=True) and put("early") is None and job.extend(BRIEF)
     eventually(lambda: queue.get("a") is None)
     assert put("second") == "a" and bodies(queue) == ["second"]
+
+
+@pytest.mark.needs("space")
+def test_a_put_gets_the_id_of_a_cancelled_job_that_a_claim_removes_meanwhile(queue):
+    together = threading.Barrier(2, timeout=DEADLINE)
+
+    def race(number):
+        together.wait()
+        return queue.put("new", id="a") if number else queue.claim("other")
+
+    for _ in range(10):
+        queue.put("old", id="a")
+        job = queue.claim(renew=False)
+        assert queue.cancel("a", running=True) and job.extend(BRIEF)
+        eventually(lambda: queue.get("a") is None)
+        assert run_threads(race, 2) == [None, "a"] and queue.cancel("a")
 
 
 def test_the_lease_of_a_large_job_is_extended_without_a_write_of_the_job(db, queue, backend):

@@ -53,8 +53,13 @@ def awaits_removal(store: JobStore, job: Document) -> bool:
 
 
 def free_id(store: JobStore, id: str) -> bool:
-    """Remove the job with this id if it awaits its removal, and return whether it did await it."""
-    if (job := store.jobs.get(id)) is None or not awaits_removal(store, job):
+    """Remove the job with this id if it awaits its removal, and return whether the id is free."""
+    job = store.jobs.find_one({"_id": id}, fields=["cancelled"])  # its body may be large
+    if job is not None and job.get("cancelled"):
+        job = store.jobs.get(id)
+    if job is None:  # any claim may have removed it
+        return True
+    if not awaits_removal(store, job):
         return False
     if delete_if_unchanged(store.jobs, job):
         store.after_writes([job])
