@@ -10,6 +10,7 @@ import json
 import lzma
 import re
 import sqlite3
+import sys
 from decimal import Decimal
 from uuid import UUID
 
@@ -23,7 +24,7 @@ openpyxl = pytest.importorskip("openpyxl")
 pa = pytest.importorskip("pyarrow")
 feather = pytest.importorskip("pyarrow.feather")
 parquet = pytest.importorskip("pyarrow.parquet")
-zstandard = pytest.importorskip("zstandard")
+zstd = pytest.importorskip("compression.zstd" if sys.version_info >= (3, 14) else "zstandard")
 UTC = dt.timezone.utc
 # test_import_guesses.py and test_import_plan.py test these notes.
 DIALECT = (
@@ -84,7 +85,7 @@ SAVED = {
     "gzip": gzip.compress(CLEAN.encode()),
     "bzip2": bz2.compress(CLEAN.encode()),
     "xz": lzma.compress(CLEAN.encode()),
-    "zstd": zstandard.compress(CLEAN.encode()),
+    "zstd": zstd.compress(CLEAN.encode()),
 }
 
 

@@ -399,7 +399,8 @@ def test_replaced_restore_leaves_the_directory_to_its_successor(start, path, tmp
 def test_backups_to_one_name_do_not_mix(start, path, tmp_path):
     first, second = start().own(tmp_path / "first"), start().own(tmp_path / "second")
     first("put('first')")
-    stop = "lambda _: imitate(stops_at=next(once, 0)) or os.ftruncate(os.memfd_create(''), 0)"
+    first(f"(scratch := os.open('{tmp_path}/scratch', os.O_CREAT | os.O_WRONLY))")
+    stop = "lambda _: imitate(stops_at=next(once, 0)) or os.ftruncate(scratch, 0)"
     first.send(f"bool((once := iter([1]), db.backup('{tmp_path}/backup', progress={stop})))")
     assert first.stops_before_replying()
     second(f"put('second'), bool(db.backup('{tmp_path}/backup'))")

@@ -67,8 +67,9 @@ def test_source_paths_exist(page):
 
 @pytest.mark.parametrize("page", PAGES)
 def test_dotted_names_exist(page):
-    if "velocity.celery" in read_page(page):
-        pytest.importorskip("celery")
+    for framework in ("apscheduler", "celery", "django", "huey"):
+        if f"velocity.{framework}" in read_page(page):
+            pytest.importorskip(framework)
     assert missing_names(read_page(page)) == []
 
 

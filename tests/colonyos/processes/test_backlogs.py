@@ -12,7 +12,6 @@ import pytest
 
 from support.cluster.clusters import Cluster
 from support.colonyos.processes import COLONY, TYPE, add, claim, spec
-from support.colonyos.sites import open_site
 from support.threads import run_threads
 from support.waiting import eventually
 from velocity import Config
@@ -155,6 +154,9 @@ def test_long_updates_leave_the_event_loop(blocked, monkeypatch, lag_max, added)
 
 @pytest.mark.slow
 def test_a_follower_frees_its_backlogs(tmp_path, monkeypatch):
+    pytest.importorskip("httptools")  # installed with the other packages of the server
+    from support.colonyos.sites import open_site
+
     monkeypatch.setattr(search, "UNUSED_MAX", 0)
     with Cluster(tmp_path) as cluster:
         adapters = {name: ColonyOSAdapter(db) for name, db in cluster.nodes.items()}
