@@ -11,6 +11,7 @@ import lzma
 import re
 import sqlite3
 import sys
+from contextlib import closing
 from decimal import Decimal
 from uuid import UUID
 
@@ -320,7 +321,7 @@ def test_pandas_periods_are_reported(rows):
 
 
 def test_only_the_unreadable_row_is_skipped(load, tmp_path):
-    with sqlite3.connect(tmp_path / "base") as base:
+    with closing(sqlite3.connect(tmp_path / "base")) as base, base:
         base.executescript(
             "CREATE TABLE t(id, v); INSERT INTO t VALUES (1, ''), (2, CAST(x'e5' AS TEXT)), (3, '')"
         )
@@ -450,12 +451,12 @@ def test_object_ids_can_be_mixed_with_integer_ids(load, tmp_path):
 
 
 def test_sqlite_tables(tmp_path, rows, load):
-    with sqlite3.connect(tmp_path / "app.db") as base:
+    with closing(sqlite3.connect(tmp_path / "app.db")) as base, base:
         base.execute("CREATE TABLE users (id, name)")
         base.execute("INSERT INTO users VALUES (1, 'Anna')")
     data = (tmp_path / "app.db").read_bytes()
     assert rows(data) == [{"id": 1, "name": "Anna"}]
-    with sqlite3.connect(tmp_path / "app.db") as base:
+    with closing(sqlite3.connect(tmp_path / "app.db")) as base, base:
         base.execute('CREATE TABLE "odd "" name" (id)')
         base.execute('INSERT INTO "odd "" name" VALUES (2)')
     data = (tmp_path / "app.db").read_bytes()
@@ -465,7 +466,7 @@ def test_sqlite_tables(tmp_path, rows, load):
 
 
 def test_compressed_sqlite_file(tmp_path, rows):
-    with sqlite3.connect(tmp_path / "app.db") as base:
+    with closing(sqlite3.connect(tmp_path / "app.db")) as base, base:
         base.execute("CREATE TABLE users (id, name)")
         base.execute("INSERT INTO users VALUES (1, 'Anna')")
     assert rows(gzip.compress((tmp_path / "app.db").read_bytes())) == [{"id": 1, "name": "Anna"}]
