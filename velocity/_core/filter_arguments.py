@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterable, Mapping
 from datetime import datetime
-from importlib import import_module
 from typing import Any
 
 from velocity._core.errors import QueryError
@@ -209,7 +208,8 @@ def literal_of(pattern: str, flags: int) -> tuple[bool, str] | None:
 
 def native_source(pattern: str) -> bytes | None:
     """Encode a pattern for eval/pattern.h, or return None if only Python may evaluate it."""
-    regex: Any = import_module("regex")
+    import regex
+
     if regex.DEFAULT_VERSION != regex.VERSION0:  # version 1 has other sets and case folding
         return None
     try:
@@ -224,7 +224,7 @@ def pattern_finder(pattern: str, flags: int, where: str) -> Callable[..., Any]:
     The function raises QueryError on timeout. Reading the clock costs more than most searches, so
     the timeout is set only for strings that may be slow.
     """
-    regex: Any = import_module("regex")  # imported lazily, because that is slow
+    import regex  # imported lazily, because that is slow
 
     if expanded_size(pattern) > PATTERN_MAX:
         raise QueryError(

@@ -11,7 +11,6 @@ from abc import abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
-from importlib import import_module
 from typing import TYPE_CHECKING, Any, Literal, Protocol, get_args
 
 from velocity._core.document import Document
@@ -21,6 +20,7 @@ from velocity.py.api.methods import Call
 from velocity.py.config.settings import Config
 from velocity.py.records.by_fields import ByFields
 from velocity.py.records.enums import Consistency
+from velocity.py.runtime.deferred import import_module
 
 if TYPE_CHECKING:
     from velocity.py.api.cluster import Cluster

@@ -7,7 +7,6 @@ pyarrow are imported on first use. All functions are thread-safe.
 
 from __future__ import annotations
 
-import importlib
 from collections.abc import Callable, Iterable, Mapping, Set
 from datetime import timedelta
 from itertools import islice
@@ -22,6 +21,7 @@ from velocity.py.api.backend import load
 from velocity.py.api.nested_arrays import bitmap, naive_times, nested_array
 from velocity.py.language.expressions.time_zones import UTC, offset_of
 from velocity.py.language.id_field import ID
+from velocity.py.runtime.deferred import import_module
 from velocity.py.runtime.extras import missing_extra
 from velocity.py.values.ids import new_id
 
@@ -179,7 +179,7 @@ def _east_us(timezone: str | None) -> int | None:
 
 def import_extra(module: str, extra: str) -> Any:
     try:
-        return importlib.import_module(module)
+        return import_module(module)
     except ImportError as error:
         raise ImportError(f"{missing_extra('this call', module, extra)} ({error})") from error
 

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from importlib import import_module
 from typing import Any
 
 from velocity._core.suggestions import did_you_mean
+from velocity.py.runtime.deferred import import_module
 from velocity.py.runtime.extras import missing_extra
 
 

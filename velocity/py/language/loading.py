@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from importlib import import_module
 from typing import Any, Protocol
+
+from velocity.py.runtime.deferred import import_module
 
 
 class Registered(Protocol):

@@ -2,8 +2,18 @@
 
 from __future__ import annotations
 
-from importlib import import_module
+import sys
+from types import ModuleType
 from typing import Any
+
+
+def import_module(name: str) -> ModuleType:
+    """Like `importlib.import_module`, but safe to repeat in a signal handler.
+
+    On Python 3.10 that function takes a lock that is not reentrant, even for a loaded module.
+    """
+    __import__(name)
+    return sys.modules[name]
 
 
 class Deferred:
