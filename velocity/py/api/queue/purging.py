@@ -54,9 +54,7 @@ def awaits_removal(store: JobStore, job: Document) -> bool:
 
 def free_id(store: JobStore, id: str) -> bool:
     """Remove the job with this id if it awaits its removal, and return whether the id is free."""
-    job = store.jobs.find_one({"_id": id}, fields=["cancelled"])  # its body may be large
-    if job is not None and job.get("cancelled"):
-        job = store.jobs.get(id)
+    job = store.jobs.get(id)  # a query without the body would wait for the server's GIL
     if job is None:  # any claim may have removed it
         return True
     if not awaits_removal(store, job):
