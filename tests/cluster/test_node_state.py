@@ -123,3 +123,11 @@ def test_deleted_large_documents_do_not_postpone_defragmentation(tmp_path):
             files.put_many((id, {"data": bytes(size)}) for id in ids)
             files.delete_many(ids[:-1])
             assert db.stats().memory_usage < 1.25 * limit
+
+
+def test_a_deeply_nested_name_is_rejected_like_any_other_list(cluster):
+    name, schema = [], velocity.Schema().add_field("n", "int")
+    for _ in range(300):
+        name = [name]
+    with pytest.raises(velocity.SchemaError, match="name must be a string, got list"):
+        cluster.nodes["n1"].create_collection(name, schema, consistency="strong")

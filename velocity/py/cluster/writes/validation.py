@@ -180,7 +180,8 @@ def check_catalog_change(
                 if not all(isinstance(name, str) for name in (*args, *kwargs.values())):
                     raise
         elif method.name == "create_collection":
-            backend.create_collection(args[0], args[1], None, kwargs.get("native_types", False))
+            schema = args[1] if isinstance(args[0], str) else None  # deep nesting truncates a call
+            backend.create_collection(args[0], schema, None, kwargs.get("native_types", False))
         else:
             for name in args:
                 backend.create_collection(name, None, None)
