@@ -19,6 +19,7 @@ EXPECTED = (
     r"^\S+ (lacks|has no storage mode) ",
     r"cannot open a second client of this backend",
     r"does not support renames",
+    r"requires MongoDB 8\.",
     r"its own data directory",
     # It does not apply to this interpreter.
     r"requires Python 3\.",
