@@ -113,7 +113,9 @@ def test_invalid_arguments(db, file):
 
 def test_the_application_keeps_its_locks_on_an_sqlite_file(tmp_path):
     path = tmp_path / "app.sqlite"
-    write = "import sqlite3, sys; sqlite3.connect(sys.argv[1], 0).execute('BEGIN IMMEDIATE')"
+    write = (
+        "import sqlite3, sys; sqlite3.connect(sys.argv[1], timeout=0).execute('BEGIN IMMEDIATE')"
+    )
     with closing(sqlite3.connect(path)) as connection, velocity.open() as db:
         connection.executescript("CREATE TABLE t AS SELECT 1 AS n; BEGIN IMMEDIATE")
         assert db.create_collection("t").import_file(path, auto_id=True).documents == 1

@@ -6,7 +6,6 @@ last id. That needs no statistics, and further splits correct an uneven one.
 
 from __future__ import annotations
 
-import os
 import time
 from collections.abc import Callable, Iterable
 from concurrent.futures import FIRST_COMPLETED, Executor, Future, wait
@@ -103,5 +102,5 @@ def _middle(source: Collection, part: _Range) -> bytes | None:
     )
     if not b"" < first < last:
         return None
-    at = len(os.path.commonprefix([first, last]))
+    at = next((n for n, byte in enumerate(first) if byte != last[n]), len(first))
     return last[:at] + bytes([((first + b"\0")[at] + last[at] + 1) // 2])
