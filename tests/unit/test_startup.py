@@ -13,7 +13,7 @@ from velocity.py.language.expressions import registry as operator_registry
 from velocity.py.language.expressions.families import FAMILIES
 
 FIRST_USE = """
-import sys, typing, copy, dataclasses, inspect, logging, math, math
+import sys, typing, copy, dataclasses, inspect, logging, math
 before = set(sys.modules)
 import velocity
 with velocity.open(*sys.argv[1:]) as db:
@@ -55,7 +55,7 @@ def test_put_and_get_import_only_what_they_need(tmp_path, on_disk):
 
 
 STEPS = """
-import sys, typing, dataclasses, inspect, logging
+import sys, typing, dataclasses, inspect, logging, math
 for step in sys.argv[2:]:
     before = set(sys.modules)
     exec(step)
