@@ -55,7 +55,7 @@ def test_put_and_get_import_only_what_they_need(tmp_path, on_disk):
 
 
 STEPS = """
-import sys, typing, dataclasses, inspect, logging, math
+import sys, typing, copy, dataclasses, inspect, logging, math
 for step in sys.argv[2:]:
     before = set(sys.modules)
     exec(step)
