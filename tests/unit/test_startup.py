@@ -63,7 +63,7 @@ for step in sys.argv[2:]:
 """
 GROUP = "{'$group': {'_id': '$n', 'sum': {'$sum': {'$add': ['$n', 1]}}}}"
 MODULES_MAX = {
-    "import velocity": 60,
+    "import velocity": 59,
     "jobs = velocity.open(sys.argv[1], storage_mode='persistent')['jobs']; jobs['a']": 24,
     "jobs.find_one({'n': 1}).id": 8,
     f"jobs.aggregate([{{'$match': {{'n': 1}}}}, {GROUP}])": 48,
