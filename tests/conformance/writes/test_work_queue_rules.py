@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import threading
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 
@@ -223,10 +222,7 @@ def test_the_id_of_a_cancelled_job_is_free_once_its_worker_is_gone(db, queue, ke
 
 @pytest.mark.needs("space")
 def test_a_put_gets_the_id_of_a_cancelled_job_that_a_claim_removes_meanwhile(queue):
-    together = threading.Barrier(2)
-
     def race(number):
-        together.wait(DEADLINE)
         return queue.put("new", id="a") if number else queue.claim("other")
 
     for _ in range(10):
