@@ -11,6 +11,7 @@ from __future__ import annotations
 import json
 import runpy
 import sys
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -42,6 +43,18 @@ class Reusing:
             self._db.drop_collection(name)
 
 
+class Unordered:
+    """Sorts the result that a verdict quotes in place of a refusal. Its order is unspecified."""
+
+    def refused(self, case: dict[str, Any], call: Callable[[], Any]) -> Any:
+        def result() -> Any:
+            found = call()
+            is_quoted = case["expect"] == "refused" and isinstance(found, list)
+            return sorted(found, key=repr) if is_quoted else found
+
+        return super().refused(case, result)  # type: ignore[misc]
+
+
 def verdict(runner: Any, case: dict[str, Any]) -> str:
     """Return what differs from the case's expected result."""
     runner.count = 0
@@ -52,7 +65,7 @@ def verdict(runner: Any, case: dict[str, Any]) -> str:
 
 
 def main(directory: str, *kinds: str) -> int:
-    new_runner = runpy.run_path(f"{directory}/run.py")["Runner"]
+    new_runner = type("Runner", (Unordered, runpy.run_path(f"{directory}/run.py")["Runner"]), {})
     cases = json.loads(Path(directory, "cases.json").read_text())
     cases = [case for case in cases if not kinds or case["do"] in kinds]
     embedded, sharded, failed = new_runner(), new_runner(), 0
