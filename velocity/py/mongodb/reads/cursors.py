@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections import OrderedDict
 from collections.abc import Callable, Generator, Iterable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from contextvars import ContextVar
 from functools import partial
 from itertools import islice
@@ -134,9 +134,15 @@ def repeating(read: Callable[[], T]) -> T:
 
 
 def _widening(read: Callable[[], T]) -> T:
-    while True:  # a projection has a finite number of fields
-        with suppress(WidenedError):
+    """`read` must keep its projection between calls, so that each field is widened only once."""
+    widened: set[str] = set()
+    while True:
+        try:
             return read()
+        except WidenedError as error:
+            if str(error) in widened:
+                raise
+            widened.add(str(error))
 
 
 @contextmanager

@@ -30,7 +30,7 @@ _ITEMS_MAX = 1 << 29  # more than a list can have
 
 
 class WidenedError(Exception):
-    """A projection now has more of the documents, so its query must be sent again."""
+    """A projection now has all of the named field, so its query must be sent again."""
 
 
 class Projection:
@@ -170,7 +170,7 @@ class Projection:
                         "Keep large values in other top-level fields than such times",
                     )
                     self.require([(name,)])
-                    raise WidenedError
+                    raise WidenedError(name)
         names = [ID, "_v", *metadata["order"]] if "order" in metadata else stored
         stored = {name: stored[name] for name in names if name in stored}
         for (name, *_), spec in self._lists.items():

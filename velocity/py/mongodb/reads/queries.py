@@ -8,7 +8,7 @@ from collections.abc import Callable, Generator, Iterable, Iterator, Mapping
 from contextlib import closing, suppress
 from decimal import Decimal
 from functools import partial
-from itertools import islice
+from itertools import chain, islice
 from typing import Any, NamedTuple
 
 from velocity._core.errors import SchemaError
@@ -31,6 +31,7 @@ from velocity.py.mongodb.reads.sorts import (
     key_of,
     sorted_differently,
     stored_order,
+    up_to_id,
     value_of,
     with_tie_breakers,
 )
@@ -95,7 +96,7 @@ class Query:
         native_types = source.definition.native_types
         self._compiled = Filter(filter, native_types=native_types)
         check_sort(order)
-        self.source, self.filter, self.order = source, filter, order
+        self.source, self.filter, self.order = source, filter, up_to_id(order)
         self.skip = min(skip, _COUNT_MAX)
         self.limit = None if limit is None else min(limit, _COUNT_MAX)
         self.translation = translate_for_indexes(source.definition, filter, order)
@@ -193,8 +194,14 @@ class Query:
             request = Request(((ID, 1),))
         if self.translation.exact:
             request = Request(request.order, self.skip, self.limit)
-        with closing(self._matches(request)) as records:
-            yield from islice(islice(records, self.skip - request.skip, None), self.limit)
+        with closing(self._in_order(request, ())) as records:
+            try:
+                first = list(islice(records, 1))
+            except MisorderedError:  # MongoDB rejects a tie-breaker of an index that it lacks
+                yield from self.find()
+                return
+            rest = islice(chain(first, records), self.skip - request.skip, None)
+            yield from islice(rest, self.limit)
 
     def _total_order(self) -> Sort:
         """Return the order with its tie-breakers, or none if the result needs no order."""
@@ -219,8 +226,9 @@ class Query:
         """
         order = ((path, -1),)
         if self.translation.exact:
+            keys = self.keys(order)
             with suppress(MisorderedError):
-                last = list(self.keys(order)._in_order(Request(order, 0, 1), order))
+                last = repeating(lambda: list(keys._in_order(Request(order, 0, 1), order)))
                 if all(type(value_of(each, path)) in _BELOW_LISTS for each in last):
                     return False
         return self._has_match({encode_path(path): {"$type": "array"}})

@@ -28,6 +28,7 @@ from velocity.py.mongodb.reads.sorts import (
     is_sorted_alike,
     key_of,
     stored_order,
+    up_to_id,
     value_of,
     with_tie_breakers,
 )
@@ -57,9 +58,7 @@ class _Result:
     """The matches of a query after its offset, each of them once."""
 
     def __init__(self, query: Query, order: Sort, batch: int) -> None:
-        paths = [path for path, _ in order]
-        self._order = order[: paths.index(ID) + 1] if ID in paths else order
-        self._query, self._batch = query, batch
+        self._query, self._order, self._batch = query, up_to_id(order), batch
         self._skip = query.skip  # what remains for the client
 
     def records(self) -> Records:

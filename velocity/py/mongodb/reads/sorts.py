@@ -22,6 +22,12 @@ def stored_order(order: Sort) -> Sort:
     return tuple((encode_path(path), int(direction)) for path, direction in order)
 
 
+def up_to_id(order: Sort) -> Sort:
+    """Drop the keys after the id. They decide nothing, but MongoDB could reject them."""
+    paths = [path for path, _ in order]
+    return order[: paths.index(ID) + 1] if ID in paths else order
+
+
 def with_tie_breakers(order: Sort, query: Stored, definition: Definition) -> Sort:
     """Extend an order, so that all pages of a query arrange equal documents in the same way.
 
