@@ -13,15 +13,16 @@ pytestmark = pytest.mark.filterwarnings("ignore::velocity.UsageWarning")
 AMBIGUOUS = {"n": 1, "a": [{"0": 1}], "b": [1, 2]}
 
 
-def assert_order(collection, sort, ids) -> None:
+def assert_order(collection, sort, ids, **filter) -> None:
     for rest in ([], [{"$set": {"m": 1}}], [{"$limit": 2}, {"$set": {"m": 1}}]):
-        assert [each["_id"] for each in collection.aggregate([{"$sort": dict(sort)}, *rest])] == ids
+        pipeline = [{"$match": filter}, {"$sort": dict(sort)}, *rest]
+        assert [each["_id"] for each in collection.aggregate(pipeline)] == ids
     for limit in (None, 1):
-        assert [each.id for each in collection.find({}, sort, limit)] == ids[:limit]
-    with collection.cursor({}, sort) as cursor:
+        assert [each.id for each in collection.find(filter, sort, limit)] == ids[:limit]
+    with collection.cursor(filter, sort) as cursor:
         assert [each.id for each in cursor] == ids
-    assert collection.find_one_and_update({}, {"$set": {"m": 1}}, sort=sort).id == ids[0]
-    assert collection.find_one_and_delete({}, sort=sort).id == ids[0]
+    assert collection.find_one_and_update(filter, {"$set": {"m": 1}}, sort=sort).id == ids[0]
+    assert collection.find_one_and_delete(filter, sort=sort).id == ids[0]
 
 
 @pytest.mark.parametrize("rest", [[("a.0", 1)], [("a", 1), ("b", 1)]], ids=str)
@@ -46,3 +47,19 @@ def test_a_sort_by_position_in_a_field_that_mixes_utc_offsets(db):
     trips.put("x", {"plan": {"stops": [utc], "booked": east}})
     trips.put("y", {"plan": {"stops": [east], "booked": utc}})
     assert_order(trips, [("plan.stops.0", 1)], ["y", "x"])
+
+
+def test_a_sort_by_parallel_lists_with_competing_indexes(db):
+    things = db.create_collection("things")
+    things.create_index("k")
+    things.create_index("j")
+    things.put("x", {"k": 1, "j": 1, "p": {"a": [1, 2], "b": [3, 4]}})
+    things.put("y", {"k": 1, "j": 1, "p": {"a": 0, "b": 0}})
+    assert_order(things, [("p.a", 1), ("p.b", 1)], ["y", "x"], k=1, j=1)
+
+
+def test_a_rejected_sort_is_still_sent_with_another_filter(db):
+    things, sort = db.create_collection("things"), [("a", 1), ("b", 1)]
+    things.put_many({"x": AMBIGUOUS, "y": {"n": 0}})
+    assert things.explain({}, sort=sort)["engine"]["sort"]
+    assert not things.explain({"n": 0}, sort=sort)["engine"]["sort"]

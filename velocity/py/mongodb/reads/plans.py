@@ -7,8 +7,9 @@ from collections.abc import Iterator
 from bson import CodecOptions, DatetimeConversion
 
 from velocity.py.language.arguments import Sort
+from velocity.py.mongodb.client.errors import RejectedError
 from velocity.py.mongodb.layout import Stored, has_position
-from velocity.py.mongodb.reads.sorts import stored_order
+from velocity.py.mongodb.reads.sorts import is_unsortable, stored_order
 from velocity.py.mongodb.reads.source import Source
 
 # A plan quotes its filter, in which a computed time is a date outside Python's range.
@@ -27,8 +28,12 @@ def has_flat_index(source: Source, query: Stored, order: Sort) -> bool:
         return False
     sort = dict(stored_order(order))
     command = {"find": source.definition.stored_name, "filter": query, "sort": sort, "limit": 1}
-    reply = plan_of(source, command, "queryPlanner")
-    stages = stages_of(reply)
+    try:
+        stages = stages_of(plan_of(source, command, "queryPlanner"))
+    except RejectedError as error:  # the planner tries competing indexes on some documents
+        if is_unsortable(error):
+            return False
+        raise
     return not any(each["stage"] == "SORT" or each.get("isMultiKey") for each in stages)
 
 

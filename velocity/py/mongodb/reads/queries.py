@@ -19,7 +19,7 @@ from velocity.py.language.arguments import Sort
 from velocity.py.language.expressions.sort import sorted_first
 from velocity.py.language.id_field import ID, names_id
 from velocity.py.mongodb.client import transfer
-from velocity.py.mongodb.client.errors import AMBIGUOUS_POSITION, AbortedError, RejectedError
+from velocity.py.mongodb.client.errors import AbortedError, RejectedError
 from velocity.py.mongodb.layout import Stored, encode_path, has_position, unexpired
 from velocity.py.mongodb.reads.cursors import BATCH, reading, repeating, results
 from velocity.py.mongodb.reads.filters import sortable_prefix
@@ -28,6 +28,7 @@ from velocity.py.mongodb.reads.plans import has_flat_index
 from velocity.py.mongodb.reads.projections import Projection, filter_paths, path_of
 from velocity.py.mongodb.reads.sorts import (
     is_sorted_alike,
+    is_unsortable,
     key_of,
     sorted_differently,
     stored_order,
@@ -45,7 +46,6 @@ _SKIPPED_MAX = 100  # documents that the client skips rather than ask for a plan
 _SPARE = 10  # candidates beyond twice the size of a page
 _LISTED_MAX = 10_000  # documents of a sorted stream that are kept rather than check all matches
 _BELOW_LISTS = int, float, Decimal, str
-_PARALLEL_LISTS = "parallel arrays"  # in the error for a sort by two lists of one document
 
 # The sorts that MongoDB has rejected lately, with their collections. A rejection aborts a
 # transaction, so a commit that repeats a query must not send such a sort again.
@@ -325,7 +325,7 @@ class Query:
     def _in_order(self, request: Request, order: Sort) -> Generator[Record, None, None]:
         """Yield the matches for as long as they are certainly in our order."""
         sort = self.source.definition.number, request.order
-        if sort in _rejected_sorts:
+        if self.source.session is not None and sort in _rejected_sorts:
             raise MisorderedError
         try:
             with closing(self._matches(request)) as records:
@@ -379,12 +379,6 @@ class Query:
                 self.received += 1
                 if matches(record):
                     yield record
-
-
-def is_unsortable(error: Exception) -> bool:
-    """Whether MongoDB cannot compute the sort key of a document."""
-    code = getattr(error.__cause__, "code", None)
-    return code == AMBIGUOUS_POSITION or _PARALLEL_LISTS in str(error)
 
 
 def _listed(names: Iterable[str]) -> str:

@@ -23,9 +23,10 @@ from velocity.py.mongodb.reads.id_table import IdTable, id_table
 from velocity.py.mongodb.reads.outages import Patience
 from velocity.py.mongodb.reads.positions import Range, ranges_after
 from velocity.py.mongodb.reads.projections import Projection, WidenedError, path_of
-from velocity.py.mongodb.reads.queries import MisorderedError, Query, Request, is_unsortable
+from velocity.py.mongodb.reads.queries import MisorderedError, Query, Request
 from velocity.py.mongodb.reads.sorts import (
     is_sorted_alike,
+    is_unsortable,
     key_of,
     stored_order,
     up_to_id,

@@ -10,12 +10,14 @@ from typing import Any
 from velocity.py.language.arguments import Sort
 from velocity.py.language.expressions.sort import sort_key
 from velocity.py.language.id_field import ID
+from velocity.py.mongodb.client.errors import AMBIGUOUS_POSITION
 from velocity.py.mongodb.definitions.definition import Definition
 from velocity.py.mongodb.definitions.indexes import KEYS_MAX, StoredIndex
 from velocity.py.mongodb.layout import Stored, decode_name, encode_path
 from velocity.py.storage.primitives import Record
 
 _POSITION = re.compile("0|[1-9][0-9]{0,8}")
+_PARALLEL_LISTS = "parallel arrays"  # in the error for a sort by two lists of one document
 
 
 def stored_order(order: Sort) -> Sort:
@@ -74,6 +76,12 @@ def _remaining(index: StoredIndex, order: Sort, query: Stored) -> Iterator[tuple
 def _is_fixed(query: Stored, path: str) -> bool:
     operators = query.get(path, ())
     return "$eq" in operators or "$in" in operators
+
+
+def is_unsortable(error: Exception) -> bool:
+    """Whether MongoDB cannot compute the sort key of a document."""
+    code = getattr(error.__cause__, "code", None)
+    return code == AMBIGUOUS_POSITION or _PARALLEL_LISTS in str(error)
 
 
 def is_sorted_alike(record: Record, order: Sort) -> bool:
