@@ -154,7 +154,9 @@ class Worker(ABC):
         for job in jobs:
             job._stop_renewal()
             logger.warning(
-                "abandoning the handler of %s: its lease or time limit has ended", named(job)
+                "abandoning the handler of %s, which may run again: its lease or time limit has "
+                "ended",
+                named(job),
             )
 
     def _adjust_runners(self) -> None:
