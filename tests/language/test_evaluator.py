@@ -125,6 +125,12 @@ def unordered(groups):
     return {order_key(each.pop("_id")): list(map(comparable, each.values())) for each in groups}
 
 
+def errors_of_each_document(collection, pipeline):
+    filters = ({"_id": each.id, **pipeline[0]["$match"]} for each in collection.values())
+    outcomes = (outcome(collection.aggregate, [{"$match": f}, *pipeline[1:]]) for f in filters)
+    return [each for each in outcomes if isinstance(each, str)]
+
+
 @pytest.mark.parametrize("noise", [0, 0.02])
 @pytest.mark.parametrize(
     "seed", [1, *(pytest.param(n, marks=pytest.mark.slow) for n in (2, 3))], indirect=True
@@ -136,9 +142,11 @@ def test_scans_and_cached_columns_are_the_same_as_python(db, seed, noise, seen):
     for _ in range(40):
         pipeline = [*make.some(make.stage, 0, 2), make.group(["$min", "$max"])]
         with python_only():
-            expected = unordered(outcome(collection.aggregate, pipeline))
+            expected = [unordered(outcome(collection.aggregate, pipeline))]
+            if isinstance(expected[0], str) and "$match" in pipeline[0]:  # it has no order
+                expected += errors_of_each_document(collection, pipeline)
         for _ in range(2):  # the second read caches the columns
-            assert unordered(outcome(collection.aggregate, pipeline)) == expected, pipeline
+            assert unordered(outcome(collection.aggregate, pipeline)) in expected, pipeline
         collection.put("d0000", make.document())
     assert seen["scans"] > 5 and seen["columns"]
 
