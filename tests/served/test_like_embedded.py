@@ -17,6 +17,7 @@ from uuid import UUID
 import pytest
 
 import velocity
+from support.interrupts import interrupting_signal
 from support.processes.owner import Owner
 from support.processes.programs import Program
 from support.waiting import DEADLINE, eventually, run_async
@@ -148,19 +149,16 @@ def test_exception_from_a_signal_handler_interrupts_the_wait(owner, db, tmp_path
         lambda: c.get("a"),
         lambda: velocity.open(tmp_path / "data", share=True, timeout=DEADLINE),
     )
-    before = signal.signal(signal.SIGVTALRM, interrupt)
-    try:
+    with interrupting_signal(interrupt) as number:
         for call in calls:
             assert c["a"]["n"] == 1
             owner.pause()
-            timer = Timer(0.02, signal.pthread_kill, (get_ident(), signal.SIGVTALRM))
+            timer = Timer(0.02, signal.pthread_kill, (get_ident(), number))
             with pytest.raises(type(error)) as caught:
                 timer.start()
                 call()
             assert caught.value is error
             owner.stop(signal.SIGCONT)
-    finally:
-        signal.signal(signal.SIGVTALRM, before)
 
 
 def test_handle_collected_by_a_server_thread_releases_the_directory(owner, tmp_path):

@@ -14,6 +14,7 @@ from functools import partial
 import pytest
 
 import velocity
+from support.interrupts import interrupting_signal
 from support.processes.children import run_in_fork
 from support.processes.programs import Program
 from support.serving import MailCaller, Raw
@@ -191,22 +192,19 @@ def test_reply_to_an_interrupted_call_is_discarded(db, server):
     def stop(*_):
         raise Stop
 
-    before = signal.signal(signal.SIGALRM, stop)
-    try:
-        with velocity.connect(server.addresses[0]) as remote:
-            users = remote["users"]
-            for n in range(30):
-                try:
-                    signal.setitimer(signal.ITIMER_REAL, 0.0005)
-                    while True:
-                        users.put("a", {"n": n})
-                except Stop:
-                    pass
-                assert users.put("b", {"n": n}) == n + 1
-                assert users["b"]["n"] == n
-    finally:
-        signal.setitimer(signal.ITIMER_REAL, 0)
-        signal.signal(signal.SIGALRM, before)
+    with interrupting_signal(stop, signal.SIGALRM), velocity.connect(server.addresses[0]) as remote:
+        users = remote["users"]
+        for n in range(30):
+            try:
+                signal.setitimer(signal.ITIMER_REAL, 0.0005)
+                while True:
+                    users.put("a", {"n": n})
+            except Stop:
+                pass
+            finally:
+                signal.setitimer(signal.ITIMER_REAL, 0)
+            assert users.put("b", {"n": n}) == n + 1
+            assert users["b"]["n"] == n
 
 
 def test_interrupted_mailbox_setup_leaves_the_client_usable(db, server, monkeypatch):

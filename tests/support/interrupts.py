@@ -11,16 +11,16 @@ from contextlib import contextmanager
 
 
 @contextmanager
-def interrupting_signal() -> Iterator[int]:
-    """Provide a signal whose handler raises KeyboardInterrupt."""
-    before = signal.signal(signal.SIGUSR1, signal.default_int_handler)
+def interrupting_signal(handler=signal.default_int_handler, number=signal.SIGUSR1) -> Iterator[int]:
+    """Provide a signal whose handler raises, by default KeyboardInterrupt."""
+    before = signal.signal(number, handler)
     gc.disable()  # an exception in a garbage collector callback would be swallowed
     try:
-        yield signal.SIGUSR1
+        yield number
     finally:
         gc.enable()
         gc.collect()  # collect this test's garbage before the next test
-        signal.signal(signal.SIGUSR1, before)
+        signal.signal(number, before)
 
 
 def interrupt_after(steps: int, number: int) -> None:
