@@ -148,8 +148,13 @@ class Servers:
         return self.directory / f"{port}.log"
 
     def _free_port(self) -> int:
+        """A closed connection keeps the system from assigning the port before its server binds."""
         while True:
-            with socket.create_server((HOST, 0)) as probe:
+            with (
+                socket.create_server((HOST, 0)) as probe,
+                socket.create_connection(probe.getsockname(), START_TIMEOUT),
+            ):
+                probe.accept()[0].close()
                 port: int = probe.getsockname()[1]
             if port not in self.processes:
                 return port
