@@ -14,7 +14,9 @@ from velocity import Schema, UsageWarning
 pydantic = pytest.importorskip("pydantic")
 pytestmark = [
     pytest.mark.needs("atomic"),
-    pytest.mark.filterwarnings("error::velocity.UsageWarning"),
+    pytest.mark.filterwarnings(
+        "error::velocity.UsageWarning", "ignore:created collection .* default consistency level"
+    ),
 ]
 
 

@@ -98,7 +98,7 @@ def test_a_function_that_has_committed_is_not_repeated(db):
 
 
 def test_a_lost_lease_is_not_retried(db):
-    queue = db.queue("jobs", lease=HOUR)
+    queue = db.queue("jobs", lease=HOUR, consistency=db["counters"].consistency)
     queue.put("work")
     job, calls = queue.claim(), []
     queue.jobs.delete(job.id)
