@@ -224,3 +224,16 @@ def test_watch_raises_when_the_ring_buffer_exceeds_max_memory():
         with pytest.raises(velocity.MemoryLimitError):
             users.watch()
         assert users.delete("u0") is True
+
+
+@pytest.mark.parametrize("id", [str, lambda _: "a"], ids=["inserts", "replacements"])
+def test_merging_the_files_of_many_restarts_retains_recent_history(persistent, id):
+    since = 0
+    for n in range(70):
+        with persistent.open() as db:
+            users = db.create_collection("users", if_not_exists=True)
+            eventually(lambda db=db: db.stats().segments <= 33)
+            events = drain(users.watch(since=since))
+            assert [event.document["n"] for event in events] == [n - 1][:n]
+            since = events[-1] if events else 0
+            users.put(id(n), {"n": n})

@@ -440,11 +440,12 @@ void compaction_begin(vel_engine *e) {
     if (!e->directory || e->options.read_only) return;
     pthread_mutex_lock(&e->commit_lock);
     bool urgent = compaction_merges(&e->log) > MERGES_AT_OPEN,
-         worthwhile = compaction_is_worthwhile(e);
+         worthwhile = compaction_is_worthwhile(e), merges = compaction_should_merge(e);
     pthread_mutex_unlock(&e->commit_lock);
     /* A failure is recorded for the health check. */
     if (urgent) (void)engine_compact(e, COMPACT_SMALL, &reclaimed, &error);
     else if (worthwhile) background_wake_compactor(e);
+    else if (merges) background_request_merge(e);
 }
 
 vel_status engine_compact(vel_engine *e, compact_extent extent, uint64_t *reclaimed,
@@ -455,7 +456,8 @@ vel_status engine_compact(vel_engine *e, compact_extent extent, uint64_t *reclai
     if (status) return status;
     compaction k = {.e = e, .picker = {.e = e, .extent = extent}, .error = error};
     k.picker.compress = extent == COMPACT_ALL;
-    bool for_garbage = extent != COMPACT_OLD;  /* writers on a full disk wait for such a pass */
+    /* Writers on a full disk wait for such a pass. */
+    bool for_garbage = extent != COMPACT_OLD && extent != COMPACT_SMALL;
     error_begin(error);
     pthread_mutex_lock(&e->compaction_lock);
     pthread_mutex_lock(&e->catalog_lock);
@@ -475,7 +477,7 @@ vel_status engine_compact(vel_engine *e, compact_extent extent, uint64_t *reclai
         status = compact_pass(&k);
     }
     if ((int64_t)k.reclaimed < 0) k.reclaimed = 0;  /* merging alone may cost a few bytes */
-    if (for_garbage) record_pass(&k, status);
+    if (extent != COMPACT_OLD) record_pass(&k, status);
     else record_compression(&k, status);
     if (k.for_jobs || extent == COMPACT_ALL) reserve_renew_allowance(&e->log.reserve);
     if (for_garbage) background_notify_pass(e, PASS_ENDS);

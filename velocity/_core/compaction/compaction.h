@@ -9,8 +9,8 @@
 #include "db/engine.h"
 
 typedef enum {
-    COMPACT_SMALL,        /* merge small adjacent segments */
-    COMPACT_WORTHWHILE,   /* also rewrite the segments with enough garbage */
+    COMPACT_SMALL,        /* merge small adjacent segments, except the newest ones */
+    COMPACT_WORTHWHILE,   /* merge those too, and rewrite the segments with enough garbage */
     COMPACT_ALL,          /* also rewrite those with any garbage, then continue as COMPACT_PLAIN */
     COMPACT_PLAIN,        /* only compress the segments that no feed reader has yet to read */
     COMPACT_OLD           /* likewise, but only one, and not the last CHANGES_HELD_MAX of the log */
@@ -19,6 +19,8 @@ typedef enum {
 vel_status engine_compact(vel_engine *e, compact_extent extent, uint64_t *reclaimed,
                           vel_error *error);
 bool compaction_is_worthwhile(vel_engine *e);  /* requires commit_lock */
+/* Whether a COMPACT_SMALL pass is due. Requires: commit_lock. */
+bool compaction_should_merge(vel_engine *e);
 /* Whether a COMPACT_OLD pass is due. Requires: commit_lock. */
 bool compaction_should_compress(vel_engine *e);
 

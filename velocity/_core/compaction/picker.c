@@ -7,6 +7,8 @@
 #define GARBAGE_RATIO 4                       /* garbage must exceed 1/4 of the log */
 #define MERGES_MAX 32                         /* merge when more segments than this could be merged
                                                * into their predecessor */
+#define UNMERGED 8                            /* the newest segments, which COMPACT_SMALL leaves for
+                                               * the streams that resume after a restart */
 
 static uint64_t dead_puts(const vel_segment *s) { return s->put_bytes - s->live_bytes; }
 
@@ -43,11 +45,20 @@ static uint64_t tolerated_garbage(const vel_engine *e) {
     return file_system_free(e->directory->fd) < CHANGES_FREE_MIN ? 0 : dropped;
 }
 
+static bool may_compact(const vel_engine *e) {
+    if (e->options.read_only) return false;
+    return !e->compaction_delay || clock_monotonic_ns() >= e->compaction_next;
+}
+
+bool compaction_should_merge(vel_engine *e) {
+    engine_requires_lock(e);
+    return may_compact(e) && compaction_merges(&e->log) > MERGES_MAX;
+}
+
 bool compaction_is_worthwhile(vel_engine *e) {
     engine_requires_lock(e);
     uint64_t garbage = 0, used = 0, live = 0;
-    if (e->options.read_only) return false;
-    if (e->compaction_delay && clock_monotonic_ns() < e->compaction_next) return false;
+    if (!may_compact(e)) return false;
     for (uint32_t i = 0; i < e->log.count; i++) {
         const vel_segment *s = e->log.list[i];
         if (!s->corrupt) garbage += garbage_of(s);
@@ -55,8 +66,7 @@ bool compaction_is_worthwhile(vel_engine *e) {
         live += s->live_bytes;
     }
     if (live && is_excessive(garbage, used)) garbage -= tolerated_garbage(e);
-    return is_excessive(garbage, used) || compaction_merges(&e->log) > MERGES_MAX ||
-           e->log.obsolete_bytes;
+    return is_excessive(garbage, used) || e->log.obsolete_bytes;
 }
 
 /* The last frame that is followed by CHANGES_HELD_MAX of sealed or active segments; 0: none. Later
@@ -88,7 +98,10 @@ bool compaction_should_compress(vel_engine *e) {
 void compaction_hold(compaction_picker *c) {
     engine_requires_lock(c->e);
     c->held = compaction_only_compresses(c) ? changes_unread(c->e) : changes_held(c->e);
-    uint64_t limit = c->extent == COMPACT_OLD ? last_old_seq(&c->e->log) : UINT64_MAX;
+    const vel_log *log = &c->e->log;
+    uint64_t limit = c->extent == COMPACT_OLD ? last_old_seq(log) : UINT64_MAX;
+    if (c->extent == COMPACT_SMALL)
+        limit = log->count > UNMERGED ? log->list[log->count - UNMERGED - 1]->last_seq : 0;
     if (c->held > limit) c->held = limit;
 }
 

@@ -141,7 +141,7 @@ struct vel_engine {
     pthread_mutex_t wake_lock;          /* innermost; guards stop, *_requested and the conditions */
     pthread_cond_t flusher_wake, compactor_wake, preallocator_wake, checkpointer_wake, space_wake;
     bool stop, flush_requested, compaction_requested, preallocation_requested, checkpoint_requested;
-    bool compression_requested;
+    bool compression_requested, merge_requested;
     int64_t compression_next;           /* ns: no COMPACT_OLD pass before then; commit_lock */
     int64_t retry_at;                   /* ns: see background_retry_later; 0: none; wake_lock */
     uint64_t passes_begun, passes_ended, reclaim_count;  /* of compaction; wake_lock */

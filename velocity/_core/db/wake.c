@@ -31,6 +31,10 @@ void background_wake_compactor(vel_engine *e) {
     wake(e, &e->compaction_requested, &e->compactor_wake, &e->compactor_started);
 }
 
+void background_request_merge(vel_engine *e) {
+    wake(e, &e->merge_requested, &e->compactor_wake, &e->compactor_started);
+}
+
 void background_request_compression(vel_engine *e) {
     wake(e, &e->compression_requested, &e->compactor_wake, &e->compactor_started);
 }

@@ -12,6 +12,7 @@
  * holding any lock except wake_lock. */
 void background_wake_flusher(vel_engine *e);
 void background_wake_compactor(vel_engine *e);
+void background_request_merge(vel_engine *e);  /* a COMPACT_SMALL pass */
 void background_request_compression(vel_engine *e);  /* wakes the compactor for COMPACT_OLD */
 void background_wake_preallocator(vel_engine *e);
 void background_wake_checkpointer(vel_engine *e);

@@ -81,10 +81,12 @@ static bool flusher_work(vel_engine *e, uint64_t *stored) {
     slab_trim(&e->slab);
     ids_trim(e);
     bool worthwhile = e->directory && compaction_is_worthwhile(e);
-    bool compresses = e->directory && !worthwhile && compaction_should_compress(e);
+    bool merges = e->directory && !worthwhile && compaction_should_merge(e);
+    bool compresses = e->directory && !worthwhile && !merges && compaction_should_compress(e);
     pthread_mutex_unlock(&e->commit_lock);
     buffers_trim();
     if (worthwhile) background_wake_compactor(e);
+    if (merges) background_request_merge(e);
     if (compresses) background_request_compression(e);
     if (checkpoint_is_due(e)) background_wake_checkpointer(e);
     return reap_failed;
@@ -112,16 +114,23 @@ static void compactor_throttle(vel_engine *e, int64_t took) {
     pthread_mutex_unlock(&e->wake_lock);
 }
 
+/* Requires wake_lock. */
+static bool compactor_is_requested(const vel_engine *e) {
+    return e->compaction_requested || e->merge_requested || e->compression_requested;
+}
+
 static void *compactor_main(void *argument) {
     platform_name_thread("vel-compact");
     vel_engine *e = argument;
     vel_error error;
     for (;;) {
         pthread_mutex_lock(&e->wake_lock);
-        while (!e->stop && !e->compaction_requested && !e->compression_requested)
+        while (!e->stop && !compactor_is_requested(e))
             pthread_cond_wait(&e->compactor_wake, &e->wake_lock);
-        compact_extent extent = e->compaction_requested ? COMPACT_WORTHWHILE : COMPACT_OLD;
-        e->compaction_requested = e->compression_requested = false;
+        compact_extent extent = e->compaction_requested ? COMPACT_WORTHWHILE
+                                : e->merge_requested    ? COMPACT_SMALL
+                                                        : COMPACT_OLD;
+        e->compaction_requested = e->merge_requested = e->compression_requested = false;
         bool stop = e->stop;
         pthread_mutex_unlock(&e->wake_lock);
         if (stop) return NULL;
@@ -215,7 +224,7 @@ static void *preallocator_main(void *argument) {
  * that fails to start is retried on its next request. Requires wake_lock. */
 static void start_requested(vel_engine *e) {
     if (e->stop) return;
-    if ((e->compaction_requested || e->compression_requested) && !e->compactor_started) {
+    if (compactor_is_requested(e) && !e->compactor_started) {
         e->compactor_started = !thread_start(&e->compactor, compactor_main, e);
         if (!e->compactor_started) {  /* release the writers that wait for a pass */
             e->passes_ended = ++e->passes_begun;
