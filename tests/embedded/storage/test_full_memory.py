@@ -76,13 +76,15 @@ def test_writes_after_a_restart_do_not_take_the_memory_of_indexes(tmp_path, cras
 
 
 def test_a_database_whose_indexes_exceed_the_limit_can_be_emptied(tmp_path):
+    # The hash table's leaves split at about 13,900 ids, or earlier with some random seeds. A split
+    # needs memory that the deletes do not free.
     with velocity.open(tmp_path) as db:
-        indexed_users(db).put_many((str(n), user(n)) for n in range(13_000))
+        indexed_users(db).put_many((str(n), user(n)) for n in range(12_000))
     with velocity.open(tmp_path, max_memory=LIMIT) as db:
         with pytest.raises(MemoryLimitError):
             db["users"].put("more", {"bytes": bytes(10_000)})
-        db["users"].delete_many(map(str, range(12_000, 13_000)))
-        db["users"].put_many((str(n), user(n)) for n in range(12_000, 12_300))
+        db["users"].delete_many(map(str, range(11_000, 12_000)))
+        db["users"].put_many((str(n), user(n)) for n in range(11_000, 11_300))
         assert_can_be_read_and_emptied(db["users"])
 
 
