@@ -12,7 +12,6 @@ import os
 import shlex
 import shutil
 import signal
-import socket
 import subprocess
 import sys
 import urllib.request
@@ -21,6 +20,7 @@ from contextlib import ExitStack, contextmanager
 import pytest
 
 import velocity
+from support.cluster.clusters import free_ports
 from support.processes.owner import Owner
 from support.processes.programs import Program
 from support.waiting import DEADLINE, eventually, repeat_until
@@ -97,16 +97,10 @@ def write_application(tmp_path, text, **settings):
     (tmp_path / "web.py").write_text(text)
 
 
-def free_port():
-    with socket.socket() as found:
-        found.bind(("127.0.0.1", 0))
-        return found.getsockname()[1]
-
-
 @contextmanager
 def serving(tmp_path, *command):
     """Run a server in its own process group. Yield a function that sends it a request."""
-    port = free_port()
+    (port,) = free_ports(1)
     paths = os.pathsep.join([*sys.path, str(tmp_path)])
     log = tmp_path / "server.log"
     with open(log, "wb") as output:
