@@ -237,3 +237,21 @@ def test_merging_the_files_of_many_restarts_retains_recent_history(persistent, i
             assert [event.document["n"] for event in events] == [n - 1][:n]
             since = events[-1] if events else 0
             users.put(id(n), {"n": n})
+
+
+def test_compacting_old_garbage_does_not_merge_the_newest_segments(persistent):
+    with persistent.open() as db:
+        db.create_collection("users").put("large", {"data": bytes(2 << 20)})
+    for n in range(32):
+        with persistent.open() as db:
+            db["users"].put(str(n), {})
+    with persistent.open() as db:
+        holding = db["users"].watch(since=0)  # postpones the pass until the next open
+        db["users"].put("large", {})
+        since = db.stats().sequence
+        db["users"].put("missed", {})
+    holding.close()
+    with persistent.open() as db:
+        eventually(lambda: db.stats().compactions)
+        assert [event.id for event in drain(db["users"].watch(since=since))] == ["missed"]
+        assert db.stats().segments < 12

@@ -10,8 +10,8 @@
 
 typedef enum {
     COMPACT_SMALL,        /* merge small adjacent segments, except the newest ones */
-    COMPACT_WORTHWHILE,   /* merge those too, and rewrite the segments with enough garbage */
-    COMPACT_ALL,          /* also rewrite those with any garbage, then continue as COMPACT_PLAIN */
+    COMPACT_WORTHWHILE,   /* also rewrite the segments with enough garbage */
+    COMPACT_ALL,          /* include the newest and any garbage, then continue as COMPACT_PLAIN */
     COMPACT_PLAIN,        /* only compress the segments that no feed reader has yet to read */
     COMPACT_OLD           /* likewise, but only one, and not the last CHANGES_HELD_MAX of the log */
 } compact_extent;

@@ -7,8 +7,7 @@
 #define GARBAGE_RATIO 4                       /* garbage must exceed 1/4 of the log */
 #define MERGES_MAX 32                         /* merge when more segments than this could be merged
                                                * into their predecessor */
-#define UNMERGED 8                            /* the newest segments, which COMPACT_SMALL leaves for
-                                               * the streams that resume after a restart */
+#define RECENT_SEGMENTS 8                     /* see is_recent */
 
 static uint64_t dead_puts(const vel_segment *s) { return s->put_bytes - s->live_bytes; }
 
@@ -98,10 +97,7 @@ bool compaction_should_compress(vel_engine *e) {
 void compaction_hold(compaction_picker *c) {
     engine_requires_lock(c->e);
     c->held = compaction_only_compresses(c) ? changes_unread(c->e) : changes_held(c->e);
-    const vel_log *log = &c->e->log;
-    uint64_t limit = c->extent == COMPACT_OLD ? last_old_seq(log) : UINT64_MAX;
-    if (c->extent == COMPACT_SMALL)
-        limit = log->count > UNMERGED ? log->list[log->count - UNMERGED - 1]->last_seq : 0;
+    uint64_t limit = c->extent == COMPACT_OLD ? last_old_seq(&c->e->log) : UINT64_MAX;
     if (c->held > limit) c->held = limit;
 }
 
@@ -144,10 +140,17 @@ static bool is_eligible(const compaction_picker *c, const vel_segment *s) {
     return !s->corrupt || (c->extent == COMPACT_ALL && s->corrupt != c->pass);
 }
 
+/* Streams resume in the newest segments after a restart, so only garbage or a full compaction is a
+ * reason to discard their history. */
+static bool is_recent(const compaction_picker *c, uint32_t position) {
+    return position + RECENT_SEGMENTS >= c->e->log.count;
+}
+
 bool compaction_is_dead(const compaction_picker *c, uint32_t position) {
     engine_requires_lock(c->e);
     const vel_segment *s = c->e->log.list[position];
     if (!is_eligible(c, s) || s->live_bytes) return false;
+    if (c->extent == COMPACT_SMALL && is_recent(c, position)) return false;
     return !s->tombstone_bytes || compaction_older_clean(c->e, position, s->max_stamp);
 }
 
@@ -173,7 +176,8 @@ uint32_t compaction_inputs_end(const compaction_picker *c, uint32_t position) {
     for (; end < log->count && is_eligible(c, log->list[end]); end++) {
         bool garbage = is_worthwhile(c, end);
         bytes += surviving_bytes(log->list[end]);
-        if (!garbage && !c->merge) break;
+        bool merges = c->merge && (c->compress || !is_recent(c, end));
+        if (!garbage && !merges) break;
         if (end > position && (c->one_input || bytes > (garbage ? size : merged))) break;
         any |= garbage;
     }
