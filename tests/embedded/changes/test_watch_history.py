@@ -226,6 +226,7 @@ def test_watch_raises_when_the_ring_buffer_exceeds_max_memory():
         assert users.delete("u0") is True
 
 
+@pytest.mark.needs("single_node", "watch")  # a cluster counts the segments of several engines
 @pytest.mark.parametrize("id", [str, lambda _: "a"], ids=["inserts", "replacements"])
 def test_merging_the_files_of_many_restarts_retains_recent_history(persistent, id):
     since = 0
@@ -239,6 +240,7 @@ def test_merging_the_files_of_many_restarts_retains_recent_history(persistent, i
             users.put(id(n), {"n": n})
 
 
+@pytest.mark.needs("sequence_numbers", "watch")
 def test_compacting_old_garbage_does_not_merge_the_newest_segments(persistent):
     with persistent.open() as db:
         db.create_collection("users").put("large", {"data": bytes(2 << 20)})
