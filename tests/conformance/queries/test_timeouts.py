@@ -83,6 +83,15 @@ def test_pipelines_are_interrupted(db):
     assert_time_out(db, [(db["items"].aggregate, each) for each in pipelines])
 
 
+def test_constant_expressions_are_interrupted(db):
+    """A backend may evaluate them while it plans the pipeline."""
+    numbers, endless = {"$range": [0, 10_000]}, 0
+    for _ in range(3):
+        endless = {"$reduce": {"input": numbers, "initialValue": 0, "in": endless}}
+    pipeline = [{"$set": {"size": {"$size": numbers}}}, {"$set": {"total": endless}}]
+    assert_time_out(db, [(db["items"].aggregate, pipeline)], timeout=0.2)
+
+
 @pytest.mark.needs("single_node")
 @pytest.mark.parametrize("stage", ["$out", "$merge"])
 def test_an_interrupted_pipeline_writes_nothing(db, stage):

@@ -13,7 +13,7 @@ from datetime import date, datetime
 from decimal import Decimal
 from typing import Any
 
-from velocity._core.errors import VelocityError
+from velocity._core.errors import QueryTimeoutError, VelocityError
 from velocity.py.language.expressions.compiler import Compiler
 from velocity.py.language.expressions.values import MISSING
 from velocity.py.language.id_field import ID
@@ -168,6 +168,8 @@ class Translator:
                 return Term("$$REMOVE", NULL)
             shape = NULL if value is None else shape_of(_TYPES[type(value)])
             code = {"$literal": encode_value(value, offsets)}
+        except QueryTimeoutError:
+            raise
         except (KeyError, TypeError, VelocityError):
             raise UntranslatableError("one of the constants") from None
         return Term(code, shape, {"$literal": offsets} if any(offsets) else None, value)
