@@ -79,6 +79,7 @@ class Run:
         """Run this many steps and close the database."""
         for name in ("one", "two"):
             self._create(name)
+            self.settle()
         for _ in range(steps):
             kind = self._chance.choices(list(STEPS), STEPS.values())[0]
             if not self.states[-1]:
