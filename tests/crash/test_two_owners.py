@@ -89,7 +89,27 @@ def test_simultaneous_starts_give_one_owner(start, tmp_path, rounds):
         winners = [each for each in racing if each.succeeds()]
         assert len(winners) == 1 or (with_host and not winners)  # each has seen the other
         for each in winners:
-            each("close()")
+            try:
+                each("close()")
+            except Refused as error:  # the host wrote its line late, before it gave up
+                assert with_host and each is not racing[-1] and REPLACED in str(error)
+
+
+def test_host_that_pauses_while_locking_gives_one_owner_and_loses_no_write(start, tmp_path):
+    host, sandbox, winners = start(**HOST, clock_rate=PATIENT), start(clock_rate=PATIENT), set()
+    for call in range(1, 6):
+        path = tmp_path / str(call)
+        host.send(f"imitate(stops_at={call}), own('{path}'), put('host')")
+        assert host.stops_before_replying()
+        sandbox.send(f"own('{path}'), put('sandbox')")
+        name, winner = ("sandbox", sandbox) if sandbox.succeeds() else ("host", host)
+        host.resume()
+        assert host.succeeds() == (winner is host), call
+        winner.send("close()")
+        assert winner.succeeds() or winner is sandbox, call
+        assert stored_ids(path) == {name}, call
+        winners.add(name)
+    assert winners == {"host", "sandbox"}
 
 
 @pytest.mark.parametrize("mount", [{}, HOST], ids=["sandbox", "host"])
