@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import subprocess
 import sys
+import threading
 from contextlib import ExitStack
 
 import pytest
@@ -13,6 +14,7 @@ import velocity
 from support.mongodb import TIMEOUT, new_database, new_servers
 from support.processes.programs import Program
 from support.threads import run_threads
+from support.waiting import eventually
 
 JOBS, WORKERS = 60, 3
 WORKER = """
@@ -125,3 +127,41 @@ def test_a_partial_index_does_not_let_two_threads_claim_one_job(yielding_db, wai
         return [job["rank"] for job in claims]
 
     assert sorted(sum(run_threads(work, 6), [])) == list(range(JOBS))
+
+
+def test_threads_that_start_together_share_their_rules(db, jobs):
+    """A thread whose rules were replaced would read before it writes, and lose every race."""
+    cache, definition, found = db._backend.rules, jobs._source.definition, set()
+    for _ in range(20):
+        cache.clear()
+        found.clear()
+        run_threads(lambda _: found.add(cache.get(definition)), 8)
+        assert len(found) == 1
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("call", ["update", "find_one_and_update"])
+def test_change_of_the_definition_starves_no_writer(db, call):
+    counters = db.create_collection(call, shard=False)
+    counters.put("a", {"n": 0})
+    target, counts, done = "a" if call == "update" else {}, [0] * 6, threading.Event()
+
+    def work(number):
+        try:
+            if number == len(counts):
+                for path in "xyz":
+                    counters.create_index(path)
+                    await_progress()
+                return
+            while not done.is_set():
+                getattr(counters, call)(target, {"$inc": {"n": 1}})
+                counts[number] += 1
+        finally:
+            done.set()
+
+    def await_progress():
+        before = list(counts)
+        eventually(lambda: done.is_set() or all(new > old for new, old in zip(counts, before)))
+
+    run_threads(work, len(counts) + 1)
+    assert counters["a"]["n"] == sum(counts)

@@ -1461,7 +1461,7 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
             documents = [project(each) for each in checked(documents)]
         return QueryResult(documents, has_more, total, self, filter)
 
-    _apply_operators = filtered_writes.apply_operators
+    _apply_operators: Callable[..., int] = filtered_writes.apply_operators
     _upsert = upsert_by_id
     _claim: Callable[..., Document | None] = filtered_writes.claim
     _insert_unless_found = filtered_writes.insert_unless_found

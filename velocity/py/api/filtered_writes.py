@@ -164,7 +164,12 @@ class FilteredWrite:
 
 
 def apply_operators(
-    collection: Collection, id: str, operators: Any, ttl: TimeToLive | None, array_filters: Any
+    collection: Collection,
+    id: str,
+    operators: Any,
+    ttl: TimeToLive | None,
+    array_filters: Any,
+    after_conflict: Callable[[], None] = lambda: None,
 ) -> int:
     """Collection.update with operators or a pipeline."""
     update = CompiledUpdate(collection, operators, None, array_filters)
@@ -172,6 +177,7 @@ def apply_operators(
         while attempts.begin() and (document := collection.get(id)) is not None:
             if (written := update.apply(document, ttl)) is not None:
                 return written.version
+            after_conflict()
     update.change()  # an invalid update is reported first
     raise collection._not_found(id)
 
@@ -189,6 +195,7 @@ def claim(
     create: NewDocument = new_document,
     returns_stored: bool = False,
     compile: Callable[..., CompiledUpdate] = CompiledUpdate,
+    after_conflict: Callable[[], None] = lambda: None,
 ) -> Any:
     """Collection.find_one_and_update. With `returns_stored`, `before_write` only checks the new
     document, and the result is that document with its revision."""
@@ -226,6 +233,7 @@ def claim(
                     return written
             elif (written := update.apply(old, ttl)) is not None:
                 return written if return_new else old
+            after_conflict()
 
 
 def take(

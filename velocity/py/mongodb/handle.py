@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from contextlib import suppress
+from functools import partial
 from typing import Any, TypeVar
 
 from velocity._core.document import Document
@@ -10,6 +12,7 @@ from velocity._core.engine import CASResult
 from velocity._core.errors import NotFoundError, SchemaError
 from velocity._core.foreign import Fields, TimeToLive
 from velocity.py.api import filtered_writes
+from velocity.py.api.attempts import Attempts
 from velocity.py.api.backend import Op, OpKind
 from velocity.py.api.collection import Collection, Level
 from velocity.py.api.methods import Timeout, intercepted
@@ -31,10 +34,15 @@ from velocity.py.mongodb.reads.projections import Projection
 from velocity.py.mongodb.writes import claims, clearing
 from velocity.py.mongodb.writes.edits import CONVERSION_FAILED, Unsuitable
 from velocity.py.mongodb.writes.filtered import ShardWrite
+from velocity.py.mongodb.writes.rules import Rules
 from velocity.py.mongodb.writes.single import SingleWrites
 from velocity.py.records.results import CASRequest
 
 T = TypeVar("T")
+
+
+class _OutdatedError(Exception):
+    """The rules with which a call began have been replaced."""
 
 
 class MongoCollection(QueryingCollection):
@@ -83,6 +91,26 @@ class MongoCollection(QueryingCollection):
             self._backend.invalidate_scans(self._number, [id] if isinstance(id, str) else None)
         return general()
 
+    def _update_one(
+        self, direct: Callable[[SingleWrites], T], general: Callable[..., T], id: Any = None
+    ) -> T:
+        """Like `_either`, but start over after a conflict if the definition has changed.
+
+        The general path reads first, so rivals that have returned to direct writes would starve it.
+        """
+        attempts = Attempts("the update", cause="changes of the definition")
+        while attempts.begin():
+            check = partial(self._require_rules, self._rules())
+            with suppress(_OutdatedError):
+                return self._either(direct, partial(general, after_conflict=check), id)
+
+    def _rules(self) -> Rules:
+        return self._backend.rules.get(self._source.definition)
+
+    def _require_rules(self, rules: Rules) -> None:
+        if self._rules() is not rules:
+            raise _OutdatedError
+
     def _write_one(
         self, kind: OpKind, id: str, fields: Any, ttl: TimeToLive | None, consistency: Level
     ) -> int:
@@ -97,9 +125,9 @@ class MongoCollection(QueryingCollection):
         self, id: str, operators: Any, ttl: TimeToLive | None, array_filters: Any
     ) -> int:
         arguments = id, self._reusable(operators), ttl, array_filters
-        return self._either(
+        return self._update_one(
             lambda writes: writes.apply_operators(*arguments),
-            lambda: filtered_writes.apply_operators(self, *arguments),
+            partial(filtered_writes.apply_operators, self, *arguments),
             id,
         )
 
@@ -188,7 +216,7 @@ class MongoCollection(QueryingCollection):
 
         changes = self._reusable(changes)
         arguments = filter, changes, sort, upsert, return_new, ttl, array_filters
-        return self._either(direct, lambda: filtered_writes.claim(self, *arguments))
+        return self._update_one(direct, partial(filtered_writes.claim, self, *arguments))
 
     def _take(self, filter: Mapping[str, Any], sort: Any) -> Document | None:
         return self._take_for(None, filter, sort)

@@ -108,8 +108,10 @@ class RulesCache:
         rules = self._rules.get(definition.number)
         if rules is None or rules.definition is not definition:
             with self._lock:
-                self._stage = self._stage or Stage(self._default)
-                rules = self._rules[definition.number] = Rules(self._stage, definition)
+                rules = self._rules.get(definition.number)
+                if rules is None or rules.definition != definition:
+                    self._stage = self._stage or Stage(self._default)
+                    rules = self._rules[definition.number] = Rules(self._stage, definition)
         return rules
 
     def clear(self) -> None:
