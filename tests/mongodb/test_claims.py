@@ -165,3 +165,27 @@ def test_change_of_the_definition_starves_no_writer(db, call):
 
     run_threads(work, len(counts) + 1)
     assert counters["a"]["n"] == sum(counts)
+
+
+def test_upsert_that_loses_the_insert_does_not_starve(db):
+    counters = db.create_collection("upserted", shard=False)
+    counts, done = [0] * 6, threading.Event()
+
+    def work(number):
+        try:
+            while not (done.is_set() or all(counts)):
+                counters.find_one_and_update({"_id": "a"}, {"$inc": {"n": 1}}, upsert=True)
+                counts[number] += 1
+        finally:
+            done.set()
+
+    run_threads(work, len(counts))
+    assert counters["a"]["n"] == sum(counts)
+
+
+def test_default_converts_the_iterators_of_a_claim_once(url, jobs):
+    jobs.put_many((id, {"name": id}) for id in "ab")
+    with velocity.connect(url, timeout=TIMEOUT, default=list) as db:
+        others, pipeline = {"name": {"$nin": iter("a")}}, [{"$set": {"tags": iter("xy")}}]
+        job = db[jobs.name].find_one_and_update(others, pipeline, "name")
+    assert (job.id, job["tags"]) == ("b", ["x", "y"])

@@ -198,7 +198,8 @@ def claim(
     after_conflict: Callable[[], None] = lambda: None,
 ) -> Any:
     """Collection.find_one_and_update. With `returns_stored`, `before_write` only checks the new
-    document, and the result is that document with its revision."""
+    document, and the result is that document with its revision. `after_conflict` is called when a
+    match has changed before its write, and may raise."""
     returns_stored = return_new and (returns_stored or before_write is None)
     filter = collection._plain_filter(filter)
     update = compile(collection, changes, filter, array_filters)
@@ -233,7 +234,8 @@ def claim(
                     return written
             elif (written := update.apply(old, ttl)) is not None:
                 return written if return_new else old
-            after_conflict()
+            if old is not None:
+                after_conflict()
 
 
 def take(

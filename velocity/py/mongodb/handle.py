@@ -42,7 +42,11 @@ T = TypeVar("T")
 
 
 class _OutdatedError(Exception):
-    """The rules with which a call began have been replaced."""
+    """The reason for which a call took the general path may no longer hold."""
+
+
+def _start_over() -> None:
+    raise _OutdatedError
 
 
 class MongoCollection(QueryingCollection):
@@ -98,7 +102,7 @@ class MongoCollection(QueryingCollection):
 
         The general path reads first, so rivals that have returned to direct writes would starve it.
         """
-        attempts = Attempts("the update", cause="changes of the definition")
+        attempts = Attempts("the update")
         while attempts.begin():
             check = partial(self._require_rules, self._rules())
             with suppress(_OutdatedError):
@@ -109,7 +113,7 @@ class MongoCollection(QueryingCollection):
 
     def _require_rules(self, rules: Rules) -> None:
         if self._rules() is not rules:
-            raise _OutdatedError
+            _start_over()
 
     def _write_one(
         self, kind: OpKind, id: str, fields: Any, ttl: TimeToLive | None, consistency: Level
@@ -124,16 +128,18 @@ class MongoCollection(QueryingCollection):
     def _apply_operators(
         self, id: str, operators: Any, ttl: TimeToLive | None, array_filters: Any
     ) -> int:
-        arguments = id, self._reusable(operators), ttl, array_filters
+        arguments = id, self._reusable(operators), ttl, self._reusable(array_filters)
         return self._update_one(
             lambda writes: writes.apply_operators(*arguments),
             partial(filtered_writes.apply_operators, self, *arguments),
             id,
         )
 
-    def _reusable(self, update: Any) -> Any:
+    def _reusable(self, argument: Any) -> Any:
         """Apply `default` once for both paths, because it may consume an iterator."""
-        return update if self._backend.default is None else self._plain(update)
+        if self._backend.default is None or not isinstance(argument, (Mapping, list, tuple)):
+            return argument
+        return self._converted(argument)
 
     def _rewrite(
         self,
@@ -205,18 +211,24 @@ class MongoCollection(QueryingCollection):
         *,
         returned: dict[str, bool] | None = None,
     ) -> Document | None:
+        filter, must_insert = self._plain_filter(filter), False
+        changes, array_filters = self._reusable(changes), self._reusable(array_filters)
+
         def direct(writes: SingleWrites) -> Document | None:
+            nonlocal must_insert
+            must_insert = False
             writes = SingleWrites(writes.source, writes.rules, not return_new, returned)
-            claimed = claims.claim(
-                writes, self._plain_filter(filter), sort_of(sort), changes, ttl, array_filters
-            )
-            if claimed is None and upsert:
+            claimed = claims.claim(writes, filter, sort_of(sort), changes, ttl, array_filters)
+            if must_insert := claimed is None and upsert:
                 raise Unsuitable
             return claimed
 
-        changes = self._reusable(changes)
-        arguments = filter, changes, sort, upsert, return_new, ttl, array_filters
-        return self._update_one(direct, partial(filtered_writes.claim, self, *arguments))
+        def general(after_conflict: Callable[[], None]) -> Any:
+            arguments = filter, changes, sort, upsert, return_new, ttl, array_filters
+            check = _start_over if must_insert else after_conflict  # a rival has inserted a match
+            return filtered_writes.claim(self, *arguments, after_conflict=check)
+
+        return self._update_one(direct, general)
 
     def _take(self, filter: Mapping[str, Any], sort: Any) -> Document | None:
         return self._take_for(None, filter, sort)
