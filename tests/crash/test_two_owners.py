@@ -59,6 +59,13 @@ def path(tmp_path):
     return tmp_path / "data"
 
 
+def close_winner(winner, has_beaten_host):
+    try:
+        winner("close()")
+    except Refused as error:  # the host wrote its line late, before it gave up
+        assert has_beaten_host and REPLACED in str(error)
+
+
 def take_over(successor, path, **settings):
     successor(f"imitate(clock_rate={HASTY})")
     return successor.own(path, **settings)
@@ -89,10 +96,7 @@ def test_simultaneous_starts_give_one_owner(start, tmp_path, rounds):
         winners = [each for each in racing if each.succeeds()]
         assert len(winners) == 1 or (with_host and not winners)  # each has seen the other
         for each in winners:
-            try:
-                each("close()")
-            except Refused as error:  # the host wrote its line late, before it gave up
-                assert with_host and each is not racing[-1] and REPLACED in str(error)
+            close_winner(each, has_beaten_host=with_host and each is not racing[-1])
 
 
 def test_host_that_pauses_while_locking_gives_one_owner_and_loses_no_write(start, tmp_path):
@@ -105,8 +109,7 @@ def test_host_that_pauses_while_locking_gives_one_owner_and_loses_no_write(start
         name, winner = ("sandbox", sandbox) if sandbox.succeeds() else ("host", host)
         host.resume()
         assert host.succeeds() == (winner is host), call
-        winner.send("close()")
-        assert winner.succeeds() or winner is sandbox, call
+        close_winner(winner, has_beaten_host=winner is sandbox)
         assert stored_ids(path) == {name}, call
         winners.add(name)
     assert winners == {"host", "sandbox"}

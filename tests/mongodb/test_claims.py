@@ -131,11 +131,10 @@ def test_a_partial_index_does_not_let_two_threads_claim_one_job(yielding_db, wai
 
 def test_threads_that_start_together_share_their_rules(db, jobs):
     """A thread whose rules were replaced would read before it writes, and lose every race."""
-    cache, definition, found = db._backend.rules, jobs._source.definition, set()
+    cache, definition = db._backend.rules, jobs._source.definition
     for _ in range(20):
         cache.clear()
-        found.clear()
-        run_threads(lambda _: found.add(cache.get(definition)), 8)
+        found = set(run_threads(lambda _: cache.get(definition), 8))
         assert len(found) == 1
 
 
