@@ -84,8 +84,9 @@ def site(authority):
 
 
 def test_the_mode_selects_the_filter_or_the_relay(site, tls_mode):
+    before = set(threading.enumerate())
     site.greeted()
-    relayed = any(each.name == "velocity-relay" for each in threading.enumerate())
+    relayed = any(each.name == "velocity-relay" for each in set(threading.enumerate()) - before)
     assert relayed == (tls_mode == "relay")
 
 

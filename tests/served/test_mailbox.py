@@ -18,7 +18,7 @@ from support.interrupts import interrupting_signal
 from support.processes.children import run_in_fork
 from support.processes.programs import Program
 from support.serving import MailCaller, Raw
-from support.threads import running
+from support.threads import running, thread_ids
 from support.waiting import eventually, join, waitpid
 from velocity._core.engine import WAITING
 from velocity.py.client.pool import Connection
@@ -117,14 +117,13 @@ def test_invalid_call_in_the_mailbox_gets_an_error_as_on_the_socket(db, server):
 
 
 def test_disconnected_clients_leave_no_threads(db, server):
-    threads = lambda: len(os.listdir("/proc/self/task"))  # noqa: E731
-    before = threads()
+    before = thread_ids()
     for _ in range(20):
         with MailCaller(server.addresses[0], db["users"]) as remote:
             assert remote.get("a")["n"] == 0
         del remote
     gc.collect()
-    eventually(lambda: threads() <= before)
+    eventually(lambda: thread_ids() <= before)
 
 
 SERVE = """

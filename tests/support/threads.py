@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import gc
 import itertools
+import os
 import sys
 import threading
 from collections.abc import Callable, Iterator
@@ -42,6 +43,15 @@ def run_threads(work: Callable[[int], Any], count: int) -> list[Any]:
     if errors:
         raise errors[0]
     return results
+
+
+def thread_ids() -> set[int]:
+    """Return the ids of this process's threads, including the core's. Linux only.
+
+    Compare ids, not counts: a thread of an earlier test can exit at any time. Wait for an id to
+    disappear, since the kernel may still list a thread that has been joined.
+    """
+    return set(map(int, os.listdir("/proc/self/task")))
 
 
 def active_functions() -> set[tuple[str, str]]:

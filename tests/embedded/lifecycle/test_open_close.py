@@ -12,6 +12,8 @@ import velocity
 from support.backends import DURABLE
 from support.calls import DATABASE_CALLS, DOCUMENT_CALLS
 from support.store import contents
+from support.threads import thread_ids
+from support.waiting import eventually
 from velocity import Config, DatabaseClosedError, StorageMode, VelocityDB
 
 pytestmark = pytest.mark.needs("directory")
@@ -150,19 +152,19 @@ def test_sync_writes_in_each_durable_mode(durable):
 @pytest.mark.needs("same_process")
 @pytest.mark.skipif(not os.path.isdir("/proc/self/task"), reason="counts threads in /proc")
 def test_an_idle_database_has_one_thread(durable):
-    before = len(os.listdir("/proc/self/task"))
+    before = thread_ids()
     db = durable.open()
     db.create_collection("users").put("a", {"n": 1})
     db.flush()
-    assert len(os.listdir("/proc/self/task")) == before + 1
+    eventually(lambda: len(thread_ids() - before) == 1)
 
 
 @pytest.mark.skipif(not os.path.isdir("/proc/self/task"), reason="counts threads in /proc")
 def test_failed_open_leaves_no_thread(tmp_path):
     with velocity.open(tmp_path) as db:
         db.create_collection("a").put_many((f"u{n}", {"data": bytes(1000)}) for n in range(3000))
-    before = len(os.listdir("/proc/self/task"))
+    before = thread_ids()
     for _ in range(3):
         with pytest.raises(velocity.MemoryLimitError):
             velocity.open(tmp_path, max_memory=2 << 20)
-    assert len(os.listdir("/proc/self/task")) == before
+    eventually(lambda: thread_ids() <= before)
