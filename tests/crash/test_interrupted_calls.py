@@ -1,4 +1,4 @@
-"""File system calls that fail with EINTR, as on NFS and FUSE, are repeated."""
+"""File system calls that fail with EINTR or return early, as on NFS and FUSE, are repeated."""
 
 from __future__ import annotations
 
@@ -49,17 +49,65 @@ os.environ["INTERRUPT"] = "1"
 run("interrupted")
 """
 
+# While SHORT is set, each call transfers about half of what it could from or to a regular file.
+SHORT_LIBRARY = r"""
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <sys/stat.h>
+char *getenv(const char *);
+#define SHORTEN(name)                                                                      \
+    long name(int fd, void *data, long size, long at) {                                    \
+        struct stat file;                                                                  \
+        if (getenv("SHORT") && fd > 2 && !fstat(fd, &file) && S_ISREG(file.st_mode))       \
+            size = ((file.st_size && file.st_size < size ? file.st_size : size) + 1) / 2;  \
+        return ((long (*)(int, void *, long, long))dlsym(RTLD_NEXT, #name))(fd, data, size, at); \
+    }
+SHORTEN(read) SHORTEN(pread) SHORTEN(pread64) SHORTEN(write) SHORTEN(pwrite) SHORTEN(pwrite64)
+"""
 
-@pytest.mark.skipif(
+SHORT_PROGRAM = """
+import os, subprocess, sys, velocity
+
+GUEST = "import velocity; assert '7' in velocity.open('data', storage_mode=%r, share=True)['c']"
+sys.dont_write_bytecode = True  # importlib does not continue a short write
+os.environ["SHORT"] = "1"
+for mode in "persistent", "memory-first", "persistent":
+    with velocity.open("data", storage_mode=mode, share=True) as db:
+        documents = db.create_collection("c", if_not_exists=True)
+        documents.put_many((str(n), {"n": n}) for n in range(100))
+        db.compact()
+        db.backup("full")
+        subprocess.run([sys.executable, "-B", "-c", GUEST % mode], check=True)
+assert velocity.restore(["full"], "restored") == 100
+with velocity.open("restored") as db:
+    for name in "c.jsonl", "c.jsonl.gz", "c.csv":
+        db["c"].export_file(name)
+        copy = db.create_collection(name)
+        copy.import_file(name, id_field="_id" if name == "c.csv" else None)
+        assert sorted(each["n"] for each in copy.scan()) == list(range(100))
+assert velocity.verify("data").ok
+"""
+
+pytestmark = pytest.mark.skipif(
     sys.platform != "linux" or not shutil.which("cc"), reason="needs LD_PRELOAD and a compiler"
 )
+
+
+def test_short_reads_and_writes_are_continued(tmp_path):
+    run_with_library(SHORT_PROGRAM, SHORT_LIBRARY, tmp_path)
+
+
 def test_backup_restore_and_repair_survive_interrupted_calls(tmp_path):
     source = LIBRARY + "".join(f"INTERRUPT({name}, -1)\n" for name in CALLS.split())
+    run_with_library(PROGRAM, source, tmp_path)
+
+
+def run_with_library(program, source, tmp_path):
     preload = build_preload(source, tmp_path / "interrupt.so", "-w")
     environment = {**os.environ, "LD_PRELOAD": preload, "PYTHONPATH": os.pathsep.join(sys.path)}
     with open(tmp_path / "output", "w") as output:
         result = subprocess.run(
-            [sys.executable, "-c", PROGRAM],
+            [sys.executable, "-c", program],
             cwd=tmp_path,
             env=environment,
             stderr=output,

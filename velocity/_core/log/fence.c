@@ -9,14 +9,26 @@
 
 #define BLOCK 4096
 
+/* Read until the end of the line or the file. Returns 0 or an errno. Unlike file_read, it does not
+ * continue after a complete line, because an uncached read requires an aligned offset. */
+static int read_line(int fd, char block[BLOCK], size_t *size) {
+    do {
+        ssize_t n = RETRY_INTERRUPTED(pread(fd, block + *size, BLOCK - *size, (off_t)*size));
+        if (n <= 0) return n ? errno : 0;
+        *size += (size_t)n;
+    } while (*size < LOCK_LINE_MAX && !memchr(block, '\n', *size));
+    return 0;
+}
+
 int fence_read_line(const vel_directory *in, bool uncached, char line[LOCK_LINE_MAX]) {
     _Alignas(BLOCK) char block[BLOCK];
+    size_t size = 0;
     int fd = file_open_at(in->fd, LOCK_NAME, O_RDONLY | (uncached ? platform_uncached_flag() : 0));
-    ssize_t n = fd < 0 ? -1 : RETRY_INTERRUPTED(pread(fd, block, sizeof block, 0));
-    int e = n < 0 ? errno : 0;
+    int e = fd < 0 ? errno : read_line(fd, block, &size);
     file_close(fd);
     if (e == EINVAL && uncached) return fence_read_line(in, false, line);
-    size_t size = n < 0 ? 0 : n < LOCK_LINE_MAX ? (size_t)n : LOCK_LINE_MAX - 1;
+    if (e) size = 0;
+    if (size >= LOCK_LINE_MAX) size = LOCK_LINE_MAX - 1;
     memcpy(line, block, size);
     line[size] = 0;
     return e;

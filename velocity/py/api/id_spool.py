@@ -12,6 +12,7 @@ from typing import IO
 
 from velocity._core.errors import NOTHING_CHANGED, StorageError
 from velocity._core.limits import checked
+from velocity.py.runtime.files import read_at
 
 RUN_BYTES = 16 << 20  # of ids in memory
 BLOCK_IDS = 256  # a merge holds one block of each run
@@ -64,7 +65,6 @@ class IdSpool:
             while block := list(islice(ids, BLOCK_IDS)):
                 data = zlib.compress(marshal.dumps(block), 1)
                 data = len(data).to_bytes(4, "little") + data
-                self._file.seek(end)  # a merge has read in between
                 while data:
                     written = self._file.write(data)
                     end, data = end + written, data[written:]
@@ -80,7 +80,7 @@ class IdSpool:
         assert self._file is not None
         at, end = run
         while at < end:
-            self._file.seek(at)
-            size = int.from_bytes(self._file.read(4), "little")
+            size = int.from_bytes(read_at(self._file.fileno(), 4, at), "little")
+            block = read_at(self._file.fileno(), size, at + 4)
             at += 4 + size
-            yield from marshal.loads(zlib.decompress(self._file.read(size)))
+            yield from marshal.loads(zlib.decompress(block))

@@ -72,7 +72,8 @@ def _end_without_cryptography(pem: bytes) -> datetime:
     decode = getattr(getattr(ssl, "_ssl", None), "_test_decode_cert", None)
     if decode is None:
         raise ValueError("this Python cannot decode certificates")
-    with tempfile.NamedTemporaryFile(suffix=".pem", buffering=0, dir=temporary_directory()) as file:
+    with tempfile.NamedTemporaryFile(suffix=".pem", dir=temporary_directory()) as file:
         file.write(pem)
+        file.flush()
         seconds = ssl.cert_time_to_seconds(decode(file.name)["notAfter"])
     return datetime.fromtimestamp(seconds, timezone.utc)

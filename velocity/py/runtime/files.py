@@ -30,6 +30,16 @@ def retry_interrupted(call: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -
             reraise_interrupt(error)
 
 
+def read_at(descriptor: int, size: int, offset: int) -> bytes:
+    """Read `size` bytes, or those up to the end of the file. One `pread` may return fewer."""
+    parts = []
+    while size and (part := os.pread(descriptor, size, offset)):
+        parts.append(part)
+        size -= len(part)
+        offset += len(part)
+    return b"".join(parts)
+
+
 def visible_entries(directory: str) -> set[str]:
     """List a directory without what a fresh volume contains, like list_files in recovery.c."""
     names = retry_interrupted(os.listdir, directory)

@@ -18,7 +18,7 @@ import weakref
 from velocity._core.engine import MARK_SIZE, MARK_SLOTS, read_mark
 from velocity._core.errors import StorageError
 from velocity._core.interrupts import reraise_interrupt
-from velocity.py.runtime.files import DISK_FULL, inherit_permissions, retry_interrupted
+from velocity.py.runtime.files import DISK_FULL, inherit_permissions, read_at, retry_interrupted
 
 logger = logging.getLogger("velocity")
 
@@ -39,7 +39,7 @@ class MarkFile:
         self._directory = directory
         self._fd = os.open(os.path.join(directory, NAME), os.O_RDONLY)
         weakref.finalize(self, os.close, self._fd).atexit = False
-        header = os.pread(self._fd, HEADER, 0)
+        header = read_at(self._fd, HEADER, 0)
         if not header.startswith(MAGIC) or os.fstat(self._fd).st_size != SIZE:
             raise ValueError(f"{NAME} is corrupt")
         self.instance: bytes = _HEAD.unpack_from(header)[1]
@@ -51,7 +51,7 @@ class MarkFile:
 
         The owner of this file must have been replaced by another.
         """
-        data = os.pread(self._fd, MARK_SIZE, HEADER + slot * MARK_SIZE)
+        data = read_at(self._fd, MARK_SIZE, HEADER + slot * MARK_SIZE)
         marked_turn, marked_request, sequence, changed_catalog = read_mark(data)
         if marked_turn != turn:  # another connection has overwritten the mark
             return False

@@ -8,6 +8,7 @@ from typing import IO
 
 from velocity._core.codec import Codec
 from velocity._core.errors import StorageError
+from velocity.py.runtime.files import read_at
 from velocity.py.transfer.summary import InputDocument, Position
 from velocity.py.wire.values import decoded, encoded_plain
 
@@ -37,9 +38,11 @@ class Spool:
         self.documents += len(batch)
 
     def __iter__(self) -> Iterator[list[InputDocument]]:
-        self._file.seek(0)
-        while size := int.from_bytes(self._file.read(4), "little"):
-            *places, collections, ids, bodies, expiries = decoded(self._file.read(size))["columns"]
+        at = 0
+        while size := int.from_bytes(read_at(self._file.fileno(), 4, at), "little"):
+            data = read_at(self._file.fileno(), size, at + 4)
+            at += 4 + size
+            *places, collections, ids, bodies, expiries = decoded(data)["columns"]
             positions = map(tuple.__new__, repeat(Position), zip(*places))
             rows = zip(positions, collections, ids, map(self._codec.decode, bodies), expiries)
             yield list(map(tuple.__new__, repeat(InputDocument), rows))
