@@ -339,7 +339,7 @@ class Price:
 @pytest.mark.parametrize("native_types", [False, True])
 def test_typed_results(native_types):
     with velocity.open(native_types=native_types) as db:
-        db.memoize(collection="c")(lambda count: "of another type")(1)
+        db.create_collection("c").put("(1,)", {"result": "of another type"})
 
         @db.memoize(collection="c", type=list[Price] | None)
         def prices(count):

@@ -46,8 +46,8 @@ def memoize(
         function: The function to decorate. Generator functions are not supported.
         ttl: Time to live of a result, in seconds or as a `timedelta`. None means no expiry.
         collection: The name of the collection for the results, which is created if necessary.
-            Required unless the database is in memory. Functions that use the same collection share
-            results.
+            Required unless the database is in memory. Several functions can use the same
+            collection, and each has its own results.
         key: A function that builds the cache key from the call's arguments. By default, the key
             consists of all arguments, which must be picklable.
         type: The function's return type, such as a model, `list[Model]` or `Model | None`. Results

@@ -3,17 +3,15 @@
 On a miss, one caller computes the result. Concurrent callers with the same arguments wait for that
 computation and then look the result up again.
 
-An id is the repr of the arguments if all are scalars, and otherwise the digest of their pickle,
-which is never loaded. So 1, 1.0 and True differ, as do a list and a tuple. Ids are stored data:
-the id of given arguments must be the same in every process and release.
+In a named collection, the id of a result is the function's tag followed by the id of the arguments.
+Releases up to 0.3.0 stored results without a tag. Those are hits only while a single function is
+known to use the collection: the document `_OWNER` records it for other processes.
 """
 
 from __future__ import annotations
 
 import functools
-import hashlib
 import inspect
-import io
 import os
 import pickle
 import threading
@@ -34,10 +32,13 @@ from velocity._core.errors import (
 )
 from velocity._core.foreign import TimeToLive, plain
 from velocity.py.api.attempts import ATTEMPTS_MAX
+from velocity.py.api.memoized_identity import functions_of
+from velocity.py.api.memoized_ids import ids_of
 from velocity.py.api.memoized_types import result_binding, warn_of_models
 from velocity.py.runtime.threads import native_lock
 
 if TYPE_CHECKING:
+    from velocity._core.document import Document
     from velocity.py.api.database import VelocityDB
 
 P = ParamSpec("P")
@@ -47,10 +48,7 @@ R = TypeVar("R", covariant=True)
 _RESULT = "result"  # the field that holds the result
 _DONE: Future[None] = Future()
 _DONE.set_result(None)
-_SCALARS = frozenset({str, int, float, bool, bytes, type(None)})  # their repr is unambiguous
-_REPR_MAX = 200  # characters
-_PROTOCOL = 5
-_SET_REDUCERS = (set.__reduce__, frozenset.__reduce__)
+_OWNER = "owner of untagged results"  # not a possible id of a result
 
 
 class CacheInfo(NamedTuple):
@@ -109,6 +107,11 @@ class _ResultCache:
         binding = None if hint is None else result_binding(_RESULT, hint, db._backend.default)
         self.results = _collection_for(db, self.name, collection)
         self.binding = binding and binding.for_collection(self.results)
+        self.prefix = ""
+        if collection is not None:
+            self.functions = functions_of(db, collection)
+            self.identity = self.functions.add(function)
+            self.prefix = f"{self.identity.tag}:"
         self.hits = self.misses = 0
         self.ended = 0  # computations that have ended
         self.lock = native_lock()  # protects `pending` and the counters
@@ -127,17 +130,37 @@ class _ResultCache:
 
     def found(self, ids: list[str]) -> list[Any]:
         """Return a list with the cached result, or an empty list on a miss."""
+        document = self.results.get(self.prefix + ids[0])
+        if document is None and self.prefix:
+            document = self._untagged(ids)
+        if document is None:
+            return []
+        try:
+            result = self._result(ids[0], document)
+        except SchemaError:  # it was stored for another type
+            return []
+        with self.lock:
+            self.hits += 1
+        return [result]
+
+    def _untagged(self, ids: list[str]) -> Document | None:
+        """Return the result that an earlier release stored, unless another function may own it."""
         for id in ids:
-            document = self.results.get(id)
+            document: Document | None = self.results.get(id)
             if document is not None:
-                try:
-                    result = self._result(id, document)
-                except SchemaError:  # it was stored for another type
-                    continue
-                with self.lock:
-                    self.hits += 1
-                return [result]
-        return []
+                return document if self._claim_untagged() else None
+        return None
+
+    def _claim_untagged(self) -> bool:
+        """Record that this function uses the collection. Return whether no other is known to."""
+        tag = self.identity.tag if len(self.functions) == 1 else None
+        owner = self.results.get(_OWNER)
+        with suppress(VelocityError):  # a full database still has hits
+            if owner is None:
+                owner = self.results.setdefault(_OWNER, {"tag": tag})
+            if owner["tag"] not in (tag, None):
+                self.results.put(_OWNER, {"tag": None})
+        return tag is not None and (owner is None or owner["tag"] == tag)
 
     def _result(self, id: str, fields: Any) -> Any:
         if self.binding is None:
@@ -188,7 +211,7 @@ class _ResultCache:
         """Store a result. Return it as later calls will see it, without a read in stats()."""
         try:
             fields = self._fields(id, result)
-            self.results.put(id, fields, ttl=self.ttl)
+            self.results.put(self.prefix + id, fields, ttl=self.ttl)
         except MemoryLimitError:
             return result  # too large to cache
         except SchemaError as error:
@@ -198,6 +221,8 @@ class _ResultCache:
 
     def info(self) -> CacheInfo:
         size = len(self.results)
+        if self.prefix and size and _OWNER in self.results:
+            size -= 1
         with self.lock:
             return CacheInfo(self.hits, self.misses, None, size)
 
@@ -311,53 +336,3 @@ def _drop_results(db: VelocityDB, name: str) -> None:
     """Drop the private collection of a function that has been garbage collected."""
     with suppress(VelocityError):
         db.drop_collection(name)
-
-
-def ids_of(args: tuple[Any, ...], kwargs: dict[str, Any]) -> list[str]:
-    """Return the ids to look up for a call. A new result is stored under the first.
-
-    Arguments that contain a set have a second id, with the elements in iteration order, because
-    existing databases hold results under it. Raises whatever pickle raises.
-    """
-    named = sorted(kwargs.items())
-    if _SCALARS.issuperset(map(type, args)) and _SCALARS.issuperset(map(type, kwargs.values())):
-        text = repr((args, named) if named else args)
-        if len(text) <= _REPR_MAX:
-            return [text]
-    canonical = _SortingPickler()
-    pickles = [canonical.dumps((args, named))]
-    if canonical.found_set:
-        pickles.append(_Pickler().dumps((args, named)))
-    return [hashlib.blake2b(each, digest_size=32).hexdigest() for each in pickles]
-
-
-class _Pickler(pickle.Pickler):
-    """Pickles one value. The result does not depend on which of its parts are the same object."""
-
-    def __init__(self) -> None:
-        self._file = io.BytesIO()
-        super().__init__(self._file, _PROTOCOL)
-        self.fast = True  # no back references
-
-    def dumps(self, value: object) -> bytes:
-        self.dump(value)
-        return self._file.getvalue()
-
-
-class _SortingPickler(_Pickler):
-    """Sorts the elements of every set: iteration order depends on the hash seed of the process."""
-
-    found_set = False
-
-    def persistent_id(self, value: Any) -> object:
-        """Replace a set. This is the only hook that pickle calls for built-in types."""
-        if not isinstance(value, (set, frozenset)) or not _is_pickled_as_set(type(value)):
-            return None
-        self.found_set = True
-        kind, (elements,), state = value.__reduce__()  # type: ignore[str-unpack]
-        return kind, sorted(_SortingPickler().dumps(each) for each in elements), state
-
-
-def _is_pickled_as_set(kind: Any) -> bool:
-    """False for a subclass that defines its own pickled form."""
-    return kind.__reduce__ in _SET_REDUCERS and kind.__reduce_ex__ is object.__reduce_ex__

@@ -1,0 +1,184 @@
+"""Functions that are memoized in one collection each have their own results."""
+
+from __future__ import annotations
+
+import functools
+import math
+import operator
+import os
+import subprocess
+import sys
+from decimal import Decimal
+
+import pytest
+
+import velocity
+from support.waiting import DEADLINE, run_async
+
+
+def double(n):
+    return 2 * n
+
+
+def triple(n):
+    return 3 * n
+
+
+def times(factor):
+    def multiply(n):
+        return int(factor * n)
+
+    return multiply
+
+
+def plus(function, amount):
+    return functools.wraps(function)(lambda n: function(n) + amount)
+
+
+def scaled(n, settings):
+    return n * settings["factor"]
+
+
+class Scale:
+    def __init__(self, factor):
+        self.factor = factor
+
+    def __call__(self, n):
+        return self.factor * n
+
+
+PAIRS = {
+    "functions": lambda: (double, triple),
+    "lambdas": lambda: (lambda n: n + 1, lambda n: n + 2),
+    "defaults": lambda: [lambda n, k=k: n * k for k in (2, 3)],
+    "closures": lambda: (times(2), times(3)),
+    "decimals": lambda: (times(Decimal(2)), times(Decimal(3))),
+    "wrappers": lambda: (double, plus(double, 1)),
+    "wrapped lambdas": lambda: (plus(lambda n: n, 1), plus(lambda n: -n, 1)),
+    "cached": lambda: (functools.cache(double), functools.cache(triple)),
+    "partials": lambda: [functools.partial(operator.mul, k) for k in (2, 3)],
+    "keywords": lambda: [functools.partial(scaled, settings={"factor": k}) for k in (2, 3)],
+    "methods": lambda: (Scale(2).__call__, Scale(3).__call__),
+    "instances": lambda: (Scale(2), Scale(3)),
+    "built-ins": lambda: (math.sqrt, math.exp),
+    "built-in methods": lambda: ("a{}".format, "b{}".format),
+}
+
+
+@pytest.mark.parametrize("pair", PAIRS)
+def test_each_function_finds_only_its_own_result_after_reopening(tmp_path, pair):
+    for which, hits in (0, 0), (1, 0), (1, 1), (0, 1):
+        function = PAIRS[pair]()[which]
+        with velocity.open(tmp_path) as db:
+            cached = db.memoize(function, collection="results")
+            assert cached(7) == function(7)
+            assert cached.cache_info().hits == hits
+
+
+def test_closures_over_different_mutable_objects(db):
+    def lookup(table):
+        return db.memoize(lambda key: table[key], collection="results")
+
+    prices = {"tea": 250}
+    price, stock, price_again = lookup(prices), lookup({"tea": 3}), lookup(prices)
+    assert (price("tea"), stock("tea"), price_again("tea")) == (250, 3, 250)
+    assert price_again.cache_info().hits == 1
+
+
+def test_coroutines_with_the_same_key(db):
+    @db.memoize(collection="results", key=str)
+    async def is_active(user):
+        return True
+
+    @db.memoize(collection="results", key=str)
+    async def is_admin(user):
+        return False
+
+    assert (run_async(is_active(7)), run_async(is_admin(7))) == (True, False)
+
+
+def test_changing_state_does_not_make_another_function(db):
+    arguments = []
+    calls = 0
+    for _ in range(3):
+
+        @db.memoize(collection="results")
+        def factorial(n):
+            nonlocal calls
+            calls += 1
+            arguments.append(n)
+            return n * factorial(n - 1) if n else 1
+
+        assert (factorial(2), calls, arguments) == (2, 3, [2, 1, 0])
+
+
+def test_the_id_of_a_result_is_stable():
+    namespace = {"__name__": "shop"}
+    exec("def price(article, currency='EUR', day=None): return 3", namespace)
+    with velocity.open() as db:
+        db.memoize(namespace["price"], collection="results")("tea")
+        assert list(db["results"]) == ["fca6fabd238890cc98af05db:('tea',)"]
+
+
+SCRIPT = """
+import velocity
+with velocity.open("data") as db:
+    @db.memoize(collection="results")
+    def compute(n, colours=frozenset(["red", "green", "blue"])):
+        return {result}
+    print(compute(7), compute.cache_info().hits)
+"""
+
+
+@pytest.mark.slow
+def test_scripts_with_functions_of_the_same_name(tmp_path):
+    def run(*arguments):
+        environment = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)}
+        command = [sys.executable, *arguments]
+        return subprocess.check_output(
+            command, cwd=tmp_path, env=environment, text=True, timeout=DEADLINE
+        ).strip()
+
+    (tmp_path / "one.py").write_text(SCRIPT.format(result=1))
+    (tmp_path / "two.py").write_text(SCRIPT.format(result=2))
+    assert [run("one.py"), run("two.py")] == ["1 0", "2 0"]
+    assert [run("one.py"), run("-m", "two"), run("-c", "import one")] == ["1 1", "2 1", "1 1"]
+    assert [run("-c", SCRIPT.format(result=n)) for n in (3, 4, 3)] == ["3 0", "4 0", "3 1"]
+
+
+# --- results of releases up to 0.3.0
+
+
+@pytest.fixture
+def untagged(db):
+    db.create_collection("results").put_many((f"({n},)", {"result": "stored"}) for n in (1, 2))
+    return db.memoize(collection="results")
+
+
+def test_untagged_results_are_hits_for_a_single_function(untagged):
+    for _ in range(2):
+        cached = untagged(double)
+        assert [cached(1), cached(2), cached(3)] == ["stored", "stored", 6]
+        assert cached.cache_info().currsize == 3
+    cached.cache_clear()
+    assert cached(1) == 2
+
+
+def test_untagged_results_are_not_used_by_either_of_two_functions(untagged):
+    functions = [untagged(double), untagged(triple)]
+    assert [each(1) for each in functions] == [2, 3]
+
+
+def test_a_later_function_ends_the_use_of_untagged_results(untagged):
+    assert untagged(double)(1) == "stored"
+    assert untagged(triple)(1) == 3
+    assert untagged(double)(2) == 4
+
+
+def test_untagged_results_are_hits_in_a_full_database():
+    with velocity.open(max_memory=1 << 20) as db:
+        results = db.create_collection("results")
+        with pytest.raises(velocity.MemoryLimitError):
+            for n in range(1 << 20):
+                results.put(f"({n},)", {"result": "stored"})
+        assert db.memoize(double, collection="results")(1) == "stored"
