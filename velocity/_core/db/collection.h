@@ -61,6 +61,8 @@ typedef struct vel_collection {
     uint64_t metadata_changes;  /* atomic: count since open; a change invalidates cached plans */
     uint64_t checked_changes;  /* atomic: change_count when columns were last considered */
     uint64_t change_count;    /* incremented by each applied operation */
+    vel_seqlock batch_seq;    /* see batch_seq.h */
+    struct vel_collection *next_in_batch;
     vel_seqlock replacements; /* see collection_replacements */
     uint64_t replacers;       /* atomic: calls whose batch replaces all documents */
     uint64_t tracked_until;   /* atomic: position in the ring of changed ids (changed_ids.h) */
@@ -144,6 +146,9 @@ VEL_INLINE bool collection_written(const vel_collection *c, uint64_t since) {
     const vel_expiry *x = c->expiry;
     uint64_t written = x->automatic_end == c->change_count ? x->automatic_begin : c->change_count;
     return since < written || since > c->change_count;
+}
+VEL_INLINE uint64_t collection_batch_seq(const vel_collection *c) {
+    return seqlock_read(&c->batch_seq);
 }
 /* A seqlock around the batches that begin with this collection while it has `replacers`. A query
  * reads it first, and discards its result if collection_replaced_since. It is odd only while the

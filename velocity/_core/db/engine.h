@@ -114,9 +114,7 @@ struct vel_engine {
     vel_collection **alive;   /* excluding dropped ones, in the same order */
     uint32_t alive_count, collection_count, collection_capacity, next_collection_id;
     vel_stamps stamps;
-    /* An index entry and its document are not updated atomically. They are consistent if this
-     * seqlock validates the reads of both. */
-    vel_seqlock index_seq;
+    vel_collection *first_in_batch;  /* the list of batch_seq.h; NULL between batches */
     vel_expiries expiry;
     pthread_cond_t ids_built; /* a collection's `ids_building` has been cleared */
     vel_slab overflow;        /* open while an id tree exceeds max_memory (write/ids.h) */

@@ -2,6 +2,7 @@
 #include "follow/frames.h"
 
 #include "checkpoint/checkpoint.h"
+#include "db/batch_seq.h"
 #include "db/wake.h"
 #include "follow/collections.h"
 #include "keydir/evict.h"
@@ -94,6 +95,7 @@ static vel_status apply_frame(vel_follower *f, const uint8_t *frame, vel_error *
     vel_status status;
     while ((status = replay_frame(e, s, s->tail, frame, &f->done, error)) == VEL_E_UNINDEXABLE)
         collections_drop_indexes(f, replay_collection(frame, f->done));
+    batch_seq_end(e);
     if (status == VEL_NOT_FOUND)
         return vel_fail(error, VEL_E_CORRUPT, 0, s->path, s->tail,
                         "corrupt log data: a frame refers to an unknown collection");

@@ -3,6 +3,7 @@
 
 #include "base/radix.h"
 #include "checkpoint/index_build.h"
+#include "db/batch_seq.h"
 #include "db/catalog.h"
 #include "db/wake.h"
 #include "follow/collections.h"
@@ -276,6 +277,7 @@ static vel_status change_documents(resync_state *x) {
     if (!status) status = map_old_and_new(x);
     int held = x->f->hold(-1);
     for (uint32_t i = 0; i < e->alive_count && !status; i++) status = apply_difference(x, &all[i]);
+    batch_seq_end(e);
     (void)x->f->hold(held);
     for (uint32_t i = 0; all && i < e->alive_count; i++) {
         buffer_free(&all[i].removed);

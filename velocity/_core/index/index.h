@@ -26,8 +26,10 @@
  * A document may have changed since its entry was read, so readers must recheck it. Entries of
  * expired documents remain until the documents are reaped.
  *
- * Ordering: a writer begins its change of the engine's index_seq, and marks multikey fields, before
- * it changes a tree. The latch shows both to a reader of the new entries.
+ * While a batch is applied, a tree has uncommitted entries: see index_changed_since.
+ *
+ * Ordering: a writer begins its change of the collection's batch_seq, sets `changed_in` and marks
+ * multikey fields before it changes a tree. The latch shows them to a reader of the new entries.
  */
 #ifndef VEL_INDEX_H
 #define VEL_INDEX_H
@@ -84,6 +86,8 @@ typedef struct vel_index {
     uint64_t covered;         /* documents with tags below this are indexed or pending */
     struct index_pending *pending;  /* NULL unless it is growing; like `covered`, commit_lock */
     index_multikey_state lists;
+    uint64_t changed_in;      /* atomic: the odd batch_seq of the last batch that changed it */
+    uint64_t entries_before;  /* atomic: the size of the tree before that batch */
     vel_latch latch;
     vel_btree tree;           /* see Threads, above */
     size_t batch_inserts;     /* insertions to reserve for the current batch; commit_lock */
@@ -116,11 +120,11 @@ VEL_INLINE bool index_covers(const vel_index *ix, uint64_t hash) {
 VEL_INLINE uint64_t index_multikey(const vel_index *ix) {
     return atomic_get_acquire(&ix->lists.fields);
 }
-VEL_INLINE uint64_t index_entries(vel_index *ix) {
-    latch_enter(&ix->latch);
-    uint64_t count = ix->tree.count;
-    latch_leave(&ix->latch);
-    return count;
+/* Whether a batch has changed the index, or was changing it, since its collection's batch_seq had
+ * the value `seen` (db/batch_seq.h). If not, the reads since then saw one committed state. */
+VEL_INLINE bool index_changed_since(const vel_index *ix, uint64_t seen) {
+    __atomic_thread_fence(__ATOMIC_ACQUIRE);
+    return atomic_get_acquire(&ix->changed_in) >= (seen | 1);
 }
 VEL_INLINE uint64_t index_bytes(vel_index *ix) {
     latch_enter(&ix->latch);
@@ -276,10 +280,10 @@ typedef struct {
 vel_status index_plan(vel_engine *e, index_write *w, int64_t now, bool nonblock,
                       vel_error *error);
 /* Perform every step of the recorded changes that can fail. Most insertions are applied at once,
- * because reserving for the worst case would take more memory, so a reader may see an entry just
- * before its document. Capacity is reserved for insertions that must be applied in order. In
- * sync_writes mode undo records are also allocated. If the batch is not published,
- * index_batch_clear rolls everything back. Requires commit_lock. */
+ * because reserving for the worst case would take more memory. Capacity is reserved for insertions
+ * that must be applied in order. In sync_writes mode undo records are also allocated. If the batch
+ * is not published, index_batch_clear rolls everything back. In either case the caller then calls
+ * batch_seq_end. Requires commit_lock. */
 vel_status index_reserve(vel_engine *e);
 /* Apply the changes of operation `write`. Call it for each operation in order. Returns the undo
  * record in sync_writes mode (the caller frees it), otherwise NULL. Requires commit_lock. */
@@ -290,7 +294,7 @@ void index_batch_free(index_batch *b);
 
 /* Reserve capacity for a rollback, which index_undo_apply performs. Both require commit_lock. */
 vel_status index_undo_reserve(vel_engine *e, const index_undo *u);
-void index_undo_apply(const index_undo *u);
+void index_undo_apply(vel_engine *e, const index_undo *u);
 /* Clear the references to an index that is being dropped. */
 void index_undo_forget(index_undo *u, const vel_index *ix);
 
@@ -361,6 +365,8 @@ vel_status index_scan(index_cursor *c, uint64_t *hashes, size_t capacity, size_t
  * estimate because a bound is in an unloaded range (see index_cold.h). */
 vel_status index_count_range(vel_index *ix, const uint8_t *from, uint32_t from_size,
                              const uint8_t *to, uint32_t to_size, uint64_t *count);
+/* The number of all committed entries. It does not wait for a batch. */
+uint64_t index_entries(vel_index *ix);
 
 /* --- index_fault_in.c: unloaded ranges (db/keyspaces.h) --------------------------------------- */
 

@@ -1,11 +1,21 @@
 /* index_apply.c: the index changes of a batch. They are recorded when it is planned, applied when
  * it is published, and reverted when it is rolled back. See index.h. */
+#include "db/batch_seq.h"
 #include "index/index.h"
 #include "index/index_pending.h"
 #include "keydir/partition.h"
 
 #define SLOTS_MIN 64u
 #define PREFETCH_BYTES 1024u  /* prefetch distance in the batch's arrays */
+
+/* Invalidate the reads of an index from now until batch_seq_end. */
+VEL_INLINE void begin_change(vel_engine *e, vel_index *ix) {
+    batch_seq_begin(e, ix->collection);
+    uint64_t batch = ix->collection->batch_seq.value;
+    if (ix->changed_in == batch) return;
+    atomic_set_relaxed(&ix->entries_before, ix->tree.count);
+    atomic_set_release(&ix->changed_in, batch);
+}
 
 VEL_INLINE bool change_tree(vel_index *ix, const uint8_t *entry, uint32_t size, bool insert) {
     latch_close(&ix->latch);
@@ -413,12 +423,14 @@ static void apply_multikey(index_change *c) {
 
 /* An insertion may split a node at every level, so reserving for many at once would take several
  * times the memory that they use. Insert them one by one instead, prefetching the next leaves. */
-static vel_status insert_early(index_batch *b, bool *late) {
+static vel_status insert_early(vel_engine *e, bool *late) {
+    index_batch *b = e->index_batch;
     vel_status status = VEL_OK;
     for (size_t i = 0; i < b->count && !status; i++) {
         index_change *c = &b->changes[i];
         vel_index *ix = c->index;
         __builtin_prefetch((uint8_t *)c + PREFETCH_BYTES);
+        begin_change(e, ix);
         if (vel_unlikely(c->lists)) apply_multikey(c);
         if (c->again) {
             ix->batch_inserts += c->insert;
@@ -439,8 +451,7 @@ vel_status index_reserve(vel_engine *e) {
     engine_requires_lock(e);
     index_batch *b = e->index_batch;
     bool late = false;
-    seqlock_begin(&e->index_seq);
-    vel_status status = insert_early(b, &late);
+    vel_status status = insert_early(e, &late);
     for (size_t i = 0; late && i < b->count; i++) {
         vel_index *ix = b->changes[i].index;
         if (ix->batch_inserts && !status) status = btree_reserve(&ix->tree, ix->batch_inserts);
@@ -485,11 +496,13 @@ vel_status index_undo_reserve(vel_engine *e, const index_undo *u) {
     return status;
 }
 
-void index_undo_apply(const index_undo *u) {
-    for (uint32_t i = u->count; i-- > 0;)
-        if (u->items[i].index)
-            change_tree(u->items[i].index, (const uint8_t *)u + u->items[i].at, u->items[i].size,
-                        !u->items[i].insert);
+void index_undo_apply(vel_engine *e, const index_undo *u) {
+    for (uint32_t i = u->count; i-- > 0;) {
+        vel_index *ix = u->items[i].index;
+        if (!ix) continue;
+        begin_change(e, ix);
+        change_tree(ix, (const uint8_t *)u + u->items[i].at, u->items[i].size, !u->items[i].insert);
+    }
 }
 
 void index_undo_forget(index_undo *u, const vel_index *ix) {

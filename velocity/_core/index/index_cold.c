@@ -85,20 +85,20 @@ static vel_status fault_in_bounds(vel_engine *e, vel_index *ix, const vel_range 
     return status;
 }
 
-vel_status index_count_cold(vel_engine *e, vel_index *ix, const uint8_t *from, uint32_t from_size,
-                            const uint8_t *to, uint32_t to_size, uint64_t *count,
-                            vel_error *error) {
+vel_status index_count_cold(vel_engine *e, vel_index *ix, bool locked, const uint8_t *from,
+                            uint32_t from_size, const uint8_t *to, uint32_t to_size,
+                            uint64_t *count, vel_error *error) {
     const vel_range r = {from, to, from_size, to_size};
     vel_status status = index_count_range(ix, from, from_size, to, to_size, count);
     while (status == VEL_BUSY) {
-        if (!snapshot_try_lock(e)) {
+        if (!locked && !snapshot_try_lock(e)) {
             if (enter_readable(ix)) status = tree_count_keys(e, &ix->tree, &ix->latch, &r, count);
             if (status != VEL_BUSY) break;
             pthread_mutex_lock(&e->commit_lock);
         }
         status = fault_in_bounds(e, ix, &r, error);
         if (!status) status = index_count_range(ix, from, from_size, to, to_size, count);
-        pthread_mutex_unlock(&e->commit_lock);
+        if (!locked) pthread_mutex_unlock(&e->commit_lock);
     }
     return status;
 }

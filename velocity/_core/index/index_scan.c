@@ -82,6 +82,14 @@ vel_status index_count_range(vel_index *ix, const uint8_t *from, uint32_t from_s
     return dropped ? VEL_NOT_FOUND : estimated ? VEL_BUSY : VEL_OK;
 }
 
+uint64_t index_entries(vel_index *ix) {
+    uint64_t seen = collection_batch_seq(ix->collection);
+    latch_enter(&ix->latch);
+    uint64_t count = ix->tree.count;
+    latch_leave(&ix->latch);
+    return index_changed_since(ix, seen) ? atomic_get_relaxed(&ix->entries_before) : count;
+}
+
 /* --- documents -------------------------------------------------------------------------------- */
 
 typedef struct {

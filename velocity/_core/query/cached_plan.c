@@ -266,17 +266,15 @@ static vel_status bind_sources(const plan_source *sources, uint32_t count, plan_
     return VEL_OK;
 }
 
-static bool count_range(const cached_plan *p, vel_index *index, const query_range *r,
-                        uint64_t *count) {
-    if (!index) return query_ids_count(p->engine, p->collection, r, count);
-    return !index_count_range(index, r->begin, r->begin_size, r->end, r->end_size, count);
-}
-
-uint64_t bound_plan_entries(const bound_plan *b, bool *exact) {
+uint64_t bound_plan_entries(const bound_plan *b) {
     uint64_t all = 0, count;
     for (const query_source *s = b->sources; s < b->sources + b->source_count; s++) {
         for (const query_range *r = s->ranges; r < s->ranges + s->range_count; r++) {
-            if (!count_range(b->plan, s->index, r, &count)) *exact = false;
+            if (s->index)
+                (void)index_count_range(s->index, r->begin, r->begin_size, r->end, r->end_size,
+                                        &count);
+            else
+                (void)query_ids_count(b->plan->engine, b->plan->collection, r, &count);
             all += count;
         }
     }
@@ -310,9 +308,8 @@ static vel_status check_guard(const plan_guard *g, const plan_values *values, ve
 
 static vel_status count_entries(const plan_source *sources, uint32_t count,
                                 const plan_values *values, bound_plan *b, uint64_t *out) {
-    bool exact;
     vel_status status = bind_sources(sources, count, PLAN_JOINED, NULL, values, b);
-    *out = status ? UINT64_MAX : bound_plan_entries(b, &exact);
+    *out = status ? UINT64_MAX : bound_plan_entries(b);
     return status;
 }
 

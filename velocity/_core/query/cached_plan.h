@@ -109,8 +109,8 @@ vel_status cached_plan_bind(const cached_plan *p, const filter_value *values, ui
                             bound_plan *b);
 /* The entries after which a walk is abandoned for a plan that reads at most `rival`. */
 uint64_t plan_walk_budget(uint64_t rival);
-/* Count the entries in the ranges. Clears *exact if the result is an estimate. */
-uint64_t bound_plan_entries(const bound_plan *b, bool *exact);
+/* Estimate the number of entries in the ranges. Never waits. */
+uint64_t bound_plan_entries(const bound_plan *b);
 /* Set all inputs of a cleared query except its engine, collection and filter. If the plan sorts
  * afterwards, the caller skips and limits. Requires: b->source_count > 0. */
 void bound_plan_query(const bound_plan *b, uint64_t skip, uint64_t limit, vel_query *q);

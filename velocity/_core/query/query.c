@@ -2,7 +2,6 @@
 #include "query/query.h"
 
 #include "base/limits.h"
-#include "index/index_cold.h"
 #include "keydir/read.h"
 #include "value/projection.h"
 #include "value/unknown_tags.h"
@@ -36,6 +35,7 @@ static void set_clear(hash_set *s) {
 
 vel_status query_open(vel_query *q) {
     rewind_query(q);
+    q->opened_seq = collection_batch_seq(q->c);
     if (q->other && set_open(&q->other_set)) return VEL_E_NOMEM;
     if (q->source_count && q->sources->merged && !(q->merge = query_merge_new(q->sources)))
         return VEL_E_NOMEM;
@@ -120,19 +120,6 @@ static size_t slice_size(const vel_query *q) {
     return size < QUERY_SLICE - beyond ? (size_t)size + beyond : QUERY_SLICE;
 }
 
-/* Read the next entries of a range, from disk if the mode allows it. */
-static vel_status scan(vel_query *q, bool merged, uint64_t *hashes, size_t capacity, size_t *count,
-                       call_mode mode, vel_error *error) {
-    vel_buffer *keys = q->ties.end ? &q->slice.keys : NULL;
-    index_cursor *c = &q->cursor;
-    vel_status status = merged ? query_merge_scan(q->merge, c, hashes, capacity, count, keys)
-                               : index_scan(c, hashes, capacity, count, keys);
-    if (vel_likely(status != VEL_BUSY) || mode != MODE_BLOCKING) return status;
-    return merged ? query_merge_scan_cold(q->merge, q->e, c, q->locked, hashes, capacity, count,
-                                          keys, error)
-                  : index_scan_cold(q->e, c, q->locked, hashes, capacity, count, keys, error);
-}
-
 /* Add up to `capacity` entries of the current range to the slice, and advance if it has ended. */
 static vel_status scan_range(vel_query *q, size_t capacity, call_mode mode, vel_error *error) {
     const query_source *s = &q->sources[q->source];
@@ -143,7 +130,7 @@ static vel_status scan_range(vel_query *q, size_t capacity, call_mode mode, vel_
         index_cursor_open(&q->cursor, s->index, range->begin, range->begin_size, range->end,
                           range->end_size, q->reverse);
     q->positioned = true;
-    vel_status status = s->index ? scan(q, s->merged, hashes, capacity, &count, mode, error)
+    vel_status status = s->index ? query_entries_scan(q, s, hashes, capacity, &count, mode, error)
                                  : query_ids_scan(q, range, hashes, capacity, &count, mode, error);
     if (status) return status == VEL_NOT_FOUND ? VEL_MISMATCH : status;
     q->slice.count += count;
@@ -163,7 +150,7 @@ static void compact_slice(vel_query *q) {
         memmove(q->hashes, q->hashes + s->at, s->count * sizeof *q->hashes);
         memmove(s->keys.data, s->keys.data + s->key_at, s->keys.size);
     } else {
-        s->seq = seqlock_read(&q->e->index_seq);
+        s->seq = collection_batch_seq(q->c);
     }
     s->at = s->key_at = 0;
 }
@@ -174,6 +161,19 @@ static void keep_intersection(vel_query *q) {
         if (*set_slot(&q->other_set, q->hashes[i])) q->hashes[kept++] = q->hashes[i];
     q->keys_examined += q->slice.count - kept;
     q->slice.count = kept;
+}
+
+/* Whether a document that has been counted may have moved to an entry that is still to come. */
+static bool may_count_twice(const vel_query *q, const query_source *s) {
+    return q->count_only && !q->distinct && s->index &&
+           index_changed_since(s->index, q->opened_seq) && !query_source_is_one_key(s);
+}
+
+/* Count again, and this time remember the documents. */
+static void restart_distinct(vel_query *q) {
+    q->distinct = true;
+    q->keys_examined = 0;
+    query_restart(q);
 }
 
 /* Add entries of the current source to the slice, from as many ranges as necessary. */
@@ -188,6 +188,7 @@ static vel_status fill_slice(vel_query *q, call_mode mode, vel_error *error) {
         status = scan_range(q, size - q->slice.count, mode, error);
     if (s->index && index_multikey(s->index) != s->multikey) return VEL_MISMATCH;
     if (q->other) keep_intersection(q);
+    if (may_count_twice(q, s)) restart_distinct(q);
     return status == VEL_BUSY && q->slice.count ? VEL_OK : status;
 }
 
@@ -209,13 +210,15 @@ static bool is_exhausted(vel_query *q) {
 }
 
 /* The number of next entries to skip without reading their documents. Each must be one match,
- * which is not so for an id that is looked up, or if a narrow hash makes collisions likely. */
+ * which is not so for an id that is looked up or may be uncommitted, or if a narrow hash makes
+ * collisions likely. */
 static size_t passable(const vel_query *q) {
     const query_source *s = q->sources;
     if (q->found >= q->skip || q->found != q->passed || q->filter || q->other || q->distinct ||
         (!s->index && query_range_is_point(s->ranges)) || ~q->e->hash_mask ||
         collection_is_due_now(q->e, q->c))
         return 0;
+    if (!s->index && !seqlock_validate(&q->c->batch_seq, q->slice.seq)) return 0;
     uint64_t most = q->skip - q->found;
     size_t left = q->slice.count - q->slice.at;
     return q->ties.end ? query_ties_complete(q, most) : most < left ? (size_t)most : left;
@@ -251,10 +254,10 @@ static vel_status has_key_in(vel_query *q, const query_source *s, const vel_reco
  * and no colliding document can have been skipped as expired. */
 VEL_INLINE bool is_current(const vel_query *q, uint64_t seq) {
     return !atomic_get_relaxed(&q->e->expiry.live) &&
-           (q->locked || seqlock_validate(&q->e->index_seq, seq));
+           (q->locked || seqlock_validate(&q->c->batch_seq, seq));
 }
 
-/* Replace *records with the documents of entries that were scanned after index_seq had the value
+/* Replace *records with the documents of entries that were scanned after batch_seq had the value
  * `seq`. Reduces *count if they are large. */
 static vel_status read_documents(vel_query *q, uint64_t seq, index_read *reads, size_t *count,
                                  call_mode mode, vel_buffer *records, vel_error *error) {
@@ -357,7 +360,7 @@ static vel_status read_other(vel_query *q, call_mode mode, vel_error *error) {
                           range->end_size, false);
     q->positioned = true;
     vel_status status = set_reserve(&q->other_set);
-    if (!status) status = scan(q, false, hashes, QUERY_SLICE, &count, mode, error);
+    if (!status) status = query_entries_scan(q, q->other, hashes, QUERY_SLICE, &count, mode, error);
     if (status) return status == VEL_NOT_FOUND ? VEL_MISMATCH : status;
     if (index_multikey(q->other->index) != q->other->multikey) return VEL_MISMATCH;
     for (size_t i = 0; i < count; i++) set_add(&q->other_set, hashes[i]);
@@ -380,8 +383,8 @@ static vel_status read_first(vel_query *q, call_mode mode, vel_error *error) {
     size_t count, capacity = q->locked ? 1 + CLAIM_PREFETCH : 1;
     index_cursor_open(&q->cursor, s->index, range->begin, range->begin_size, range->end,
                       range->end_size, q->reverse);
-    uint64_t seq = seqlock_read(&q->e->index_seq);
-    vel_status status = scan(q, false, hashes, capacity, &count, mode, error);
+    uint64_t seq = collection_batch_seq(q->c);
+    vel_status status = query_entries_scan(q, s, hashes, capacity, &count, mode, error);
     if (status) return status == VEL_NOT_FOUND ? VEL_MISMATCH : status;
     if (index_multikey(s->index) != s->multikey) return VEL_MISMATCH;
     q->done = !count;

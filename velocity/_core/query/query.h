@@ -10,6 +10,8 @@
  * colliding hashes share entries; they are returned together at the first such entry, and never
  * twice.
  *
+ * Only committed entries take effect: see query_entries.c. A count never includes a document twice.
+ *
  * The ids of a collection act as a unique index on "_id": see query_ids.c. An index that provides
  * only the leading fields of a sort is read up to the end of the last tie: see query_ties.c.
  *
@@ -64,7 +66,7 @@ typedef struct { uint64_t *slots, mask, count; } hash_set;
 /* The entries that have been scanned, of which those from `at` on have not been examined. */
 typedef struct {
     size_t at, count;
-    uint64_t seq;               /* index_seq before the scan */
+    uint64_t seq;               /* the collection's batch_seq before the scan */
     vel_buffer keys;            /* with ties, their keys; for the ids, the ids. As in index_scan */
     size_t key_at;              /* the offset of the key of entry `at` */
 } query_slice;
@@ -110,6 +112,7 @@ struct vel_query {
     uint64_t keys_examined, documents_examined, bytes_examined;
     uint64_t found;             /* matches, including those that are skipped */
     uint64_t passed;            /* skipped matches whose documents were not read */
+    uint64_t opened_seq;        /* the collection's batch_seq at query_open */
     int64_t newest;             /* documents created after it are ignored; 0: none are */
     uint64_t hash;              /* of the document found last */
     bool done;
@@ -165,6 +168,22 @@ vel_status query_sort(vel_query *q, vel_sort *order, vel_error *error);
 /* A vel_choose that selects the first document that the query finds, under commit_lock. `context`
  * is the query, which must have limit 1 and no ties. */
 vel_status query_choose(void *context, vel_write *write, vel_error *error);
+
+/* --- query_entries.c -------------------------------------------------------------------------- */
+
+/* Whether a source reads a single value of every field of its index. A document cannot move within
+ * it, and the recheck of the document rejects an uncommitted entry. */
+bool query_source_is_one_key(const query_source *s);
+/* Like index_scan, for q->cursor in the index of a source, with the keys going to the slice. The
+ * entries are committed, unless the source is one key and the query skips nothing. Reads the disk
+ * and waits for a batch in MODE_BLOCKING, and otherwise returns VEL_BUSY. Also returns VEL_E_*. */
+vel_status query_entries_scan(vel_query *q, const query_source *s, uint64_t *hashes,
+                              size_t capacity, size_t *count, call_mode mode, vel_error *error);
+/* Count the committed entries of a source, including those of expired documents. All ranges of an
+ * index are counted in the same state. Returns VEL_OK; VEL_BUSY as above; VEL_MISMATCH if the
+ * documents must be counted instead, or the index was dropped; VEL_E_*. */
+vel_status query_entries_count(vel_engine *e, vel_collection *c, const query_source *s,
+                               call_mode mode, uint64_t *count, vel_error *error);
 
 /* --- query_merge.c ---------------------------------------------------------------------------- */
 

@@ -1,6 +1,7 @@
 /* replay.c: see replay.h. */
 #include "replay/replay.h"
 
+#include "db/batch_seq.h"
 #include "db/block.h"
 #include "db/catalog.h"
 #include "index/index.h"
@@ -111,7 +112,6 @@ static vel_status replay_document(vel_engine *e, uint64_t address, vel_collectio
         publish(&x);
     }
     if (e->index_batch->count) index_batch_clear(e->index_batch);
-    seqlock_end(&e->index_seq);
     return status;
 }
 
@@ -205,6 +205,7 @@ vel_status replay_from(vel_engine *e, uint32_t position, uint64_t offset, vel_er
         if (!status) status = replay_loaded(e, s, data.data, from, error);
         if (e->stamps.last > newest) newest = e->stamps.last;
     }
+    batch_seq_end(e);
     e->stamps.last = newest;
     buffer_free(&data);
     return status;

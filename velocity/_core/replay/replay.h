@@ -5,7 +5,8 @@
  * are not checked again. A document gets a cold block that holds its log pointer; keydir/read.h
  * reads the record from there.
  *
- * Threads: requires commit_lock.
+ * Threads: requires commit_lock. After replay_frame and replay_operation, the caller ends the batch
+ * (db/batch_seq.h).
  */
 #ifndef VEL_REPLAY_H
 #define VEL_REPLAY_H

@@ -2,7 +2,6 @@
 #include "serve/query_handler.h"
 
 #include "db/calls.h"
-#include "index/index_cold.h"
 #include "serve/query_call.h"
 #include "serve/query_reply.h"
 #include "write/apply.h"
@@ -82,7 +81,6 @@ static vel_status walk_and_sort(execution *x) {
 static vel_status search(execution *x) {
     const cached_plan *p = x->bound.plan;
     vel_query *q = &x->query;
-    bool exact;
     query_close(q);
     query_clear(q);
     x->found.count = 0;
@@ -94,7 +92,7 @@ static vel_status search(execution *x) {
     q->count_only = x->call.verb == QUERY_COUNT;
     q->locked = x->locked;
     /* Without a limit, all entries are examined. Do not begin what cannot be finished. */
-    uint64_t entries = q->limit == UINT64_MAX ? bound_plan_entries(&x->bound, &exact) : q->skip;
+    uint64_t entries = q->limit == UINT64_MAX ? bound_plan_entries(&x->bound) : q->skip;
     vel_status status = check_bounds(x, entries, 0);
     if (!status) status = p->order_count ? walk_and_sort(x) : walk(x, NULL);
     if (!p->order_count && q->found > q->skip) x->found.count = q->found - q->skip;
@@ -104,46 +102,16 @@ static vel_status search(execution *x) {
 
 /* --- reads ------------------------------------------------------------------------------------ */
 
-/* Count the entries of one range, from disk if necessary. Clears *exact if that is not possible. */
-static vel_status count_range_cold(execution *x, vel_index *ix, const query_range *r,
-                                   uint64_t *count, bool *exact) {
-    vel_engine *e = x->table->engine;
-    vel_status status = ix ? index_count_cold(e, ix, r->begin, r->begin_size, r->end, r->end_size,
-                                              count, &x->error)
-                           : query_ids_fault_in(e, x->collection, r, &x->error);
-    if (status || (!ix && !query_ids_count(e, x->collection, r, count))) *exact = false;
-    return status < 0 ? status : VEL_OK;
-}
-
-/* Like bound_plan_entries, from disk if necessary. */
-static vel_status count_cold(execution *x, uint64_t *entries, bool *exact) {
-    const bound_plan *b = &x->bound;
-    if (x->mode != MODE_BLOCKING) return VEL_BUSY;
-    *entries = 0;
-    *exact = true;
-    for (const query_source *s = b->sources; s < b->sources + b->source_count; s++) {
-        for (const query_range *r = s->ranges; r < s->ranges + s->range_count; r++) {
-            uint64_t count = 0;
-            vel_status status = count_range_cold(x, s->index, r, &count, exact);
-            if (status) return status;
-            *entries += count;
-        }
-    }
-    return VEL_OK;
-}
-
 static vel_status count(execution *x, vel_buffer *out) {
-    const cached_plan *p = x->bound.plan;
-    bool exact = p->counts_entries;
-    uint64_t entries = exact ? bound_plan_entries(&x->bound, &exact) : 0;
-    if (p->counts_entries && !exact) {
-        vel_status status = count_cold(x, &entries, &exact);
-        if (status) return status;
+    vel_engine *e = x->table->engine;
+    /* The entries are the matches, unless documents have expired. */
+    if (x->bound.plan->counts_entries && x->bound.source_count &&
+        !collection_is_due_now(e, x->collection)) {
+        uint64_t entries;
+        vel_status status =
+            query_entries_count(e, x->collection, x->bound.sources, x->mode, &entries, &x->error);
+        if (status != VEL_MISMATCH) return status ? status : query_reply_count(out, entries);
     }
-    /* The entries are the matches, unless documents have expired or an index has changed. */
-    if (exact && !collection_is_due_now(x->table->engine, x->collection) &&
-        cached_plan_is_current(p, x->collection))
-        return query_reply_count(out, entries);
     vel_status status = search(x);
     return status ? status : query_reply_count(out, x->found.count);
 }

@@ -1,6 +1,7 @@
 /* commit.c: see commit.h. */
 #include "write/commit.h"
 
+#include "db/batch_seq.h"
 #include "db/wake.h"
 #include "index/index.h"
 #include "keydir/evict.h"
@@ -44,7 +45,7 @@ vel_status commit_begin(vel_engine *e, vel_write *writes, size_t count, int flag
 void commit_end(vel_engine *e, const vel_outcome *outcome, int64_t next_expiry) {
     if (vel_unlikely(e->scratch.capacity > SCRATCH_MAX)) buffer_free(&e->scratch);
     if (vel_unlikely(e->index_batch->count)) index_batch_clear(e->index_batch);
-    seqlock_end(&e->index_seq);
+    batch_seq_end(e);
     evict_if_needed(e);
     /* Without a log, the flusher's only work is to release memory. */
     bool first = e->flusher_idle && (outcome->seq || e->slab.trims);

@@ -1,6 +1,7 @@
 /* ids.c: see ids.h. */
 #include "write/ids.h"
 
+#include "db/batch_seq.h"
 #include "db/block.h"
 #include "db/tree_read.h"
 #include "db/wake.h"
@@ -74,6 +75,7 @@ static vel_status insert_new_ids(vel_engine *e, const vel_write *writes, const w
             ids_release_all(writes, plans, i);
             return status;
         }
+        batch_seq_begin(e, w->collection);
         ids_change(w->collection, w->id, w->id_size, false);
     }
     return VEL_OK;

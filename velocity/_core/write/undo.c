@@ -1,6 +1,7 @@
 /* undo.c: see undo.h. */
 #include "write/undo.h"
 
+#include "db/batch_seq.h"
 #include "db/block.h"
 #include "db/engine.h"
 #include "index/index.h"
@@ -10,6 +11,7 @@
 static void undo_one(vel_engine *e, const vel_undo *u) {
     vel_collection *c = u->collection;
     if (c->dropped) return;
+    batch_seq_begin(e, c);
     ids_close(c);
     index_multikey_restore(c);
     vel_published old = {u->old_ref, u->old_size, u->old_expiry};
@@ -29,7 +31,7 @@ static void undo_one(vel_engine *e, const vel_undo *u) {
         publish_delete(e, c, u->hash, &with);
     }
     if (with.ref) epoch_retire(&e->limbo, &e->slab, with.ref);
-    if (u->indexes) index_undo_apply(u->indexes);
+    if (u->indexes) index_undo_apply(e, u->indexes);
 }
 
 void engine_undo(vel_engine *e) {
@@ -38,13 +40,12 @@ void engine_undo(vel_engine *e) {
     engine_undo_trim(e);
     /* The rollback may write to unloaded ranges. */
     if (e->undo_count && engine_uses_memtables(e)) atomic_set_relaxed(&e->keyspaces.read, true);
-    seqlock_begin(&e->index_seq);
     while (e->undo_count && e->undo[e->undo_count - 1].seq > durable) {
         vel_undo *u = &e->undo[--e->undo_count];
         undo_one(e, u);
         free(u->indexes);
     }
-    seqlock_end(&e->index_seq);
+    batch_seq_end(e);
     vel_assert(!e->undo_count);
 }
 

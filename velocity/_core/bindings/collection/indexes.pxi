@@ -104,7 +104,7 @@ cdef class Index:
             buffer_free(&key)
 
     def count_range(self, bytes low not None=b"", bytes high=None):
-        """Count the entries e with low <= e < high."""
+        """Count the entries e with low <= e < high, including those of a batch in progress."""
         cdef uint64_t count
         cdef const uint8_t *end = NULL
         cdef const uint8_t *begin = low
@@ -119,8 +119,8 @@ cdef class Index:
             with nogil:
                 status = engine_enter(self.collection.e)
                 if not status:
-                    status = index_count_cold(self.collection.e, self.ix, begin, begin_size, end,
-                                              end_size, &count, &error)
+                    status = index_count_cold(self.collection.e, self.ix, False, begin, begin_size,
+                                              end, end_size, &count, &error)
                     engine_leave(self.collection.e)
         if status:
             self._raise(status, &error)

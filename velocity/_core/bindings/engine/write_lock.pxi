@@ -6,7 +6,6 @@ from libc.stdlib cimport calloc
 cdef extern from "db/engine.h" nogil:
     """
     #define engine_changed_ids(e) (&(e)->changed_ids)
-    #define indexes_are_stable(e) (!(seqlock_read(&(e)->index_seq) % 2))
     #define commit_lock_try(e) (!pthread_mutex_trylock(&(e)->commit_lock))
     """
     ctypedef struct vel_write_lock:
@@ -28,7 +27,6 @@ cdef extern from "db/engine.h" nogil:
     uint64_t changed_ids_track(const vel_changed_ids *x, vel_collection *c)
     vel_status changed_ids_visit(const vel_changed_ids *x, const vel_collection *c, uint64_t since,
                                  changed_id_visitor visit, void *context)
-    bint indexes_are_stable(const vel_engine *e)
     bint commit_lock_try(vel_engine *e)
 
 cdef extern from "write/apply.h" nogil:
@@ -215,7 +213,7 @@ cdef class LockHolder:
 
 cdef inline bint is_unchanged(CollectionBase c, uint64_t point) noexcept:
     """Whether no write has begun since a point. A write moves its index entries first."""
-    return indexes_are_stable(c.e) and collection_changes(c.c) == point
+    return collection_batch_seq(c.c) % 2 == 0 and collection_changes(c.c) == point
 
 
 def track_changes(CollectionBase c not None):

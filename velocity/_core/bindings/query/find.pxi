@@ -174,7 +174,6 @@ cdef class QueryBase(QueryExecutor):
     cdef list _run_bound(self, _Shape cached, dict filter, uint64_t skip, uint64_t limit,
                          bound_query *a):
         """Return the documents of a bound plan after `skip`."""
-        cdef c_bool exact
         cdef uint64_t entries = 0
         self._check_nowait(False)
         if not cached.plan.source_count:
@@ -189,7 +188,7 @@ cdef class QueryBase(QueryExecutor):
         if self._waiting is not None:
             return run_inline(self, &a.q, cached.order, skip, limit)
         if cached.order is not None and not a.q.ties.end and not a.q.byte_limit:
-            entries = bound_plan_entries(&a.bound, &exact)
+            entries = bound_plan_entries(&a.bound)
         return self._run_query(&a.q, filter, cached.order or (), entries, skip, limit)
 
     @cython.final
@@ -243,7 +242,6 @@ cdef class QueryBase(QueryExecutor):
         collection scan, or None if there is none.
         """
         cdef bound_query a
-        cdef c_bool exact
         bound_query_open(&a)
         try:
             cached = self._cached_plan(filter, sort, UINT64_MAX if limit is None else limit,
@@ -252,7 +250,7 @@ cdef class QueryBase(QueryExecutor):
                 return None
             if not cached.plan.source_count:
                 return -1
-            return bound_plan_entries(&a.bound, &exact)
+            return bound_plan_entries(&a.bound)
         except SchemaError:
             return None
         finally:
@@ -302,8 +300,6 @@ cdef class QueryBase(QueryExecutor):
         """
         cdef bound_query a
         cdef _Shape cached
-        cdef uint64_t entries
-        cdef c_bool exact = True
         if self.e.calls != NULL and not monitored:
             return None
         bound_query_open(&a)
@@ -317,18 +313,13 @@ cdef class QueryBase(QueryExecutor):
             rest = cached.prepare(self, <dict>filter, 0, UINT64_MAX, &a)
             if rest is None:
                 return 0
-            entries = bound_plan_entries(&a.bound, &exact)
-            if not cached.plan.counts_entries and self._waiting is not None:
+            if cached.plan.counts_entries:
+                return self._count_entries(a.q.sources)
+            if self._waiting is not None:
                 a.q.count_only = True
                 walk_inline(self, &a.q, NULL)
                 return a.q.found
-            if not cached.plan.counts_entries:
-                return self._count_query(&a.q, filter, entries)
-            # The ranges cover the filter, unless documents have expired or an index has become
-            # multikey.
-            if not exact or self._is_due() or not cached_plan_is_current(&cached.plan, self.c):
-                return None
-            return entries
+            return self._count_query(&a.q, filter, bound_plan_entries(&a.bound))
         except (IndexGone, SchemaError):
             return None  # the general path reports the error
         finally:

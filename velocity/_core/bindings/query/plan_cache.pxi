@@ -59,7 +59,7 @@ cdef extern from "query/cached_plan.h":
     vel_status cached_plan_bind_keys(const cached_plan *p, const plan_values *values,
                                      uint64_t limit, bound_plan *b) except VEL_E_PYTHON
     uint64_t plan_walk_budget(uint64_t rival)
-    uint64_t bound_plan_entries(const bound_plan *b, c_bool *exact)
+    uint64_t bound_plan_entries(const bound_plan *b)
     void bound_plan_query(const bound_plan *b, uint64_t skip, uint64_t limit, vel_query *q)
 
 # For the planner.

@@ -100,6 +100,8 @@ cdef extern from "query/query.h" nogil:
     void query_close(vel_query *q)
     vel_status query_step(vel_query *q, call_mode mode, vel_error *error)
     vel_status query_run(vel_query *q, vel_sort *order, bint some, vel_error *error)
+    vel_status query_entries_count(vel_engine *e, vel_collection *c, const query_source *s,
+                                   call_mode mode, uint64_t *count, vel_error *error)
     bint query_range_is_point(const query_range *r)
     bint query_ids_count(vel_engine *e, vel_collection *c, const query_range *range,
                          uint64_t *count)
@@ -324,20 +326,13 @@ cdef class IdIndex:
     def count_range(self, bytes low not None, bytes high not None):
         """Estimate the number of ids whose keys k have low <= k < high."""
         cdef uint64_t count
-        self.count(low, high, &count)
-        return count
-
-    cdef bint count(self, bytes low, bytes high, uint64_t *count) except -1:
-        """Return whether the count is exact."""
         cdef CollectionBase c = self.collection
         cdef query_range keys
         cdef vel_error error
         cdef vel_status status
         range_set(&keys, low, high)
-        if query_ids_count(c.e, c.c, &keys, count):
-            return True
-        if query_range_is_point(&keys):
-            return False
+        if query_ids_count(c.e, c.c, &keys, &count) or query_range_is_point(&keys):
+            return count
         with nogil:
             status = engine_enter(c.e)
             if not status:
@@ -346,7 +341,8 @@ cdef class IdIndex:
         if status:
             c._check()
             raise_status(c.e, status, &error)
-        return query_ids_count(c.e, c.c, &keys, count)
+        query_ids_count(c.e, c.c, &keys, &count)
+        return count
 
 
 cdef vel_index *index_of(object index) except? NULL:

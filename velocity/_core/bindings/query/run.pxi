@@ -239,24 +239,37 @@ cdef class QueryExecutor(ColumnsBase):
         return q.found
 
     def _count_ranges(self, plan):
-        """Count the entries in the ranges of a covering plan, without reading documents.
+        """Return `_count_entries` for a covering plan."""
+        cdef _Sources sources = _Sources(plan.sources)
+        self._check()
+        return self._count_entries(sources.sources)
 
-        Return None if documents may have expired, an index's multikey state has changed, or the
-        ids cannot be counted.
+    cdef object _count_entries(self, const query_source *source):
+        """Count the committed entries of a source, without reading documents.
+
+        Return None if documents may have expired, the index was dropped or its multikey state has
+        changed, or the ids cannot be counted.
         """
         cdef uint64_t count
-        self._check()
+        cdef vel_error error
+        cdef vel_status status
         if self._is_due():
             return None
-        [source] = plan.sources
-        total = 0
-        for begin, end in source.ranges:
-            if plan.kind != "id":
-                count = source.index.count_range(begin, end)
-            elif not (<IdIndex?>source.index).count(begin, end, &count):
-                return None
-            total += count
-        return total if source.index.multikey_fields == source.multikey else None
+        status = query_entries_count(self.e, self.c, source, MODE_ATTACHED, &count, &error)
+        if status == VEL_BUSY:
+            self._before_waiting()
+            before_commit_wait()
+            with nogil:
+                status = engine_enter(self.e)
+                if not status:
+                    status = query_entries_count(self.e, self.c, source, MODE_BLOCKING, &count,
+                                                 &error)
+                    engine_leave(self.e)
+        if status == VEL_MISMATCH:
+            return None
+        if status:
+            self._raise_query(status, &error)
+        return count
 
     def _with_fields(self, Document document, fields):
         """Return a copy of a stored document with its fields replaced."""

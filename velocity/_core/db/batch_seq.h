@@ -1,0 +1,32 @@
+/* batch_seq.h: shows readers which collections have a batch in progress.
+ *
+ * A batch inserts its index entries and ids before its commit point, and removes the old ones one
+ * by one afterwards. Until then a tree has entries that may never be committed, and does not agree
+ * with the documents. A collection's `batch_seq` is a seqlock that is odd from the first such
+ * change until the whole batch is published or rolled back.
+ *
+ * It is odd only while the writer holds commit_lock. A reader whose validation fails can therefore
+ * repeat its read under that lock.
+ */
+#ifndef VEL_BATCH_SEQ_H
+#define VEL_BATCH_SEQ_H
+
+#include "db/engine.h"
+
+/* Make the collection a part of the current batch, if it is not yet. Requires commit_lock. */
+VEL_INLINE void batch_seq_begin(vel_engine *e, vel_collection *c) {
+    engine_requires_lock(e);
+    if (c->batch_seq.value % 2) return;
+    seqlock_begin(&c->batch_seq);
+    c->next_in_batch = e->first_in_batch;
+    e->first_in_batch = c;
+}
+
+/* End the current batch in all of its collections. Call it before releasing commit_lock. */
+VEL_INLINE void batch_seq_end(vel_engine *e) {
+    engine_requires_lock(e);
+    for (; e->first_in_batch; e->first_in_batch = e->first_in_batch->next_in_batch)
+        seqlock_end(&e->first_in_batch->batch_seq);
+}
+
+#endif
