@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import subprocess
 import sys
+from itertools import product
 
 import pytest
 
@@ -24,20 +25,22 @@ def keep():
     global kept
     kept = hold()
 """
-EXITS = {  # the end of the program, and the number of the job's next attempt
-    "normal": ("keep()", 1),
-    "sys.exit": ("keep(); sys.exit(3)", 1),
-    "multiprocessing": ("multiprocessing.get_context('fork').Process(target=keep).start()", 1),
-    "exception": ("keep(); raise KeyError", 2),
-    "exception in a block": ("keep()\nwith kept[0]: raise KeyError", 2),
-    "freed": ("hold()", 2),
+EXITS = {  # the end of the program
+    "normal": "keep()",
+    "sys.exit": "keep(); sys.exit(3)",
+    "multiprocessing": "multiprocessing.get_context('fork').Process(target=keep).start()",
+    "exception": "keep(); raise KeyError",
+    "interrupt": "keep(); raise KeyboardInterrupt",
+    "exception in a block": "keep()\nwith kept[0]: raise KeyError",
+    "close": "keep(); kept[0].close()",
+    "freed": "hold()",
 }
 
 
 @pytest.mark.parametrize("owns", [True, False], ids=["owner", "client"])
 @pytest.mark.parametrize("exit", EXITS)
 def test_an_exit_ends_the_leases_of_jobs_and_locks(tmp_path, exit, owns):
-    url, (end, attempt) = f"velocity://{tmp_path}?storage_mode=persistent", EXITS[exit]
+    url, end = f"velocity://{tmp_path}?storage_mode=persistent", EXITS[exit]
     with velocity.from_url(url) as db:
         db.queue("jobs").put_many([1, 2])
         if owns:
@@ -46,8 +49,48 @@ def test_an_exit_ends_the_leases_of_jobs_and_locks(tmp_path, exit, owns):
         subprocess.run(command, env=environment_for(sys.executable), timeout=DEADLINE)
     with velocity.from_url(url) as db:
         job = db.queue("jobs").claim()
-        assert (job.body, job.attempts, db["jobs"][job.id]["claims"]) == (1, attempt, 2)
+        assert (job.body, job.attempts, db["jobs"][job.id]["claims"]) == (1, 2, 2)
         assert db.lock("lock").acquire(0)
+
+
+HOLDERS = """
+import asyncio, os, signal, sys, threading, velocity, velocity.aio
+def handler(job):
+    os.kill(os.getpid(), signal.SIGTERM)
+    threading.Event().wait()
+async def task(job):
+    asyncio.get_running_loop().call_soon(signal.raise_signal, signal.SIGTERM)
+    await asyncio.Event().wait()
+async def main(holder):
+    async with velocity.aio.open(sys.argv[1]) as db:
+        queue = await db.queue("jobs")
+        if holder == "tasks":
+            return await queue.work(task, grace=0)
+        async with await queue.claim() as job:
+            await task(job)
+if sys.argv[3] == "exit":
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
+if sys.argv[2] == "threads":
+    velocity.open(sys.argv[1]).queue("jobs").work(handler, grace=0)
+else:
+    asyncio.run(main(sys.argv[2]))
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("holder", "end"),
+    [*product(["threads", "tasks"], ["exit", "stop"]), ("block", "exit")],
+)
+def test_only_a_graceful_stop_returns_the_attempt(tmp_path, holder, end):
+    with velocity.open(tmp_path) as db:
+        db.queue("jobs").configure(lease=HOUR, max_attempts=1)
+        id = db.queue("jobs").put(1)
+    command = [sys.executable, "-c", HOLDERS, tmp_path, holder, end]
+    subprocess.run(command, env=environment_for(sys.executable), timeout=DEADLINE, check=True)
+    with velocity.open(tmp_path) as db:
+        job = db.queue("jobs").get(id)
+    assert (job.state, job.attempts) == (("dead", 1) if end == "exit" else ("ready", 0))
 
 
 def commit(db, queue, job):

@@ -149,7 +149,7 @@ def test_a_full_database_is_drained_in_batches(queue, working, calls, caplog):
 def test_the_end_of_a_worker_completes_its_finished_jobs_and_releases_the_others(queue):
     slots, ids = Slots(3, 3), queue.put_many(range(3))
     slots.finish(slots.end_claim(slots.take(print), queue.claim_many(3)), "result")
-    settlement.give_up(*slots.unsettled())
+    settlement.give_up(*slots.unsettled(), set())
     assert queue.get(ids[0]).result == "result"
     assert [(job.body, job.attempts) for job in queue.claim_many(3)] == [(1, 1), (2, 1)]
 

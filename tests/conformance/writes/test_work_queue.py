@@ -109,7 +109,7 @@ def test_a_job_keeps_its_position_after_its_lease_or_a_shutdown(queue):
     assert bodies(queue) == ["a", "b", "d", "c"]
 
 
-def test_closing_the_database_releases_its_jobs_and_locks(durable):
+def test_closing_the_database_ends_the_leases_of_its_jobs_and_locks(durable):
     db = durable.open()
     queue, lock = db.queue("jobs", lease=HOUR), db.lock("lock", lease=HOUR)
     queue.put_many(["held", "dropped", "handed over", "not renewed", "ready"])
@@ -120,7 +120,7 @@ def test_closing_the_database_releases_its_jobs_and_locks(durable):
     queue = db.queue("jobs")
     assert held.lost and lock.lost and db.lock("lock").acquire(0)
     found = [(job.body, job.attempts) for job in queue.claim_many(5)]
-    assert found == [("held", 1), ("dropped", 2), ("ready", 1)] and queue.job(receipt).done()
+    assert found == [("held", 2), ("dropped", 2), ("ready", 1)] and queue.job(receipt).done()
 
 
 def test_a_job_that_always_ends_its_process_becomes_dead(durable):
@@ -129,7 +129,7 @@ def test_a_job_that_always_ends_its_process_becomes_dead(durable):
     while len(attempts) < 9 and (job := db.queue("jobs", lease=HOUR, max_attempts=2).claim()):
         attempts.append(job.attempts)
         db = durable.reopen()
-    assert attempts == [1, 1, 1, 1, 2] and db.queue("jobs").get(id).state == "dead"
+    assert attempts == [1, 2] and db.queue("jobs").get(id).state == "dead"
 
 
 def test_done_many_reports_each_job(db):
@@ -166,6 +166,17 @@ def test_retry_release_and_fail(queue):
     third = queue.put("c")
     assert queue.claim().fail("bad") and queue.wait(third).error == "bad"
     assert counted(queue) == {"dead": 2, "delayed": 1}
+
+
+def test_a_with_block_in_an_abandoned_generator_counts_the_attempt(queue):
+    def claimed():
+        with queue.claim() as job:
+            yield job
+
+    id = queue.put("a")
+    next(jobs := claimed())
+    jobs.close()
+    assert (queue.get(id).state, queue.get(id).attempts) == ("ready", 1)
 
 
 def test_a_with_block_settles_its_job(queue):

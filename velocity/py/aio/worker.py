@@ -10,11 +10,10 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from velocity.py.aio.claims import revocable_claim
-from velocity.py.api.queue.job import Job
+from velocity.py.api.queue.job import Job, is_stop_request
 from velocity.py.api.queue.settlement import (
     Settlement,
     complete_batch,
-    give_up,
     release_all,
 )
 from velocity.py.api.queue.slots import Claim, Step, Wake
@@ -43,6 +42,9 @@ class TaskWorker(Worker):
                     await self._wakeup.wait()
                     self._wakeup.clear()
                     alarm.cancel()
+            except BaseException as error:
+                self._is_graceful = is_stop_request(error)
+                raise
             finally:
                 self._end()
                 await revocable_claim(self._give_up)
@@ -56,7 +58,7 @@ class TaskWorker(Worker):
         if tasks:
             await asyncio.wait(tasks, timeout=LINGER)
         if self._slots.held:
-            await self._in_thread(give_up, *self._slots.unsettled())
+            await self._in_thread(self._give_up_jobs)
 
     async def _await_stop(self) -> None:
         await self._stop.wait()

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import sys
 from collections.abc import Sequence
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Generic, NoReturn
@@ -90,10 +91,10 @@ class Job(JobBase, Generic[Body]):
         try:
             if error is None:
                 self.done()
-            elif isinstance(error, (Exception, SystemExit)):
-                self.retry(error=error)
-            else:
+            elif is_stop_request(error):
                 self.release(keep_position=True)
+            else:
+                self.retry(error=error)
         except WouldBlock:  # velocity.aio repeats this in a thread, and needs the lease until then
             raise
         except BaseException:
@@ -130,7 +131,7 @@ class Job(JobBase, Generic[Body]):
     def receipt(self) -> str:
         """A string with which another process can settle this claim. See `Queue.job`.
 
-        Once it has been read, the job is not released when this process exits.
+        Once it has been read, its lease does not end when this process exits.
         """
         self._share_lease()
         return f"{self._token:x}.{self.fence:x}.{self.id}"
@@ -198,6 +199,18 @@ class Job(JobBase, Generic[Body]):
         """After an outage, a worker may keep this object without settling it again."""
         if isinstance(error, (UnavailableError, StorageError, MemoryLimitError, QueryTimeoutError)):
             self._stop_renewal()
+
+
+def is_stop_request(error: BaseException) -> bool:
+    """Return whether an exception is a graceful stop, after which an attempt does not count."""
+    asyncio = sys.modules.get("asyncio")  # a program without it has no cancellations
+    if asyncio is None or not isinstance(error, asyncio.CancelledError):
+        return isinstance(error, KeyboardInterrupt)
+    # asyncio.run also cancels its tasks while it handles an exit.
+    cause = error.__context__
+    while isinstance(cause, asyncio.CancelledError):
+        cause = cause.__context__
+    return not isinstance(cause, SystemExit)
 
 
 def complete_all(state: QueueState, jobs: Sequence[Job], results: Sequence[Any]) -> list[bool]:

@@ -3,21 +3,17 @@
 from __future__ import annotations
 
 import logging
-import sys
 import threading
 
 from velocity._core.engine import Renewer
 from velocity._core.errors import DatabaseClosedError, NotFoundError, PermissionDeniedError
-from velocity.py.api.queue.events import EXTEND, RENEW, RETURN
+from velocity.py.api.queue.events import EXTEND, RENEW
 from velocity.py.api.queue.store import JobStore
-from velocity.py.runtime.shutdown import is_shutting_down
 from velocity.py.runtime.threads import BackgroundThread
 
 logger = logging.getLogger("velocity")
 
 STOP_TIMEOUT = 3.0  # seconds to wait for the thread's last calls
-# An exit status is unknown, so a job that ends its process is released only this often.
-UNCOUNTED_MAX = 3
 
 
 class Renewal:
@@ -26,14 +22,11 @@ class Renewal:
     def __init__(self, store: JobStore) -> None:
         self.renewer = Renewer()
         self._inside = threading.local()
-        self._has_failed = False
         self._thread = BackgroundThread("velocity-leases", self._run, store)
         self.renewer.wait_running()  # the caller may keep the GIL from now on
 
     def stop(self) -> None:
         """Also wait for the thread, which keeps the database open."""
-        error = sys.exc_info()[1] or (is_shutting_down() and getattr(sys, "last_value", None))
-        self._has_failed = isinstance(error, Exception)
         self.renewer.stop()
         if not hasattr(self._inside, "is_thread"):  # a finalizer may run in any thread
             self._thread.join(STOP_TIMEOUT)
@@ -47,7 +40,7 @@ class Renewal:
         try:
             self._give_up(store)
         except Exception as error:  # they end by themselves
-            logger.info("cannot release the leases in %r: %s", store.jobs.name, error)
+            logger.info("cannot end the leases in %r: %s", store.jobs.name, error)
 
     def _renew(self, store: JobStore) -> None:
         failing = False
@@ -67,11 +60,7 @@ class Renewal:
             self.renewer.finish(held)
 
     def _give_up(self, store: JobStore) -> None:
-        """An attempt counts if it may have failed, so that such a job does not run forever."""
-        held, failed = self.renewer.give_up()
-        if self._has_failed:
-            failed += held
-        elif held:
-            store.change_leases(RETURN, [[id, token, None] for id, token in held], UNCOUNTED_MAX)
-        if failed:
-            store.change_leases(EXTEND, [[id, token, None] for id, token in failed], 0)
+        """End the leases of the unsettled jobs. Their attempts count."""
+        held, dropped = self.renewer.give_up()
+        if leases := [[id, token, None] for id, token in held + dropped]:
+            store.change_leases(EXTEND, leases, 0)

@@ -12,7 +12,7 @@ from typing import Any, NoReturn
 from velocity._core.codec import message_decode, message_encode
 from velocity._core.errors import MemoryLimitError, UnavailableError, VelocityError
 from velocity.py.api.queue.arguments import SECOND
-from velocity.py.api.queue.events import DONE, RETURN
+from velocity.py.api.queue.events import DONE, EXTEND, RETURN
 from velocity.py.api.queue.job import Job, complete_all
 from velocity.py.api.queue.outages import Outage, is_transient
 
@@ -124,15 +124,28 @@ def release_all(jobs: Iterable[Job]) -> None:
             logger.info("released %s", named(job))
 
 
-def give_up(results: Results, held: set[Job]) -> None:
-    """Make one attempt to complete the finished jobs of a worker, and release the others."""
+def give_up(results: Results, held: set[Job], failed: set[Job]) -> None:
+    """Make one attempt to complete the finished jobs of a worker, and release the others.
+
+    The attempts of those in `failed` count: their leases end instead.
+    """
     with suppress(VelocityError):
         try:
             if results:
                 complete_batch(results)
         except UnavailableError as error:  # a release would wait for another timeout
             return _leave_to_expire(held, error)
-    release_all(held)
+    _end_leases(failed)
+    release_all(held - failed)
+
+
+def _end_leases(jobs: Iterable[Job]) -> None:
+    if not (held := [job for job in jobs if job._lost is None]):
+        return
+    for job in held:
+        job._ended(False)
+    with suppress(VelocityError):  # they end by themselves
+        held[0]._state.settle(EXTEND, [[job.id, job._token, None] for job in held], 0, 0)
 
 
 def _leave_to_expire(jobs: Iterable[Job], error: VelocityError) -> None:

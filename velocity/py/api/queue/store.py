@@ -234,8 +234,8 @@ class JobStore:
         """Return for each job whether the event has applied to it.
 
         `duration` is the time to keep a done job, the length of an extension, or a retry's delay.
-        If that is UNSET, `backoff` is the first delay, unless the queue has its own. For RETURN, it
-        may be a number of uncounted claims, after which the lease ends instead.
+        If that is UNSET, `backoff` is the first delay, unless the queue has its own. With RETURN,
+        clients of 0.3.0 may send a number of uncounted claims, after which the lease ends instead.
         """
         return [self._apply_event(event, duration, backoff, *job) for job in jobs]
 

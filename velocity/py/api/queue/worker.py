@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING, Any
 from velocity._core.errors import QueryError, QueryTimeoutError, VelocityError
 from velocity._core.limits import Limits
 from velocity.py.api.queue.arguments import SECOND, checked_topics, duration, integer
-from velocity.py.api.queue.job import Job
+from velocity.py.api.queue.job import Job, is_stop_request
 from velocity.py.api.queue.outages import Outage, is_transient
 from velocity.py.api.queue.settlement import (
     BATCH_MAX,
@@ -60,7 +60,7 @@ def _gains_from_batches(queue: Queue) -> bool:
 
     MongoDB, also behind a server, takes a round trip for each job.
     """
-    backend = queue.jobs._backend.capabilities
+    backend = queue._jobs._backend.capabilities
     return backend.writes_may_wait and backend.long_batches and queue._state.store.has_rules
 
 
@@ -87,6 +87,7 @@ class Worker(ABC):
         self._slots, self._memory_waits = Slots(self._concurrency, self._batch), MemoryWaits()
         self._signals = 0
         self._has_ended = False
+        self._is_graceful = True
         self._failure: BaseException | None = None
 
     @abstractmethod
@@ -223,6 +224,12 @@ class Worker(ABC):
         self._cancel_claims()
         self._slots.wake(sys.maxsize)
 
+    def _give_up_jobs(self) -> None:
+        """Settle the remaining jobs. Only a graceful stop returns the attempts that have begun."""
+        unstarted = self._slots.take_unstarted()
+        results, held = self._slots.unsettled()
+        give_up(results, held, set() if self._is_graceful else held.difference(unstarted))
+
 
 class ThreadWorker(Worker):
     """Its threads are daemons, so that a handler that is given up cannot block the exit."""
@@ -248,9 +255,12 @@ class ThreadWorker(Worker):
                         self._wakeups.get(timeout=seconds)
                     for _ in range(self._wakeups.qsize()):
                         self._wakeups.get()
+            except BaseException as error:
+                self._is_graceful = is_stop_request(error)
+                raise
             finally:
                 self._end()
-                give_up(*self._slots.unsettled())
+                self._give_up_jobs()
                 end = time.monotonic() + LINGER
                 for thread in self._threads:
                     if thread not in self._busy:
