@@ -73,10 +73,10 @@ def test_a_claim_without_work_writes_no_entry(cluster, queue):
 def test_large_jobs_leave_no_lease_documents(db, queue):
     queue.put_many(["x" * 20_000] * 2)
     first, second = queue.claim_many(2)
-    assert queue.jobs.count({"state": "lease"}) == 2
+    assert db[queue.name].count({"state": "lease"}) == 2
     with db.transaction() as tx:
         tx.done(second)
-    assert first.done() and queue.jobs.count({"state": {"$ne": "settings"}}) == 0
+    assert first.done() and db[queue.name].count({"state": {"$ne": "settings"}}) == 0
 
 
 def test_a_claim_is_undone_after_its_job_has_died_of_it(queue):

@@ -28,7 +28,7 @@ def test_a_job_that_an_open_transaction_blocks_delays_no_other(db, url):
     eventually(lambda: queue.get(blocked).state == "ready")
     with pymongo.MongoClient(url) as client, client.start_session() as session:
         session.start_transaction()
-        stored = client.get_default_database()[queue.jobs._source.documents.name]
+        stored = client.get_default_database()[queue._jobs._source.documents.name]
         assert stored.update_one(
             {"_id": blocked}, {"$inc": {"_v.l": 1}}, session=session
         ).matched_count

@@ -51,7 +51,7 @@ def history(db, seed):
                 duration = {events.RETRY: UNSET, events.DONE: 0}.get(event, 4 * SECOND)
                 job[2] = duration if event == events.RENEW else None
                 results.append(store.apply(event, [job], duration, 0))
-        return results, {job.id: job.to_dict() for job in queue.jobs.scan()}
+        return results, {job.id: job.to_dict() for job in queue._jobs.scan()}
     finally:
         set_fixed_time(0)
 
@@ -73,9 +73,9 @@ def test_a_claim_finds_its_job_without_promoting_all_that_are_due(queue, state):
     held += queue.claim_many(2, renew=False)
     queue.put("not due", topic="other", priority=2, delay=3 * HOUR)
     with engines_ahead(2 * HOUR):
-        before = queue.jobs.change_count
+        before = queue._jobs.change_count
         assert (queue.claim().body, queue.claim("other").body) == ("urgent", "own topic")
-        assert queue.jobs.change_count - before < 600
+        assert queue._jobs.change_count - before < 600
         assert [job.body for job in queue.claim_many(BACKLOG)] == list(range(BACKLOG))
 
 
@@ -83,12 +83,12 @@ def test_purge_removes_all_jobs_whose_leases_have_ended(queue):
     queue.put_many(range(600))
     queue.claim_many(600, renew=False)
     with engines_ahead(2 * HOUR):
-        assert queue.purge() == 600 and not len(queue.jobs)
+        assert queue.purge() == 600 and not len(queue._jobs)
 
 
 def test_every_key_continues_after_more_deletes_than_the_queue_has_notes_for(queue):
     keys = [f"{n:0255}" for n in range(BACKLOG)]
-    queue.jobs.delete_many([queue.put_many([0, key], key=key)[0] for key in keys])
+    queue._jobs.delete_many([queue.put_many([0, key], key=key)[0] for key in keys])
     assert sorted(queue.claim(wait=DEADLINE).body for _ in keys) == keys
 
 
@@ -105,7 +105,7 @@ def test_a_call_leaves_no_job_blocked_whose_turn_it_is(count):
 
 def test_a_key_is_rejected_without_its_index(queue):
     queue.put(1, key="k")
-    queue.jobs.drop_index("queue_keys")
+    queue._jobs.drop_index("queue_keys")
     with pytest.raises(velocity.ConfigError, match="index of keys"):
         queue.put(2, key="k")
 
@@ -123,11 +123,11 @@ def test_renewals_do_not_write_the_body(tmp_path):
         queue = db.queue("jobs", lease=HOUR)
         id = queue.put(bytes(5 << 20))
         job = queue.claim()
-        version, due = queue.jobs[id].version, queue.get(id).due
+        version, due = queue._jobs[id].version, queue.get(id).due
         for _ in range(3):
             await_renewal(job)
-        assert queue.get(id).due > due and queue.jobs[id].version == version
-        assert job.done() and not len(queue.jobs)
+        assert queue.get(id).due > due and queue._jobs[id].version == version
+        assert job.done() and not len(queue._jobs)
 
 
 def test_claims_of_cold_jobs_read_ahead(tmp_path):
@@ -172,5 +172,5 @@ def test_the_deepest_body_is_claimed_but_cannot_wait_as_a_replacement(queue):
 def test_clearing_the_collection_removes_its_rules(queue):
     queue.pause()
     assert queue.claim() is None
-    queue.jobs.clear()
+    queue._jobs.clear()
     assert queue.put(1) and bodies(queue) == [1]

@@ -66,7 +66,7 @@ def test_the_timer_does_not_pause_while_it_enqueues(monkeypatch):
         queue = db.queue("jobs")
         for n in range(50):
             queue.schedule(str(n), n, every=HOUR)
-        queue.jobs.update_where({"state": "schedule"}, {"$set": {"due": 1}})
+        queue._jobs.update_where({"state": "schedule"}, {"$set": {"due": 1}})
         eventually(lambda: queue.counts()["ready"] == 50)
 
 

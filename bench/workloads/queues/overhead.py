@@ -71,7 +71,7 @@ def measure_mode(folder: Path, mode: str, rounds: int, block_s: float) -> Rounds
         stack.callback(lambda: wait(other.close()))
         awaited = wait(other.queue("jobs"))
         batches = {
-            PLAIN: partial(plain_jobs, db.queue("plain").jobs),  # for the same indexes
+            PLAIN: partial(plain_jobs, db[db.queue("plain").name]),  # for the same indexes
             QUEUE: partial(queued_jobs, db.queue("jobs")),
             ASYNCIO: lambda: wait(awaited_jobs(awaited)),
         }

@@ -117,7 +117,7 @@ def test_pages_agree_with_get_and_counts(queue, topics, priorities):
         if lease := job.pop("lease", None):
             job["lease_id"] = f"{RESERVED}lease/{n}"
             documents[job["lease_id"]] = {"state": "lease", "job": id, **lease}
-    queue.jobs.insert_many(documents.items())
+    queue._jobs.insert_many(documents.items())
     jobs = sorted(filter(None, map(queue.get, documents)), key=lambda j: Place.of_cursor(j.cursor))
     assert {job.id: job.state for job in jobs} == {id: s for id, s in states.items() if s}
     assert {job.due.timestamp() < time.time() for job in jobs if job.blocked} == {True}

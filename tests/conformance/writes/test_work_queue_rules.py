@@ -247,4 +247,4 @@ def test_the_lease_of_a_large_job_is_extended_without_a_write_of_the_job(db, que
     with pytest.raises(velocity.ConflictError), db.transaction() as tx:
         tx.done(job)
     assert queue.claim().done() and queue.claim() is None
-    assert queue.jobs.count({"state": {"$ne": "settings"}}) == 0
+    assert db[queue.name].count({"state": {"$ne": "settings"}}) == 0

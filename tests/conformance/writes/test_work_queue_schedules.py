@@ -27,7 +27,7 @@ def queue(scratch):
 
 def rewind(queue, name, hours):
     ns = -hours * HOUR * 10**9
-    queue.jobs.update(SCHEDULE + name, {"$inc": {"due": ns, "schedule.next": ns}})
+    queue._jobs.update(SCHEDULE + name, {"$inc": {"due": ns, "schedule.next": ns}})
 
 
 def due(queue):
@@ -133,7 +133,7 @@ def test_a_busy_worker_enqueues_occurrences(persistent):
 def test_a_broken_schedule_stops_nothing_and_can_be_repaired(queue, field, value):
     for name in "ab":
         queue.schedule(name, name, every=HOUR)
-    queue.jobs.update(SCHEDULE + "a", {"$set": {field: value, "due": 1}})
+    queue._jobs.update(SCHEDULE + "a", {"$set": {field: value, "due": 1}})
     rewind(queue, "b", 1)
     assert [job.body for job in queue.claim_many(2, wait=DEADLINE) if job.done()] == ["b"]
     assert [bool(each.error) for each in queue.schedules()] == [True, False]
@@ -145,7 +145,7 @@ def test_a_broken_schedule_stops_nothing_and_can_be_repaired(queue, field, value
 def test_more_schedules_than_one_step_fall_due_together(queue):
     for n in range(STEP + 5):
         queue.schedule(f"s{n}", n, every=HOUR)
-    queue.jobs.update_where({"state": "schedule"}, {"$set": {"due": 1}})
+    queue._jobs.update_where({"state": "schedule"}, {"$set": {"due": 1}})
     bodies = [queue.claim(wait=DEADLINE, renew=False).body for _ in range(STEP + 5)]
     assert sorted(bodies) == list(range(STEP + 5)) and queue.claim() is None
 
@@ -180,4 +180,4 @@ def test_only_a_changed_schedule_is_written(queue):
     for version, value in enumerate([1, True, (1, 2), float("nan"), *times], 1):
         for _ in range(2):
             queue.schedule("a", {"z": value, "a": None}, every=HOUR, key="k")
-            assert queue.jobs[SCHEDULE + "a"].version == version
+            assert queue._jobs[SCHEDULE + "a"].version == version

@@ -88,7 +88,7 @@ class Dataset:
         queue.claim(renew=False).fail()
         queue.claim(renew=False)
         for state in STATES:
-            self._multiply(queue.jobs, state)
+            self._multiply(queue._jobs, state)
 
     def _fill_locks(self) -> None:
         self.db.lock("held", lease=DAY).acquire(0, renew=False)

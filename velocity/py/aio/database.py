@@ -49,6 +49,7 @@ from velocity.py.api.memoize import memoize as _memoize
 from velocity.py.api.methods import Timeout
 from velocity.py.api.open import open as sync_open
 from velocity.py.api.queue.defaults import Body
+from velocity.py.api.queue.queue import Queue
 from velocity.py.api.retries import Retries
 from velocity.py.api.transaction import Transaction
 from velocity.py.api.typed.collection import TypedCollection
@@ -610,7 +611,12 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
             create=create,
             native_types=native_types,
         )
-        return AsyncQueue(queue, self._queue_runner, self._handle(queue.jobs))
+        return await self._runner.wait(self._async_queue, queue)
+
+    def _async_queue(self, queue: Queue[Body]) -> AsyncQueue[Body]:
+        """Wrap a queue. The first call imports modules."""
+        jobs = _wrapped(queue.jobs, self._runner, self._loops)
+        return AsyncQueue(queue, self._queue_runner, jobs)
 
     def lock(self, name: str, *, lease: float | timedelta = 30) -> AsyncLock:
         """Return a lock for an `async with` block, without `await`. See `VelocityDB.lock`."""

@@ -207,7 +207,7 @@ class AsyncQueue(AsyncWrapper[Queue], Generic[Body]):
 
     @property
     def jobs(self) -> AsyncCollection:
-        """The collection that stores the jobs, for queries."""
+        """The jobs as a collection, for queries. It has one document per job."""
         return self._jobs
 
     @overload

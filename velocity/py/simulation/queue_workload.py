@@ -119,7 +119,7 @@ class QueueWorkload:
                 transaction.enqueue(queue, **kwargs)
                 transaction.put(JOBS, self._arguments.id(), self._arguments.fields())
         elif name == "jobs":
-            self._edit(queue.jobs)
+            self._edit(queue._jobs)
         else:
             for target in self._some_jobs(queue, 1) if name in OF_A_JOB else [queue]:
                 getattr(target, name)(**kwargs)

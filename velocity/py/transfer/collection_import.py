@@ -72,7 +72,7 @@ class _Target:
 
     def __init__(self, collection: Collection) -> None:
         self._db = VelocityDB(backend=collection._backend)
-        while type(collection) is ProxyCollection:  # which the backend's primitives do not take
+        while isinstance(collection, ProxyCollection):  # which the backend's primitives do not take
             collection = collection._inner
         self._collection, self.native_types = collection, collection.native_types
 

@@ -12,6 +12,7 @@ RESERVED = "_velocity/"  # begins the id of each document that is not a job
 SETTINGS = f"{RESERVED}settings"
 PAUSED = f"{RESERVED}paused/"
 SCHEDULE = f"{RESERVED}schedule/"
+OTHER_STATES = ["settings", "paused", "schedule", "lease"]  # of those documents
 BLOCKED = 9 * 10**18  # the `due` of a job that waits for its key
 LEASE_ERRORS = "the lease expired", "the time limit was exceeded"
 

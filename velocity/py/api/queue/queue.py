@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Iterable, Sequence
 from datetime import datetime, tzinfo
+from functools import cached_property
 from threading import Event
 from typing import TYPE_CHECKING, Any, Generic, NoReturn, overload
 
@@ -89,8 +90,14 @@ class Queue(Generic[Body]):
 
     @property
     def jobs(self) -> Collection:
-        """The collection that stores the jobs, for queries."""
-        return self._jobs
+        """The jobs as a collection, for queries. It has one document per job."""
+        return self._view
+
+    @cached_property
+    def _view(self) -> Collection:
+        from velocity.py.api.queue.view import JobsView  # which loads the query language
+
+        return JobsView(self._jobs)
 
     # --- producers ---
 

@@ -72,7 +72,7 @@ class TypedQueue(Queue[Body]):
 
     def __init__(self, binding: Binding[Body], *args: Any) -> None:
         super().__init__(*args)
-        self._binding = binding.for_collection(self.jobs)
+        self._binding = binding.for_collection(self._jobs)
 
     @forwarder
     def _stored_body(self, body: Any) -> Any:

@@ -203,4 +203,4 @@ async def _work_in_loop(
         await work(source)
         return
     async with AsyncVelocityDB(_checked_queue(options, source)._db, Runner()) as db:
-        await work(AsyncQueue(source, db._queue_runner, db._handle(source.jobs)))
+        await work(db._async_queue(source))

@@ -142,7 +142,7 @@ class Recorder:
         reading = self._read_meter(queue) if is_metered else None
         now = meter.time if (meter := self._meters.get(queue.name)) else steady_clock()
         topics = [topic for topic, _ in reading.counts] if reading else []
-        topics += islice(listing.topics_after(queue.jobs, ""), SERIES_MAX)
+        topics += islice(listing.topics_after(queue._jobs, ""), SERIES_MAX)
         self._admit([(queue.name, topic) for topic in topics])
         for topic, series in self._of(queue.name).items():
             series.add(queue, topic, reading, now)

@@ -57,7 +57,7 @@ class Meter:
         self._open()
 
     def _open(self) -> None:
-        jobs = self._queue.jobs
+        jobs = self._queue._jobs
         self._changes = jobs.watch({"claims": {"$gte": 1}})  # without the puts
         self._held: dict[str, _Held] = {}
         self._is_incomplete, self.time = False, steady_clock()
@@ -101,7 +101,7 @@ class Meter:
             is_late = events >= EVENTS_MIN and steady_clock() - self.time >= SECONDS_MAX
             if is_late or size > BYTES_MAX:  # extrapolate from the share that was read
                 self._skip_to_now()
-                if isinstance(self._queue.jobs._backend, (EmbeddedBackend, RemoteBackend)):
+                if isinstance(self._queue._jobs._backend, (EmbeddedBackend, RemoteBackend)):
                     last = self._changes._reader.sequence
                     factor = (last - first + 1) / (event.sequence - first + 1)
                 else:  # its sequence numbers need not be evenly spaced

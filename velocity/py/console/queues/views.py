@@ -45,7 +45,7 @@ def summary(request: Request) -> Response:
     names = []
     if selected is None:  # a topic whose workers keep up has no jobs most of the time
         after = request.parameters.get("after", "")
-        stored = islice(listing.topics_after(queue.jobs, after), TOPICS_MAX + 1)
+        stored = islice(listing.topics_after(queue._jobs, after), TOPICS_MAX + 1)
         names = sorted(name for name in {*stored, *paused, *rates} if name and name > after)
     error = refusal(request, queue.name)
     return json_response(
@@ -82,7 +82,7 @@ def jobs(request: Request) -> Response:
     found = list(outlines(queue, state, _topic(request), limit + 1, after, newest_first=True))
     rows, size = [], 0
     for each in found[:limit]:
-        stored = queue.jobs.get(each.id) if size < BYTES_MAX else None
+        stored = queue._jobs.get(each.id) if size < BYTES_MAX else None
         size += sys.getsizeof(stored)
         values = {name: stored.get(name) for name in ("body", "result")} if stored else {}
         row = describe_job(replace(each, **values))

@@ -1,0 +1,273 @@
+"""JobsView: the handle `Queue.jobs`, which shows only the jobs in a queue's collection."""
+
+from __future__ import annotations
+
+import inspect
+import re
+import sys
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import replace
+from functools import cache, partial
+from types import SimpleNamespace
+from typing import Any
+
+from velocity._core.document import Document
+from velocity._core.engine import QueryResult, check_write
+from velocity._core.errors import NotFoundError, QueryError
+from velocity._core.filter import Filter
+from velocity._core.usage import forwarder
+from velocity.py.api.backend import DocumentScan
+from velocity.py.api.bulk import id_list
+from velocity.py.api.collection import Collection, Level
+from velocity.py.api.handles import ProxyCollection
+from velocity.py.api.methods import Call, Method
+from velocity.py.api.queue.documents import OTHER_STATES, RESERVED
+from velocity.py.api.queue.info import STATES
+from velocity.py.api.queue.lease_ends import (
+    LeaseEnds,
+    has_lease_document,
+    summarizes,
+    with_lease_end,
+    without,
+)
+from velocity.py.language.arguments import checked_count, has_operators
+from velocity.py.language.id_field import ID
+
+OTHERS = {"state": {"$in": OTHER_STATES}}
+RESERVED_ID = {"$regex": f"^{RESERVED}"}
+JOB_ONLY_FIELDS = ("body", "priority", "key", "attempts", "worker", "result", "error")
+# These methods only call other methods of their handle.
+COMPOSED = ("__getitem__", "__delitem__", "__len__", "clear", "export_file")
+
+
+class JobsView(ProxyCollection):
+    """Restricts each call in the caller's process, so servers and other handles see everything."""
+
+    def __init__(self, jobs: Collection) -> None:
+        super().__init__(jobs, Call.run)
+        self._jobs = jobs  # the handle that a transaction's usage checks recognize
+
+    def __bool__(self) -> bool:
+        return self.find_one(fields=["state"]) is not None
+
+    def _estimated_count(self) -> int:
+        return max(0, self._jobs._estimated_count() - self._jobs.count(OTHERS))
+
+    def migrate_types(self, types: Mapping[str, str]) -> Collection:
+        return JobsView(self._jobs.migrate_types(types))
+
+    @forwarder
+    def _intercept(
+        self,
+        method: Method,
+        function: Callable[..., Any],
+        args: tuple[Any, ...],
+        kwargs: dict[str, Any],
+    ) -> Any:
+        jobs, name = self._jobs, method.name
+        if method.writes_documents:
+            check_write(jobs)
+        if name in COMPOSED:
+            return function(self, *args, **kwargs)
+        if method.is_property:
+            return method.invoke(jobs)
+        signature = _signature(name)
+        given = signature.bind(self, *args, **kwargs).arguments
+        del given["self"]
+        if name in _RESTRICTED:
+            return _RESTRICTED[name](jobs, **given)
+        if given.get("pipeline") is not None:
+            given["pipeline"] = _pipeline(jobs, given["pipeline"], given.get("consistency"))
+        elif "filter" in signature.parameters:
+            return _query(jobs, method, given)
+        elif _is_hidden(jobs, given.get("id")):
+            return _write_to_hidden(jobs, name, given)
+        return method.invoke(jobs, **given)
+
+
+@cache
+def _signature(name: str) -> inspect.Signature:
+    return inspect.signature(getattr(Collection, name))
+
+
+# --- by filter ---
+
+
+def _only_jobs(
+    jobs: Collection, filter: Mapping[str, Any], is_summary: bool = False
+) -> Mapping[str, Any]:
+    """Restrict a filter, in a form that keeps its plan.
+
+    A summary, such as a count, needs no order, and `queue_topics` may answer it without documents.
+    """
+    deciding = {
+        path: condition
+        for path, condition in filter.items()
+        if str(path).partition(".")[0] in ("state", *JOB_ONLY_FIELDS)
+    }
+    compiled = Filter(deciding, jobs._native_types)
+    if not any(compiled.matches({"state": state}) for state in OTHER_STATES):
+        return filter
+    if is_summary and filter.keys() <= {"state", "topic"}:
+        states = [state for state in STATES if compiled.matches({"state": state})]
+        return {**filter, "state": {"$in": states}}
+    return without(filter, OTHERS)
+
+
+def _query(jobs: Collection, method: Method, given: dict[str, Any]) -> Any:
+    filter = jobs._plain_filter(given.get("filter"))
+    if method.name == "delete_where" and filter == {ID: RESERVED_ID}:
+        return jobs.delete_where(**given)  # how the manual of 0.3.0 deletes all rules
+    restricted = _only_jobs(jobs, filter, method.name in ("count", "distinct"))
+    ends = LeaseEnds(jobs, given.get("consistency"))
+    result = ends.query(method, {**given, "filter": restricted})
+    if isinstance(result, QueryResult) and result.has_more:  # its `total` is a summary
+        count = partial(JobsView(jobs).count, consistency=given.get("consistency"))
+        counter: Any = SimpleNamespace(count=count)
+        page = QueryResult(result.documents, True, None, counter, filter)
+        page._set_staleness(result.staleness)
+        return page
+    return result
+
+
+def _pipeline(jobs: Collection, pipeline: Any, consistency: Level) -> Any:
+    if not isinstance(pipeline, (list, tuple)):
+        return pipeline  # which the collection rejects
+    stages = [jobs._plain(stage) for stage in pipeline]
+    match stages:
+        case [{"$documents": _}, *_]:  # which reads no collection
+            return stages
+        case [{"$match": Mapping() as filter} as first, *_] if len(first) == 1:
+            del stages[0]
+        case _:
+            filter = {}
+    is_summary = bool(stages) and summarizes(stages[0])
+    return LeaseEnds(jobs, consistency).pipeline(_only_jobs(jobs, filter, is_summary), stages)
+
+
+def _watch(jobs: Collection, filter: Any = None, since: Any = None) -> Any:
+    """Open a change stream. Only a top-level condition on the id applies to deletions."""
+    filter = jobs._plain_filter(filter)
+    ids = filter.get(ID, {"$exists": True})
+    if not has_operators(ids):
+        ids = {"$in": [ids]}
+    excluded = ids.get("$nin", [])
+    if isinstance(excluded, (list, tuple)):
+        ids = {**ids, "$nin": [*excluded, re.compile(f"^{RESERVED}")]}
+    return jobs.watch({**filter, ID: ids}, since)
+
+
+def _search(jobs: Collection, text: str, fields: Any = None, limit: int = 10) -> Any:
+    if isinstance(fields, Iterator):
+        fields = list(fields)
+    hits = jobs.search(text, fields, limit)
+    if not all(_is_job(hit.document) for hit in hits):
+        hits = jobs.search(text, fields, limit + jobs.count(OTHERS))
+    return [
+        replace(hit, document=with_lease_end(jobs, hit.document))
+        for hit in hits
+        if _is_job(hit.document)
+    ][:limit]
+
+
+def _popitem(jobs: Collection) -> tuple[str, Document]:
+    job = jobs.find_one_and_delete(_only_jobs(jobs, {}))
+    if job is None:
+        raise NotFoundError(f"collection {jobs.name!r} is empty")
+    return job.id, job
+
+
+# --- by id ---
+
+
+def _is_job(document: Document) -> bool:
+    """Decide by the state, because a job of 0.2.0 may have a reserved id."""
+    return document.get("state") not in OTHER_STATES
+
+
+def _shown(jobs: Collection, document: Document | None) -> Document | None:
+    if document is None or not _is_job(document):
+        return None
+    return with_lease_end(jobs, document)
+
+
+def _is_hidden(jobs: Collection, id: object) -> bool:
+    return isinstance(id, str) and id.startswith(RESERVED) and _get(jobs, id) is None
+
+
+def _get(jobs: Collection, id: str, default: Any = None, **options: Any) -> Any:
+    job = _shown(jobs, jobs.get(id, **options))
+    return default if job is None else job
+
+
+def _get_many(jobs: Collection, **given: Any) -> list[Document | None]:
+    return [_shown(jobs, document) for document in jobs.get_many(**given)]
+
+
+def _delete_many(jobs: Collection, ids: Any, **options: Any) -> int:
+    shown = [id for id in id_list(ids, "delete") if not _is_hidden(jobs, id)]
+    return jobs.delete_many(shown, **options)
+
+
+def _write_to_hidden(jobs: Collection, name: str, given: dict[str, Any]) -> Any:
+    """Treat the document as missing for a removal, and reject any other write."""
+    if name == "delete":
+        return False
+    if name != "pop":
+        raise QueryError(f"id must not begin with {RESERVED!r}, got {given['id']!r:.80}")
+    if "default" not in given:
+        raise jobs._not_found(given["id"])
+    return given["default"]
+
+
+class _Scan(Iterator[Any]):
+    """The jobs of a scan, or their ids. `show` returns an item as it appears, or None."""
+
+    def __init__(self, items: Any, show: Callable[[Any], Any], limit: int | None = None) -> None:
+        self._items: DocumentScan = items
+        self._show = show
+        self._left = sys.maxsize if limit is None else limit
+        self._deferred: list[Any] = []  # an item that `next_nowait` has left for `__next__`
+
+    def __next__(self) -> Any:
+        while self._left:
+            item = self._deferred.pop() if self._deferred else next(self._items)
+            if not _is_ordinary(item):
+                item = self._show(item)
+            if item is not None:
+                self._left -= 1
+                return item
+        raise StopIteration
+
+    def next_nowait(self) -> Any:
+        if self._deferred or not self._left or (item := self._items.next_nowait()) is None:
+            return None
+        self._deferred.append(item)
+        return next(self) if _is_ordinary(item) else None
+
+
+def _is_ordinary(item: str | Document) -> bool:
+    """Return whether an item of a scan appears as it is stored, so that it needs no other read."""
+    if isinstance(item, str):
+        return not item.startswith(RESERVED)
+    return _is_job(item) and not has_lease_document(item)
+
+
+def _scan(jobs: Collection, limit: Any = None, **given: Any) -> _Scan:
+    return _Scan(jobs.scan(**given), partial(_shown, jobs), checked_count("limit", limit))
+
+
+def _ids(jobs: Collection) -> _Scan:
+    return _Scan(iter(jobs), lambda id: None if _is_hidden(jobs, id) else id)
+
+
+_RESTRICTED: dict[str, Callable[..., Any]] = {
+    "__iter__": _ids,
+    "delete_many": _delete_many,
+    "get": _get,
+    "get_many": _get_many,
+    "popitem": _popitem,
+    "scan": _scan,
+    "search": _search,
+    "watch": _watch,
+}
