@@ -10,10 +10,11 @@ from __future__ import annotations
 import sys
 import warnings
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from types import CodeType, FrameType
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from velocity._core.errors import UsageWarning
+from velocity._core.errors import UsageWarning, VelocityError
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -37,6 +38,16 @@ def caller_level() -> int:
     # A thread pool that runs a method for velocity.aio is not the application.
     package = str(frame.f_globals.get("__name__")).partition(".")[0]
     return 0 if package in ("velocity", "concurrent") else level
+
+
+def advisory() -> suppress:
+    """Return a context for work that only yields a warning or a hint, and must not fail a call.
+
+    Any error of the database ends the block silently. If it also affects the call, the call raises
+    it. Interrupts and warnings that a filter has turned into errors propagate. A signal handler
+    can raise any class, so this does not catch all exceptions.
+    """
+    return suppress(VelocityError, MemoryError)
 
 
 def _warn(message: str) -> None:

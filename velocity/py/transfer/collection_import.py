@@ -103,6 +103,9 @@ class _Target:
     def skipped(self, error: str) -> None:
         """The report lists it."""
 
+    def warn(self, note: str) -> None:
+        warn_application(as_keywords(note))
+
     def stopped(self, error: BaseException, hint: str) -> None:
         if isinstance(error, VelocityError):
             error.amend(effect=f"The import stopped {as_keywords(hint)}")

@@ -76,6 +76,10 @@ def import_files(
         raise InputError(f"{OUT_OF_MEMORY} (0 documents imported)") from None
     if settings.is_plain:
         notes += plan.notes(notes, len(paths) > 1)
+    for mismatch in plan.mismatches():
+        may_be_repair = mismatch.stored == "string" and summary.replaced > 0
+        if not (may_be_repair or settings.dry_run):
+            target.warn(str(mismatch))
     return ImportReport(
         documents=summary.documents,
         replaced=summary.replaced,

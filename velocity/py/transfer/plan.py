@@ -1,4 +1,4 @@
-"""The column plan: types from the options, the target and the data, in that order of precedence."""
+"""The column plan: types from the options, else from the model or schema, else from the data."""
 
 from __future__ import annotations
 
@@ -6,18 +6,18 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import date, datetime, timedelta, timezone, tzinfo
 from decimal import Decimal
 from itertools import islice
-from typing import Any
+from typing import Any, NamedTuple
 
 from velocity._core.suggestions import did_you_mean
+from velocity._core.usage import advisory
 from velocity.py.api.collection import Collection
 from velocity.py.formats.conversion import legacy_value, number
 from velocity.py.formats.csv.inference import Notation
 from velocity.py.formats.errors import InputError
 from velocity.py.formats.notes import Notes, quoted
 from velocity.py.formats.options import ALL_COLUMNS, ReadOptions, TargetType, types_option
-from velocity.py.formats.tabular.advice import advice, are_iso_dates, is_null_marker
+from velocity.py.formats.tabular.advice import advice, are_iso_dates
 from velocity.py.formats.tabular.cells import text_of
-from velocity.py.formats.tabular.converters import NUMBER_TYPES
 from velocity.py.language.id_field import ID
 from velocity.py.records.importing import ImportColumn
 from velocity.py.transfer.settings import Settings
@@ -66,6 +66,20 @@ class _Values:
         return " or ".join(sorted(types)) or "null"
 
 
+class Mismatch(NamedTuple):
+    """A column whose type differs from the one that its field had before the import."""
+
+    column: str
+    type: str
+    stored: str
+
+    def __str__(self) -> str:
+        return (
+            f"column {self.column!r} has the type {self.type}, but the stored documents have "
+            f"{self.stored}. To match them, use {types_option(self.column, self.stored)}"
+        )
+
+
 class Plan:
     """Tells the readers which types are required, and completes and records their values.
 
@@ -82,7 +96,8 @@ class Plan:
     ) -> None:
         """`target` is None if it is new. A model takes native values, and converts them itself."""
         self._settings, self._is_new = settings, target is None
-        types = {} if target is None else _types_of(target, settings.reading)
+        self._stored = {} if target is None else _stored_types(target)  # only for `mismatches`
+        types = {} if target is None else _declared_types(target)
         types |= {name: TargetType(type, "model") for name, type in (model_types or {}).items()}
         renamed = {old: types[new] for old, new in settings.rename.items() if new in types}
         types = {
@@ -99,10 +114,11 @@ class Plan:
         self.dated: set[str] = set()
 
     def read_options(self) -> ReadOptions:
-        """Return the options for the next file. Earlier files count as stored documents."""
+        """Return the options for the next file. Its columns continue those of earlier files."""
         formats = self._options.date_formats
+        earlier = {name: TargetType(type, "files") for name, type in _uniform(self._columns).items()}
         return self._options._replace(
-            target_types={**_uniform(self._columns), **self._options.target_types},
+            target_types={**earlier, **self._options.target_types},
             date_formats={
                 name: formats.get(name) or formats[ALL_COLUMNS] for name in {*formats, *self.dated}
             },
@@ -204,11 +220,17 @@ class Plan:
         ]
 
     def _origin(self, name: str) -> str:
-        origin = "option" if name in self.dated else self._options.origin_of(name)
-        is_other = (
-            origin == "documents" and self._options.stored_type(name) != self._columns[name].type
-        )
-        return "data" if is_other else origin
+        return "option" if name in self.dated else self._options.origin_of(name)
+
+    def mismatches(self) -> Iterator[Mismatch]:
+        """Yield each inferred column whose type differs from that of some stored documents."""
+        for column in self.columns():
+            stored = self._stored.get(column.field)
+            if stored is None or column.origin != "data" or column.type in (stored, "null"):
+                continue
+            if {stored, column.type} == {"int", "float"}:
+                continue
+            yield Mismatch(column.name, column.type, stored)
 
     def notes(self, earlier: Iterable[str], has_several_files: bool) -> list[str]:
         """Report columns whose type may be unintended, unless an `earlier` note has a remedy."""
@@ -216,6 +238,8 @@ class Plan:
         advised = "\n".join(note for note in earlier if " --" in note)
         for name in sorted(options.types.keys() - {ALL_COLUMNS, *self._columns}):
             self._notes.add(f"--types: no document has a field {name!r}")
+        for mismatch in self.mismatches():
+            self._notes.add(str(mismatch))
         for name, column in self._columns.items():
             if note := self._type_note(name, column, has_several_files):
                 self._notes.add(note)
@@ -234,53 +258,32 @@ class Plan:
 
     def _type_note(self, name: str, column: _Values, has_several_files: bool) -> str:
         options = self._options
-        stored, is_number = options.stored_type(name), column.type in NUMBER_TYPES
         if options.type_of(name) in ("decimal", "naive_time") and not options.native_types:
             return (
                 f"column {name!r} is stored with the type {column.type}. The type "
                 f"{options.type_of(name)} requires a collection that is created with --native-types"
-            )
-        if (
-            stored
-            and column.type not in (stored, "null")
-            and not (is_number and stored in NUMBER_TYPES)
-        ):
-            return (
-                f"column {name!r} has the type {column.type}, but the stored documents have "
-                f"{stored}. To match them, use {types_option(name, stored)}"
             )
         if has_several_files and " or " in column.type:
             return f"column {name!r} has the type {column.type}. Select one with --types"
         return ""
 
 
-def _types_of(collection: Collection, options: ReadOptions) -> dict[str, TargetType]:
-    """Return the types that a schema declares, and those on which some stored documents agree."""
-    sample: dict[str, _Values] = {}
-    for document in collection.scan(limit=DOCUMENTS_SAMPLED):
-        for name, value in islice(document.fields.items(), COLUMNS_MAX):
-            sample.setdefault(name, _Values()).add(value)
-    # One n/a makes strings of a column of numbers, which must not affect every later import.
-    sample = {
-        name: each for name, each in sample.items() if not any(map(is_null_marker, each.texts))
-    }
-    if options.nulls or options.decimal or options.dates or options.timezone:
-        # The strings may be what an earlier import left for lack of these options.
-        native = options._replace(native_types=True)
-        sample = {
-            name: each
-            for name, each in sample.items()
-            if options.nulls.isdisjoint(each.texts) and not advice(name, each.texts, native)
-        }
+def _declared_types(collection: Collection) -> dict[str, TargetType]:
     declared = {field.name: field.type.value for field in collection.schema or ()}
-    return _uniform(sample) | {
+    return {
         name: TargetType(_SCHEMA_TYPES.get(type, type), "schema") for name, type in declared.items()
     }
 
 
-def _uniform(columns: Mapping[str, _Values]) -> dict[str, TargetType]:
-    return {
-        name: TargetType(each.type, "documents")
-        for name, each in columns.items()
-        if each.type in each.types
-    }
+def _stored_types(collection: Collection) -> dict[str, str]:
+    """Return the types on which the first documents agree."""
+    sample: dict[str, _Values] = {}
+    with advisory():
+        for document in collection.scan(limit=DOCUMENTS_SAMPLED):
+            for name, value in islice(document.fields.items(), COLUMNS_MAX):
+                sample.setdefault(name, _Values()).add(value)
+    return _uniform(sample)
+
+
+def _uniform(columns: Mapping[str, _Values]) -> dict[str, str]:
+    return {name: each.type for name, each in columns.items() if each.type in each.types}
