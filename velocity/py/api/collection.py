@@ -1483,6 +1483,10 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
     def _take_for(self, fields: Any, filter: Mapping[str, Any], sort: Any) -> Document | None:
         return self._take(filter, sort)
 
+    def _in_replica(self) -> Collection:
+        """The same collection in this node's replica, or this handle if it has none."""
+        return self
+
     def _job_store(self) -> JobStore:
         """Return a new object for the queue operations on this collection."""
         from velocity.py.api.queue.store import JobStore

@@ -14,7 +14,6 @@ from typing import TypeVar
 
 from velocity._core.errors import VelocityError
 from velocity.py.api.collection import Collection
-from velocity.py.cluster.replicated import ReplicatedCollection
 from velocity.py.colonyos.adapter import ColonyOSAdapter
 from velocity.py.colonyos.admin.security import SERVER_ID
 from velocity.py.colonyos.identity.executors import REGISTERED
@@ -66,7 +65,7 @@ class Roles:
         if monotonic() < expiry:
             return colony_name
         with suppress(VelocityError):  # for example, a snapshot is replacing the replica
-            return self._first_colony(caller, _local)
+            return self._first_colony(caller, lambda collection: collection._in_replica())
         return None
 
     def is_known(self, caller: str) -> bool:
@@ -89,13 +88,9 @@ class Roles:
 
     def _executors_version(self) -> object:
         with suppress(VelocityError):
-            executors = _local(self._adapter._data.executors)
+            executors = self._adapter._data.executors._in_replica()
             return id(executors), executors.change_count
         return object()
-
-
-def _local(collection: Collection) -> Collection:
-    return collection._in_replica() if isinstance(collection, ReplicatedCollection) else collection
 
 
 def _remember(cache: dict[K, V], key: K, value: V) -> None:
