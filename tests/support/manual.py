@@ -55,9 +55,14 @@ def blocks_of(text: str) -> list[Block]:
 
 def run_examples(name: str, text: str) -> None:
     """Run a page's examples in order, in the current directory, and compare their output."""
+    run_blocks(name, blocks_of(text))
+
+
+def run_blocks(name: str, blocks: list[Block]) -> None:
+    """Like `run_examples`, for some blocks of a page."""
     module = sys.modules["example"] = ModuleType("example")  # dataclasses look their module up
     try:
-        for block in blocks_of(text):
+        for block in blocks:
             where = f"{name}:{block.line}"
             if block.language in ("python", "check"):
                 source = "\n" * (block.line - 1) + block.source

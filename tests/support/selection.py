@@ -24,7 +24,11 @@ ABOVE_THE_CORE = re.compile(
     r"tests/(cli|colonyos|docs|examples|integrations|language|simulation|unit/(?!core/)\w+)/"
 )
 # Folders that are collected only if their environment variable is set.
-OPTIONAL_FOLDERS = {"mongodb": "VELOCITY_TEST_MONGODB", "upstream": "VELOCITY_TEST_UPSTREAM"}
+OPTIONAL_FOLDERS = {
+    "extras": "VELOCITY_TEST_EXTRAS",
+    "mongodb": "VELOCITY_TEST_MONGODB",
+    "upstream": "VELOCITY_TEST_UPSTREAM",
+}
 CONFORMANCE = Path(__file__).parents[1] / "conformance"
 COLONYOS = CONFORMANCE.with_name("colonyos")
 GROWTH = CONFORMANCE.with_name("growth")
