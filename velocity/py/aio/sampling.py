@@ -5,10 +5,12 @@ from __future__ import annotations
 from collections.abc import Awaitable
 from typing import Any
 
-from velocity._core.usage import caller_level, forwarder
+from velocity._core.limits import within
+from velocity._core.usage import advisory, caller_level, forwarder
 from velocity.py.api.collection import Collection
-from velocity.py.api.sampling import Check, Sampler
-from velocity.py.api.usage import argument_checks, named_handle, query_of
+from velocity.py.api.database import VelocityDB
+from velocity.py.api.sampling import SAMPLE_TIMEOUT, Check, Sampler, sampler_of
+from velocity.py.api.usage import argument_checks, query_of
 from velocity.py.runtime.runner import Runner
 
 
@@ -17,14 +19,23 @@ def pending_review(
     wrapper: Any, name: str, args: tuple[Any, ...], kwargs: dict[str, Any]
 ) -> Awaitable[None] | None:
     """Like `check_query`, for a call of a collection, a database or a transaction."""
-    handle = wrapper._sync
-    if not hasattr(handle, "_number"):
-        handle, args = named_handle(handle, args), args[1:]
-    if handle is None or not (
-        checks := argument_checks(handle, query_of(name, args, kwargs), caller_level)
-    ):
+    owner, runner = wrapper._sync, wrapper._runner
+    if hasattr(owner, "_number"):
+        checks = argument_checks(owner, query_of(name, args, kwargs), caller_level)
+        return review(sampler_of(owner), owner, checks, runner) if checks else None
+    # A lookup may block, so the last handle of the name decides whether one is worthwhile.
+    db = getattr(owner, "_db", owner)
+    last = db._handles.get(args[0]) if args and isinstance(args[0], str) else None
+    query = query_of(name, args[1:], kwargs)
+    if last is None or not argument_checks(last, query, caller_level):
         return None
-    return review(handle._sampler, handle, checks, wrapper._runner)
+    return _review_by_name(db, args[0], query, runner)
+
+
+async def _review_by_name(db: VelocityDB, name: str, query: Any, runner: Runner) -> None:
+    with advisory():
+        collection = await runner.wait(within, SAMPLE_TIMEOUT, db.collection, name)
+        await review(sampler_of(collection), collection, argument_checks(collection, query), runner)
 
 
 async def review(

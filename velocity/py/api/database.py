@@ -26,12 +26,11 @@ from velocity._core.errors import (
     QueryError,
     SchemaError,
     StorageError,
-    VelocityError,
 )
 from velocity._core.foreign import Fields, TimeToLive
 from velocity._core.limits import within
 from velocity._core.suggestions import similar
-from velocity._core.usage import forwarder
+from velocity._core.usage import advisory, forwarder
 from velocity.py.api.backend import Backend, Capabilities, backend_for_config
 from velocity.py.api.collection import Collection
 from velocity.py.api.handles import CollectionEntries, ProxyCollection, Tracer
@@ -409,12 +408,10 @@ class VelocityDB:
         """Add the nearest collection name to the error, unless a server has done so."""
         if not self._suggests_names or error.suggestions:
             return
-        try:
+        with advisory():
             names = self._backend.list_collections()
-        except VelocityError:  # must not replace the original error
-            return
-        if len(names) <= SUGGESTIONS_MAX:
-            error.amend(suggestions=similar(name, names))
+            if len(names) <= SUGGESTIONS_MAX:
+                error.amend(suggestions=similar(name, names))
 
     def __contains__(self, name: object) -> bool:
         return name in self.list_collections()

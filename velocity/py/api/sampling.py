@@ -9,19 +9,14 @@ from __future__ import annotations
 
 from collections import OrderedDict
 from collections.abc import Callable, Iterator, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
-from velocity._core.errors import (
-    ConfigError,
-    MemoryLimitError,
-    QueryError,
-    QueryTimeoutError,
-    UsageWarning,
-)
-from velocity._core.usage import warn_application
+from velocity._core.errors import QueryError, UsageWarning
+from velocity._core.usage import advisory, warn_application
 
 if TYPE_CHECKING:
     from velocity.py.api.collection import Collection
+    from velocity.py.schema.places import Place
 
 SAMPLE_MAX = 100  # documents
 SAMPLE_TIMEOUT = 1.0  # seconds
@@ -34,19 +29,38 @@ Finding = str | QueryError | None
 INCONCLUSIVE = ""
 
 
+class Identity(NamedTuple):
+    """Distinguishes a collection from those that replace it."""
+
+    name: str
+    number: int
+    migrations: int
+
+
+class BoundModel(NamedTuple):
+    """The model with which a typed handle has used a collection."""
+
+    collection: Identity
+    root: Place
+
+
+def identity_of(collection: Collection) -> Identity:
+    return Identity(collection.name, collection._number, collection._migrations)
+
+
 class Sampler:
     """The findings for one collection. Concurrent calls may make the same check twice.
 
     Attributes:
         passed: The checks that have passed.
-        bindings: The last binding of each of the database's collections, by name.
+        bindings: The last `BoundModel` of each of the database's collections, by name.
         by_model: The state of the checks of typed handles.
         parts: The latest partial reads of typed handles, by id (typed/origins.py).
     """
 
     __slots__ = ("_findings", "_uses", "bindings", "by_model", "parts", "passed")
 
-    def __init__(self, bindings: dict[str, Any]) -> None:
+    def __init__(self, bindings: dict[str, BoundModel]) -> None:
         self.passed: set[Check] = set()
         self.bindings = bindings
         self.by_model: dict[Any, Any] = {}
@@ -72,12 +86,9 @@ class Sampler:
     def examine(self, collection: Collection, checks: Sequence[Check]) -> None:
         for check in checks:
             examine: Callable[..., Finding] = check[0]
-            try:
+            finding: Finding = INCONCLUSIVE
+            with advisory():
                 finding = examine(collection, *check[1:])
-            except (QueryTimeoutError, MemoryLimitError, ConfigError):  # 0.1.0 has no timeouts
-                finding = INCONCLUSIVE
-            except QueryError:  # an invalid path, which the call itself reports
-                finding = None
             self._uses.setdefault(check, 0)
             self._findings[check] = finding
             if finding is None:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
 
 from velocity._core.engine import doubtful_operands
 from velocity._core.usage import (
+    advisory,
     caller_level,
     check_added,
     check_positional_sort,
@@ -66,16 +67,18 @@ def register_query(method: Callable[..., Any]) -> str | None:
 def argument_checks(
     handle: Any, query: Any, is_application: Callable[[], object] = lambda: True
 ) -> list[sampling.Check]:
-    """Warn about the joins of a pipeline. Return the open checks of its operands, or a filter's."""
+    """Return the open checks of a filter or a pipeline, without reading the database."""
+    checks = []
     if isinstance(query, (list, tuple)) and query and isinstance(query[0], dict):
         if bindings := getattr(handle, "_bindings", None):
             stages = (each for each in query if isinstance(each, dict))
             if not all(map(_JOINING.isdisjoint, stages)) and is_application():
-                joins.check_joins(bindings, query, handle._native_types)
+                with advisory():
+                    checks = joins.open_checks(bindings, query, handle._native_types)
         query = query[0].get("$match")
     if handle._native_types and (operands := doubtful_operands(query)) and is_application():
-        return operand_checks.open_checks(sampling.sampler_of(handle), operands)
-    return []
+        checks += operand_checks.open_checks(sampling.sampler_of(handle), operands)
+    return checks
 
 
 def query_of(name: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
@@ -90,7 +93,7 @@ def check_query(
 ) -> None:
     """Warn about a filter or a pipeline. This may read documents."""
     if checks := argument_checks(handle, query, is_application):
-        handle._sampler.review(handle, checks)
+        sampling.sampler_of(handle).review(handle, checks)
 
 
 @forwarder
@@ -110,10 +113,13 @@ def check_arguments(name: str, args: tuple[Any, ...], kwargs: dict[str, Any]) ->
         check(args[position] if position < len(args) else keyword and kwargs.get(keyword))
 
 
-def named_handle(owner: Any, args: tuple[Any, ...]) -> Any:
-    """Return the cached handle, if any, that a call of a database or a transaction names."""
-    handles = getattr(owner, "_db", owner)._handles
-    return handles.get(args[0]) if args and isinstance(args[0], str) else None
+@forwarder
+def _check_query_in(transaction: Any, collection: Any, filter: Any) -> None:
+    """Like `check_query`, for the collection that has this name now."""
+    if doubtful_operands(filter) and caller_level():
+        # The call itself begins with these steps, so their errors are its own.
+        transaction._check_active()
+        check_query(transaction._handle(collection), filter)
 
 
 def checks_arguments(function: Callable[P, T]) -> Callable[P, T]:
@@ -128,8 +134,8 @@ def checks_arguments(function: Callable[P, T]) -> Callable[P, T]:
     @forwarder
     def call(*args: P.args, **kwargs: P.kwargs) -> T:
         check_arguments(name, args[skipped:], kwargs)
-        if queries_by_name and (handle := named_handle(args[0], args[1:])) is not None:
-            check_query(handle, query_of(name, args[2:], kwargs))
+        if queries_by_name and len(args) > 1:
+            _check_query_in(args[0], args[1], query_of(name, args[2:], kwargs))
         return function(*args, **kwargs)
 
     return call

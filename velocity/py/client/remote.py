@@ -18,13 +18,12 @@ from velocity._core.errors import (
     NotFoundError,
     QueryError,
     QueryTimeoutError,
-    VelocityError,
     database_closed,
     revisions_unsupported,
 )
 from velocity._core.foreign import Default
 from velocity._core.limits import remaining, timeout_error
-from velocity._core.usage import warn_of_local_default
+from velocity._core.usage import advisory, warn_of_local_default
 from velocity.py.api.backend import Admin, Capabilities, Op, no_queue_rules
 from velocity.py.api.batched_writes import has_progress
 from velocity.py.api.cluster import Cluster
@@ -223,7 +222,7 @@ class RemoteBackend(RpcBackend):
             created = super().create_collection(name, schema, level, native_types)
         server = self.pool._cluster.known
         if created and level is None and server is not None and server.is_node:
-            with suppress(VelocityError):  # the collection was created nevertheless
+            with advisory():
                 if self.collection(name).consistency is Consistency.LOCAL:
                     warn_of_local_default(name)
         return created

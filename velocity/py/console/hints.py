@@ -10,7 +10,7 @@ from datetime import date, datetime
 from decimal import Decimal
 from typing import Any
 
-from velocity._core.errors import MemoryLimitError, QueryError
+from velocity._core.usage import advisory
 from velocity.py.api.collection import Collection
 from velocity.py.formats.json_text import dump_json
 
@@ -40,10 +40,9 @@ def hints(collection: Collection, filter: Mapping[str, Any], sort: Sequence[str]
     if not uses_id and not operands:
         return []
     names = {"id", *(path.partition(".")[0] for path, _ in operands)}
-    try:
+    sample = []
+    with advisory():
         sample = [each.fields for each in collection.find(limit=SAMPLE, fields=list(names))]
-    except (MemoryLimitError, QueryError):  # the query itself decides whether that is an error
-        return []
     lacks_id = uses_id and sample and not any("id" in fields for fields in sample)
     return [*([ID_HINT] if lacks_id else []), *_mismatches(operands, sample)]
 

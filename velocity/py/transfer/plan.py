@@ -116,7 +116,9 @@ class Plan:
     def read_options(self) -> ReadOptions:
         """Return the options for the next file. Its columns continue those of earlier files."""
         formats = self._options.date_formats
-        earlier = {name: TargetType(type, "files") for name, type in _uniform(self._columns).items()}
+        earlier = {
+            name: TargetType(type, "files") for name, type in _uniform(self._columns).items()
+        }
         return self._options._replace(
             target_types={**earlier, **self._options.target_types},
             date_formats={

@@ -30,7 +30,7 @@ from velocity.py.api.collection import Collection, Filter, Level, Objects
 from velocity.py.api.methods import Timeout
 from velocity.py.api.operand_checks import open_checks
 from velocity.py.api.revisions import check_request_alone
-from velocity.py.api.sampling import Check, sampler_of
+from velocity.py.api.sampling import BoundModel, Check, identity_of, sampler_of
 from velocity.py.api.swap import checked_swap
 from velocity.py.api.typed import origins
 from velocity.py.api.typed.patches import warn_of_defaults
@@ -82,7 +82,7 @@ class TypedDocuments(PymongoRemedies, Generic[T]):
         self._convert: Callable[[Document], T] = instance_reader(collection, binding)
         self._native_types = binding.form.native_types
         self._sampler = sampler_of(collection)
-        self._sampler.bindings[name] = binding
+        self._sampler.bindings[name] = BoundModel(identity_of(collection), binding.root)
         self._parts = self._sampler.parts
         self._marks_parts = bool(binding.version or binding.revision)
         self._rule = rule_of(binding.model)

@@ -18,6 +18,7 @@ from velocity._core.errors import (
     VelocityError,
 )
 from velocity._core.suggestions import similar
+from velocity._core.usage import advisory
 from velocity.py.api.collection import Collection
 from velocity.py.api.connect import connect
 from velocity.py.api.database import VelocityDB
@@ -156,8 +157,8 @@ def connect_with(address: str, options: argparse.Namespace, timeout: float) -> V
 
 def collection_of(db: VelocityDB, name: str) -> Collection:
     """Return the collection. Raises NotFoundError, with a similar name or the existing names."""
-    if name not in db:
-        names = db.list_collections()
+    names = db.list_collections()
+    if name not in names:
         listed = ", ".join(names[:NAMES_SHOWN]) + (", ..." if len(names) > NAMES_SHOWN else "")
         existing = f". Existing collections: {listed}" if names else ". The database is empty"
         near = similar(name, names)
@@ -173,7 +174,10 @@ def warn_if_unreplicated(options: argparse.Namespace, db: VelocityDB, name: str)
     with warnings.catch_warnings():  # the library's advice is for programs
         warnings.filterwarnings("ignore", "created collection")
         yield
-    if new_on_node and db.collection(name).consistency is Consistency.LOCAL:
+    is_unreplicated = False
+    with advisory():
+        is_unreplicated = new_on_node and db.collection(name).consistency is Consistency.LOCAL
+    if is_unreplicated:
         warn(
             options,
             f"created collection {name!r} with consistency level 'local', so it is not replicated "

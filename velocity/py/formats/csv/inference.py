@@ -231,9 +231,7 @@ class Column:
             decision = self._dates(options, usual.order)
         elif type == "string" and options.earlier_type(self.name) and self.is_numeric():
             advice = types_option(self.name, "auto")
-            decision = self._strings(
-                f"an earlier file has strings. To convert it, use {advice}"
-            )
+            decision = self._strings(f"an earlier file has strings. To convert it, use {advice}")
         elif type != "auto":
             decision = Decision(type)
         elif self.is_numeric():
