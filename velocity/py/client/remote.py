@@ -238,7 +238,7 @@ class RemoteBackend(RpcBackend):
 
     def migrate_types(self, collection: Collection, types: Mapping[str, str]) -> None:
         super().migrate_types(collection, types)
-        time.sleep(NAME_LEASE)  # unlike a server, a node replies while old handles may be cached
+        time.sleep(NAME_LEASE)  # a node of 0.3.0 replies while old handles may be cached
 
     def load(self, collection: Collection, documents: Sequence[Document]) -> None:
         try:

@@ -4,6 +4,7 @@ writes go through the Raft log."""
 from __future__ import annotations
 
 import functools
+import time
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
@@ -25,7 +26,7 @@ from velocity.py.cluster.queue import ReplicatedJobStore
 from velocity.py.cluster.state.replica import Failure
 from velocity.py.cluster.writes.completions import commit_jobs, has_jobs
 from velocity.py.cluster.writes.writer import Writer, arguments_of
-from velocity.py.config.settings import Config
+from velocity.py.config.settings import NAME_LEASE, Config
 from velocity.py.embedded.collection import EmbeddedCollection, direct
 from velocity.py.records.change_event import ChangeEvent
 from velocity.py.records.staleness import Stale, stale
@@ -265,9 +266,12 @@ class ReplicatedBackend(RpcBackend):
         try:
             if method.commits and has_jobs(args[0]):
                 return commit_jobs(self.writer, method, args[0])
-            return self.writer.write(method, collection, args, kwargs)
+            result = self.writer.write(method, collection, args, kwargs)
         finally:
             self.writes.count += 1  # this thread's scans see what it wrote
+        if method.name in ("drop_collection", "migrate_types", "rename_collection"):
+            time.sleep(NAME_LEASE)  # clients may use their cached handles for that long
+        return result
 
     def _read(
         self,
