@@ -47,7 +47,29 @@ class Scale:
         return self.factor * n
 
 
+class SlottedScale:
+    __slots__ = ("factor", "unset")
+    __init__ = Scale.__init__
+    __call__ = Scale.__call__
+
+
+def decorated(function, layers=1):
+    inner = function if layers == 1 else decorated(function, layers - 1)
+    return lambda n: inner(n)
+
+
+def module_of(kind):
+    return lambda n: kind.__module__
+
+
 PAIRS = {
+    "slots": lambda: (SlottedScale(2), SlottedScale(3)),
+    "many decorators": lambda: (decorated(double, 8), decorated(triple, 8)),
+    "captured caches": lambda: [decorated(functools.cache(each)) for each in (double, triple)],
+    "captured classes": lambda: [module_of(type("User", (), {"__module__": m})) for m in "ab"],
+    "operators": lambda: [operator.methodcaller("__mul__", k) for k in (2, 3)],
+    "descriptors": lambda: (int.bit_length, int.conjugate),
+    "partial descriptors": lambda: [functools.partial(f, 2) for f in (int.__add__, int.__mul__)],
     "functions": lambda: (double, triple),
     "lambdas": lambda: (lambda n: n + 1, lambda n: n + 2),
     "defaults": lambda: [lambda n, k=k: n * k for k in (2, 3)],
@@ -83,6 +105,17 @@ def test_closures_over_different_mutable_objects(db):
     price, stock, price_again = lookup(prices), lookup({"tea": 3}), lookup(prices)
     assert (price("tea"), stock("tea"), price_again("tea")) == (250, 3, 250)
     assert price_again.cache_info().hits == 1
+
+
+def test_functions_that_capture_each_other(db):
+    def is_even(n):
+        return n == 0 or is_odd(n - 1)
+
+    def is_odd(n):
+        return n != 0 and is_even(n - 1)
+
+    assert db.memoize(is_odd, collection="results")(7)
+    assert not db.memoize(is_even, collection="results")(7)
 
 
 def test_coroutines_with_the_same_key(db):

@@ -100,7 +100,7 @@ class _ResultCache:
         hint: Any,
     ) -> None:
         self.name = getattr(function, "__qualname__", type(function).__name__)
-        if function.__module__ is not None:
+        if getattr(function, "__module__", None) is not None:
             self.name = f"{function.__module__}.{self.name}"
         self.ttl = ttl
         self.key = key

@@ -14,19 +14,28 @@ from __future__ import annotations
 import dis
 import functools
 import hashlib
+import inspect
 import operator
 import os
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import suppress
-from types import BuiltinMethodType, CodeType, FunctionType, MethodType, ModuleType
+from types import (
+    BuiltinMethodType,
+    CodeType,
+    FunctionType,
+    MemberDescriptorType,
+    MethodType,
+    ModuleType,
+    WrapperDescriptorType,
+)
 from typing import Any
 from weakref import WeakValueDictionary
 
 from velocity.py.api.memoized_ids import ids_of
 from velocity.py.runtime.threads import native_lock
 
-_DEPTH_MAX = 4  # levels of functions that capture functions, which can form cycles
+_DEPTH_MAX = 16  # levels of functions that capture functions
 
 
 class Identity:
@@ -35,6 +44,7 @@ class Identity:
     def __init__(self, function: Callable[..., Any]) -> None:
         self._objects: list[object] = []  # those that the digest has only the class of
         self._codes: list[CodeType] = []
+        self._visited: dict[int, int] = {}  # the position of each callable, by its id
         description = repr(self._describe_callable(function, _DEPTH_MAX))
         self.tag = hashlib.blake2b(description.encode(), digest_size=12).hexdigest()
 
@@ -43,6 +53,9 @@ class Identity:
         return self._codes == other._codes and all(map(operator.is_, self._objects, other._objects))
 
     def _describe_callable(self, function: Any, depth: int) -> object:
+        if id(function) in self._visited:
+            return self._visited[id(function)]
+        self._visited[id(function)] = len(self._visited)
         if isinstance(function, FunctionType):
             self._codes.append(function.__code__)
             values = [self._describe(each, depth) for each in _bound_values(function)]
@@ -61,7 +74,7 @@ class Identity:
 
     def _describe_instance(self, instance: object, depth: int) -> object:
         is_class = isinstance(instance, type)
-        attributes = {} if is_class else getattr(instance, "__dict__", {})
+        attributes = {} if is_class else _attributes(instance)
         values = [(name, self._describe(attributes[name], depth)) for name in sorted(attributes)]
         return self._describe(instance, depth), values
 
@@ -76,7 +89,15 @@ class Identity:
             return self._describe_callable(value, depth - 1) if depth else self._class_of(value)
         if issubclass(kind, (type, ModuleType)):
             self._objects.append(value)
+            if issubclass(kind, type):
+                return _module_name(value), value.__qualname__
             return value.__name__
+        if callable(value):
+            wrapped = inspect.getattr_static(value, "__wrapped__", None)
+            if type(wrapped) is FunctionType:
+                return self._class_of(value), self._describe(wrapped, depth)
+            if isinstance(kind.__call__, WrapperDescriptorType):  # compiled, like an itemgetter
+                return self._describe_content(value)
         # None has a hash method of its own only since Python 3.12.
         is_immutable = value is None or kind.__hash__ not in (None, object.__hash__)
         return self._describe_content(value) if is_immutable else self._class_of(value)
@@ -90,6 +111,19 @@ class Identity:
     def _class_of(self, value: object) -> str:
         self._objects.append(value)
         return type(value).__qualname__
+
+
+def _attributes(instance: object) -> dict[str, object]:
+    """Return the values in an object's `__dict__` and `__slots__`."""
+    attributes = dict(getattr(instance, "__dict__", {}))
+    for base in type(instance).__mro__:
+        if "__slots__" not in vars(base):
+            continue
+        for name, slot in vars(base).items():
+            if type(slot) is MemberDescriptorType:
+                with suppress(AttributeError):  # it is not set
+                    attributes[name] = slot.__get__(instance)
+    return attributes
 
 
 def _bound_values(function: FunctionType) -> Iterator[object]:
@@ -116,7 +150,7 @@ def _function_name(function: FunctionType) -> object:
     return module, function.__qualname__
 
 
-def _module_name(function: FunctionType) -> str | None:
+def _module_name(function: FunctionType | type) -> str | None:
     """Return the name by which the function's module is imported, or None if it has no file."""
     if function.__module__ not in ("__main__", "__mp_main__"):
         return function.__module__
