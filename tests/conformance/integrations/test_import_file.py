@@ -55,6 +55,13 @@ def test_a_corrected_file_repairs_a_column(bad, db, file):
         assert {type(each["n"]) for each in stock.scan()} == {kind}
 
 
+def test_replacing_only_some_strings_with_numbers_warns(db, file):
+    shops = db.create_collection("shops")
+    shops.import_file(file("k,zip\na,00601\nb,10001\n"), id_field="k")
+    with pytest.warns(UsageWarning, match="the stored documents have string"):
+        shops.import_file(file("k,zip\nb,10001\nc,90210\n"), id_field="k")
+
+
 @pytest.mark.needs("native_types")
 @pytest.mark.parametrize(
     "stored, type, name, content, inferred",

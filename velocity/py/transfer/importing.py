@@ -77,7 +77,7 @@ def import_files(
     if settings.is_plain:
         notes += plan.notes(notes, len(paths) > 1)
     for mismatch in plan.mismatches():
-        may_be_repair = mismatch.stored == "string" and summary.replaced > 0
+        may_be_repair = mismatch.stored == "string" and summary.replaced >= plan.stored_count
         if not (may_be_repair or settings.dry_run):
             target.warn(str(mismatch))
     return ImportReport(

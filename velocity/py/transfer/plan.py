@@ -97,6 +97,10 @@ class Plan:
         """`target` is None if it is new. A model takes native values, and converts them itself."""
         self._settings, self._is_new = settings, target is None
         self._stored = {} if target is None else _stored_types(target)  # only for `mismatches`
+        self.stored_count = 0  # of documents before the import, for the warning about mismatches
+        if target is not None:
+            with advisory():
+                self.stored_count = target._estimated_count()
         types = {} if target is None else _declared_types(target)
         types |= {name: TargetType(type, "model") for name, type in (model_types or {}).items()}
         renamed = {old: types[new] for old, new in settings.rename.items() if new in types}
