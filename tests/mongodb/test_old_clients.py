@@ -13,7 +13,8 @@ import pytest
 import velocity
 from support.interleaving import after, after_snapshot
 from support.mongodb import TIMEOUT
-from support.waiting import DEADLINE
+from support.mongodb_dumps import checking_validators, invalid_ids
+from support.waiting import DEADLINE, eventually
 from velocity.py.mongodb.jobs.job import MongoJob
 
 OLD = os.environ.get("VELOCITY_0_2_PYTHON")
@@ -119,3 +120,35 @@ def test_an_upsert_finds_what_an_old_client_inserts_during_its_commit(db, url):
     with after_snapshot(lambda: subprocess.check_call([OLD, "-I", "-c", code], timeout=DEADLINE)):
         items.update_where(*arguments, upsert=True)
     assert [each["n"] for each in items.scan()] == [2]
+
+
+def test_the_documents_that_an_old_client_invalidates_are_reported_and_sealed(db, url):
+    db.create_collection("users").put("a", {"n": 1})
+    run_old(url, "users.create_index('n')")
+    assert "'users'" in db.health().checks["validators"]
+    velocity.connect(url, timeout=TIMEOUT).close()
+    assert (invalid_ids(url), db.health().checks["validators"]) == ([], "ok")
+
+
+WRITER = f"""
+import itertools, sys, velocity
+sys.path.append({str(Path(pymongo.__file__).parents[1])!r})
+users = velocity.connect(sys.argv[1], timeout={TIMEOUT})["users"]
+try:
+    for n in itertools.count():
+        users.put(str(n % 100), dict(n=n))
+except velocity.NotFoundError:
+    pass
+"""
+
+
+def test_the_documents_of_a_running_old_client_stay_valid_until_it_is_fenced(db, url):
+    users = db.create_collection("users")
+    with subprocess.Popen([OLD, "-I", "-c", WRITER, url]) as writer:
+        try:
+            eventually(lambda: "99" in users)
+            with checking_validators(url):
+                db.rename_collection("users", "people")
+            assert writer.wait(DEADLINE) == 0
+        finally:
+            writer.kill()

@@ -7,7 +7,7 @@ import time
 from typing import TYPE_CHECKING, Any
 
 from velocity.py.backup.create import BackupReport, Progress
-from velocity.py.mongodb.maintenance import backup, health, statistics
+from velocity.py.mongodb.maintenance import backup, health, statistics, unsealed
 from velocity.py.mongodb.reads.excess import ExcessLog
 from velocity.py.monitoring.alerts import log_changes
 from velocity.py.monitoring.call_counts import CallCounts
@@ -49,6 +49,7 @@ class MongoAdmin(StorageAdmin):
     def compact(self) -> int:
         """Remove the remains of drops and abandoned changes. Return 0: MongoDB manages space."""
         self._backend.definitions.sweep()
+        unsealed.repair(self._backend.connection, self._backend.definitions)
         return super().compact()
 
     def backup(

@@ -29,6 +29,7 @@ from velocity.py.mongodb.definitions.catalog import Catalog
 from velocity.py.mongodb.definitions.positions import giving_way
 from velocity.py.mongodb.handle import MongoCollection
 from velocity.py.mongodb.jobs.job import MongoJob
+from velocity.py.mongodb.maintenance import unsealed
 from velocity.py.mongodb.reads.projections import Projection, filter_paths, path_of
 from velocity.py.mongodb.reads.searches import Searches
 from velocity.py.mongodb.reads.source import Source
@@ -68,6 +69,11 @@ class MongoBackend(StorageBackend):
         self.rules = RulesCache(options.default)
         self.watches = Watches()
         self.admin = MongoAdmin(self)
+        try:
+            unsealed.migrate(self.connection)
+        except BaseException:
+            self.disconnect()
+            raise
 
     def __str__(self) -> str:
         return f"{self.connection.location!r}, {'closed' if self.closed else 'open'}"

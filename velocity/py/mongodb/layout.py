@@ -2,7 +2,7 @@
 
 The metadata has these fields. Times are in nanoseconds since the Unix epoch.
 
-    v  version          g  the generation of the definition that the last writer enforced
+    v  version          g  the generation of the definition that the last writer enforced, or SEALED
     c  creation time    z  for each field with times outside UTC, their offsets in microseconds
     m  commit timestamp l  a counter that transactions increment to lock the document
     e  expiry time      t  a random number by which a conditional update recognises its result
@@ -30,6 +30,8 @@ from velocity.py.storage.primitives import Record
 from velocity.py.values.decimals import is_storable
 
 Stored = dict[str, Any]
+
+SEALED = 2**31 - 1  # a generation that every validator accepts, and that enlarges no document
 Zones = dict[str, list[int] | None]
 
 STORED_TYPES = {

@@ -60,7 +60,8 @@ def load(backend: MongoBackend, collection: Collection, documents: Sequence[Docu
             return _commit(backend, collection, records)
         loading.check_indexable(backend, definition.entry, records)
         try:
-            write_records(source, [each for each in records if each.is_live(now)])
+            live = [each for each in records if each.is_live(now)]
+            write_records(source, live, definition.generation)
             return _commit(backend, collection, [each for each in records if not each.is_live(now)])
         except RejectedError as error:
             newest = backend.source(collection._number).definition
@@ -75,10 +76,10 @@ def _commit(backend: MongoBackend, collection: Collection, records: Sequence[Rec
         loading.load(backend, collection, records[at : at + TRANSACTION_MAX])
 
 
-def write_records(source: Source, records: Sequence[Record]) -> None:
+def write_records(source: Source, records: Sequence[Record], generation: int) -> None:
     """Try inserts first, which cost the servers much less than upserts."""
     seconds = transactions.time_limit(source.connection, len(records))
-    stored = [encode_record(record, source.definition.generation) for record in records]
+    stored = [encode_record(record, generation) for record in records]
     try:
         if stored:
             with source.call(seconds, writes=True):

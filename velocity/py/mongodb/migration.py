@@ -22,6 +22,7 @@ from velocity.py.embedded.metadata import pack_definition
 from velocity.py.embedded.migration import migrated_metadata
 from velocity.py.mongodb.definitions.catalog import CACHE_MAX
 from velocity.py.mongodb.definitions.definition import Definition, first_definition
+from velocity.py.mongodb.layout import SEALED
 from velocity.py.mongodb.loading import write_records
 from velocity.py.mongodb.reads.source import Source
 from velocity.py.mongodb.streams.clock import current_sequence
@@ -98,7 +99,7 @@ def _copy(
         for record in page:
             migration.convert(record.id, record.fields)
         check_indexable(backend, new.entry, page)
-        write_records(target, page)
+        write_records(target, page, SEALED)  # no client can change its definition yet
         if new.unique_indexes:
             UniqueKeys(backend._stages, new).record(target, [each.id for each in page])
         backend.definitions.keep(new)

@@ -32,16 +32,18 @@ from velocity.py.mongodb.client.connection import (
     within_limit,
 )
 from velocity.py.mongodb.client.errors import DUPLICATE_KEY, RejectedError
-from velocity.py.mongodb.definitions import ddl
+from velocity.py.mongodb.definitions import ddl, sealing
 from velocity.py.mongodb.definitions.definition import Definition, first_definition, stored_name_of
 from velocity.py.mongodb.definitions.entries import (
     FORMAT,
     FORMATS,
     definition_in,
     live_fields,
+    sealed_fields,
     state_fields,
     unchanged,
 )
+from velocity.py.mongodb.definitions.heartbeats import heartbeat
 from velocity.py.mongodb.definitions.leases import EntryStore, NameStore
 from velocity.py.mongodb.layout import Stored
 from velocity.py.storage.leases import Lease, Observer, State
@@ -52,7 +54,7 @@ CATALOG = "velocity.catalog"
 
 # Times in seconds.
 NAME_LEASE = 0.1  # a name is resolved from the cache for this long, so a drop waits
-CACHE_MAX = 1.0  # a definition of this age is read again, so a rename waits
+CACHE_MAX = sealing.OUTDATED  # a definition of this age is read again, so a rename waits
 ABANDONED = 24 * 3600.0  # `sweep` removes tombstones and unfinished collections of this age
 PATIENCE = 10.0  # other clients then enforce a definition that its author has only stored
 POLL, BLOCKED_POLL = 0.02, 0.1
@@ -265,9 +267,8 @@ class Catalog:
             return False
         with preparing(), self.using(old):
             self.settle(old)
-            if not self._may_alter:  # find out before the catalog changes
-                ddl.check_alterable(self._connection, old)
-                self._may_alter = True
+            self._check_alterable(old)
+            is_in_use = sealing.seal(self._connection, new)  # most of the work, while it can stop
             if new.key_tokens and not old.key_tokens:
                 ddl.create_keys(self._connection, new)
         same = {**unchanged(old), "metadata": old.metadata}
@@ -275,10 +276,16 @@ class Catalog:
         if not self._set(old.number, same, live_fields(new)):
             return False
         with finishing("The name, the schema or the indexes may have changed. Repeat the call"):
-            self._apply(new)
+            self._apply(new, is_in_use)
             if obsolete := sorted(set(old.key_tokens.values()) - set(new.key_tokens.values())):
                 ddl.delete_keys(self._connection, old.stored_name, obsolete)
         return True
+
+    def _check_alterable(self, definition: Definition) -> None:
+        """Raise PermissionDeniedError before a change does any work."""
+        if not self._may_alter:
+            ddl.check_alterable(self._connection, definition)
+            self._may_alter = True
 
     def settle(self, definition: Definition) -> None:
         """Wait until the server enforces a definition, or make it do so if its author is gone."""
@@ -293,6 +300,8 @@ class Catalog:
     def enforce_if_abandoned(self, definition: Definition) -> bool:
         if not definition.applying or abs(time.time() - definition.applying) <= PATIENCE:
             return False
+        with self.using(definition):
+            self._check_alterable(definition)
         self._apply(definition)
         return True
 
@@ -314,22 +323,40 @@ class Catalog:
             if names := ddl.index_names(self._connection, definition.stored_name):
                 ddl.drop_unused_indexes(self._connection, self.current(definition.number), names)
 
-    def _apply(self, definition: Definition) -> None:
-        """MongoDB has no conditional `collMod`, so a delayed one can undo a later one.
-
-        The generation is therefore checked both before and after it.
-        """
+    def _apply(self, definition: Definition, is_in_use: bool = False) -> None:
+        """Finish the change to a stored definition, or to the one that has replaced it."""
         attempts = Attempts("the enforcement of a definition")
         while attempts.begin():
-            if (current := self.current(definition.number)).generation > definition.generation:
-                definition = current
-            with self.using(definition):
-                ddl.enforce(self._connection, definition)
+            if not self._enforce(definition, is_in_use):
+                definition = self.current(definition.number)
+                continue
             self.drop_unused_indexes(definition)
             asked = time.time()
-            if self._set(definition.number, unchanged(definition), {"applying": 0.0}):
+            applied = {"applying": 0.0, **sealed_fields(definition)}
+            if self._set(definition.number, unchanged(definition), applied):
                 self._remember(replace(definition, applying=0.0), asked)
                 return
+
+    def _enforce(self, definition: Definition, is_in_use: bool) -> bool:
+        """Install a validator that all documents satisfy. Return False if it is outdated.
+
+        MongoDB has no conditional `collMod`, so a delayed one can undo a later one. The generation
+        is therefore checked both before and after it.
+        """
+        connection = self._connection
+        with heartbeat(connection, self._entries, definition, "applying"), self.using(definition):
+            if definition.applying:
+                sealing.seal_until_quiet(connection, definition, is_in_use)
+            if self._is_outdated(definition):
+                return False
+            ddl.enforce(connection, definition)
+            if self._is_outdated(definition):
+                return False
+            sealing.seal_all(connection, definition)  # writes that just preceded the validator
+        return True
+
+    def _is_outdated(self, definition: Definition) -> bool:
+        return self.current(definition.number).generation > definition.generation
 
     def _set(self, number: int, condition: Stored, fields: Stored) -> bool:
         with self._connection.call(writes=True):
@@ -404,7 +431,7 @@ class Catalog:
         dropping = {"$set": {"name": old.number, **state_fields("dropping")}}
 
         def work(session: ClientSession) -> bool:
-            entries, fields = self._entries, live_fields(new)
+            entries, fields = self._entries, live_fields(new) | sealed_fields(new)
             if is_copy:
                 found = entries.find_one_and_update(unchanged(old), dropping, session=session)
             else:

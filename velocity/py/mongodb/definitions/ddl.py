@@ -84,6 +84,9 @@ def check_alterable(connection: Connection, definition: Definition) -> None:
 def enforce(connection: Connection, definition: Definition) -> None:
     """Make the server reject the writers of earlier generations."""
     _run(connection, {"collMod": definition.stored_name, **_validator(definition)})
+    if definition.sharded:
+        # Waits for a transaction that passed one shard's validator, and is committing on the rest.
+        _run(connection, {"collMod": definition.stored_name})
 
 
 def index_names(connection: Connection, stored_name: str) -> set[str]:
@@ -153,8 +156,7 @@ def replace_with_tombstone(connection: Connection, stored_name: str, catalog: st
 
 
 def _validator(definition: Definition) -> Stored:
-    """While a replacement is built, it requires the next generation, which no client has yet."""
-    return {"validator": {"_v.g": {"$gte": definition.generation + bool(definition.replacement)}}}
+    return {"validator": {"_v.g": {"$gte": definition.required_generation}}}
 
 
 def _prepare(

@@ -59,6 +59,11 @@ class Definition:
         tokens = {each: self.key_tokens.get(each) or _random_number() for each in identities}
         return replace(new, key_tokens=tokens)
 
+    @property
+    def required_generation(self) -> int:
+        """The lowest generation that may write. While a replacement is built, no client has it."""
+        return self.generation + bool(self.replacement)
+
     @cached_property
     def native_types(self) -> bool:
         return has_native_types(self.metadata)

@@ -26,6 +26,11 @@ def live_fields(definition: Definition) -> Stored:
     }
 
 
+def sealed_fields(definition: Definition) -> Stored:
+    """Return the fields which record that all documents satisfy a definition's validator."""
+    return {"sealed": definition.required_generation}
+
+
 def unchanged(definition: Definition) -> Stored:
     """Return the condition that a collection's entry still has this generation."""
     return {"_id": definition.number, "state": "live", "generation": definition.generation}

@@ -16,6 +16,7 @@ from velocity.py.mongodb.client.connection import Connection
 from velocity.py.mongodb.definitions import ddl
 from velocity.py.mongodb.definitions.catalog import Catalog
 from velocity.py.mongodb.layout import Stored
+from velocity.py.mongodb.maintenance import unsealed
 from velocity.py.mongodb.maintenance.statistics import storage_by_shard
 from velocity.py.monitoring.alerts import space_alert
 from velocity.py.records.copying import MARKER
@@ -51,13 +52,24 @@ def checks(connection: Connection, catalog: Catalog) -> dict[str, str]:
     try:
         with connection.call(seconds):
             collections = catalog.with_leases()
+            validators = _validators(connection)
         changes = abandoned.health_check(collections)
     except (*_FAILURES, CorruptionError) as error:
         return found | {"storage": f"cannot read the catalog: {error}"}
     copy = _UNFINISHED if any(entry.name == MARKER for entry, _ in collections) else "ok"
-    found |= {"storage": "ok", "definitions": changes, "copy": copy}
+    found |= {"storage": "ok", "definitions": changes, "copy": copy, "validators": validators}
     found["indexes"] = _indexes(connection, catalog, seconds)
     return found | {"settings": _settings(connection, seconds)}
+
+
+def _validators(connection: Connection) -> str:
+    names = sorted(repr(each.name) for each in unsealed.unattended(connection))
+    if not names:
+        return "ok"
+    return (
+        f"warning: mongorestore may reject documents of these collections: {', '.join(names)}. "
+        "Call compact() before the next mongodump"
+    )
 
 
 def _indexes(connection: Connection, catalog: Catalog, seconds: float) -> str:

@@ -6,6 +6,8 @@ locks each of its collections, or only keys in it (key_locks.py).
 
 A validator rejects writes under an outdated name or definition, but MongoDB does not validate
 deletions. So each deletion shares a transaction with a write that it does validate.
+One rejection aborts a transaction, so its other documents are stored sealed, and a later change of
+the definition need not rewrite them (definitions/sealing.py).
 """
 
 from __future__ import annotations
@@ -21,7 +23,7 @@ from velocity.py.api.attempts import OPTIMISTIC_MAX
 from velocity.py.mongodb.client import transactions
 from velocity.py.mongodb.client.errors import DUPLICATE_KEY, VALIDATION_FAILED, RejectedError
 from velocity.py.mongodb.definitions.definition import without_pending
-from velocity.py.mongodb.layout import Stored, encode_record
+from velocity.py.mongodb.layout import SEALED, Stored, encode_record
 from velocity.py.mongodb.reads.searches import Searches
 from velocity.py.mongodb.reads.source import IDS_MAX, Source
 from velocity.py.mongodb.writes.key_locks import KeyLocks
@@ -180,7 +182,8 @@ def write_documents(source: Source, change: Change, locked: Sequence[str]) -> bo
     def unchanged(id: str) -> dict[str, Any]:
         return {"_id": id, "_v.m": stamps[id]}
 
-    puts = [encode_record(record, generation) for record in change.puts]
+    puts = [encode_record(record, generation) for record in change.puts[:1]]
+    puts += [encode_record(record, SEALED) for record in change.puts[1:]]  # in its transaction
     absent = [id for id in locked if not stamps[id]]
     inserts = [each for each in puts if not stamps[each["_id"]]]
     inserts += [{"_id": id, "_v": {"g": generation}} for id in absent]

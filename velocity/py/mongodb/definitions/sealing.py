@@ -1,0 +1,66 @@
+"""Keeps stored documents valid when their collection's validator requires a later generation.
+
+A validator cannot tell an outdated client's write from `mongorestore` inserting an old document.
+So before it changes, the documents of earlier generations are sealed: they get a generation that
+every validator accepts. A document stays sealed until its next write.
+"""
+
+from __future__ import annotations
+
+import math
+import time
+from contextlib import AbstractContextManager
+
+from velocity._core.errors import ConfigError
+from velocity._core.limits import remaining
+from velocity.py.api.attempts import Attempts
+from velocity.py.mongodb.client.connection import Connection, within_limit
+from velocity.py.mongodb.definitions.definition import Definition
+from velocity.py.mongodb.layout import SEALED
+
+# The seconds for which a client writes under a cached definition.
+OUTDATED, OUTDATED_IN_0_2 = 1.0, 60.0
+
+
+def seal(connection: Connection, definition: Definition) -> bool:
+    """Seal the documents that a definition's validator rejects. Return whether there were any."""
+    try:
+        return _seal(connection, definition, "$natural")
+    except ConfigError:  # the server has `notablescan`
+        return _seal(connection, definition, "_id")
+
+
+def seal_until_quiet(connection: Connection, definition: Definition, is_in_use: bool) -> None:
+    """Seal what outdated clients write until they have read a definition that is not yet enforced.
+
+    `is_in_use` is whether the collection was written since the previous change.
+    """
+    deadline = time.monotonic() + OUTDATED_IN_0_2
+    if is_in_use:
+        time.sleep(OUTDATED)
+    while seal(connection, definition) and time.monotonic() < deadline:
+        time.sleep(OUTDATED)
+
+
+def seal_all(connection: Connection, definition: Definition) -> None:
+    """Seal until nothing remains, because an update can miss documents that change shards."""
+    attempts = Attempts("the sealing of documents")
+    while seal(connection, definition):
+        attempts.begin()
+
+
+def _seal(connection: Connection, definition: Definition, order: str) -> bool:
+    documents = connection.collection(definition.stored_name)
+    outdated, hint = {"_v.g": {"$lt": definition.required_generation}}, [(order, 1)]
+    with _scan(connection):
+        if documents.find_one(outdated, {"_id": 1}, hint=hint) is None:
+            return False
+    with _scan(connection):
+        documents.update_many(outdated, {"$set": {"_v.g": SEALED}}, hint=hint)
+    return True
+
+
+def _scan(connection: Connection) -> AbstractContextManager[object]:
+    """Only the caller's own time limit applies. No reader can observe the effect."""
+    seconds = remaining()
+    return connection.call(math.inf) if seconds is None else within_limit(connection.call(seconds))

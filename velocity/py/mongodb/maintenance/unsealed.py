@@ -1,0 +1,85 @@
+"""Finds and seals the collections whose documents may violate their validator.
+
+Releases up to 0.3.0 change a validator without sealing documents, and any change can be
+interrupted. In both cases, the entry's `sealed` is below the generation that it requires.
+"""
+
+from __future__ import annotations
+
+import logging
+import time
+from contextlib import suppress
+
+from velocity._core.errors import NotFoundError, PermissionDeniedError, VelocityError
+from velocity.py.mongodb.client.connection import Connection
+from velocity.py.mongodb.definitions import sealing
+from velocity.py.mongodb.definitions.catalog import CATALOG, PATIENCE, Catalog
+from velocity.py.mongodb.definitions.definition import Definition
+from velocity.py.mongodb.definitions.entries import FORMATS, definition_in, sealed_fields, unchanged
+from velocity.py.mongodb.definitions.heartbeats import heartbeat
+from velocity.py.mongodb.layout import Stored
+
+logger = logging.getLogger("velocity")
+
+_REQUIRED_GENERATION = {"$add": ["$generation", {"$cond": ["$replacement", 1, 0]}]}
+_UNSEALED = {
+    "name": {"$exists": True},
+    "state": "live",
+    "format": {"$in": FORMATS},
+    "$expr": {"$lt": [{"$ifNull": ["$sealed", 1]}, _REQUIRED_GENERATION]},
+}
+
+
+def unattended(connection: Connection) -> list[Definition]:
+    """Return the unsealed collections whose definitions no client is changing."""
+    return _find(connection, _without_heartbeat("applying"))
+
+
+def migrate(connection: Connection) -> None:
+    """Seal the collections that no other client is sealing. `health` reports those that remain."""
+    try:
+        for definition in unattended(connection):
+            if _set(connection, definition, _without_heartbeat("sealing"), sealing=time.time()):
+                _seal(connection, definition)
+    except VelocityError as error:
+        logger.info("cannot prepare %s for mongodump: %s", connection.location, error)
+
+
+def repair(connection: Connection, catalog: Catalog) -> None:
+    """Seal all collections, even those that another client is sealing."""
+    numbers = {each.number for each in _find(connection, {})}
+    for entry, _ in catalog.with_leases():
+        if entry.number not in numbers:
+            continue
+        definition = catalog.last_seen(entry.number)
+        with suppress(NotFoundError, PermissionDeniedError), catalog.using(definition):
+            _seal(connection, definition)
+            catalog.enforce_if_abandoned(definition)
+
+
+def _seal(connection: Connection, definition: Definition) -> None:
+    logger.info("preparing collection %r for mongodump", definition.name)
+    with heartbeat(connection, connection.collection(CATALOG), definition, "sealing"):
+        sealing.seal_all(connection, definition)
+    # Until a definition is enforced, outdated clients can still write.
+    result = {} if definition.applying else sealed_fields(definition)
+    _set(connection, definition, {}, sealing=0.0, **result)
+
+
+def _find(connection: Connection, condition: Stored) -> list[Definition]:
+    with connection.call():
+        return list(map(definition_in, connection.collection(CATALOG).find(_UNSEALED | condition)))
+
+
+def _set(
+    connection: Connection, definition: Definition, condition: Stored, **fields: float
+) -> bool:
+    query = unchanged(definition) | condition
+    with connection.call(writes=True):
+        result = connection.collection(CATALOG).update_one(query, {"$set": fields})
+    return bool(result.matched_count)
+
+
+def _without_heartbeat(field: str) -> Stored:
+    now = time.time()
+    return {field: {"$not": {"$gte": now - PATIENCE, "$lte": now + PATIENCE}}}
