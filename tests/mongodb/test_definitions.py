@@ -22,7 +22,7 @@ from velocity import (
     SchemaError,
     UniqueError,
 )
-from velocity.py.mongodb.definitions import catalog, ddl
+from velocity.py.mongodb.definitions import catalog, ddl, sealing
 from velocity.py.mongodb.definitions.catalog import CATALOG
 from velocity.py.storage import leases
 
@@ -271,6 +271,7 @@ class TestAClientThatDies:
     @pytest.fixture(params=["replica set", pytest.param("sharded", marks=pytest.mark.slow)])
     def url(self, request, monkeypatch):
         monkeypatch.setattr(catalog, "PATIENCE", 0.0)
+        monkeypatch.setattr(sealing, "OUTDATED", 0.0)
         monkeypatch.setattr(leases, "DURATION", 0.0)
         is_sharded = request.param == "sharded"
         with new_database(None if is_sharded else request.getfixturevalue("replica_set")) as url:

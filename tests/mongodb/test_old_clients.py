@@ -14,6 +14,7 @@ import velocity
 from support.interleaving import after, after_snapshot
 from support.mongodb import TIMEOUT
 from support.mongodb_dumps import checking_validators, invalid_ids
+from support.processes.programs import Program
 from support.waiting import DEADLINE, eventually
 from velocity.py.mongodb.jobs.job import MongoJob
 
@@ -144,7 +145,7 @@ except velocity.NotFoundError:
 
 def test_the_documents_of_a_running_old_client_stay_valid_until_it_is_fenced(db, url):
     users = db.create_collection("users")
-    with subprocess.Popen([OLD, "-I", "-c", WRITER, url]) as writer:
+    with Program([OLD, "-I", "-c", WRITER, url]) as writer:
         try:
             eventually(lambda: "99" in users)
             with checking_validators(url):

@@ -17,7 +17,7 @@ from support.mongodb_relay import Fault, Relay, named, nth
 from support.waiting import DEADLINE, eventually
 from velocity import BatchOperation, NotFoundError, UnavailableError
 from velocity.py.api import bulk
-from velocity.py.mongodb.definitions import catalog, ddl
+from velocity.py.mongodb.definitions import catalog, ddl, sealing
 
 INC = {"$inc": {"n": 10}}
 INITIAL = {"a": {"n": 1}, "b": {"n": 2}, "c": {"n": 3}}
@@ -178,6 +178,7 @@ def test_writes(deployment, fault, monkeypatch):
 @pytest.mark.slow
 def test_changes_of_definitions(replica_set, monkeypatch):
     monkeypatch.setattr(ddl, "TIMEOUT_MIN", SHORT)
+    monkeypatch.setattr(sealing, "OUTDATED", 0.0)
     with new_database(replica_set) as url, velocity.connect(url, timeout=TIMEOUT) as db:
         outcomes = outcomes_of(list(DEFINITIONS), db, url, "lost reply, then no connection")
     assert all(each == {"unknown", "not-applied"} for each in outcomes.values()), outcomes

@@ -19,7 +19,7 @@ from support.threads import run_threads
 from support.waiting import DEADLINE, eventually, wait_until_set
 from velocity import NotFoundError
 from velocity.py.mongodb.client.commands import Commands
-from velocity.py.mongodb.definitions import catalog
+from velocity.py.mongodb.definitions import catalog, sealing
 from velocity.py.mongodb.writes import single
 from velocity.py.storage import leases
 
@@ -29,6 +29,7 @@ def _without_waits(monkeypatch):
     """Only the server may stop a write: no cache expires, and a rename waits for none."""
     monkeypatch.setattr(catalog, "CACHE_MAX", 24 * 3600.0)
     monkeypatch.setattr(catalog, "PATIENCE", 0.0)
+    monkeypatch.setattr(sealing, "OUTDATED", 0.0)
     monkeypatch.setattr(leases, "DURATION", 0.0)
     monkeypatch.setattr(catalog, "time", SimpleNamespace(time=time.time, sleep=lambda _: None))
 
