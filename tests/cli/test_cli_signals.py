@@ -1,11 +1,15 @@
-"""A signal stops a server, wherever it interrupts the main thread."""
+"""A server acts on a signal, wherever and whenever it interrupts the main thread."""
 
 from __future__ import annotations
 
+import signal
 import subprocess
 import sys
 
-from support.waiting import DEADLINE
+import pytest
+
+from support.processes.programs import Program
+from support.waiting import DEADLINE, eventually
 
 INTERRUPT_EACH_LINE = """
 import itertools, signal, sys
@@ -21,12 +25,12 @@ for target in itertools.count():
 
     with handling_signals() as signals:
         sys.settrace(trace)
-        signals.wait_for_shutdown(0.001)
+        signals.wait_for_shutdown(0.001, print)
         sys.settrace(None)
         if next(events) <= target:
             assert not signals.shutdown
             break
-        assert signals.wait_for_shutdown(3600)
+        assert signals.wait_for_shutdown(3600, print)
 print(target)
 """
 
@@ -35,3 +39,36 @@ def test_a_signal_at_any_line_of_the_wait_is_noticed():
     command = [sys.executable, "-c", INTERRUPT_EACH_LINE]
     lines = subprocess.check_output(command, timeout=DEADLINE)
     assert int(lines) > 1
+
+
+# A handler outlasts the wait that it interrupts, as any handler can on a busy server.
+SLOW_HANDLER = """
+import os, signal, sys, time
+from velocity.py.cli.program import main
+
+def outlast_the_wait(number, frame):
+    time.sleep(0.3)
+    os.write(2, b"handled\\n")
+
+signal.signal(signal.SIGUSR1, outlast_the_wait)
+sys.exit(main(sys.argv[1:]))
+"""
+
+
+@pytest.mark.slow
+def test_sighup_is_applied_after_a_handler_has_outlasted_the_wait(tmp_path):
+    grants, log = tmp_path / "grants.toml", tmp_path / "log"
+    grants.write_text(f'[[access]]\nrole = "admin"\ntoken_hashes = ["sha256:{"0" * 64}"]\n')
+    command = [sys.executable, "-c", SLOW_HANDLER, "serve", "-d", tmp_path / "data"]
+    with (
+        log.open("w") as output,
+        Program([*command, "--config", grants], stdout=output, stderr=output) as server,
+    ):
+        eventually(lambda: "velocity.sock" in log.read_text())
+        for count in range(1, 4):
+            server.send_signal(signal.SIGUSR1)
+            eventually(lambda count=count: log.read_text().count("handled") == count)
+            server.send_signal(signal.SIGHUP)
+            eventually(lambda count=count: log.read_text().count("reloaded the grants") == count)
+        server.terminate()
+        assert server.wait(DEADLINE) == 0

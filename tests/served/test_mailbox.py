@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import gc
+import itertools
 import os
 import signal
 import socket
 import subprocess
 import sys
 import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
 import pytest
@@ -16,10 +19,11 @@ import pytest
 import velocity
 from support.interrupts import interrupting_signal
 from support.processes.children import run_in_fork
+from support.processes.owner import Owner
 from support.processes.programs import Program
 from support.serving import MailCaller, Raw
 from support.threads import running, thread_ids
-from support.waiting import eventually, join, waitpid
+from support.waiting import DEADLINE, eventually, join, waitpid
 from velocity._core.engine import WAITING
 from velocity.py.client.pool import Connection
 from velocity.py.wire.frames import APPLY, CALL, ERROR, MAILBOX, READ, RESULT, FramedSocket
@@ -219,3 +223,36 @@ def test_interrupted_mailbox_setup_leaves_the_client_usable(db, server, monkeypa
             changed.setattr(Connection, "put_back", put_back)
             remote["users"].get("a")
         assert len(remote["users"]["large"]["data"]) == 1 << 20
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("fate", ["paused", "killed"])
+def test_frequent_signals_do_not_hide_the_loss_of_the_server(tmp_path, fate):
+    """Signals of a profiler or an interval timer interrupt each wait for the reply."""
+    ticks, caller, done = itertools.count(), threading.get_ident(), threading.Event()
+    end = time.monotonic() + DEADLINE
+
+    def handle(number, frame):
+        if next(ticks) == 20 and fate == "killed":
+            owner.stop(signal.SIGKILL)
+
+    def send_signals():
+        while not done.wait(0.002) and time.monotonic() < end:
+            signal.pthread_kill(caller, number)
+
+    with (
+        Owner(tmp_path, share=True) as owner,
+        velocity.connect(f"unix:{tmp_path}/velocity.sock", timeout=1) as db,
+        interrupting_signal(handle) as number,
+        ThreadPoolExecutor(1) as pool,
+    ):
+        users = db.create_collection("users")
+        users.put("a", {})
+        owner.pause()
+        pool.submit(send_signals)
+        try:
+            with pytest.raises(velocity.UnavailableError):
+                users.put("a", {})
+        finally:
+            done.set()
+        assert time.monotonic() < end

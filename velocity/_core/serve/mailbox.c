@@ -83,8 +83,8 @@ vel_status mailbox_take(const vel_mailbox *box, uint32_t *request, uint8_t *kind
     return VEL_OK;
 }
 
-mail_reply mailbox_wait(vel_mailbox *box, uint32_t count, int fd, int64_t ns, vel_spin *spin) {
-    int64_t end = 0;
+mail_reply mailbox_wait(vel_mailbox *box, uint32_t count, int fd, int64_t ns, int64_t *end,
+                        vel_spin *spin) {
     for (bool ended = false;;) {
         /* Read `left` before the reply: the server posts its last reply before it sets `left`, and
          * neither changes once the server has gone. */
@@ -97,10 +97,10 @@ mail_reply mailbox_wait(vel_mailbox *box, uint32_t count, int fd, int64_t ns, ve
         if (outcome == MAIL_ARRIVED) return box->reply_head.kind ? REPLY_READY : REPLY_BY_FRAME;
         if (left) return REPLY_NOT_EXECUTED;
         if (ended) return atomic_get_seq(&box->begun) == count ? REPLY_UNKNOWN : REPLY_NOT_EXECUTED;
-        if (outcome == MAIL_SIGNAL) return REPLY_SIGNAL;
         int64_t now = clock_monotonic_ns();
-        if (!end) end = now + ns;
-        else if (now > end) return REPLY_PENDING;
+        if (!*end) *end = now + ns;
+        else if (now > *end) return REPLY_PENDING;
         ended = socket_has_hung_up(fd);
+        if (outcome == MAIL_SIGNAL && !ended) return REPLY_SIGNAL;
     }
 }

@@ -68,7 +68,9 @@ typedef enum {
     REPLY_SIGNAL          /* no reply yet, and a signal may need handling */
 } mail_reply;
 
-/* Wait at most ns for the reply to request number `count`. fd: the connection. */
-mail_reply mailbox_wait(vel_mailbox *box, uint32_t count, int fd, int64_t ns, vel_spin *spin);
+/* Wait at most ns for the reply to request number `count`. fd: the connection.
+ * *end: 0 to begin a wait. It keeps the deadline for the call that follows REPLY_SIGNAL. */
+mail_reply mailbox_wait(vel_mailbox *box, uint32_t count, int fd, int64_t ns, int64_t *end,
+                        vel_spin *spin);
 
 #endif

@@ -16,7 +16,8 @@ cdef extern from "serve/mailbox.h" nogil:
     void mailbox_unmap(vel_mailbox *box)
     void mail_put(mail_head *m, uint8_t *buffer, uint32_t count, uint32_t request, uint8_t kind,
                   const void *payload, uint32_t size)
-    mail_reply mailbox_wait(vel_mailbox *box, uint32_t count, int fd, int64_t ns, vel_spin *spin)
+    mail_reply mailbox_wait(vel_mailbox *box, uint32_t count, int fd, int64_t ns, int64_t *end,
+                            vel_spin *spin)
 
 MAILBOX_PAYLOAD_MAX = MAIL_REQUEST_MAX  # bytes
 
@@ -53,6 +54,7 @@ cdef class Mailbox:
         cdef const uint8_t *data = <const uint8_t *><const char *>payload
         cdef size_t size = len(payload)
         cdef mail_reply outcome = REPLY_SIGNAL
+        cdef int64_t end = 0
         if size > MAIL_REQUEST_MAX:
             raise ValueError("the request does not fit in the mailbox")
         self.count += 1
@@ -60,7 +62,7 @@ cdef class Mailbox:
         with nogil:
             mail_put(&self.box.request_head, self.box.request, self.count, request, <uint8_t>kind,
                      data, <uint32_t>size)
-            outcome = mailbox_wait(self.box, self.count, self.fd, self.silence,
+            outcome = mailbox_wait(self.box, self.count, self.fd, self.silence, &end,
                                    &self.spin)
             gil_request()
         gil_acquired()
@@ -69,8 +71,9 @@ cdef class Mailbox:
                 PyErr_CheckSignals()
             else:
                 check_alive()
+                end = 0
             with nogil:
-                outcome = mailbox_wait(self.box, self.count, self.fd, self.silence,
+                outcome = mailbox_wait(self.box, self.count, self.fd, self.silence, &end,
                                        &self.spin)
                 gil_request()
             gil_acquired()

@@ -15,7 +15,6 @@ import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
-from queue import Empty, SimpleQueue
 from types import CoroutineType
 from typing import TYPE_CHECKING, Any
 
@@ -38,6 +37,7 @@ from velocity.py.api.queue.settlement import (
 from velocity.py.api.queue.slots import NEXT, Claim, Slots, Step
 from velocity.py.api.queue.timer import Timer
 from velocity.py.runtime.stop_signals import on_stop_signals
+from velocity.py.runtime.wakeup import Wakeup
 
 if TYPE_CHECKING:
     from velocity.py.api.queue.queue import Queue
@@ -241,8 +241,7 @@ class ThreadWorker(Worker):
                 "an async handler or an asyncio.Event requires the queue of a database from "
                 "velocity.aio"
             )
-        # Not an Event: `set` deadlocks if a signal handler interrupts `wait`.
-        self._wakeups: SimpleQueue[None] = SimpleQueue()
+        self._wakeup = Wakeup()
         self._limits, self._stopped = Limits(), threading.Event()
         self._threads: list[threading.Thread] = []
         self._busy: set[threading.Thread] = set()  # with one job, so the end does not wait for them
@@ -251,10 +250,7 @@ class ThreadWorker(Worker):
         with self._supervising(signals):
             try:
                 for seconds in self._sleeps():
-                    with suppress(Empty):
-                        self._wakeups.get(timeout=seconds)
-                    for _ in range(self._wakeups.qsize()):
-                        self._wakeups.get()
+                    self._wakeup.wait(seconds)
             except BaseException as error:
                 self._is_graceful = is_stop_request(error)
                 raise
@@ -267,7 +263,7 @@ class ThreadWorker(Worker):
                         thread.join(max(0, end - time.monotonic()))
 
     def _wake(self) -> None:
-        self._wakeups.put(None)
+        self._wakeup.set()
 
     def _start_runner(self) -> None:
         self._threads.append(_start_thread("velocity-worker", self._run_steps))

@@ -19,7 +19,7 @@ from velocity.py.cli.colonyos.variables import read_certificate, read_server_id,
 from velocity.py.cli.common.console import print_notice
 from velocity.py.cli.common.settings import Settings, warn
 from velocity.py.cli.serving.options import server_config
-from velocity.py.cli.serving.service import SIGNAL_POLL, Service, open_service
+from velocity.py.cli.serving.service import Service, open_service
 from velocity.py.cluster.offline import offline_admin
 from velocity.py.colonyos.adapter import ColonyOSAdapter
 from velocity.py.colonyos.server.application import serving
@@ -147,7 +147,7 @@ def _open_site(
             if not is_reported:
                 service.notify(f"waiting for the cluster: {error}")
             is_reported = True
-            service.signals.wait_for_shutdown(SIGNAL_POLL)
+            service.wait_for_shutdown()
     return None
 
 

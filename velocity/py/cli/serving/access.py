@@ -29,7 +29,13 @@ def http_token(options: argparse.Namespace) -> str | None:
 def reload_access(
     options: argparse.Namespace, db: VelocityDB | None, page: PageServer | None
 ) -> None:
-    """Reload --config and --http-token. An invalid file changes nothing, and causes a warning."""
+    """Reload the certificates, --config and --http-token.
+
+    An invalid file changes nothing, and causes a warning.
+    """
+    from velocity.py.tls.certificates import reload_certificates  # imports ssl
+
+    reload_certificates()
     problems = []
     if options.config is not None:
         try:

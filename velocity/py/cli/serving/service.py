@@ -16,6 +16,7 @@ from contextlib import (
     suppress,
 )
 from dataclasses import dataclass
+from functools import partial
 from typing import Any
 
 from velocity._core.errors import ConfigError, StorageError
@@ -84,21 +85,20 @@ class Service:
         """Whether the node has stopped for good."""
         return self.node is not None and bool(self.node.fatal or self.node.left)
 
+    def wait_for_shutdown(self) -> bool:
+        """Wait briefly, apply any SIGHUP, and return whether a shutdown signal has arrived."""
+        reload = partial(reload_access, self.options, self.db, self.page)
+        return self.signals.wait_for_shutdown(SIGNAL_POLL, reload)
+
     def run_until_shutdown(self) -> int:
         """Check the database's health periodically, until a signal or until the node has ended.
 
         Returns the exit code. The removal of a node is a success, so that a supervisor does not
         restart it. SIGHUP reloads the certificates and the grants.
         """
-        page, signals = self.page, self.signals
+        page = self.page
         checked_at = time.monotonic()
-        while not signals.wait_for_shutdown(SIGNAL_POLL) and not self.has_ended:
-            if signals.reload:
-                from velocity.py.tls.certificates import reload_certificates  # imports ssl
-
-                signals.reload = False
-                reload_certificates()
-                reload_access(self.options, self.db, page)
+        while not self.wait_for_shutdown() and not self.has_ended:
             if time.monotonic() >= checked_at + HEALTH_CHECK_INTERVAL:
                 self.db.health()  # logs new warnings
                 checked_at = time.monotonic()

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import signal
-from collections.abc import Iterator
-from contextlib import contextmanager, suppress
-from queue import Empty, SimpleQueue
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+
+from velocity.py.runtime.wakeup import Wakeup
 
 
 class Signals:
@@ -13,16 +14,20 @@ class Signals:
 
     def __init__(self) -> None:
         self.shutdown = False
-        self.reload = False
+        self._must_reload = False
         self._exits = False
-        # Not an Event: `set` deadlocks if the handler interrupts `wait`, which holds the same lock.
-        self._wakeups: SimpleQueue[int] = SimpleQueue()
+        self._wakeup = Wakeup()
 
-    def wait_for_shutdown(self, timeout: float) -> bool:
-        """Return whether a shutdown signal has arrived, or arrives within `timeout` seconds."""
+    def wait_for_shutdown(self, timeout: float, reload: Callable[[], None]) -> bool:
+        """Return whether a shutdown signal has arrived, or arrives within `timeout` seconds.
+
+        Calls `reload` if SIGHUP has arrived.
+        """
         if not self.shutdown:
-            with suppress(Empty):
-                self._wakeups.get(timeout=timeout)
+            self._wakeup.wait(timeout)
+        if self._must_reload and not self.shutdown:
+            self._must_reload = False
+            reload()
         return self.shutdown
 
     @contextmanager
@@ -36,11 +41,11 @@ class Signals:
 
     def handle(self, number: int, frame: object) -> None:
         if number == signal.SIGHUP:
-            self.reload = True
+            self._must_reload = True
         else:
             signal.signal(number, signal.SIG_DFL)  # a second signal terminates at once
             self.shutdown = True
-            self._wakeups.put(number)
+            self._wakeup.set()
             if self._exits:
                 raise SystemExit(0)
 

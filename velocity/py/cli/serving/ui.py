@@ -133,10 +133,8 @@ def _serve(
             signal.signal(signal.SIGHUP, on_hangup)
         page.attach(source)
         report_ready(source)
-        while not signals.wait_for_shutdown(SIGNAL_POLL):
-            if signals.reload:
-                signals.reload = False
-                reload_access(options, None, page)
+        while not signals.shutdown:
+            signals.wait_for_shutdown(SIGNAL_POLL, partial(reload_access, options, None, page))
     return 0
 
 

@@ -1,0 +1,28 @@
+"""A timed wait that a signal handler, a finalizer or another thread can end."""
+
+from __future__ import annotations
+
+import threading
+from contextlib import suppress
+
+
+class Wakeup:
+    """An auto-reset event for one waiting thread or greenlet.
+
+    The standard classes are unsafe here. `Event.set` deadlocks in a signal handler that interrupts
+    `wait`. Before Python 3.13, `SimpleQueue.get` waits forever if a signal handler or the scheduler
+    delays it beyond its timeout. A plain lock has neither defect.
+    """
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()  # held unless the event is set
+        self._lock.acquire()
+
+    def set(self) -> None:
+        """End the current wait, or else the next one."""
+        with suppress(RuntimeError):  # already set
+            self._lock.release()
+
+    def wait(self, seconds: float) -> bool:
+        """Return whether the event is set within `seconds`, and reset it."""
+        return self._lock.acquire(timeout=min(max(seconds, 0), threading.TIMEOUT_MAX))
