@@ -13,16 +13,16 @@ cdef list string_pairs(const uint8_t *data, size_t size):
 
 
 def set_schema(CollectionBase collection not None, schema):
-    """Install a schema (see compile_schema), or None, when a collection is opened or created."""
+    """Install a schema (see compile_schema), or None, without checking the documents."""
     cdef vel_status status = VEL_OK
     cdef vel_schema *compiled = NULL
     collection._check()
     if schema is not None:
         compiled = compile_schema(collection.c.names, schema)
-        with nogil:
-            status = rules_install(collection.e, collection.c, compiled)
-        if status:
-            raise_status(collection.e, status, NULL)
+    with nogil:
+        status = rules_install(collection.e, collection.c, compiled)
+    if status:
+        raise_status(collection.e, status, NULL)
 
 
 def evolve_schema(CollectionBase collection not None, schema, indexes, store):
