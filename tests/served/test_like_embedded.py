@@ -134,7 +134,13 @@ def test_owner_and_client_create_the_same_index_concurrently(tmp_path):
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "error",
-    [TimeoutError("late"), TimeoutError(errno.ETIMEDOUT, "late"), OSError("late"), EOFError()],
+    [
+        TimeoutError("late"),
+        TimeoutError("timed out"),
+        TimeoutError(errno.ETIMEDOUT, "late"),
+        OSError("late"),
+        EOFError(),
+    ],
     ids=repr,
 )
 def test_exception_from_a_signal_handler_interrupts_the_wait(owner, db, tmp_path, error):

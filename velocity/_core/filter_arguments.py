@@ -10,7 +10,6 @@ from typing import Any
 from velocity._core.errors import QueryError
 from velocity._core.filter_errors import ArgumentError, LocatedError, on_field
 from velocity._core.foreign import is_decimal_or_date
-from velocity._core.interrupts import reraise_interrupt
 from velocity._core.suggestions import similar, unknown_name_error
 
 FIELD_OPERATORS = (
@@ -246,7 +245,8 @@ def pattern_finder(pattern: str, flags: int, where: str) -> Callable[..., Any]:
         except MemoryError:  # such as a bare (?R)
             raise QueryError(f"{where}: pattern {pattern!r:.100} recurses infinitely") from None
         except TimeoutError as error:
-            reraise_interrupt(error)
+            if error.args != ("regex timed out",):  # a signal handler has raised it
+                raise
             raise QueryError(
                 f"{where}: pattern {pattern!r:.100} timed out after {TEXT_SECONDS_MAX:g} s on a "
                 f"string of {len(text)} characters"

@@ -2,22 +2,16 @@
 
 from __future__ import annotations
 
-import sys
-
-_IO_MODULES = {"velocity", "gevent", "eventlet", *sys.stdlib_module_names}
+import os
 
 
 def reraise_interrupt(error: BaseException) -> None:
-    """Raise the error again if the program raised it, in a signal handler or a callback.
+    """Raise a timeout or an interruption again, unless the operating system has reported it.
 
-    The usual time limit is a SIGALRM handler that raises TimeoutError, which is also an OSError and
-    the timeout of a socket. It comes out of whatever call was waiting, and differs only in that the
-    innermost frame of its traceback is the program's.
+    The usual time limit is a SIGALRM handler that raises TimeoutError, which is also an OSError.
+    The error of a system call differs in that it has an errno and the system's text for it, also
+    after it has passed through the program's wrapper of that call.
     """
-    trace = error.__traceback__
-    while trace is not None and trace.tb_next is not None:
-        trace = trace.tb_next
-    if trace is None or isinstance(error, ConnectionError):  # also through instrumented sockets
-        return
-    if str(trace.tb_frame.f_globals.get("__name__")).partition(".")[0] not in _IO_MODULES:
-        raise error
+    if isinstance(error, (TimeoutError, InterruptedError)):
+        if not isinstance(error.errno, int) or error.strerror != os.strerror(error.errno):
+            raise error

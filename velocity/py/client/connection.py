@@ -21,10 +21,11 @@ from velocity._core.engine import (
     is_transaction_call,
 )
 from velocity._core.errors import UnavailableError, VelocityError
-from velocity._core.interrupts import reraise_interrupt
 from velocity.py.client.retry import Failure, Sharing, notice_is_proof
 from velocity.py.client.server_info import ServerInfo
+from velocity.py.client.socket_errors import TIMED_OUT, SocketTimeout, reraise_unless_broken, timed
 from velocity.py.platform.sockets import RECEIVE_CLOEXEC
+from velocity.py.runtime.threads import runs_signal_handlers
 from velocity.py.tls.errors import without_internals
 from velocity.py.wire.addresses import Address, reachable
 from velocity.py.wire.errors import unavailable
@@ -46,7 +47,7 @@ from velocity.py.wire.values import encoded
 
 SILENCE = 1.0  # seconds without a reply until the server is probed
 SILENCE_MAX = 3600.0  # the same with a long timeout
-BROKEN = (OSError, EOFError, FrameError)  # handlers of these must call reraise_interrupt
+BROKEN = (OSError, EOFError, FrameError)  # handlers of these must call reraise_unless_broken
 
 
 class RequestFailed(Exception):
@@ -97,30 +98,33 @@ class Connection(FramedSocket):
         """Wait for as long as the server is alive: a call may take longer than the timeout."""
         while True:
             try:
-                return super()._receive_some(size)
-            except TimeoutError as error:
-                self._check_silence(error)
+                return self._receive_in_time(size)
+            except SocketTimeout:
+                if not self._patient:
+                    raise
             try:
                 self.check_alive()
             except RequestFailed:
                 if not self.has_ended():  # otherwise the reply may have arrived during the probe
                     raise
 
+    def _receive_in_time(self, size: int) -> bytes:
+        """Receive within the socket's timeout. Raises SocketTimeout."""
+        # A program's time limit may equal the timeout, which `timed` alone could not tell apart.
+        if self._patient and runs_signal_handlers() and self.readiness.stays_silent():
+            raise SocketTimeout(TIMED_OUT)
+        return timed(self.socket.gettimeout(), super()._receive_some, size)
+
     def write(self, frames: bytes | memoryview) -> None:
         """Send for as long as the server is alive. If this raises, not everything was sent."""
         rest = memoryview(frames)
         while rest:
             try:
-                rest = rest[self.socket.send(rest) :]
-            except TimeoutError as error:
-                self._check_silence(error)
+                rest = rest[timed(self.socket.gettimeout(), self.socket.send, rest) :]
+            except SocketTimeout:
+                if not self._patient:
+                    raise
                 self.probe()
-
-    def _check_silence(self, error: TimeoutError) -> None:
-        """Raise the error unless it is the socket's own timeout, after the handshake."""
-        reraise_interrupt(error)
-        if not self._patient or error.errno is not None:
-            raise error
 
     def check_alive(self) -> None:
         """Called when a reply is late. Raises RequestFailed if the server fails a probe."""
@@ -145,7 +149,9 @@ class Connection(FramedSocket):
         self.reply_pending = True  # also if a signal interrupts this
         request = self.state.next_request()
         self.send(request, MAILBOX, b"")
-        received, descriptors, _, _ = socket.recv_fds(self.socket, 64, 1, RECEIVE_CLOEXEC)
+        received, descriptors, _, _ = timed(
+            self.socket.gettimeout(), socket.recv_fds, self.socket, 64, 1, RECEIVE_CLOEXEC
+        )
         self.put_back(received)
         try:
             if self.receive()[:2] != (request, MAILBOX):
@@ -177,7 +183,7 @@ class Connection(FramedSocket):
                 error, BROKEN if sent else (*BROKEN, UnavailableError, RequestFailed)
             ):
                 raise
-            reraise_interrupt(error)
+            reraise_unless_broken(error)
             failure = Failure.DISCONNECTED if sent else Failure.NOT_EXECUTED
             raise RequestFailed(self, failure, reason(error)) from None
 
@@ -227,7 +233,7 @@ class Connection(FramedSocket):
             if self.receive()[:2] == (MULTIPLEX, RESULT) and not self.has_next():
                 return
         except (*BROKEN, UnavailableError, RequestFailed) as error:
-            reraise_interrupt(error)
+            reraise_unless_broken(error)
         raise self.not_executed()
 
     def _receive_reply(self) -> Message:

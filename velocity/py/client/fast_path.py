@@ -21,7 +21,6 @@ from velocity._core.engine import (
     exchange,
 )
 from velocity._core.errors import NotFoundError, SchemaError, collection_dropped_error
-from velocity._core.interrupts import reraise_interrupt
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import METHODS
 from velocity.py.api.revisions import EXPECTED_REVISION
@@ -29,6 +28,7 @@ from velocity.py.client.connection import BROKEN, Connection, RequestFailed
 from velocity.py.client.recovery import Recovery
 from velocity.py.client.retry import Failure
 from velocity.py.client.server_info import ServerInfo
+from velocity.py.client.socket_errors import reraise_unless_broken
 from velocity.py.rpc.requests import BY_ONE_ID, EDIT, READS, WRITES, method_arguments, with_lists
 from velocity.py.wire.errors import error_of
 from velocity.py.wire.features import EDITS, RENAMES, REVISIONS
@@ -203,7 +203,7 @@ def _send(connection: Connection, call: FastPathCall) -> Any:
         try:
             mailbox = connection.find_mailbox()
         except BROKEN as error:
-            reraise_interrupt(error)
+            reraise_unless_broken(error)
             raise connection.not_executed() from None
         if mailbox is not None and len(call.payload) <= MAILBOX_PAYLOAD_MAX:
             result = mailbox.ask(connection.state.next_request(), call, connection.check_alive)

@@ -8,11 +8,11 @@ import time
 from typing import TYPE_CHECKING
 
 from velocity._core.engine import detect_fork
-from velocity._core.interrupts import reraise_interrupt
 from velocity._core.waiting import TaskWait, resume_tasks, wake_tasks
 from velocity.py.client.connection import BROKEN, Connection, RequestFailed, reason
 from velocity.py.client.pipeline import Pipeline
 from velocity.py.client.retry import Failure, Sharing
+from velocity.py.client.socket_errors import reraise_unless_broken
 
 if TYPE_CHECKING:
     from asyncio import AbstractEventLoop, TimerHandle
@@ -78,7 +78,7 @@ class LoopConnection(Pipeline):
             self.shut_down()  # replies and the stop notice may still be readable
             if not isinstance(error, OSError):
                 raise
-            reraise_interrupt(error)
+            reraise_unless_broken(error)
             self._unsent = frames
             return
         if self._unsent and not awaited_space:
@@ -97,7 +97,7 @@ class LoopConnection(Pipeline):
             self.close(Failure.DISCONNECTED, reason(error))
             if not isinstance(error, BROKEN):
                 raise
-            reraise_interrupt(error)
+            reraise_unless_broken(error)
             return
         if self.stopping:
             self.drain()

@@ -11,11 +11,11 @@ import os
 import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
 from functools import partial
 
 from velocity._core.engine import detect_fork
 from velocity._core.errors import DatabaseClosedError, UnavailableError, database_closed
-from velocity._core.interrupts import reraise_interrupt
 from velocity._core.limits import check as check_limits
 from velocity._core.limits import is_cancelled, is_limited, on_cancel, remaining
 from velocity.py.client.attempts import Attempt, Failures, attempt_all
@@ -31,6 +31,7 @@ from velocity.py.client.identity import ClusterCheck, ForeignServerError
 from velocity.py.client.recovery import Recovery
 from velocity.py.client.retry import Failure
 from velocity.py.client.server_info import server_info_of
+from velocity.py.client.socket_errors import reraise_unless_broken, timed
 from velocity.py.config.tls import TLSConfig, endpoint_of
 from velocity.py.runtime.forks import reset_on_fork
 from velocity.py.runtime.threads import native_lock, released_on_fork
@@ -283,7 +284,7 @@ class Pool:
             try:
                 result = self.open_checked(address, timeout)
             except (*BROKEN, ForeignServerError) as error:
-                reraise_interrupt(error)
+                reraise_unless_broken(error)
                 result = error
             yield address, result
 
@@ -312,16 +313,16 @@ class Pool:
         return connection
 
     def _open(self, address: Address, timeout: float) -> Connection:
-        connected = connected_to(address, min(timeout, SILENCE_MAX))
+        timeout = min(timeout, SILENCE_MAX)
+        connected = timed(timeout, connected_to, address, timeout)
         if self._tls is not None:
-            connected = self._tls.wrap_socket(connected, server_hostname=address.host)
+            wrap = partial(self._tls.wrap_socket, server_hostname=address.host)
+            connected = timed(timeout, wrap, connected)
         connection = Connection(connected, address.text, partial(self._probe, address))
         try:
             greeting = hello(self._name, self.timeout, self._token, len(self.addresses) > 1)
-            try:
+            with suppress(ConnectionError):  # the server may have sent its reason before closing
                 connection.send(0, HELLO, greeting)
-            except ConnectionError as error:  # the server may have sent its reason before closing
-                reraise_interrupt(error)
             _, kind, payload = connection.receive()
             server_info = server_info_of(read_welcome(kind, payload))
             self._has_nodes = server_info.is_node

@@ -9,12 +9,12 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from velocity._core.errors import UnavailableError, VelocityError, database_closed
-from velocity._core.interrupts import reraise_interrupt
 from velocity._core.limits import is_cancelled, remaining
 from velocity.py.api.methods import METHODS
 from velocity.py.client.connection import BROKEN, SILENCE_MAX, Connection, RequestFailed
 from velocity.py.client.identity import ForeignServerError
 from velocity.py.client.retry import Action, Failure, RetryPolicy
+from velocity.py.client.socket_errors import reraise_unless_broken
 from velocity.py.wire.addresses import Address
 from velocity.py.wire.errors import unavailable
 from velocity.py.wire.frames import CALL
@@ -117,7 +117,7 @@ class Recovery(RetryPolicy):
             failed.connection.close()
             self._awaits_leader |= _is_early(failed)
         except (*BROKEN, VelocityError, ForeignServerError) as error:
-            reraise_interrupt(error)
+            reraise_unless_broken(error)
         return None
 
     def _remaining(self) -> float:

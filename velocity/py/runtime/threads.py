@@ -46,6 +46,11 @@ def in_greenlet() -> bool:
     return _is_patched() and _native.get_ident() not in _background
 
 
+def runs_signal_handlers() -> bool:
+    """Whether a signal handler can raise an exception in the caller's waits."""
+    return _native.get_ident() == threading.main_thread().ident and not _is_patched()
+
+
 @while_waiting
 def _let_greenlets_run() -> None:
     if in_greenlet():

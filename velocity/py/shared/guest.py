@@ -20,10 +20,10 @@ from velocity._core.errors import (
     VelocityError,
     database_closed,
 )
-from velocity._core.interrupts import reraise_interrupt
 from velocity.py.client.connection import BROKEN, SILENCE, Connection
 from velocity.py.client.pool import Pool
 from velocity.py.client.remote import RemoteBackend
+from velocity.py.client.socket_errors import reraise_unless_broken
 from velocity.py.config.settings import Config
 from velocity.py.embedded.opening import OtherSettingsError
 from velocity.py.shared.outcomes import MarkFile, current_marks
@@ -62,7 +62,7 @@ class SharedPool(Pool):
         try:
             connection = self._open(self.addresses[0], max(end - time.monotonic(), 0.01))
         except BROKEN as error:
-            reraise_interrupt(error)
+            reraise_unless_broken(error)
             self._denied = isinstance(error, PermissionError)
             return None
         theirs, ours = connection.server_info.storage_mode, self._config.storage_mode.value

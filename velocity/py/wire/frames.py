@@ -41,6 +41,10 @@ class FrameError(UnavailableError):
     """The peer violated the protocol, and the connection is unusable."""
 
 
+class PeerClosed(EOFError):
+    """The peer has closed the connection."""
+
+
 class Message(NamedTuple):
     """A reassembled message."""
 
@@ -148,7 +152,7 @@ class FramedSocket:
         except BlockingIOError:
             return b""
         if not received:
-            raise EOFError("connection closed by the peer")
+            raise PeerClosed("connection closed by the peer")
         return received
 
     def messages_in(self, received: bytes) -> Iterator[Message]:
@@ -195,7 +199,7 @@ class FramedSocket:
     def _receive_some(self, size: int) -> bytes:
         more = self.socket.recv(size)
         if not more:
-            raise EOFError("connection closed by the peer")
+            raise PeerClosed("connection closed by the peer")
         return more
 
     def shut_down(self) -> None:

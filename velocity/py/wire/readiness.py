@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import _socket
+import select
 import socket
 from collections.abc import Callable
 from typing import TYPE_CHECKING
@@ -23,6 +25,18 @@ class Readiness:
     def has_input(self) -> bool:
         """Whether the peer has sent something, or has closed the connection."""
         return has_input(self._socket.fileno())
+
+    def stays_silent(self) -> bool:
+        """Wait for input, and return whether the socket's timeout has expired without any.
+
+        Returns False at once for a closed socket, and for one of gevent or eventlet.
+        """
+        timeout, descriptor = self._socket.gettimeout(), self._socket.fileno()
+        if timeout is None or descriptor < 0 or not isinstance(self._socket, _socket.socket):
+            return False
+        poller = select.poll()
+        poller.register(descriptor, select.POLLIN)
+        return not poller.poll(1000 * timeout)
 
     def has_hung_up(self) -> bool:
         """Whether the peer has closed the connection, even if its input is still unread."""

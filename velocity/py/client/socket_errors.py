@@ -1,0 +1,46 @@
+"""Distinguishes the failures of a connection from the exceptions of signal handlers.
+
+A failure has an errno or a class of its own. A socket's timeout has neither, so the code that waits
+converts it to SocketTimeout.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any, TypeVar
+
+from velocity._core.interrupts import reraise_interrupt
+from velocity._core.waiting import steady_clock
+from velocity.py.runtime.threads import runs_signal_handlers
+from velocity.py.wire.frames import PeerClosed
+
+T = TypeVar("T")
+
+TIMED_OUT = "timed out"  # the argument of the socket module's TimeoutError
+TIMER_SLACK = 0.002  # seconds by which a timer may expire early
+
+
+class SocketTimeout(TimeoutError):
+    """The timeout of a client's socket has expired."""
+
+
+def timed(timeout: float | None, call: Callable[..., T], *args: Any) -> T:
+    """Run a call that waits for a socket with this timeout. Raises SocketTimeout."""
+    start = steady_clock()
+    try:
+        return call(*args)
+    except TimeoutError as error:
+        is_due = timeout is not None and steady_clock() - start >= timeout - TIMER_SLACK
+        if error.args == (TIMED_OUT,) and (is_due or not runs_signal_handlers()):
+            raise SocketTimeout(TIMED_OUT) from None
+        raise
+
+
+def reraise_unless_broken(error: BaseException) -> None:
+    """Raise an OSError or EOFError again, unless it reports the failure of a connection."""
+    is_failure = isinstance(error, (ConnectionError, PeerClosed, SocketTimeout))
+    if is_failure or not runs_signal_handlers():
+        return
+    if isinstance(error, EOFError) or (isinstance(error, OSError) and error.errno is None):
+        raise error
+    reraise_interrupt(error)
