@@ -69,6 +69,7 @@ VALID = {
     "transact": [[Compare("c", "a", {"n": 1.5})], [Op("update", "c", "a", INC)], []],
     "commit": [[["merge", ["c", 0], "a", {"n": 1}, [1, 1, 0], None]]],
     "revalidate": [[["unchanged", ["c", 0], None, {"written": [], "searches": []}, None, None]]],
+    "backfill": ["a", {"n": 1.5}, {"m": 1}],
     "load": [[]],
     "expire": [],
     "queue_put": [JOBS, 0, 0, 0],

@@ -89,6 +89,7 @@ BY_HANDLE = {
     "delete_where": lambda s: s.c.delete_where({"n": {"$gt": 0}}),
     "aggregate $out": lambda s: s.output("$out"),
     "aggregate $merge": lambda s: s.output("$merge"),
+    "backfill": lambda s: s.c._backfill("a", {}, {"m": 0}),
     "load": lambda s: s.load(expires=0),
     "load expired": lambda s: s.load(expires=2),
     "evolve": lambda s: s.c.evolve(Schema().add_field("m", "int", default=0)),

@@ -61,6 +61,7 @@ NOT_COMPARED = {
     "commit": "is part of the protocol; transaction sends it",
     "revalidate": "is part of the protocol; transaction sends it after a concurrent write",
     "expire": "is part of the protocol; a cluster's leader sends it",
+    "backfill": "is part of the protocol; fill_defaults sends it",
     "first_match": "is part of the protocol; a typed claim sends it",
     "load": "is part of the protocol; copy sends it",
     "open_cursor": "is part of the protocol; cursor sends it",

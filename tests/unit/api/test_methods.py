@@ -38,7 +38,7 @@ NEWER_CALLS = {
     Target.COLLECTION: """
         _open_cursor _read_cursor _load _queue_put _queue_claim _queue_change _queue_renew
         _queue_apply _queue_enable _queue_take
-        _queue_wait _queue_time _first_match migrate_types shard""",
+        _queue_wait _queue_time _first_match _backfill migrate_types shard""",
     Target.DATABASE: "rename_collection _revalidate",
 }
 

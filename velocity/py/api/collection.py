@@ -1529,6 +1529,10 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
         lock = self._backend.lock_collections([self])
         return lock or shared_lock((id(self._backend), self.name, self._number))
 
+    def _backfill(self, id: str, filter: Mapping[str, Any], fields: Mapping[str, Any]) -> bool:
+        """Set fields as maintenance, if the document matches. Return whether it does."""
+        return bool(self.update_where({**filter, ID: id}, fields))
+
     def _first_match(self, filter: Filter, sort: SortOrder) -> Document | None:
         """Return the document that a claim writes."""
         return self.find_one(filter, sort)

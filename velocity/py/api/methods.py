@@ -222,6 +222,7 @@ _TABLE = (
     _collection("find_one_and_delete", _WRITE, bounded=True, removes=True, metric="find", **_CLAIM),
     _collection("update_where", _WRITE, metric="update", **_QUERY),
     _collection("delete_where", _WRITE, removes=True, metric="delete", **_QUERY),
+    _collection("backfill", _WRITE, wire="_backfill", internal=True),
     # Columns
     _collection("column", _READ, wire=None, traced=True, bounded=True),
     _collection("to_arrow", _READ, wire=None, traced=True, bounded=True),

@@ -49,6 +49,7 @@ from velocity.py.rpc.requests import with_lists
 from velocity.py.wire.addresses import Address, address_of
 from velocity.py.wire.arguments import shielded_call
 from velocity.py.wire.features import (
+    BACKFILL,
     BATCHES,
     FIRST_MATCH,
     LIMITS,
@@ -140,6 +141,8 @@ class RemoteBackend(RpcBackend):
         elif method.name == "revalidate":
             payload = partial(_with_feature, REVALIDATION, _NoRevalidationError, payload)
             payload = _with_operations(args[0], payload)
+        elif method.name == "backfill":
+            payload = partial(_with_feature, BACKFILL, _NoBackfillError, payload)
         elif method.name == "first_match":
             payload = partial(_with_feature, FIRST_MATCH, _NoFirstMatchError, payload)
         elif method.writes_documents and "batch_size" in kwargs:
@@ -304,6 +307,10 @@ class _NoPlacementError(Exception):
     """The server has an earlier release, which does not record `shard=False`."""
 
 
+class _NoBackfillError(Exception):
+    """The server has an earlier release, so the client must send an ordinary update."""
+
+
 class _NoFirstMatchError(Exception):
     """The server has an earlier release, so the result of `find_one` is final."""
 
@@ -363,6 +370,12 @@ class RemoteCollection(RpcCollection):
         except _NoBatchesError:
             return super()._in_batches(name, args, kwargs)
         return count
+
+    def _backfill(self, id: str, filter: Mapping[str, Any], fields: Mapping[str, Any]) -> bool:
+        try:
+            return bool(self._backend.call("backfill", self, id, filter, fields))
+        except _NoBackfillError:
+            return super()._backfill(id, filter, fields)
 
     def _first_match(self, filter: Any, sort: Any) -> Document | None:
         try:

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import partial
 from itertools import chain
 from operator import itemgetter
 from typing import Any
@@ -110,6 +111,7 @@ class NodeBackend(EmbeddedBackend):
         self._replicated = VelocityDB(backend=(replicated := ReplicatedBackend(self.node, config)))
         self.replicated, self.eventual = replicated, self.node.state.eventual
         self.eventual.backend.shadow = self._replicated._handle
+        self.eventual.backend.catch_up = partial(self.node.read_barrier, config.timeout)
         self.eventual.backend.whole = self
         self.node.replica.belong_to(self)
         self.node.replica.history.check_serving = self.node.check_serving
@@ -124,6 +126,7 @@ class NodeBackend(EmbeddedBackend):
     def _start(self, cluster: ClusterConfig, listener: Listener) -> None:
         """Serve clients and other nodes, and join the cluster."""
         node, timeout = self.node, self._config.timeout
+        self.eventual.backend.resume_fills()
         batcher = RequestBatcher(
             node,
             timeout,

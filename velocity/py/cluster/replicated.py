@@ -34,7 +34,7 @@ from velocity.py.rpc.backend import RpcBackend, RpcCollection, named_ops
 from velocity.py.rpc.dispatch import WireCall, execute
 from velocity.py.rpc.mixed_calls import MIXED, converted, needs_conversion
 from velocity.py.rpc.requests import WRITES, method_arguments, with_lists
-from velocity.py.rpc.session import Session, handle_of
+from velocity.py.rpc.session import HANDLERS, Session, handle_of
 
 if TYPE_CHECKING:
     from velocity.py.runtime.runner import Runner
@@ -244,6 +244,8 @@ class ReplicatedBackend(RpcBackend):
         handle = None if call.collection is None else self._served(*call.collection)
         if handle is not None and (verb := call.method.queue_verb):
             return getattr(handle._job_store(), verb)(*call.args)
+        if call.method.name == "backfill":  # enters the log as an update, which all releases have
+            return HANDLERS["backfill"](handle, session, *call.args)
         if call.method.writes_documents and "batch_size" in call.kwargs:  # one entry for each batch
             return call.method.invoke(handle, *call.args, **call.kwargs)
         return self.send(call.method, handle, call.args, call.kwargs, session)

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from velocity._core.engine import CollectionBase, evolve_schema, fill_documents, set_schema
 from velocity._core.errors import MemoryLimitError, ReadOnlyError, SchemaError, UniqueError
@@ -79,11 +79,17 @@ def _prepare(collection: CollectionBase) -> None:
             set_schema(collection, schema._compiled())
         indexes.build(collection)
         collection._set_ready()
-        if metadata.get("filling"):
+        if metadata.get("filling") and not _has_peers(collection):
             try:
                 _fill(collection)
             except (MemoryLimitError, ReadOnlyError, SchemaError, UniqueError):
                 pass  # left pending for `evolve` or the next open
+
+
+def _has_peers(collection: CollectionBase) -> bool:
+    """Whether other nodes write the collection too, so that a fill must use their protocol."""
+    engine: Any = collection._engine
+    return bool(engine.config.engine_settings().get("monotonic_stamps"))
 
 
 def stored_schema(metadata: Metadata) -> Schema | None:
@@ -102,12 +108,18 @@ def evolve(collection: CollectionBase, schema: Schema | None) -> None:
 
     Raises SchemaError, listing the first documents that do not conform, or UniqueError.
     """
-    collection._engine.check_changeable()
     with _schema_lock:
-        install(collection, schema)
+        replace_schema(collection, schema)
         if schema is not None:
             with filling():
                 _fill(collection)
+
+
+def replace_schema(collection: CollectionBase, schema: Schema | None) -> None:
+    """Like `install`, for a collection that is in use."""
+    collection._engine.check_changeable()
+    with _schema_lock:
+        install(collection, schema)
 
 
 @contextmanager

@@ -144,6 +144,12 @@ def _load(collection: Collection, session: Session, documents: Any) -> None:
     collection._backend.load(collection, list(documents))
 
 
+def _backfill(collection: Collection, session: Session, id: Any, filter: Any, fields: Any) -> bool:
+    if not (isinstance(id, str) and isinstance(filter, dict) and isinstance(fields, dict)):
+        raise QueryError("malformed request: a backfill requires an ID, a filter and fields")
+    return collection._backfill(id, filter, fields)
+
+
 def _first_match(collection: Collection, session: Session, filter: Any, sort: Any) -> Any:
     return collection._first_match(filter, sort)
 
@@ -271,6 +277,7 @@ def _cluster(db: VelocityDB, session: Session, what: str, *args: Any) -> Any:
 
 # Keyed by the name in the method table. Any other call runs the public method.
 HANDLERS: dict[str, Callable[..., Any]] = {
+    "backfill": _backfill,
     "backup": _backup,
     "cluster": _cluster,
     "collection": _collection,

@@ -14,7 +14,8 @@ from velocity._core.engine import set_fixed_time
 from velocity.py.cluster.raft.log import LogEntry
 from velocity.py.cluster.raft.members import Members
 from velocity.py.cluster.state.chunks import merge_arguments
-from velocity.py.cluster.state.eventual import EventualConfig, EventualDatabase, clock_of
+from velocity.py.cluster.state.clocks import ALL_NODES, clock_of, is_rewrite, origin_of
+from velocity.py.cluster.state.eventual import EventualConfig, EventualDatabase
 from velocity.py.cluster.state.last_write_wins import Merger, write_row
 from velocity.py.cluster.state.outbox import WATERMARK, Outbox, Payload
 from velocity.py.records.enums import StorageMode
@@ -103,6 +104,14 @@ class EventualStateMachine:
         if (None if found is None else found["value"]) != value:
             raise InvariantViolation(f"{self.name} cannot read its own latest write of {id}")
         self.local_writes.append((id, clock_of(found, record, self.name)[0], value))
+
+    def rewrite(self, id: str, default: int) -> None:
+        """Change a document as maintenance does, which must affect no `value` on any node."""
+        self.db.documents(NAME)._backfill(id, {}, {"default": default})
+
+    def defaults(self) -> dict[str, int | None]:
+        """Return the field that `rewrite` sets, for each document."""
+        return {each.id: each.get("default") for each in self.db.documents(NAME).scan()}
 
     def values(self) -> dict[str, tuple[int, Any]]:
         """Return the version and value of each document."""
@@ -279,6 +288,10 @@ class EventualWorld(World):
         node, (_, groups) = unpacked(data)
         for *_, rows in groups if node in members.all else ():
             for id, clock, by, _, _, _, fields in map(decode_value, rows):
+                if is_rewrite((clock, by)):
+                    if origin_of((clock, by)) == ALL_NODES or fields is None:
+                        continue
+                    by = origin_of((clock, by))  # it may be sent in place of that node's write
                 value = None if fields is None else fields["value"]
                 self.newest[id] = max((clock, by, value), self.newest.get(id, (0, "", None)))
 
@@ -292,6 +305,9 @@ class EventualWorld(World):
         elif roll < 0.35:
             site.skew = self.random.uniform(-3, 3)
             self.count["wall clock jumps"] += 1
+        elif roll > 0.9:
+            site.do(site.machine.rewrite, f"d{self.random.randrange(IDS)}", self.count["rewrites"])
+            self.count["rewrites"] += 1
         # Only a member's clock is guaranteed to be later than all collected tombstones.
         elif site.name in site.machine.members.all:
             value = None if roll < 0.6 else self.random.randrange(1000)
@@ -329,3 +345,5 @@ class EventualWorld(World):
                 raise InvariantViolation(f"{name} differs from the latest writes: {wrong[:3]}")
             if state != next(iter(states.values())):
                 raise InvariantViolation(f"document versions on {name} differ from another node's")
+            if machines[name].defaults() != next(iter(machines.values())).defaults():
+                raise InvariantViolation(f"rewritten fields on {name} differ from another node's")

@@ -19,6 +19,7 @@ LEVELS = {JOBS: "strong", LOCKS: "quorum", SCRATCH: "strong"}
 EXEMPT = {
     "scan_bounds": "a step of scan",
     "scan_page": "a step of scan",
+    "backfill": "a step of fill_defaults",
     "first_match": "a step of a typed claim",
     "open_cursor": "a step of cursor",
     "read_cursor": "a step of cursor",

@@ -12,6 +12,7 @@ from typing import Any
 
 Features = frozenset[str]
 
+BACKFILL = "backfill"  # the call `_backfill`
 BATCHES = "batches"  # the argument `batch_size` of `update_where` and `delete_where`
 EDITS = "edits"  # an APPLY may contain edit programs
 FIRST_MATCH = "first_match"  # the call `_first_match`
@@ -34,6 +35,7 @@ _RETIRED = {"mailbox_queries": MAILBOX_CALLS}
 
 # The features that every server of this release offers.
 OFFERED: tuple[str, ...] = (
+    BACKFILL,
     BATCHES,
     EDITS,
     FIRST_MATCH,

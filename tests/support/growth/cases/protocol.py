@@ -92,6 +92,7 @@ CASES = {
     "commit": Atomic(commit),
     "revalidate": Case(revalidate, needs=("atomic", "queries_in_transactions"), indexed=True),
     "validate": Case(lambda d: send(d, "validate", d.users, "put", d.id, NEW, None)),
+    "backfill": Case(lambda d: send(d, "backfill", d.users, d.id, {}, NEW)),
     "load": Case(
         lambda d: send(d, "load", d.users, [d.prepared]) is None, before=lambda d: d.users[d.id]
     ),

@@ -14,7 +14,6 @@ from velocity.py.api.backend import Op
 from velocity.py.api.batched_writes import all_ids, next_batch, report_progress
 from velocity.py.api.collection import Collection
 from velocity.py.api.filtered_writes import APPLICATION_LEASE
-from velocity.py.language.id_field import ID
 from velocity.py.records.enums import Consistency
 from velocity.py.values.equality import values_equal
 
@@ -47,7 +46,7 @@ def _fill_one(collection: Collection, complete: Complete, id: str) -> int:
             if not (changes := _changes(old, complete)):
                 break
             before = {n: {"$eq": old[n]} if n in old else {"$exists": False} for n in changes}
-            if collection.update_where({**before, ID: id}, changes):
+            if collection._backfill(id, before, changes):
                 return 1
     return 0
 

@@ -20,19 +20,22 @@ from velocity._core.document import Document
 from velocity._core.engine import records_of, set_schema
 from velocity._core.errors import (
     ConsistencyError,
+    MemoryLimitError,
     NotFoundError,
     SchemaError,
     collection_dropped_error,
 )
 from velocity._core.suggestions import similar
 from velocity.py.api.backend import Op
+from velocity.py.api.batched_writes import all_ids
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import Call, Target
 from velocity.py.cluster.raft.members import CLOCKS_PREFIX, EVENTUAL_META
+from velocity.py.cluster.state.rewrites import Rewriter, wait_until_sent
 from velocity.py.cluster.state.sequences import per_node_base
 from velocity.py.config.settings import Config
-from velocity.py.embedded import indexes
+from velocity.py.embedded import evolve, indexes
 from velocity.py.embedded.backend import EmbeddedBackend
 from velocity.py.embedded.collection import EmbeddedCollection, direct
 from velocity.py.embedded.evolve import stored_schema
@@ -44,8 +47,10 @@ from velocity.py.embedded.metadata import (
     read_metadata,
     unpack,
 )
+from velocity.py.language.id_field import ID
 from velocity.py.records.enums import Consistency
 from velocity.py.records.index_info import IndexDefinition, signed_fields
+from velocity.py.runtime.uninterrupted import uninterrupted
 from velocity.py.schema.definition import Schema
 
 logger = logging.getLogger("velocity")
@@ -53,15 +58,6 @@ logger = logging.getLogger("velocity")
 NUMBERS = "numbers"  # the document with the numbers of the collections
 
 Layout = dict[str, tuple[int, bytes]]  # by name: the number on all nodes, the metadata
-Clock = tuple[int, str]  # a stamp, and the node that issued it
-NEVER: Clock = (0, "")
-
-
-def clock_of(document: Document | None, record: Document | None, name: str) -> Clock:
-    """Return the clock of the last write or deletion of a document. `name` is this node."""
-    if record is not None and (document is None or record._stamp > document._stamp):
-        return record.get("clock", record._stamp), record["node"]
-    return NEVER if document is None else (document._stamp, name)
 
 
 class EventualConfig(Config):
@@ -95,6 +91,12 @@ class EventualCollection(EmbeddedCollection):
         self._backend.require_alone("transaction", self.name)
         return "eventual"
 
+    def _backfill(self, id: str, filter: Mapping[str, Any], fields: Mapping[str, Any]) -> bool:
+        def change(old: Document) -> Mapping[str, Any] | None:
+            return {**old.to_dict(), **fields} if self.count({**filter, ID: id}) else None
+
+        return self._backend.rewriter(self).rewrite([id], change)
+
     def _check_output(self, name: str) -> None:
         if name not in self._backend.numbers:  # only the log creates collections on all nodes
             raise ConsistencyError(
@@ -110,10 +112,13 @@ class EventualBackend(EmbeddedBackend):
 
     alone = False  # whether there is no other node
     shadow: Callable[[str], Collection]  # the empty replicated collection that has the definition
+    catch_up: Callable[[], object]  # waits until this node has applied all committed entries
+    own: EmbeddedCollection  # the internal collection
 
     def __init__(self, config: Config, node: str) -> None:
         super().__init__(config, EventualCollection)
         self.admin.sequence_base = per_node_base(self.engine)
+        self._node = node
         self._tombstone = {"node": node}
         self.numbers: dict[str, int] = {}  # of the collections, the same on all nodes
         self.clock_records: dict[str, EmbeddedCollection] = {}  # by the name of the collection
@@ -191,15 +196,46 @@ class EventualBackend(EmbeddedBackend):
         )
 
     def evolve(self, collection: Collection, schema: Schema | None) -> None:
-        """Validate this node's documents and fill in defaults, then replicate the schema."""
+        """Validate this node's documents, replicate the schema, and fill in its defaults."""
         reject_unique(collection.name, schema)
-        before = self.schema(collection)
-        super().evolve(collection, schema)
+        self.catch_up()
+        self._evolve(direct(collection), schema)
+        wait_until_sent(self.own, self._config.timeout)  # the next evolve may be on another node
+
+    @uninterrupted
+    def _evolve(self, collection: EmbeddedCollection, schema: Schema | None) -> None:
+        before = read_metadata(collection)
+        evolve.replace_schema(collection, schema)
         try:
             self.shadow(collection.name).evolve(schema)
         except BaseException:
-            super().evolve(collection, before)
+            evolve.replace_schema(collection, stored_schema(before))
+            change_metadata(collection, lambda m: _replace(m, "filling", before.get("filling")))
             raise
+        if schema is not None:
+            with evolve.filling():
+                self._fill(collection)
+
+    def resume_fills(self) -> None:
+        """Complete each `evolve` that a crash or an error has interrupted."""
+        for name in list(self.numbers):
+            # After an error, it stays pending for `evolve` or the next start.
+            with suppress(MemoryLimitError, NotFoundError, SchemaError):
+                collection = self.local_collection(name)
+                if read_metadata(collection).get("filling"):
+                    self._fill(collection)
+
+    def _fill(self, collection: EmbeddedCollection) -> None:
+        self.rewriter(collection).fill(all_ids(collection))
+        change_metadata(collection, lambda m: m.pop("filling", None))
+
+    def rewriter(self, collection: EmbeddedCollection) -> Rewriter:
+        """Return the only means by which maintenance may change a collection's documents."""
+        name = collection.name
+        records, number = self.clock_records.get(name), self.numbers.get(name)
+        if records is None or number is None:
+            raise collection_dropped_error(name)
+        return Rewriter(collection, records, number, self.own, self._node)
 
 
 def not_unique(collection: str, what: str) -> ConsistencyError:
@@ -231,6 +267,7 @@ class EventualDatabase(VelocityDB):
         super().__init__(backend=self.backend)
         self.engine = self.backend.engine
         self.own = direct(self.create_collection(EVENTUAL_META, if_not_exists=True))
+        self.backend.own = self.own
         stored: Mapping[str, int] = self.own.get(NUMBERS) or {}
         for collection, number in stored.items():
             if collection in self:
@@ -264,8 +301,12 @@ class EventualDatabase(VelocityDB):
             for name, number in self.backend.numbers.items()
         }
 
-    def arrange(self, layout: Layout) -> None:
-        """Create, drop and redefine collections until they match the layout."""
+    def arrange(self, layout: Layout) -> list[str]:
+        """Create, drop and redefine collections until they match the layout.
+
+        Returns the names of the existing collections that have a new schema.
+        """
+        evolved = []
         numbers = self.backend.numbers
         before = dict(numbers)
         for name, number in before.items():
@@ -279,9 +320,13 @@ class EventualDatabase(VelocityDB):
                     self.engine.drop_collection(name)  # a crash may have left one
                 self.engine.create_collection(name, Consistency.EVENTUAL.level, metadata)
                 self._register(name, number)
-            self._define(self.documents(name), unpack(metadata))
+            collection, wanted = self.documents(name), unpack(metadata)
+            if wanted.get("schema") not in (None, read_metadata(collection).get("schema")):
+                evolved.append(name)
+            self._define(collection, wanted)
         if numbers != before:
             self.own.put(NUMBERS, numbers)
+        return evolved
 
     def store_numbers(self) -> None:
         """Record the collections that an interrupted `arrange` has created or dropped."""

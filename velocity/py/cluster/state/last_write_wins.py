@@ -2,7 +2,8 @@
 
 A merge call contains a node's writes and its watermark: every write that the node sends later has a
 greater clock. Once the watermarks of all members have passed a clock record (such as a tombstone),
-no older write can arrive, and the record is garbage collected.
+no older write can arrive, and the record is garbage collected. The horizon is the greatest clock
+that the watermarks of all members have ever reached.
 """
 
 from __future__ import annotations
@@ -10,17 +11,19 @@ from __future__ import annotations
 import logging
 import time
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from itertools import islice
 from typing import Any, NamedTuple
 
 from velocity._core.document import Document
 from velocity._core.engine import LastWriteWinsBatch, set_fixed_time
-from velocity._core.errors import ConflictError, SchemaError
+from velocity._core.errors import ConflictError, MemoryLimitError, SchemaError
 from velocity.py.api.attempts import Attempts
 from velocity.py.cluster.raft.members import APPLIED, MEMBERS, Members
 from velocity.py.cluster.state.chunks import ChunkStore
-from velocity.py.cluster.state.eventual import EventualDatabase, clock_of
+from velocity.py.cluster.state.clocks import Clock, clock_of, is_delivered, is_rewrite, origin_of
+from velocity.py.cluster.state.eventual import EventualDatabase, Layout
+from velocity.py.cluster.state.rewrites import MARKERS
 from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.wire.values import decode_value, encode_value
 
@@ -40,6 +43,10 @@ class Write(NamedTuple):
     expiry: int = 0  # ns since 1970; 0 for never
     fields: dict[str, Any] | None = None
 
+    @property
+    def full_clock(self) -> Clock:
+        return self.clock, self.node
+
 
 WriteRow = Sequence[Any]  # a Write, or a list of its values
 
@@ -57,6 +64,8 @@ class Merger:
         self.applied: tuple[int, int] = (applied["index"], applied["term"]) if applied else (0, 0)
         known = db.own.get(MEMBERS)
         self.members = Members.from_dict(known.fields) if known else Members()
+        self.horizon: int = applied.get("horizon", 0) if applied else 0
+        self._advance_horizon()
         # Whether the other nodes need a new watermark from this one to collect garbage.
         self.watermark_needed = any(len(db.clock_records(name)) for name in db.numbers)
         self._collected_to = 0  # no clock record is older than this
@@ -71,15 +80,64 @@ class Merger:
         numbers = self.db.numbers
         for name, number, writes in groups:
             if numbers.get(name) == number:  # otherwise the collection was dropped
+                if not watermark:  # as in every call with rewrites
+                    writes = self._without_revivals(name, writes)
                 for start in range(0, len(writes), BATCH_SIZE):
                     self._merge_encoded(name, writes[start : start + BATCH_SIZE])
         self.watermarks[node] = max(watermark, self.watermarks.get(node, 0))
         self.watermark_needed = self.watermark_needed or bool(groups)
 
+    def _without_revivals(self, name: str, writes: list[bytes]) -> list[bytes]:
+        """Omit the rewrites of documents that this node has received and no longer has.
+
+        Their tombstones may be gone, and an unsent write that has expired leaves none.
+        """
+        if not writes or not is_rewrite(Write(*decode_value(writes[0])).full_clock):
+            return writes  # a group has only rewrites, or none
+        collection, clock_records = self.db.documents(name), self.db.clock_records(name)
+
+        def revives(write: Write) -> bool:
+            if write.id in collection:
+                return False
+            base = write.clock, origin_of(write.full_clock)
+            known = clock_of(None, clock_records.get(write.id), self.name)
+            return known >= base or is_delivered(base, self.watermarks)
+
+        return [each for each in writes if not revives(Write(*decode_value(each)))]
+
+    def arrange(self, layout: Layout) -> None:
+        """Make the collections match the layout, and apply new schemas to the unsent writes."""
+        for name in self.db.arrange(layout):
+            rewriter = self.db.backend.rewriter(self.db.documents(name))
+            for id in self._unsent_ids(name):
+                with suppress(ConflictError, MemoryLimitError, SchemaError):  # it is sent as it is
+                    rewriter.fill([id])
+
+    def _unsent_ids(self, name: str) -> list[str]:
+        """Return the documents that were written here, and that other nodes may lack."""
+        sent, clock_records = self.watermarks.get(self.name, 0), self.db.clock_records(name)
+        recent = (each for each in self.db.documents(name).scan() if each._stamp > sent)
+        return [
+            each.id
+            for each in recent
+            if origin_of(clock_of(each, clock_records.get(each.id), self.name)) == self.name
+        ]
+
+    def _advance_horizon(self) -> None:
+        reached = min((self.watermarks.get(name, 0) for name in self.members.all), default=0)
+        self.horizon = max(self.horizon, reached)  # a new member has no watermark yet
+
     def store(self) -> None:
         """Store the applied index and the watermarks. All later stamps exceed the watermarks."""
+        self._advance_horizon()
         index, term = self.applied
-        state = {"index": index, "term": term, "sent": self.watermarks, "node": self.name}
+        state = {
+            "index": index,
+            "term": term,
+            "sent": self.watermarks,
+            "horizon": self.horizon,
+            "node": self.name,
+        }
         documents = [(APPLIED, state), (MEMBERS, self.members.to_dict())]
         with self.stamps_after(max(self.watermarks.values(), default=0)):
             self.db.own.put_many(documents)
@@ -164,7 +222,7 @@ class Merger:
 
     def install(self, source: Merger) -> None:
         """Merge another node's snapshot, preserving the local writes that it has not received."""
-        self.db.arrange(source.db.layout())
+        self.arrange(source.db.layout())
         for name in self.db.numbers:
             theirs = source.db.documents(name)
             writes = source.writes(name)
@@ -174,6 +232,10 @@ class Merger:
         for node, clock in source.watermarks.items():
             self.watermarks[node] = max(clock, self.watermarks.get(node, 0))
         self.applied, self.members = source.applied, source.members
+        self.horizon = max(self.horizon, source.horizon)
+        # The source's unsent rewrites may have superseded this node's unsent writes.
+        for marker in source.db.own.scan(prefix=MARKERS):
+            self.db.own.put(marker.id, marker.fields)
         self.chunks.copy_from(source.db.own)
         self.store()
 
@@ -206,8 +268,8 @@ class Merger:
             for document, record, their_document in zip(
                 batch, clock_records.get_many(ids), theirs.get_many(ids)
             ):
-                clock, node = clock_of(document, record, self.name)
-                if their_document is None and clock <= watermarks.get(node, 0):
+                clock = clock_of(document, record, self.name)
+                if their_document is None and is_delivered(clock, watermarks):
                     old.append(document)
             self._drop(collection, old)
 

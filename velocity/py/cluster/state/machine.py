@@ -215,7 +215,7 @@ class DocumentStateMachine:
         """Make the eventual collections match the replica's catalog, unless they are ahead."""
         version = catalog_version(self.replica.engine)
         if version != self._arranged and self.merger.applied[0] <= self.replica.applied[0]:
-            self.eventual.arrange(self._layout())
+            self.merger.arrange(self._layout())
             self._arranged = version
             self._catalog_version += 1
 

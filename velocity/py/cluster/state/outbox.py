@@ -17,8 +17,9 @@ from typing import Any
 from velocity._core.document import Document
 from velocity._core.engine import ChangeReader, coalesce_changes, pack_writes
 from velocity._core.errors import ConflictError, HistoryLostError
-from velocity.py.cluster.state.eventual import clock_of
+from velocity.py.cluster.state.clocks import clock_of
 from velocity.py.cluster.state.last_write_wins import Merger, Write, WriteRow, write_row
+from velocity.py.cluster.state.rewrite_outbox import RewriteOutbox
 from velocity.py.wire.values import EncodedValue, encode_value
 
 # The document that stores the feed positions sent so far. Its stamp is the node's next watermark.
@@ -78,6 +79,7 @@ class Outbox:
         # A sequence from before the creation of every collection that has no readers yet.
         self._start: ChangeReader | None = None  # at the end of the log when `pack` last began
         self._last_sent = clock()
+        self._rewrites = RewriteOutbox(merger)
 
     def pack(self) -> Payload | None:
         """Return the next payload, or None if there is nothing to send."""
@@ -99,6 +101,10 @@ class Outbox:
             for name, number in numbers.items()
         ]
         groups = [group for group in groups if group[2]]
+        if self._rewrites.has_more():  # checked last: one may have superseded a write just read
+            groups += self._rewrites.pack(BATCH_COUNT, BATCH_BYTES)
+            budget.complete = False
+            self._merger.watermark_needed = True
         if not groups and not watermark_due:  # all new changes came from other nodes
             self._merger.watermark_needed = True
             self.mark_sent()
@@ -114,10 +120,12 @@ class Outbox:
 
     def has_more(self) -> bool:
         """Whether some writes did not fit in the last payload."""
-        return any(self._unsent.get(number) for number in self._readers)
+        has_writes = any(self._unsent.get(number) for number in self._readers)
+        return has_writes or self._rewrites.has_more()
 
     def mark_sent(self) -> None:
         """Record that the last payload from `pack` has been applied."""
+        self._rewrites.mark_sent()
         before, self._positions = self._positions, {}
         for number, readers in self._readers.items():
             key = str(number)
@@ -125,6 +133,8 @@ class Outbox:
                 self._positions[key] = min(reader.sequence for reader in readers)
             elif key in before:
                 self._positions[key] = before[key]
+        if self._positions.keys() - before.keys():  # a scan after a restart misses expired writes
+            self._db.own.put(WATERMARK, {"places": self._positions})
 
     def _prune_merged(self, passed: float) -> None:
         merged = self._merger.merged_sequences
