@@ -29,14 +29,13 @@ def file(tmp_path, monkeypatch):
 
 
 @pytest.mark.needs("native_types")
-def test_options_outrank_the_schema_and_the_data(db, file):
-    schema = Schema().add_field("zip", "string").add_field("rent", "decimal")
-    shops = db.create_collection("shops", schema, native_types=True)
+def test_options_outrank_the_schema_the_documents_and_the_data(db, file):
+    shops = db.create_collection("shops", Schema().add_field("zip", "string"), native_types=True)
     shops["x"] = {"zip": "0150", "rent": Decimal(1), "size": "big"}
     path = file("k,zip,rent,size,since\na,10115,$19.90,5,2026-03-01\n")
     planned = shops.import_file(path, id_field="k", types={"size": "int"}, dry_run=True)
     assert [(each.type, each.origin) for each in planned.columns] == [
-        ("string", "data"), ("string", "schema"), ("decimal", "schema"),
+        ("string", "data"), ("string", "schema"), ("decimal", "documents"),
         ("int", "option"), ("date", "data"),
     ]  # fmt: skip
     assert len(shops) == 1
@@ -62,28 +61,17 @@ def test_replacing_only_some_strings_with_numbers_warns(db, file):
         shops.import_file(file("k,zip\nb,10001\nc,90210\n"), id_field="k")
 
 
-@pytest.mark.needs("native_types")
-@pytest.mark.parametrize(
-    "stored, type, name, content, inferred",
-    [
-        ("0150", "string", "a.csv", "k,v\na,10115\n", 10115),
-        (Decimal(1), "decimal", "a.csv", "k,v\na,19.90\n", 19.9),
-        (Decimal(1), "decimal", "a.json", '{"k": "a", "v": 19}', 19),
-        (date(2026, 1, 1), "date", "a.json", '{"k": "a", "v": "2026-03-01"}', "2026-03-01"),
-    ],
-    ids=range(4),
-)
-def test_stored_types_only_cause_a_warning(stored, type, name, content, inferred, db, file):
-    values = db.create_collection("values", native_types=True)
-    values["x"] = {"w": stored}
-    path, options = file(content, name), {"id_field": "k", "rename": {"v": "w"}}
-    remedy = f"types={ {'v': type} }"
+def test_stored_strings_only_cause_a_warning(db, file):
+    values = db.create_collection("values")
+    values["x"] = {"w": "0150"}
+    path, options = file("k,v\na,10115\n"), {"id_field": "k", "rename": {"v": "w"}}
+    remedy = "types={'v': 'string'}"
     assert remedy in str(values.import_file(path, dry_run=True, **options))
     with pytest.warns(UsageWarning, match=remedy):
         values.import_file(path, **options)
-    assert repr(values["a"]["w"]) == repr(inferred)
-    values.import_file(path, types={"v": type}, **options)
-    assert isinstance(values["a"]["w"], stored.__class__)
+    assert values["a"]["w"] == 10115
+    values.import_file(path, types={"v": "string"}, **options)
+    assert values["a"]["w"] == "10115"
 
 
 def test_a_string_field_takes_normalized_dates(db, file):

@@ -26,7 +26,7 @@ class CellRange(NamedTuple):
 
 
 class TargetType(NamedTuple):
-    """The type of a field according to the "schema", the "model" or earlier "files"."""
+    """The type of a field in the target, according to its "schema", "model" or "documents"."""
 
     type: str
     origin: str
@@ -77,21 +77,21 @@ class ReadOptions(NamedTuple):
         default = "auto" if self.guess else "string"
         return self.types.get(name) or self.types.get(ALL_COLUMNS, default)
 
-    def earlier_type(self, name: str) -> str | None:
-        """Return the type that earlier files of the import suggest for an undeclared column."""
-        is_open = self.origin_of(name) == "files" and self.type_of(name) == "auto"
+    def stored_type(self, name: str) -> str | None:
+        """Return the type that stored documents suggest for a column that has no other."""
+        is_open = self.origin_of(name) == "documents" and self.type_of(name) == "auto"
         return self.target_types[name].type if is_open else None
 
     def may_hold_dates(self, name: str) -> bool:
         """Return whether a string field of the target may be meant for dates."""
-        is_targets = self.origin_of(name) in ("schema", "files")
+        is_targets = self.origin_of(name) in ("schema", "documents")
         return is_targets and self.guess and not self.native_types
 
     def needs_text(self, name: str) -> bool:
         """Return whether the numbers of a field must be read as they are written."""
-        is_typed = self.origin_of(name) not in ("data", "files")
+        is_typed = self.origin_of(name) not in ("data", "documents")
         return (is_typed and self.type_of(name) in ("string", "decimal")) or (
-            self.earlier_type(name) == "decimal"
+            self.stored_type(name) == "decimal"
         )
 
     def first_row(self) -> int:

@@ -83,8 +83,8 @@ class ImportColumn:
         name: Its name in the file.
         field: Its name in the documents.
         type: The type of its values, such as `"decimal"`, or `"int or string"` if they differ.
-        origin: The source of that type: an `"option"`, the collection's `"model"` or `"schema"`,
-            or the file's `"data"`.
+        origin: The source of that type: an `"option"`, the collection's `"model"`, `"schema"` or
+            stored `"documents"`, or the file's `"data"`.
         example: The beginning of its first value after conversion, as text.
     """
 

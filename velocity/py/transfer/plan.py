@@ -1,4 +1,4 @@
-"""The column plan: types from the options, else from the model or schema, else from the data."""
+"""The column plan: types from the options, the target and the data, in that order of precedence."""
 
 from __future__ import annotations
 
@@ -18,6 +18,7 @@ from velocity.py.formats.notes import Notes, quoted
 from velocity.py.formats.options import ALL_COLUMNS, ReadOptions, TargetType, types_option
 from velocity.py.formats.tabular.advice import advice, are_iso_dates
 from velocity.py.formats.tabular.cells import text_of
+from velocity.py.formats.tabular.converters import NATIVE_TYPES
 from velocity.py.language.id_field import ID
 from velocity.py.records.importing import ImportColumn
 from velocity.py.transfer.settings import Settings
@@ -96,12 +97,19 @@ class Plan:
     ) -> None:
         """`target` is None if it is new. A model takes native values, and converts them itself."""
         self._settings, self._is_new = settings, target is None
-        self._stored = {} if target is None else _stored_types(target)  # only for `mismatches`
+        self._stored = {} if target is None else _stored_types(target)
         self.stored_count = 0  # of documents before the import, for the warning about mismatches
         if target is not None:
             with advisory():
                 self.stored_count = target._estimated_count()
-        types = {} if target is None else _declared_types(target)
+        # Most files cannot express a native type. Any other stored type may stem from one bad cell.
+        types = {
+            name: TargetType(type, "documents")
+            for name, type in self._stored.items()
+            if type in NATIVE_TYPES
+        }
+        if target is not None:
+            types |= _declared_types(target)
         types |= {name: TargetType(type, "model") for name, type in (model_types or {}).items()}
         renamed = {old: types[new] for old, new in settings.rename.items() if new in types}
         types = {
@@ -121,7 +129,7 @@ class Plan:
         """Return the options for the next file. Its columns continue those of earlier files."""
         formats = self._options.date_formats
         earlier = {
-            name: TargetType(type, "files") for name, type in _uniform(self._columns).items()
+            name: TargetType(type, "documents") for name, type in _uniform(self._columns).items()
         }
         return self._options._replace(
             target_types={**earlier, **self._options.target_types},
@@ -226,7 +234,11 @@ class Plan:
         ]
 
     def _origin(self, name: str) -> str:
-        return "option" if name in self.dated else self._options.origin_of(name)
+        origin = "option" if name in self.dated else self._options.origin_of(name)
+        is_other = (
+            origin == "documents" and self._options.stored_type(name) != self._columns[name].type
+        )
+        return "data" if is_other else origin
 
     def mismatches(self) -> Iterator[Mismatch]:
         """Yield each inferred column whose type differs from that of some stored documents."""

@@ -37,7 +37,7 @@ class Retyping:
         self._is_needed = bool(
             options.types or options.nulls or options.date_formats or options.timezone
         ) or any(
-            origin != "files" or type in NATIVE_TYPES
+            origin != "documents" or type in NATIVE_TYPES
             for type, origin in options.target_types.values()
         )
         self.dated: set[str] = set()
@@ -71,9 +71,9 @@ class _Field:
         type, self.format = dated(name, options.type_of(name), text, options)
         self._is_required = type != "auto"
         self._is_option = options.origin_of(name) == "option"
-        # Most formats cannot express these. Otherwise the file's type outranks an earlier one.
-        if type == "auto" and options.earlier_type(name) in NATIVE_TYPES:
-            type = str(options.earlier_type(name))
+        # Most formats cannot express these. Otherwise the file's type outranks the stored one.
+        if type == "auto" and options.stored_type(name) in NATIVE_TYPES:
+            type = str(options.stored_type(name))
         elif (
             type == "auto"
             and options.timezone

@@ -93,9 +93,9 @@ class Column:
         type = options.type_of(name)
         self._is_forced = type in (*NUMBER_TYPES, *TIME_TYPES)  # even if some cells are text
         self._second_look: Callable[[str], Shape] | None = None  # at a cell that seems to be text
-        if type in NUMBER_TYPES or options.earlier_type(name) == "decimal":
+        if type in NUMBER_TYPES or options.stored_type(name) == "decimal":
             self._second_look = amount_shape
-        elif options.native_types or options.timezone or options.earlier_type(name) == "datetime":
+        elif options.native_types or options.timezone or options.stored_type(name) == "datetime":
             self._second_look = iso_shape
         self._texts = 0
         self._blank = 0  # the first line whose cell contains only spaces
@@ -206,8 +206,8 @@ class Column:
         type, format = dated(
             self.name, options.type_of(self.name), first.cell if first else "", options
         )
-        if type == "auto" and self._fits(earlier := options.earlier_type(self.name)):
-            type = str(earlier)
+        if type == "auto" and self._fits(stored := options.stored_type(self.name)):
+            type = str(stored)
         kinds = self.kinds()
         if type == "auto" and options.timezone and kinds == {"iso", "time"}:
             type = "datetime"
@@ -229,7 +229,7 @@ class Column:
             type == "auto" or (type == "string" and options.may_hold_dates(self.name))
         ):
             decision = self._dates(options, usual.order)
-        elif type == "string" and options.earlier_type(self.name) and self.is_numeric():
+        elif type == "string" and options.stored_type(self.name) and self.is_numeric():
             advice = types_option(self.name, "auto")
             decision = self._strings(f"an earlier file has strings. To convert it, use {advice}")
         elif type != "auto":
@@ -248,13 +248,13 @@ class Column:
         )
         return decision._replace(notes=[*decision.notes, note])
 
-    def _fits(self, earlier: str | None) -> bool:
-        """Return whether the type in earlier files should replace the inferred one."""
-        if earlier == "decimal":
+    def _fits(self, stored: str | None) -> bool:
+        """Return whether the type of the stored documents should replace the inferred one."""
+        if stored == "decimal":
             return self.kinds() <= NUMBERS
-        if earlier == "string":
+        if stored == "string":
             return self.kinds().isdisjoint(("text", "boolean", "time"))
-        return earlier == "naive_time" and self.kinds() <= DATES
+        return stored == "naive_time" and self.kinds() <= DATES
 
     def _strings(self, reason: str) -> Decision:
         return Decision("string", [f"column {self.name!r} is imported as strings because {reason}"])

@@ -157,10 +157,10 @@ class _Column:
         self.filled, self.total = 0, Sum()
         self._name, self._nulls = name, options.nulls
         self._is_checked = options.type_of(name) == "auto" and not (
-            options.date_formats or options.earlier_type(name) in NATIVE_TYPES
+            options.date_formats or options.stored_type(name) in NATIVE_TYPES
         )
         self._is_numeric = (
-            options.type_of(name) in NUMBER_TYPES or options.earlier_type(name) == "decimal"
+            options.type_of(name) in NUMBER_TYPES or options.stored_type(name) == "decimal"
         )
         self._mark = options.decimal
         self._notation = ""  # the option that the conversion of the texts also requires
