@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import subprocess
 import sys
 from itertools import product
@@ -9,6 +10,7 @@ from itertools import product
 import pytest
 
 import velocity
+import velocity.aio
 from support.clocks import await_renewal
 from support.cluster.deployment import environment_for
 from support.queues import HOUR
@@ -120,3 +122,27 @@ def test_a_job_whose_settlement_failed_is_not_renewed(tmp_path, settlement):
             with velocity.serve(owner, address):
                 await_renewal(other)
                 assert job.lost and owner["jobs"][job.id].version == 2 and other.done()
+
+
+def test_an_uncaught_error_in_another_task_counts_the_attempt(tmp_path):
+    async def hold(queue, held):
+        async with await queue.claim():
+            held.set()
+            await asyncio.Event().wait()
+
+    async def main():
+        db = await velocity.aio.open(tmp_path)
+        held = asyncio.Event()
+        opened.append(db)
+        tasks.append(asyncio.create_task(hold(await db.queue("jobs"), held)))
+        await asyncio.wait_for(held.wait(), DEADLINE)
+        raise LookupError
+
+    opened, tasks = [], []
+    with velocity.open(tmp_path) as db:
+        db.queue("jobs").configure(lease=HOUR, max_attempts=1)
+        id = db.queue("jobs").put(1)
+        with pytest.raises(LookupError):
+            asyncio.run(main())
+        asyncio.run(opened[0].close())
+        assert db.queue("jobs").get(id).state == "dead"

@@ -206,11 +206,11 @@ def is_stop_request(error: BaseException) -> bool:
     asyncio = sys.modules.get("asyncio")  # a program without it has no cancellations
     if asyncio is None or not isinstance(error, asyncio.CancelledError):
         return isinstance(error, KeyboardInterrupt)
-    # asyncio.run also cancels its tasks while it handles an exit.
+    # asyncio.run also cancels its tasks while it handles an exit or an uncaught error.
     cause = error.__context__
     while isinstance(cause, asyncio.CancelledError):
         cause = cause.__context__
-    return not isinstance(cause, SystemExit)
+    return cause is None or isinstance(cause, KeyboardInterrupt)
 
 
 def complete_all(state: QueueState, jobs: Sequence[Job], results: Sequence[Any]) -> list[bool]:
