@@ -8,6 +8,7 @@ import operator
 import os
 import subprocess
 import sys
+from dataclasses import dataclass
 from decimal import Decimal
 
 import pytest
@@ -37,6 +38,11 @@ def plus(function, amount):
 
 def scaled(n, settings):
     return n * settings["factor"]
+
+
+@dataclass
+class Settings:
+    factor: int
 
 
 class Scale:
@@ -74,6 +80,9 @@ PAIRS = {
     "lambdas": lambda: (lambda n: n + 1, lambda n: n + 2),
     "defaults": lambda: [lambda n, k=k: n * k for k in (2, 3)],
     "closures": lambda: (times(2), times(3)),
+    "dicts": lambda: [lambda n, s=s: scaled(n, s) for s in ({"factor": 2}, {"factor": 3})],
+    "lists": lambda: [lambda n, s=s: n in s for s in ([7], [8])],
+    "dataclasses": lambda: [lambda n, s=s: n * s.factor for s in (Settings(2), Settings(3))],
     "decimals": lambda: (times(Decimal(2)), times(Decimal(3))),
     "wrappers": lambda: (double, plus(double, 1)),
     "wrapped lambdas": lambda: (plus(lambda n: n, 1), plus(lambda n: -n, 1)),
@@ -101,8 +110,9 @@ def test_closures_over_different_mutable_objects(db):
     def lookup(table):
         return db.memoize(lambda key: table[key], collection="results")
 
-    prices = {"tea": 250}
-    price, stock, price_again = lookup(prices), lookup({"tea": 3}), lookup(prices)
+    prices, counts = {}, {}
+    price, stock, price_again = lookup(prices), lookup(counts), lookup(prices)
+    prices["tea"], counts["tea"] = 250, 3
     assert (price("tea"), stock("tea"), price_again("tea")) == (250, 3, 250)
     assert price_again.cache_info().hits == 1
 

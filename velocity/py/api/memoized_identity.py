@@ -2,15 +2,17 @@
 
 A function's *tag* begins the ids of its results. It is stored data, so it must be the same in every
 process and release. It is the digest of the function's module and qualified name, and of the
-immutable values that are bound to it. The code counts only where the name is not unique, so that
+values that are bound to it. The code counts only where the name is not unique, so that
 results survive an edit and an upgrade of Python.
 
-A mutable object, such as a connection or a list of calls, has no lasting identity, and counts only
-by its class. Live functions that differ in nothing else are numbered in the order of decoration.
+A dict, list, set or dataclass counts by its content when this process first saw it, since the
+function may change it. Any other mutable object, such as a connection, counts only by its class.
+Live functions that differ only in which objects they have are numbered in the order of decoration.
 """
 
 from __future__ import annotations
 
+import dataclasses
 import dis
 import functools
 import hashlib
@@ -36,13 +38,14 @@ from velocity.py.api.memoized_ids import ids_of
 from velocity.py.runtime.threads import native_lock
 
 _DEPTH_MAX = 16  # levels of functions that capture functions
+_CONTAINERS_MAX = 32  # whose first content is remembered, which keeps them alive
 
 
 class Identity:
     """What distinguishes one function from others, as of its decoration."""
 
     def __init__(self, function: Callable[..., Any]) -> None:
-        self._objects: list[object] = []  # those that the digest has only the class of
+        self._objects: list[object] = []  # the mutable ones
         self._codes: list[CodeType] = []
         self._visited: dict[int, int] = {}  # the position of each callable, by its id
         description = repr(self._describe_callable(function, _DEPTH_MAX))
@@ -79,7 +82,7 @@ class Identity:
         return self._describe(instance, depth), values
 
     def _describe_argument(self, value: object, depth: int) -> object:
-        if type(value) in (dict, list, set):
+        if _is_container(type(value)):
             return self._describe_content(value)
         return self._describe(value, depth)
 
@@ -100,17 +103,47 @@ class Identity:
                 return self._describe_content(value)
         # None has a hash method of its own only since Python 3.12.
         is_immutable = value is None or kind.__hash__ not in (None, object.__hash__)
-        return self._describe_content(value) if is_immutable else self._class_of(value)
+        if is_immutable:
+            return self._describe_content(value)
+        content = _first_content(_Reference(value)) if _is_container(kind) else None
+        return self._class_of(value), content
 
     def _describe_content(self, value: object) -> str:
-        try:
-            return ids_of((value,), {})[0]
-        except Exception:  # a class can refuse to be pickled with any error
-            return self._class_of(value)
+        return _content(value) or self._class_of(value)
 
     def _class_of(self, value: object) -> str:
         self._objects.append(value)
         return type(value).__qualname__
+
+
+def _is_container(kind: type) -> bool:
+    return issubclass(kind, (dict, list, set)) or dataclasses.is_dataclass(kind)
+
+
+def _content(value: object) -> str | None:
+    """Return the id that the value would have as an argument, or None if it cannot be one."""
+    try:
+        return ids_of((value,), {})[0]
+    except Exception:  # a class can refuse to be pickled with any error
+        return None
+
+
+class _Reference:
+    """Makes any object a cache key, by its identity."""
+
+    def __init__(self, value: object) -> None:
+        self.value = value
+
+    def __hash__(self) -> int:
+        return id(self.value)
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, _Reference) and other.value is self.value
+
+
+@functools.lru_cache(_CONTAINERS_MAX)
+def _first_content(container: _Reference) -> str | None:
+    return _content(container.value)
 
 
 def _attributes(instance: object) -> dict[str, object]:
