@@ -9,6 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from support.processes.owner import Owner
+from support.processes.programs import Program
 from support.waiting import DEADLINE
 
 pytestmark = pytest.mark.skipif(find_spec("gevent") is None, reason="gevent is not installed")
@@ -93,3 +95,33 @@ def test_sharing_read_only_serving_and_watching_under_gevent(tmp_path, start):
     done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=DEADLINE)
     assert done.returncode == 0 and "Traceback" not in done.stderr, done.stderr
     assert "a cluster node cannot run under gevent" in done.stdout
+
+
+TIME_LIMIT = """
+import gevent, signal, sys, velocity
+
+error = TimeoutError("late")
+def interrupt(number, frame):
+    raise error
+signal.signal(signal.SIGALRM, interrupt)
+
+with velocity.connect("unix:velocity.sock", timeout=5) as db:
+    print("connected", flush=True)
+    sys.stdin.readline()
+    gevent.spawn(signal.setitimer, signal.ITIMER_REAL, 0.1)  # runs once the call waits
+    try:
+        db.list_collections()
+    except Exception as caught:
+        print(caught is error or caught, flush=True)
+"""
+
+
+@pytest.mark.slow
+def test_the_time_limit_of_a_signal_handler_interrupts_a_call(tmp_path):
+    command = [sys.executable, "-c", PATCH + TIME_LIMIT]
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True}
+    with Owner(tmp_path, share=True) as owner, Program(command, cwd=tmp_path, **pipes) as client:
+        assert client.stdout.readline() == "connected\n"
+        owner.pause()
+        print(file=client.stdin, flush=True)
+        assert client.stdout.readline() == "True\n"

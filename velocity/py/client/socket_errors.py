@@ -38,9 +38,9 @@ def timed(timeout: float | None, call: Callable[..., T], *args: Any) -> T:
 
 def reraise_unless_broken(error: BaseException) -> None:
     """Raise an OSError or EOFError again, unless it reports the failure of a connection."""
-    is_failure = isinstance(error, (ConnectionError, PeerClosed, SocketTimeout))
-    if is_failure or not runs_signal_handlers():
+    if isinstance(error, (ConnectionError, PeerClosed, SocketTimeout)):
         return
-    if isinstance(error, EOFError) or (isinstance(error, OSError) and error.errno is None):
+    reraise_interrupt(error)  # also under gevent, which passes it to the main greenlet
+    is_bare = isinstance(error, EOFError) or (isinstance(error, OSError) and error.errno is None)
+    if is_bare and runs_signal_handlers():
         raise error
-    reraise_interrupt(error)

@@ -47,7 +47,7 @@ def in_greenlet() -> bool:
 
 
 def runs_signal_handlers() -> bool:
-    """Whether a signal handler can raise an exception in the caller's waits."""
+    """Whether signal handlers run within the caller's waits. With greenlets, the hub runs them."""
     return _native.get_ident() == threading.main_thread().ident and not _is_patched()
 
 
