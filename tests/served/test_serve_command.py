@@ -250,3 +250,28 @@ def test_sighup_reloads_the_certificates(tmp_path):
         ) as page:
             assert page.status == 200
         assert terminate(process)[0] == 0
+
+
+@pytest.mark.slow
+def test_sighup_reloads_the_certificate_of_an_attached_console(tmp_path):
+    old, new = (issue_certificates(tmp_path / each, "server")["server"] for each in ("old", "new"))
+    flags = "--http", "127.0.0.1:0", "--tls-cert", old.cert, "--tls-key", old.key
+    with (
+        velocity.open(tmp_path / "data", share=True),
+        serving("-d", "data", *flags, cwd=tmp_path) as (process, (_, _, url)),
+    ):
+
+        def status_with(ca):
+            context = ssl.create_default_context(cafile=ca)
+            with urlopen(url, timeout=DEADLINE, context=context) as page:
+                return page.status
+
+        assert "serves only the web console" in process.stderr.readline()
+        shutil.copy(new.cert, old.cert)
+        process.send_signal(signal.SIGHUP)
+        assert "the previous certificate stays in use" in process.stderr.readline()
+        assert status_with(old.ca) == 200
+        shutil.copy(new.key, old.key)
+        process.send_signal(signal.SIGHUP)
+        assert status_with(new.ca) == 200
+        assert terminate(process)[0] == 0

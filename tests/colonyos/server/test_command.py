@@ -172,3 +172,17 @@ def test_a_node_without_a_majority_waits_and_can_be_stopped(tmp_path):
     with Server(tmp_path / "n1") as single:
         assert "directory of a cluster node. Pass its --node-id" in single.stderr.read()
         assert single.returncode == 2
+
+
+@pytest.mark.slow
+def test_sighup_is_applied_while_a_node_waits_for_its_cluster(tmp_path):
+    (config := tmp_path / "config.toml").write_text("timeout = 0.1")
+    (token := tmp_path / "token").write_text("old")
+    flags = "--config", config, "--http", "127.0.0.1:0", "--http-token", token
+    with Server(tmp_path / "n1", *flags, *node_flags()["n1"]) as server:
+        eventually(lambda: "waiting for the cluster" in server.stderr.readline())
+        token.write_text("new")
+        server.send_signal(signal.SIGHUP)
+        eventually(lambda: "reloaded the token" in server.stderr.readline())
+        server.stop()
+        assert server.stdout.read() == ""
