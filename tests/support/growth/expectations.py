@@ -19,6 +19,8 @@ BACKUPS = "backup", "read_backup"
 # MongoDB's indexes store no counts, so an exact count reads every entry.
 COUNTING = "__len__", "count many", "count all", "Transaction.count all", "Queue.counts", "metrics"
 BULK_WRITES = "update_where many", "Queue.purge"
+# A new validator on MongoDB requires a search for the documents that it would reject.
+SEALING = "drop_index", "rename_collection"
 # MongoDB limits a transaction, so `clear` takes a step for each 20,000 documents.
 TWO_STEPS = {"wire_bytes": 24 << 10, "round_trips": 24, "python_calls": LARGE // 2}
 
@@ -39,7 +41,7 @@ def on_mongodb(name: str) -> Case:
         return replace(case, linear=CONSTANT, bounds={})
     if name == "clear":
         return replace(case, linear=SCAN, bounds=TWO_STEPS)
-    if name in COUNTING or name in BULK_WRITES:
+    if name in (*COUNTING, *BULK_WRITES, *SEALING):
         return replace(case, linear=SCAN, bounds={})
     if "wire_bytes" in case.linear:
         return case
