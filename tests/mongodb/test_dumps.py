@@ -10,7 +10,14 @@ import pytest
 import velocity
 from support.interleaving import CHANGING, after, dies_in
 from support.mongodb import TIMEOUT, new_database, shared_address
-from support.mongodb_dumps import checking_validators, dump, invalid_ids, restored, stored_database
+from support.mongodb_dumps import (
+    checking_validators,
+    dump,
+    invalid_ids,
+    migrate,
+    restored,
+    stored_database,
+)
 from support.threads import repeating
 from support.waiting import eventually
 from velocity import Schema, SchemaError, UniqueError
@@ -100,13 +107,32 @@ def test_a_database_works_after_a_restore_with_default_options(db, url, address)
 def test_a_dump_of_0_3_0_is_restored_and_then_migrated_by_connecting(address):
     with restored(OLD_DUMP, address, "--bypassDocumentValidation") as url:
         assert len(invalid_ids(url)) > 20
-        velocity.connect(url, timeout=TIMEOUT).close()
+        migrate(url)
         with restored(dump(url), address) as copy:
             check_shop(copy)
         check_shop(url)
 
 
-def test_an_interrupted_migration_is_reported_and_finished(replica_set):
+def test_a_long_migration_continues_after_connect_returns(replica_set):
+    """An open transaction delays the sealing of one document."""
+    with (
+        restored(OLD_DUMP, replica_set, "--bypassDocumentValidation") as url,
+        stored_database(url) as database,
+        database.client.start_session() as session,
+    ):
+        entry = database[catalog.CATALOG].find_one({"name": "orders"})
+        session.start_transaction()
+        database[entry["stored_name"]].delete_one({"_id": "o7"}, session=session)
+        with velocity.connect(url, timeout=TIMEOUT) as db:
+            assert len(db["orders"]) == 20
+            assert "'orders'" in db.health().checks["validators"]
+            session.abort_transaction()
+            eventually(lambda: db.health().checks["validators"] == "ok", every=0.1)
+        assert invalid_ids(url) == []
+
+
+def test_an_interrupted_migration_is_reported_and_finished(replica_set, monkeypatch):
+    monkeypatch.setattr(unsealed, "WAIT_MAX", TIMEOUT)
     with restored(OLD_DUMP, replica_set, "--bypassDocumentValidation") as url:
         assert dies_in(url, lambda _: None, 1)
         with velocity.connect(url, timeout=TIMEOUT) as db:
@@ -150,7 +176,7 @@ def test_a_write_just_before_the_validator_is_sealed(db, other, url, is_interrup
         if is_interrupted:
             with after(ddl, "enforce", interrupt), pytest.raises(KeyboardInterrupt):
                 items.drop_index("m_1")
-            velocity.connect(url, timeout=TIMEOUT).close()
+            migrate(url)
         else:
             items.drop_index("m_1")
     assert "late" in items and invalid_ids(url) == []

@@ -13,7 +13,7 @@ import pytest
 import velocity
 from support.interleaving import after, after_snapshot
 from support.mongodb import TIMEOUT
-from support.mongodb_dumps import checking_validators, invalid_ids
+from support.mongodb_dumps import checking_validators, invalid_ids, migrate
 from support.processes.programs import Program
 from support.waiting import DEADLINE, eventually
 from velocity.py.mongodb.jobs.job import MongoJob
@@ -127,7 +127,7 @@ def test_the_documents_that_an_old_client_invalidates_are_reported_and_sealed(db
     db.create_collection("users").put("a", {"n": 1})
     run_old(url, "users.create_index('n')")
     assert "'users'" in db.health().checks["validators"]
-    velocity.connect(url, timeout=TIMEOUT).close()
+    migrate(url)
     assert (invalid_ids(url), db.health().checks["validators"]) == ([], "ok")
 
 

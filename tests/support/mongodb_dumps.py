@@ -8,9 +8,11 @@ import subprocess
 import pymongo
 import pytest
 
+import velocity
 from support.mongodb import TIMEOUT, new_database
 from support.waiting import DEADLINE
 from velocity.py.mongodb.definitions import ddl
+from velocity.py.mongodb.maintenance import unsealed
 
 
 @contextlib.contextmanager
@@ -42,6 +44,13 @@ def checking_validators(url):
         patch.setattr(ddl, "enforce", checked)
         yield
     assert found and not any(found), found
+
+
+def migrate(url) -> None:
+    """Connect, and wait for the migration even if the machine is busy."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(unsealed, "WAIT_MAX", TIMEOUT)
+        velocity.connect(url, timeout=TIMEOUT).close()
 
 
 def dump(url) -> bytes:

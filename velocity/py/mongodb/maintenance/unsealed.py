@@ -7,8 +7,11 @@ interrupted. In both cases, the entry's `sealed` is below the generation that it
 from __future__ import annotations
 
 import logging
+import threading
 import time
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from functools import partial
 
 from velocity._core.errors import NotFoundError, PermissionDeniedError, VelocityError
 from velocity.py.mongodb.client.connection import Connection
@@ -20,6 +23,8 @@ from velocity.py.mongodb.definitions.heartbeats import heartbeat
 from velocity.py.mongodb.layout import Stored
 
 logger = logging.getLogger("velocity")
+
+WAIT_MAX = 5.0  # seconds for which `connect` waits for a migration
 
 _REQUIRED_GENERATION = {"$add": ["$generation", {"$cond": ["$replacement", 1, 0]}]}
 _UNSEALED = {
@@ -36,13 +41,16 @@ def unattended(connection: Connection) -> list[Definition]:
 
 
 def migrate(connection: Connection) -> None:
-    """Seal the collections that no other client is sealing. `health` reports those that remain."""
-    try:
-        for definition in unattended(connection):
-            if _set(connection, definition, _without_heartbeat("sealing"), sealing=time.time()):
-                _seal(connection, definition)
-    except VelocityError as error:
-        logger.info("cannot prepare %s for mongodump: %s", connection.location, error)
+    """Seal the collections that no other client is sealing. `health` reports those that remain.
+
+    The work grows with the database, so it continues in the background after a short wait.
+    """
+    with _logging_errors(connection):
+        if definitions := unattended(connection):
+            work = partial(_seal_unclaimed, connection, definitions)
+            sealer = threading.Thread(target=work, name="velocity-sealing", daemon=True)
+            sealer.start()
+            sealer.join(min(connection.timeout, WAIT_MAX))
 
 
 def repair(connection: Connection, catalog: Catalog) -> None:
@@ -55,6 +63,22 @@ def repair(connection: Connection, catalog: Catalog) -> None:
         with suppress(NotFoundError, PermissionDeniedError), catalog.using(definition):
             _seal(connection, definition)
             catalog.enforce_if_abandoned(definition)
+
+
+def _seal_unclaimed(connection: Connection, definitions: list[Definition]) -> None:
+    with _logging_errors(connection):
+        for definition in definitions:
+            unclaimed = _UNSEALED | _without_heartbeat("sealing")
+            if _set(connection, definition, unclaimed, sealing=time.time()):
+                _seal(connection, definition)
+
+
+@contextmanager
+def _logging_errors(connection: Connection) -> Iterator[None]:
+    try:
+        yield
+    except VelocityError as error:
+        logger.info("cannot prepare %s for mongodump: %s", connection.location, error)
 
 
 def _seal(connection: Connection, definition: Definition) -> None:
