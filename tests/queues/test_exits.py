@@ -14,7 +14,7 @@ import velocity.aio
 from support.clocks import await_renewal
 from support.cluster.deployment import environment_for
 from support.queues import HOUR
-from support.waiting import DEADLINE
+from support.waiting import DEADLINE, run_async
 
 PROGRAM = """
 import multiprocessing, sys, velocity
@@ -143,6 +143,6 @@ def test_an_uncaught_error_in_another_task_counts_the_attempt(tmp_path):
         db.queue("jobs").configure(lease=HOUR, max_attempts=1)
         id = db.queue("jobs").put(1)
         with pytest.raises(LookupError):
-            asyncio.run(main())
-        asyncio.run(opened[0].close())
+            run_async(main())
+        run_async(opened[0].close())
         assert db.queue("jobs").get(id).state == "dead"
