@@ -64,13 +64,12 @@ typedef struct vel_collection {
     vel_seqlock batch_seq;    /* see batch_seq.h */
     struct vel_collection *next_in_batch;
     vel_seqlock replacements; /* see collection_replacements */
-    uint64_t replacers;       /* atomic: calls whose batch replaces all documents */
     uint64_t tracked_until;   /* atomic: position in the ring of changed ids (changed_ids.h) */
     struct vel_rules *rules;  /* schema state; NULL: no schema */
     struct index_list *indexes;  /* NULL: none */
     uint64_t names_charged;   /* bytes of names charged to the slab's budget */
     /* While a batch reserves: the slots it needs in this table, and the offset of their hashes. */
-    size_t batch_slots, batch_at;
+    uint32_t batch_slots, batch_at;
     bool batch_placed;
     bool reaping_behind;      /* the last step of reaping left due entries; read relaxed */
     /* The ordered ids, built for the first scan that needs them (write/ids.h). */
@@ -86,7 +85,8 @@ typedef struct vel_collection {
     pthread_rwlock_t columns_lock;
     struct column_cache *columns;  /* columns_lock; NULL: none */
     uint32_t *changed_tags;   /* [changed_mask + 1]; NULL: not tracked */
-    uint64_t changed_mask;
+    uint32_t changed_mask;
+    uint32_t replacers;       /* atomic: calls whose batch replaces all documents */
     vel_expiry *expiry;       /* commit_lock; owned until expiry_close */
     int64_t next_expiry;      /* atomic: no document expires earlier (expiry.h) */
     queue_state *queue;       /* commit_lock; owned; NULL until a call uses it as a queue */
@@ -160,7 +160,7 @@ VEL_INLINE bool collection_replaced_since(const vel_collection *c, uint64_t seen
     return vel_unlikely(!seqlock_validate(&c->replacements, seen));
 }
 VEL_INLINE void collection_add_replacers(vel_collection *c, int64_t count) {
-    atomic_add_relaxed(&c->replacers, (uint64_t)count);
+    atomic_add_relaxed(&c->replacers, (uint32_t)count);
 }
 VEL_INLINE uint64_t collection_ids_added(const vel_collection *c) {
     return atomic_get_acquire(&c->ids_added);
