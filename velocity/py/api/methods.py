@@ -105,6 +105,10 @@ class Method(ByFields):
     reads_inline: bool = False
     takes_pipeline: bool = False
     names_collection: bool = False
+    _is_composed: bool = False  # its general form only calls other methods of its handle
+    _summarizes: bool = False  # its result has no documents, and does not depend on their order
+    _makes_table: bool = False  # its result has a column for each field
+    _ends_handles: bool = False  # earlier handles of the collection stop working
 
     @property
     def writes_documents(self) -> bool:
@@ -181,10 +185,18 @@ _TABLE = (
     _collection("compare_and_swap", _WRITE, atomic=True, metric="compare_and_swap", **_ONE_ID),
     # The mapping protocol
     _collection("__contains__", _READ, by_id="one"),
-    _collection("__getitem__", _READ, by_id="one", traced=True, metric="get"),
+    _collection("__getitem__", _READ, by_id="one", traced=True, metric="get", _is_composed=True),
     _collection("__setitem__", _WRITE, by_id="one"),
-    _collection("__delitem__", _WRITE, by_id="one", removes=True, traced=True, metric="delete"),
-    _collection("__len__", _READ, push_down=True),
+    _collection(
+        "__delitem__",
+        _WRITE,
+        by_id="one",
+        removes=True,
+        traced=True,
+        metric="delete",
+        _is_composed=True,
+    ),
+    _collection("__len__", _READ, push_down=True, _is_composed=True),
     _collection("__iter__", _READ, wire=None),
     _collection("keys", _READ, wire=None),
     _collection("values", _READ, wire=None),
@@ -192,7 +204,7 @@ _TABLE = (
     _collection("pop", _WRITE, by_id="one", removes=True, **_CLAIM),
     _collection("popitem", _WRITE, removes=True, **_CLAIM),
     _collection("setdefault", _WRITE, by_id="one", **_ONE_CALL),
-    _collection("clear", _WRITE, removes=True, **_QUERY),
+    _collection("clear", _WRITE, removes=True, _is_composed=True, **_QUERY),
     # Queries
     _collection("scan", _READ, wire="_begin_scan"),
     _collection("scan_bounds", _READ, wire="_bounds", internal=True),
@@ -200,8 +212,8 @@ _TABLE = (
     _collection("find", _READ, reads_inline=True, metric="find", **_QUERY),
     _collection("find_one", _READ, reads_inline=True, metric="find", **_QUERY),
     _collection("first_match", _READ, wire="_first_match", internal=True, bounded=True),
-    _collection("count", _READ, reads_inline=True, metric="count", **_QUERY),
-    _collection("distinct", _READ, **_QUERY),
+    _collection("count", _READ, reads_inline=True, metric="count", _summarizes=True, **_QUERY),
+    _collection("distinct", _READ, _summarizes=True, **_QUERY),
     # See only_reads.
     _collection("aggregate", _READ, metric="aggregate", takes_pipeline=True, **_QUERY),
     _collection("cursor", _READ, wire=None, traced=True),
@@ -225,10 +237,10 @@ _TABLE = (
     _collection("backfill", _WRITE, wire="_backfill", internal=True),
     # Columns
     _collection("column", _READ, wire=None, traced=True, bounded=True),
-    _collection("to_arrow", _READ, wire=None, traced=True, bounded=True),
-    _collection("to_pandas", _READ, wire=None, traced=True, bounded=True),
+    _collection("to_arrow", _READ, wire=None, traced=True, bounded=True, _makes_table=True),
+    _collection("to_pandas", _READ, wire=None, traced=True, bounded=True, _makes_table=True),
     _collection("import_file", _WRITE, wire=None),
-    _collection("export_file", _READ, wire=None, traced=True),
+    _collection("export_file", _READ, wire=None, traced=True, _is_composed=True),
     _collection("put_arrow", _WRITE, traced=True, bounded=True),
     # A collection's definition
     _collection("name", _READ, wire=None, is_property=True),
@@ -240,7 +252,7 @@ _TABLE = (
     _collection("shard", _READ, is_property=True),
     _collection("indexes", _READ, is_property=True),
     _collection("evolve", _WRITE, **_DDL),
-    _collection("migrate_types", _WRITE, **_DDL),
+    _collection("migrate_types", _WRITE, _ends_handles=True, **_DDL),
     _collection("create_index", _WRITE, **_DDL),
     _collection("drop_index", _WRITE, removes=True, **_DDL),
     # Job queues, as in JobStore
@@ -260,8 +272,17 @@ _TABLE = (
     _database("collection", _READ, wire="_collection"),
     _database("list_collections", _READ),
     _database("create_collection", _WRITE, wire="_create_collection", changes_catalog=True),
-    _database("rename_collection", _WRITE, changes_catalog=True, names_collection=True),
-    _database("drop_collection", _WRITE, changes_catalog=True, removes=True, names_collection=True),
+    _database(
+        "rename_collection", _WRITE, changes_catalog=True, names_collection=True, _ends_handles=True
+    ),
+    _database(
+        "drop_collection",
+        _WRITE,
+        changes_catalog=True,
+        removes=True,
+        names_collection=True,
+        _ends_handles=True,
+    ),
     # Batches and transactions
     _database("batch", _WRITE, **_OPERATIONS),
     _database("transact", _WRITE, atomic=True, **_OPERATIONS),

@@ -271,7 +271,7 @@ class ReplicatedBackend(RpcBackend):
             result = self.writer.write(method, collection, args, kwargs)
         finally:
             self.writes.count += 1  # this thread's scans see what it wrote
-        if method.name in ("drop_collection", "migrate_types", "rename_collection"):
+        if method._ends_handles:
             time.sleep(NAME_LEASE)  # clients may use their cached handles for that long
         return result
 

@@ -138,7 +138,7 @@ def _sorts_or_extracts_due(method: Method, given: Mapping[str, Any]) -> bool:
     if method.writes_documents or method.name == "explain":
         return False
     fields = given.get("fields")
-    is_projected = fields is not None or method.name in ("to_arrow", "to_pandas")
+    is_projected = fields is not None or method._makes_table
     if is_projected and names_needed(fields) is None:
         return True
     return _names_due([sort_of(given.get("sort")), fields, given.get("field"), given.get("path")])

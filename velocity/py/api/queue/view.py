@@ -36,8 +36,6 @@ from velocity.py.language.id_field import ID
 OTHERS = {"state": {"$in": OTHER_STATES}}
 RESERVED_ID = {"$regex": f"^{RESERVED}"}
 JOB_ONLY_FIELDS = ("body", "priority", "key", "attempts", "worker", "result", "error")
-# These methods only call other methods of their handle.
-COMPOSED = ("__getitem__", "__delitem__", "__len__", "clear", "export_file")
 
 
 class JobsView(ProxyCollection):
@@ -67,7 +65,7 @@ class JobsView(ProxyCollection):
         jobs, name = self._jobs, method.name
         if method.writes_documents:
             check_write(jobs)
-        if name in COMPOSED:
+        if method._is_composed:
             return function(self, *args, **kwargs)
         if method.is_property:
             return method.invoke(jobs)
@@ -118,7 +116,7 @@ def _query(jobs: Collection, method: Method, given: dict[str, Any]) -> Any:
     filter = jobs._plain_filter(given.get("filter"))
     if method.name == "delete_where" and filter == {ID: RESERVED_ID}:
         return jobs.delete_where(**given)  # how the manual of 0.3.0 deletes all rules
-    restricted = _only_jobs(jobs, filter, method.name in ("count", "distinct"))
+    restricted = _only_jobs(jobs, filter, method._summarizes)
     ends = LeaseEnds(jobs, given.get("consistency"))
     result = ends.query(method, {**given, "filter": restricted})
     if isinstance(result, QueryResult) and result.has_more:  # its `total` is a summary
