@@ -63,8 +63,8 @@ for step in sys.argv[2:]:
 """
 GROUP = "{'$group': {'_id': '$n', 'sum': {'$sum': {'$add': ['$n', 1]}}}}"
 MODULES_MAX = {
-    "import velocity": 59,
-    "jobs = velocity.open(sys.argv[1], storage_mode='persistent')['jobs']; jobs['a']": 24,
+    "import velocity": 58,
+    "jobs = velocity.open(sys.argv[1], storage_mode='persistent')['jobs']; jobs['a']": 25,
     "jobs.find_one({'n': 1}).id": 8,
     f"jobs.aggregate([{{'$match': {{'n': 1}}}}, {GROUP}])": 48,
 }

@@ -12,6 +12,7 @@ from typing import IO
 
 from velocity._core.errors import NOTHING_CHANGED, StorageError
 from velocity._core.limits import checked
+from velocity.py.runtime.files import read_at
 
 RUN_BYTES = 16 << 20  # of ids in memory
 BLOCK_IDS = 256  # a merge holds one block of each run
@@ -76,8 +77,6 @@ class IdSpool:
         self._runs.append((start, end))
 
     def _read_run(self, run: tuple[int, int]) -> Iterator[str]:
-        from velocity.py.runtime.files import read_at  # keeps it out of a program's startup
-
         assert self._file is not None
         at, end = run
         while at < end:
