@@ -190,12 +190,6 @@ def durable(durable_mode, tmp_path, backend):
     yield from _store(durable_mode, tmp_path, backend)
 
 
-@pytest.fixture(params=["hybrid", "persistent"])
-def bounded(request, tmp_path, backend):
-    """Like `store`, in the modes whose memory is a cache of `cache_size`."""
-    yield from _store(request.param, tmp_path, backend)
-
-
 @pytest.fixture
 def disk(tmp_path):
     """A watched directory with its live and its durable image (support/crash/disk.py)."""
@@ -209,7 +203,7 @@ def disk(tmp_path):
 
 @pytest.fixture
 def persistent(tmp_path, backend):
-    """Like `store`, in persistent mode only, for behaviour that the other modes share."""
+    """Like `store`, in persistent mode only, for its cache or for what all modes share."""
     yield from _store("persistent", tmp_path, backend)
 
 
@@ -221,7 +215,7 @@ def scratch(tmp_path, backend):
 
 @pytest.fixture
 def db(store):
-    """An open database in each of the four storage modes."""
+    """An open database in each storage mode."""
     return store.open()
 
 

@@ -61,7 +61,7 @@ def small_segments():
 @pytest.mark.slow
 @pytest.mark.parametrize("batch", [1, 20])
 @pytest.mark.parametrize(
-    ("mode", "sync"), [("memory-first", False), ("persistent", True), ("hybrid", False)]
+    ("mode", "sync"), [("memory-first", False), ("persistent", True), ("persistent", False)]
 )
 def test_overwriting_waits_for_compaction(mode, sync, batch, tmp_path, small_segments):
     settings = {"storage_mode": mode, "sync_writes": sync, "flush_interval": 10}

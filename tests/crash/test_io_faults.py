@@ -197,11 +197,10 @@ def test_creation_can_be_retried_after_a_failed_or_short_write(short, tmp_path, 
         db.create_collection("users").insert("a", {})
 
 
-@pytest.mark.parametrize("mode", ["hybrid", "persistent"])
-def test_failed_cold_read_raises_and_can_be_retried(mode, tmp_path):
+def test_failed_cold_read_raises_and_can_be_retried(tmp_path):
     from support.store import Store
 
-    store = Store(mode, tmp_path / "data")
+    store = Store("persistent", tmp_path / "data")
     users = store.open().create_collection("users")
     users.put_many((f"u{n}", {"n": n, "data": bytes(1000)}) for n in range(5000))
     db = store.reopen()

@@ -274,7 +274,7 @@ def test_compaction_before_any_partition_is_loaded(durable, small_segments):
 
 def test_keydir_is_readable_in_every_storage_mode(durable):
     expected = closed(durable)
-    for mode in ("persistent", "memory-first", "hybrid"):
+    for mode in ("persistent", "memory-first", "persistent"):
         with Store(mode, durable.path).open() as db:
             assert db["one"]["a"]["data"] == bytes(300_000)
             assert everything(db) == expected

@@ -134,10 +134,10 @@ def test_many_indexes_share_one_write_buffer(persistent):
 
 
 @pytest.mark.slow
-def test_memory_stays_bounded_throughout(bounded):
+def test_memory_stays_bounded_throughout(persistent):
     """Without eviction, these documents would take 6 MB."""
     chance, most = random.Random(2), 0
-    with small(bounded) as db:
+    with small(persistent) as db:
         jobs = create(db)
         for _ in range(300):
             ids = [str(chance.randrange(10**6)) for _ in range(100)]
@@ -249,8 +249,8 @@ def test_backup_index_build_and_drop_cover_evicted_documents(persistent, tmp_pat
         workload.check()
 
 
-def test_cached_columns_count_against_cache_size(bounded):
-    with bounded.open(cache_size=0.5) as db:
+def test_cached_columns_count_against_cache_size(persistent):
+    with persistent.open(cache_size=0.5) as db:
         jobs = db.create_collection("jobs")
         jobs.put_many((str(n), {"n": n, "m": 1, "text": "x" * 50}) for n in range(14_000))
         for turn in range(3):

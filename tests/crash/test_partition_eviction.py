@@ -49,16 +49,16 @@ def wait_for_eviction(db):
 
 
 @pytest.fixture
-def filled(bounded):
-    with bounded.open(cache_size=CACHE) as db:
+def filled(persistent):
+    with persistent.open(cache_size=CACHE) as db:
         fill(db)
-    return bounded
+    return persistent
 
 
 @pytest.mark.slow
-def test_written_partitions_are_evicted(bounded):
+def test_written_partitions_are_evicted(persistent):
     """Eviction does not require reopening the database."""
-    with bounded.open(cache_size=CACHE) as db:
+    with persistent.open(cache_size=CACHE) as db:
         users = fill(db)
         wait_for_eviction(db)
         assert len(users) == MANY

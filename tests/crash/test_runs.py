@@ -122,11 +122,11 @@ def test_first_scan_reads_ordered_ids_from_runs(durable):
         assert list(db["jobs"]) == ids
 
 
-def test_loaded_index_pages_are_evicted(bounded):
+def test_loaded_index_pages_are_evicted(persistent):
     """Loaded index pages use at most a fraction of the cache."""
-    with bounded.open() as db:
+    with persistent.open() as db:
         list(fill(db, 20_000).scan(limit=1))
-    with bounded.open(cache_size="1MB") as db:
+    with persistent.open(cache_size="1MB") as db:
         jobs = db["jobs"]
 
         def read_all():
@@ -199,7 +199,7 @@ def test_documents_that_expired_while_closed_leave_the_indexes(durable):
 def test_runs_are_adopted_in_every_storage_mode(durable):
     with durable.open() as db:
         fill(db)
-    for mode in ("persistent", "memory-first", "hybrid"):
+    for mode in ("persistent", "memory-first", "persistent"):
         with Store(mode, durable.path).open() as db:
             assert memory(db["jobs"])["n_1"] == EMPTY
             db["jobs"].put("job1", document(1) | {"n": 50})

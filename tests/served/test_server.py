@@ -189,7 +189,7 @@ def test_read_only_database_rejects_writes(tmp_path):
                         remote.put("a", {})
 
 
-@pytest.mark.parametrize("mode", ["memory-first", "hybrid", "persistent"])
+@pytest.mark.parametrize("mode", ["memory-first", "persistent"])
 def test_synced_writes(mode, tmp_path):
     """With concurrent clients, each acknowledged write is stored.
 

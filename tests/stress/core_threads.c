@@ -354,7 +354,7 @@ static void run(const vel_options *options, int rounds) {
 }
 
 int main(int argc, char **argv) {
-    static const char *const modes[] = {"memory-only", "memory-first", "hybrid", "synced"};
+    static const char *const modes[] = {"memory-only", "memory-first", "persistent", "synced"};
     int rounds = argc > 2 ? atoi(argv[2]) : 3000;
     epoch_init();
     printf("names\n");

@@ -83,8 +83,10 @@ USUAL = {
 }
 NEEDS = CAPABILITIES | TRAITS | USUAL
 
-MODES = ("memory-only", "memory-first", "hybrid", "persistent")
+# "hybrid" is omitted, because it gives the engine the same settings as "persistent".
+MODES = ("memory-only", "memory-first", "persistent")
 DURABLE = MODES[1:]
+DEFAULT_MODE = "memory-first"
 
 
 @dataclass(frozen=True)

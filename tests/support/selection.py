@@ -16,7 +16,16 @@ from zlib import crc32
 
 import pytest
 
-from support.backends import BACKENDS, EMBEDDED, MODES, NAMES, NEEDS, Backend, backend_named
+from support.backends import (
+    BACKENDS,
+    DEFAULT_MODE,
+    EMBEDDED,
+    MODES,
+    NAMES,
+    NEEDS,
+    Backend,
+    backend_named,
+)
 from support.conditions import CONDITIONS, under
 
 # Tests of the Python layer, which --modes=rest does not repeat.
@@ -74,8 +83,9 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         "--modes",
         choices=["some", "rest", "all"],
         default="all",
-        help="some: half of a test's storage modes and cases, without those marked slow; "
-        "rest: the remaining cases, and at least one of each test of the core",
+        help="some: half of a test's cases, in the default storage mode and at most one other, "
+        "without those marked slow; rest: the remaining cases, and at least one of each test of "
+        "the core",
     )
 
 
@@ -91,18 +101,22 @@ def mode_and_case(item: pytest.Item) -> tuple[str, str]:
 
 
 def some_of(items: list[pytest.Item]) -> list[pytest.Item]:
-    """Select every other mode of one test, and every other case if it has many.
+    """Select one test's default mode and at most one other, and every other case if it has many.
 
-    A hash of the test's name decides which half.
+    A hash of the test's name decides which.
     """
     quick = [item for item in items if not item.get_closest_marker("slow")]
     if items[0].get_closest_marker("unsampled"):
         return quick
-    first = crc32(items[0].originalname.encode()) % 2
+    choice = crc32(items[0].originalname.encode())
     modes, cases = (sorted(set(each)) for each in zip(*map(mode_and_case, items)))
-    modes = modes[first::2] if len(modes) > 1 and "" not in modes else modes
-    cases = cases[first::2] if len(cases) >= MANY_CASES else cases
+    if len(modes) > 1 and "" not in modes:
+        modes = {DEFAULT_MODE, modes[choice % len(modes)]}
+    cases = cases[choice % 2 :: 2] if len(cases) >= MANY_CASES else cases
     wanted = set(product(modes, cases))
+    in_default_mode = [pair for pair in map(mode_and_case, quick) if pair[0] == DEFAULT_MODE]
+    if wanted.isdisjoint(in_default_mode):  # the default mode only has cases of the other half
+        wanted.update(in_default_mode[:1])
     return [item for item in quick if mode_and_case(item) in wanted]
 
 
@@ -130,7 +144,7 @@ def needs_of(item: pytest.Item) -> list[str]:
 def runs_on(item: pytest.Item, backend: Backend) -> bool:
     """Whether the test uses the backend at all, and in a storage mode that the backend has."""
     parameters = parameters_of(item)
-    modes = {parameters[name] for name in ("mode", "durable_mode", "bounded") if name in parameters}
+    modes = {parameters[name] for name in ("mode", "durable_mode") if name in parameters}
     applies = not backend.api_only or not {CONFORMANCE, COLONYOS, GROWTH}.isdisjoint(
         item.path.parents
     )

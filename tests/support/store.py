@@ -28,7 +28,7 @@ class Store:
         settings = {"storage_mode": self.mode}
         if self.durable:
             settings["data_dir"] = str(self.path)
-        if self.mode in ("hybrid", "persistent"):
+        if self.mode == "persistent":
             settings["cache_size"] = 1
         return settings | more
 

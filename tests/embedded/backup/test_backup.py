@@ -11,11 +11,10 @@ from contextlib import closing, nullcontext
 import pytest
 
 import velocity
+from support.backends import DURABLE, MODES
 from velocity import BackupError, CorruptionError, FieldType, Schema, StorageError
 from velocity._core import engine
 from velocity.py.rpc.backups import BackupStream
-
-MODES = ["memory-only", "memory-first", "hybrid", "persistent"]
 
 
 @pytest.fixture(params=MODES)
@@ -126,7 +125,7 @@ def test_incremental_backup_contains_only_changes(tmp_path):
     assert not (tmp_path / "3").exists()
 
 
-@pytest.mark.parametrize("mode", MODES[1:])
+@pytest.mark.parametrize("mode", DURABLE)
 def test_incremental_backup_after_compaction_scans_all_documents(tmp_path, mode):
     engine.segment_size_set(1 << 16)
     try:
@@ -185,7 +184,7 @@ def test_existing_file_is_replaced_only_by_a_complete_backup(db, tmp_path):
     assert sorted(p.name for p in tmp_path.iterdir() if p.is_file()) == ["a.vdb"]
 
 
-@pytest.mark.parametrize("db", MODES[1:], indirect=True)
+@pytest.mark.parametrize("db", DURABLE, indirect=True)
 def test_rotating_names_replace_only_the_backups_of_another_chain(db, tmp_path):
     users = db.create_collection("users")
     week = [tmp_path / day for day in ("sunday", "monday", "tuesday", "wednesday")]

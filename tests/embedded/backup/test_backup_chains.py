@@ -8,6 +8,7 @@ import shutil
 import pytest
 
 import velocity
+from support.backends import DURABLE
 from support.crash.files import image
 from velocity._core import engine
 
@@ -17,7 +18,6 @@ IDS = [
     *(f"id{n:04}" for n in range(20)),
     *(f"{'long-' * 5}{n}" for n in range(20)),
 ]
-MODES = ["memory-first", "hybrid", "persistent"]
 HOUR = 3600
 
 
@@ -39,7 +39,7 @@ class History:
         self.open()
 
     def open(self):
-        self.db = velocity.open(self.path, storage_mode=self.random.choice(MODES))
+        self.db = velocity.open(self.path, storage_mode=self.random.choice(DURABLE))
 
     def snapshot(self):
         return {name: dict(documents) for name, documents in self.model.items()}

@@ -109,7 +109,9 @@ def test_garbage_collected_database_releases_its_lock(durable):
         assert db["users"]["a"].fields == {"n": 1}
 
 
-@pytest.mark.parametrize("modes", list(itertools.product(DURABLE, repeat=2)), ids="-".join)
+@pytest.mark.parametrize(
+    "modes", [*itertools.product(DURABLE, repeat=2), ("hybrid", "memory-first")], ids="-".join
+)
 def test_a_directory_opens_in_every_durable_mode(modes, tmp_path):
     for number, mode in enumerate((*modes, modes[0])):
         with VelocityDB(

@@ -59,7 +59,7 @@ def run_with_limit(files, code, *arguments):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("mode", ["persistent", "hybrid", "memory-first"])
+@pytest.mark.parametrize("mode", ["persistent", "memory-first"])
 @pytest.mark.parametrize("files", [60, 256])
 def test_many_segments_work_with_few_descriptors(tmp_path, mode, files):
     assert run_with_limit(files, SERVE, tmp_path / "data", mode, COUNT) == "served"

@@ -34,7 +34,7 @@ def test_query_without_an_index_scans(jobs, mode):
     plan = jobs.explain({"n": 3})
     assert (plan["plan"], plan["index"], plan["returned"]) == ("scan", [], 1)
     assert plan["documents_examined"] == 400
-    in_rounds = mode in ("hybrid", "persistent")  # a scan of the log examines more than it needs
+    in_rounds = mode == "persistent"  # a scan of the log examines more than it needs
     for filter in {}, {"n": {"$gte": 0}}:
         examined = jobs.explain(filter, limit=10, offset=5)["documents_examined"]
         assert 15 <= examined <= (100 if in_rounds else 15)

@@ -28,8 +28,8 @@ def fill(users):
 
 
 @pytest.mark.slow
-def test_data_far_larger_than_the_cache(bounded):
-    db = bounded.open(cache_size=1)
+def test_data_far_larger_than_the_cache(persistent):
+    db = persistent.open(cache_size=1)
     users = db.create_collection("users")
     empty = db.stats().memory_usage
     fill(users)
@@ -43,14 +43,14 @@ def test_data_far_larger_than_the_cache(bounded):
         assert users.count({"n": 17}) == 1
         # The cache, a slot and a small block per cold document, and unused space in slab regions.
         assert db.stats().memory_usage < empty + 1 * MEGABYTE + COUNT * 60 + 8 * MEGABYTE
-        db = bounded.reopen()
+        db = persistent.reopen()
         users = db["users"]
     assert len(users) == COUNT
 
 
 @pytest.mark.needs("atomic")
-def test_cold_documents_support_every_operation(bounded):
-    users = bounded.open(cache_size=1).create_collection("users")
+def test_cold_documents_support_every_operation(persistent):
+    users = persistent.open(cache_size=1).create_collection("users")
     fill(users)
     assert users.update("u000001", {"x": 1}) == 2
     assert users["u000001"].fields == fields(1) | {"x": 1}
@@ -66,16 +66,16 @@ def test_cold_documents_support_every_operation(bounded):
     assert users["u000009"]["n"] == 109
     assert "u000010" in users
     assert len(users) == COUNT - 3
-    users = bounded.reopen()["users"]
+    users = persistent.reopen()["users"]
     assert len(contents(users)) == COUNT - 3
     assert users["u000009"]["n"] == 109
 
 
-def test_hit_ratio(bounded):
-    db = bounded.open(cache_size=4)
+def test_hit_ratio(persistent):
+    db = persistent.open(cache_size=4)
     users = db.create_collection("users")
     users.insert_many((f"u{n:06}", fields(n)) for n in range(1000))
-    db = bounded.reopen()
+    db = persistent.reopen()
     users = db["users"]
     for _ in range(5):
         for n in range(1000):
@@ -96,8 +96,8 @@ def misses(db, read):
 
 @pytest.mark.needs("no_outbox")
 @pytest.mark.parametrize("how", ["scan", "get_many", "get"])
-def test_a_full_scan_does_not_flush_the_hot_set(how, bounded):
-    db = bounded.open(cache_size=4)
+def test_a_full_scan_does_not_flush_the_hot_set(how, persistent):
+    db = persistent.open(cache_size=4)
     users = db.create_collection("users")
     fill(users)
     hot = [f"u{n:06}" for n in range(0, COUNT, COUNT // 1000)][:1000]
@@ -118,8 +118,8 @@ def test_a_full_scan_does_not_flush_the_hot_set(how, bounded):
     assert misses(db, read_hot) < 200
 
 
-def test_a_larger_cache_holds_everything(bounded):
-    db = bounded.open(cache_size=40)
+def test_a_larger_cache_holds_everything(persistent):
+    db = persistent.open(cache_size=40)
     users = db.create_collection("users")
     fill(users)
     for _ in range(2):
@@ -128,26 +128,26 @@ def test_a_larger_cache_holds_everything(bounded):
     assert db.stats().cache_misses < COUNT * 1.1
 
 
-def test_documents_larger_than_the_cache(bounded):
-    users = bounded.open(cache_size=1).create_collection("users")
+def test_documents_larger_than_the_cache(persistent):
+    users = persistent.open(cache_size=1).create_collection("users")
     for n in range(4):
         users.put(f"big{n}", {"n": n, "data": bytes([n]) * 3_000_000})
     for _ in range(2):
         for n in range(4):
             assert users[f"big{n}"]["data"] == bytes([n]) * 3_000_000
     assert users.update("big0", {"n": 10}) == 2
-    assert bounded.reopen()["users"]["big0"]["n"] == 10
+    assert persistent.reopen()["users"]["big0"]["n"] == 10
 
 
-def test_the_smallest_cache(bounded):
-    users = bounded.open(cache_size=0.001).create_collection("users")
+def test_the_smallest_cache(persistent):
+    users = persistent.open(cache_size=0.001).create_collection("users")
     users.put_many((f"u{n}", {"n": n}) for n in range(2000))
     assert {id: doc["n"] for id, doc in users.items()} == {f"u{n}": n for n in range(2000)}
 
 
 @pytest.mark.needs("no_outbox")
-def test_rewritten_documents_stay_cached(bounded):
-    db = bounded.open(cache_size=4)
+def test_rewritten_documents_stay_cached(persistent):
+    db = persistent.open(cache_size=4)
     users = db.create_collection("users")
     hot = [f"hot{n}" for n in range(100)]
     for start in range(0, 1000, 100):
@@ -158,8 +158,8 @@ def test_rewritten_documents_stay_cached(bounded):
 
 
 @pytest.mark.needs("no_outbox")
-def test_deleted_documents_use_no_cache(bounded):
-    db = bounded.open(cache_size=10)
+def test_deleted_documents_use_no_cache(persistent):
+    db = persistent.open(cache_size=10)
     users = db.create_collection("users")
     users.put_many((f"kept{n}", {"n": n}) for n in range(1000))
     used = db.stats().extra["cache_memory"]
@@ -178,8 +178,8 @@ def one_hash():
     hash_mask_set((1 << 64) - 1)
 
 
-def test_colliding_documents_are_evicted_individually(one_hash, bounded):
-    users = bounded.open(cache_size=0.02).create_collection("users")
+def test_colliding_documents_are_evicted_individually(one_hash, persistent):
+    users = persistent.open(cache_size=0.02).create_collection("users")
     model = {}
     for n in range(1500):
         id = f"u{n * n % 400}"
@@ -189,12 +189,12 @@ def test_colliding_documents_are_evicted_individually(one_hash, bounded):
         else:
             assert users.delete(id) == (model.pop(id, None) is not None)
     assert {id: doc.fields for id, doc in users.items()} == model
-    assert len(contents(bounded.reopen()["users"])) == len(model)
+    assert len(contents(persistent.reopen()["users"])) == len(model)
 
 
 @pytest.mark.needs("large_writes")
-def test_a_collection_that_fills_the_cache_is_dropped(bounded):
-    db = bounded.open(cache_size=4)
+def test_a_collection_that_fills_the_cache_is_dropped(persistent):
+    db = persistent.open(cache_size=4)
     users = db.create_collection("users")
     for n in range(3):
         fill(db.create_collection(f"old{n}"))

@@ -28,7 +28,7 @@ def is_right(document):
     return abs(document.modified - now()) < MINUTE and document.created <= document.modified
 
 
-@pytest.mark.parametrize("mode", ["memory-first", "persistent", "hybrid"])
+@pytest.mark.parametrize("mode", ["memory-first", "persistent"])
 def test_timestamps_recover_after_a_session_in_the_future(mode, tmp_path, clock):
     clock(YEARS)
     with velocity.open(tmp_path, storage_mode=mode) as db:

@@ -36,12 +36,12 @@ def check(users, expected, chance):
 @pytest.mark.parametrize(
     "hash_mask", [2**64 - 1, 0xFFFC << 48 | 1], ids=["hashes", "collisions"], indirect=True
 )
-def test_batches_match_a_model(hash_mask, bounded, seed):
+def test_batches_match_a_model(hash_mask, persistent, seed):
     chance, expected = random.Random(seed), {}
-    users = bounded.open(cache_size=1).create_collection("users")
+    users = persistent.open(cache_size=1).create_collection("users")
     write(users, expected, chance, chance.sample(IDS, COUNT * 9 // 10))
     for turn in range(4):
-        db = bounded.reopen()
+        db = persistent.reopen()
         users = db["users"]
         if turn == 2:
             db.compact()
@@ -59,9 +59,9 @@ def test_batches_match_a_model(hash_mask, bounded, seed):
 
 
 @pytest.mark.parametrize("read", ["scan", "get_many"])
-def test_each_document_counts_once_and_is_cached_if_there_is_space(bounded, read):
-    bounded.open(cache_size=4).create_collection("users").put_many((id, {}) for id in IDS[:200])
-    db = bounded.reopen()
+def test_each_document_counts_once_and_is_cached_if_there_is_space(persistent, read):
+    persistent.open(cache_size=4).create_collection("users").put_many((id, {}) for id in IDS[:200])
+    db = persistent.reopen()
     users, counts = db["users"], []
     db._backend.engine.evict_all()
     for _ in range(3):
@@ -73,8 +73,8 @@ def test_each_document_counts_once_and_is_cached_if_there_is_space(bounded, read
     assert counts[0] > 0 and sum(counts) < 400
 
 
-def test_a_scan_evicts_nothing_from_a_full_cache(bounded):
-    db = bounded.open(cache_size=1)
+def test_a_scan_evicts_nothing_from_a_full_cache(persistent):
+    db = persistent.open(cache_size=1)
     users = db.create_collection("users")
     users.put_many((id, {"data": bytes(1000)}) for id in IDS[:3000])
     misses = []

@@ -123,11 +123,11 @@ def without_ids(store):
 
 
 @pytest.mark.needs("single_node")
-def test_documents_deleted_during_the_build_stay_deleted(bounded):
-    db = bounded.open(cache_size=1)
+def test_documents_deleted_during_the_build_stay_deleted(persistent):
+    db = persistent.open(cache_size=1)
     users = db.create_collection("users")
     users.put_many((f"u{n:04}", {"data": bytes(2000)}) for n in range(1500))
-    users = without_ids(bounded)["users"]
+    users = without_ids(persistent)["users"]
     ids, reads = [f"u{n:04}" for n in range(1500)], 0
 
     def watch(point, path, to, done, sys_errno):
@@ -149,11 +149,11 @@ def test_documents_deleted_during_the_build_stay_deleted(bounded):
 
 
 @pytest.mark.needs("directory")
-def test_build_does_not_evict_cached_documents(bounded):
-    db = bounded.open(cache_size=1)
+def test_build_does_not_evict_cached_documents(persistent):
+    db = persistent.open(cache_size=1)
     users = db.create_collection("users")
     users.put_many((f"u{n:05}", {"n": n, "data": bytes(500)}) for n in range(10_000))
-    db = without_ids(bounded)
+    db = without_ids(persistent)
     users = db["users"]
     hot = [f"u{n:05}" for n in range(0, 10_000, 50)]
     for _ in range(3):

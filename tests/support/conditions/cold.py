@@ -13,7 +13,7 @@ def engines(db):
 
 
 class Cold(Condition):
-    modes = ("hybrid", "persistent")
+    modes = ("persistent",)
     lacks = frozenset({"cached_plans", "history"})
 
     def impose(self, proxy, name):

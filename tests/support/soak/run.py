@@ -35,7 +35,7 @@ class Load:
     readers: int = 2
     ids: int = 5000  # of each writer
     steps: int = 4000  # of each thread in a round
-    cache_size: int = 4  # MB, in hybrid and persistent mode; smaller than the data
+    cache_size: int = 4  # MB, in persistent mode; smaller than the data
 
 
 @dataclass
@@ -76,7 +76,7 @@ class Soak:
         self._readers = [Reader(load.seed, n, self._writers) for n in range(load.readers)]
 
     def _open(self, store: Store) -> velocity.VelocityDB:
-        cached = self.load.mode in ("hybrid", "persistent")
+        cached = self.load.mode == "persistent"
         return store.open(**({"cache_size": self.load.cache_size} if cached else {}))
 
     def __enter__(self) -> Soak:

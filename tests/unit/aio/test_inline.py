@@ -14,14 +14,13 @@ import pytest
 
 import velocity
 import velocity.aio
+from support.backends import MODES
 from support.faults import fault
 from support.pauses import paused
 from support.random_tasks import compare_with_blocking_calls
 from support.tasks import thread_calls, uses_thread, without_thread
 from support.waiting import attempts, eventually, repeat_until, run_async
 from velocity._core.engine import count_calls
-
-MODES = ["memory-only", "memory-first", "hybrid", "persistent"]
 
 
 @dataclasses.dataclass
@@ -126,8 +125,8 @@ def test_updates_that_python_computes_use_a_thread(run, update):
 
 @pytest.mark.parametrize(
     "settings",
-    [{"mode": "memory-only"}, {"mode": "hybrid"}, {"sync_writes": True}],
-    ids=["memory-only", "hybrid", "synced"],
+    [{"mode": "memory-only"}, {"mode": "persistent"}, {"sync_writes": True}],
+    ids=["memory-only", "persistent", "synced"],
 )
 def test_results_and_errors_are_those_of_the_blocking_calls(run, settings):
     async def test(db, jobs):

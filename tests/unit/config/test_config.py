@@ -113,3 +113,11 @@ def test_invalid_size_strings_are_rejected(text):
         Config("d", cache_size=text)
     with pytest.raises(ConfigError, match="max_memory.*'2GiB'"):
         Config("d", max_memory=text)
+
+
+def test_hybrid_gives_the_engine_the_settings_of_persistent():
+    """The other tests rely on this, and run only in `persistent`."""
+    for options in ({}, {"cache_size": 3, "sync_writes": True}, {"read_only": True}):
+        hybrid = Config("d", storage_mode="hybrid", **options)
+        persistent = Config("d", storage_mode="persistent", **options)
+        assert hybrid.engine_settings() == persistent.engine_settings()

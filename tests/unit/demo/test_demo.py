@@ -92,7 +92,7 @@ def test_percentiles_are_accurate_to_three_percent():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("mode", ["persistent", "memory-first", "hybrid"])
+@pytest.mark.parametrize("mode", ["persistent", "memory-first"])
 def test_full_run(mode, tmp_path, capfd):
     keep = tmp_path / "kept"
     code = main(["demo", "--jobs", "3000", "--workers", "3", "--mode", mode, "--keep", str(keep)])
