@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import random
 import shutil
-from pathlib import Path
 
 import pytest
 
 import velocity
 from support.crash.files import image
+from support.releases import golden
 from support.store import contents
 from velocity import NotFoundError
 from velocity._core import engine
@@ -73,7 +73,7 @@ def test_torn_manifest_entry_is_truncated(durable, tmp_path):
 def test_format_1_manifest_is_upgraded(durable, tmp_path):
     """Opening for writing upgrades the manifest to format 2, which older versions reject."""
     shutil.rmtree(tmp_path / "old", ignore_errors=True)
-    shutil.unpack_archive(Path(__file__).parents[2] / "golden" / "format1.tar.gz", tmp_path / "old")
+    shutil.unpack_archive(golden.ARCHIVE, tmp_path / "old")
     for manifest in (tmp_path / "old").rglob("MANIFEST"):
         assert manifest.read_bytes()[8] == 1
         with velocity.open(manifest.parent, read_only=True) as db:

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import velocity
 from support.cluster.clusters import ROOT, free_ports
+from support.processes.children import PACKAGE_ROOT
 from support.processes.programs import Program
 from support.waiting import DEADLINE, attempts, eventually
 
@@ -18,7 +19,7 @@ VELOCITY = sys.executable, "-m", "velocity"
 
 def environment_for(python):
     """Only this release's interpreter may import from the source tree."""
-    environment = os.environ | {"PYTHONPATH": f"{ROOT}:{ROOT}/tests"}
+    environment = os.environ | {"PYTHONPATH": f"{PACKAGE_ROOT}:{ROOT}/tests"}
     if python != sys.executable:
         del environment["PYTHONPATH"]
     return environment

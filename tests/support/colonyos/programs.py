@@ -14,14 +14,14 @@ from pathlib import Path
 from bench.colonyos.client import Client, Identity
 from support.cluster.clusters import free_ports
 from support.colonyos.sites import COLONY, TYPE, connect
-from support.processes.children import TESTS
+from support.processes.children import PACKAGE_ROOT
 from support.processes.programs import Program
 
 
 def environment(variables: Mapping[str, str]) -> dict[str, str]:
     """This process's environment without the settings of a site, and with these variables."""
     kept = {name: value for name, value in os.environ.items() if not name.startswith("COLONIES_")}
-    return kept | {"PYTHONPATH": str(TESTS.parent), "TZ": "UTC", **variables}
+    return kept | {"PYTHONPATH": str(PACKAGE_ROOT), "TZ": "UTC", **variables}
 
 
 class Server(Program):

@@ -13,12 +13,14 @@ import sys
 import traceback
 import warnings
 from collections.abc import Callable
+from importlib.util import find_spec
 from pathlib import Path
 
 from support.processes.programs import Program
 from support.waiting import DEADLINE, read_some, waitpid
 
 TESTS = Path(__file__).resolve().parents[2]
+PACKAGE_ROOT = Path(find_spec("velocity").origin).parents[1]  # the source tree or site-packages
 ACK = struct.Struct("<I")
 
 

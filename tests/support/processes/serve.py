@@ -5,6 +5,7 @@ from __future__ import annotations
 import signal
 import subprocess
 import sys
+from collections.abc import Sequence
 from pathlib import Path
 from urllib.parse import urlencode
 
@@ -20,7 +21,9 @@ HOST = "127.0.0.1"
 class ServeProcess:
     """`transport` is unix, tcp or tls, and `config` is TOML. Clients pass `url` to `from_url`."""
 
-    def __init__(self, directory: Path, transport: str, config: str = "") -> None:
+    def __init__(
+        self, directory: Path, transport: str, config: str = "", flags: Sequence[str] = ()
+    ) -> None:
         if transport == "unix":
             address, self.url = f"unix:{directory}/socket", f"velocity://?socket={directory}/socket"
         else:
@@ -28,7 +31,7 @@ class ServeProcess:
             self.url = f"velocity://{address}"
         (directory / "server.toml").write_text(config)
         self._command = [*VELOCITY, "serve", "-d", directory / "data", "--listen", address]
-        self._command += ["--config", directory / "server.toml"]
+        self._command += ["--config", directory / "server.toml", *flags]
         if transport == "tls":
             make_certificates(str(directory / "tls"), {"app": [HOST]})
             names = {"ca": "ca.pem", "cert": "app.pem", "key": "app.key"}

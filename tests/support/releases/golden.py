@@ -1,20 +1,12 @@
-"""Write golden/format1.tar.gz: a small database of format version 1 with every kind of value and record.
-
-Run once per format version: python tests/golden/make_golden.py. The file is never made again: what it holds must be
-readable by every later version. `expected()` is what a reader must find.
-"""
+"""The contents of the golden directory, which has every kind of value and record of format 1."""
 
 from __future__ import annotations
 
-import shutil
-import sys
-import tarfile
-import tempfile
 from datetime import datetime, timedelta, timezone
-from pathlib import Path
 
-HERE = Path(__file__).resolve().parent
-ARCHIVE = HERE / "format1.tar.gz"
+from support.releases.archives import STORES
+
+ARCHIVE = STORES / "format-1" / "golden.tar.gz"
 SCHEMA = {
     "name": "described",
     "strict": True,
@@ -128,30 +120,3 @@ def fill(db) -> None:
     db.drop_collection("dropped")
     db.compact()
     history.update("after compaction", {"n": 2})
-
-
-def anonymous(member: tarfile.TarInfo) -> tarfile.TarInfo:
-    member.uid = member.gid = member.mtime = 0
-    member.uname = member.gname = ""
-    return member
-
-
-def main() -> None:
-    sys.path[:0] = [str(HERE.parent.parent)]
-    import velocity
-
-    if ARCHIVE.exists():
-        sys.exit(f"{ARCHIVE} exists: a golden file is made once")
-    directory = Path(tempfile.mkdtemp()) / "format1"
-    with velocity.open(directory, storage_mode="persistent") as db:
-        fill(db)
-    with tarfile.open(ARCHIVE, "w:gz") as archive:
-        for path in sorted(directory.iterdir()):
-            if path.name != "LOCK":
-                archive.add(path, f"format1/{path.name}", filter=anonymous)
-    shutil.rmtree(directory.parent)
-    print(f"{ARCHIVE}: {ARCHIVE.stat().st_size} bytes")
-
-
-if __name__ == "__main__":
-    main()

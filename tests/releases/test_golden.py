@@ -8,11 +8,11 @@ import shutil
 import tarfile
 
 import pytest
-from golden import make_golden
 
 import velocity
 from support.crash.disk import UNCHANGING, Disk, synced, watched, write_files
 from support.crash.power_loss import power_loss
+from support.releases.golden import ARCHIVE, SCHEMA, expected, fill
 from support.same import same
 from support.store import Store, contents
 from velocity import ConsistencyError, Schema, SchemaError, UniqueError
@@ -20,7 +20,7 @@ from velocity import ConsistencyError, Schema, SchemaError, UniqueError
 
 @pytest.fixture
 def golden(durable_mode, tmp_path):
-    with tarfile.open(make_golden.ARCHIVE) as archive:
+    with tarfile.open(ARCHIVE) as archive:
         for member in archive.getmembers():
             assert member.isfile()
             target = tmp_path / member.name
@@ -32,7 +32,7 @@ def golden(durable_mode, tmp_path):
 
 
 def check_contents(db):
-    wanted = make_golden.expected()
+    wanted = expected()
     assert db.list_collections() == sorted(wanted)
     for name, documents in wanted.items():
         found = contents(db[name])
@@ -64,7 +64,7 @@ def test_expiry_consistency_levels_and_timestamps(golden):
 
 def test_schema_and_indexes(golden):
     described = golden.open()["described"]
-    assert described.schema == Schema.from_dict(make_golden.SCHEMA)
+    assert described.schema == Schema.from_dict(SCHEMA)
     assert [(index.name, index.unique) for index in described.indexes] == [
         ("mail_1_unique", True),
         ("age_1", False),
@@ -121,9 +121,9 @@ def test_first_open_survives_a_crash_at_any_point(golden, tmp_path):
 
 
 def test_current_version_writes_the_same_contents(durable):
-    """The script still writes what the golden file holds."""
+    """The calls that wrote the golden directory still produce its contents."""
     with durable.open() as db:
-        make_golden.fill(db)
+        fill(db)
         check_contents(db)
     durable.close()
     check_contents(durable.open())

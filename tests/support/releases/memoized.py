@@ -1,0 +1,58 @@
+"""Repeats the calls whose results are cached in the store `memoize`."""
+
+from __future__ import annotations
+
+from datetime import datetime, timezone
+from decimal import Decimal
+
+import velocity
+from support.releases.manifests import fingerprint
+from velocity.py import colonyos
+
+COLLECTIONS = ("results", "keyed")
+MOMENT = datetime(2024, 2, 29, 12, 30, tzinfo=timezone.utc)
+# Positional and keyword arguments whose cache keys depend only on the standard library.
+STABLE_CALLS = {
+    "nothing": ((), {}),
+    "text": (("tea",), {}),
+    "1": ((1,), {}),
+    "1.0": ((1.0,), {}),
+    "True": ((True,), {}),
+    "'1'": (("1",), {}),
+    "None and bytes": ((None, b"\0\xff"), {}),
+    "named": (("tea",), {"currency": "EUR", "amount": 2}),
+    "not ASCII": (("é日本",), {}),
+    "text of 200": (("x" * 195,), {}),
+    "text of 201": (("x" * 196,), {}),
+    "list": (([1, "two"],), {}),
+    "tuple": (((1, "two"),), {}),
+    "dict": (({"a": [1, {"b": None}]},), {"named": [1]}),
+    "time": ((MOMENT,), {}),
+    "decimal": ((Decimal("2.50"),), {}),
+}
+
+
+def unstable_calls(db: velocity.VelocityDB) -> dict[str, tuple]:
+    """Return calls that may be recomputed, because their keys name modules that can move."""
+    return {
+        "a Document": ((db["users"]["ada"],), {}),
+        "a Consistency": ((velocity.Consistency.STRONG,), {}),
+        "a Query": ((velocity.Query("users", limit=1),), {}),
+        "a Colony": ((colonyos.Colony(name="dev"),), {}),
+    }
+
+
+def check_results(db: velocity.VelocityDB, expected: dict) -> None:
+    computed = set()
+
+    def function(*args, **kwargs):
+        computed.add(name)
+        return None if name == "nothing" else {"of": name, "values": (1, 2.5, b"\0", MOMENT, None)}
+
+    plain = db.memoize(collection="results")(function)
+    keyed = db.memoize(
+        collection="keyed", ttl=100 * 365 * 86400, key=lambda *args, **kwargs: [args, kwargs]
+    )(function)
+    for name, (args, kwargs) in (STABLE_CALLS | unstable_calls(db)).items():
+        assert fingerprint([plain(*args, **kwargs), keyed(*args, **kwargs)]) == expected[name]
+    assert not computed & STABLE_CALLS.keys()
