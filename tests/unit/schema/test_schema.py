@@ -64,7 +64,7 @@ def test_to_dict_and_back():
 
 
 fields = st.fixed_dictionaries(
-    {"type": st.sampled_from(list(FieldType.__members__.values()))},
+    {"type": st.sampled_from(list(FieldType))},
     optional={"required": st.booleans(), "indexed": st.booleans(), "unique": st.booleans()},
 )
 
@@ -258,7 +258,5 @@ def test_unsupported_dataclasses_are_rejected(hint, default, why):
         Schema.from_model(model)
 
 
-def test_iteration_omits_the_native_field_types():
-    assert len(FieldType) == 8 and next(reversed(FieldType)) is FieldType.OBJECT
-    omitted = set(FieldType.__members__.values()) - set(FieldType)
-    assert omitted == {FieldType("decimal"), FieldType["DATE"], FieldType.NAIVE_TIME}
+def test_iteration_yields_the_native_field_types_last():
+    assert list(FieldType)[8:] == [FieldType.DECIMAL, FieldType.DATE, FieldType.NAIVE_TIME]

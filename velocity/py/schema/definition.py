@@ -28,7 +28,7 @@ FIELDS_MAX = 1000
 
 
 # The core numbers the types in this order.
-_NUMBERS = {type: number for number, type in enumerate(FieldType.__members__.values())}
+_NUMBERS = {type: number for number, type in enumerate(FieldType)}
 _NATIVE = (FieldType.DECIMAL, FieldType.DATE, FieldType.NAIVE_TIME)
 _FLAGS = ("required", "indexed", "unique", "fulltext")
 

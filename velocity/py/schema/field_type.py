@@ -2,30 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from enum import Enum, EnumMeta
-from itertools import islice
-from typing import Any
+from enum import Enum
 
 
-class _WithoutNativeTypes(EnumMeta):
-    """Programs that iterate over the types expect each to be valid in any collection."""
-
-    def __len__(cls) -> int:
-        return list(cls.__members__).index("DECIMAL")
-
-    def __iter__(cls) -> Iterator[Any]:
-        return islice(cls.__members__.values(), len(cls))
-
-    def __reversed__(cls) -> Iterator[Any]:
-        return iter(list(cls)[::-1])
-
-
-class FieldType(str, Enum, metaclass=_WithoutNativeTypes):
+class FieldType(str, Enum):
     """The type of a schema field.
 
     A type can also be given by name, in any case: `"int"` or `"INT"`. The last three require a
-    collection with `native_types=True`, and iteration omits them. `__members__` has all types.
+    collection with `native_types=True`.
 
     Attributes:
         STRING: A `str`.
