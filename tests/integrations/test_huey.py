@@ -110,6 +110,9 @@ def test_a_delayed_task_reaches_a_worker_without_the_scheduler(new_huey, monkeyp
 
 def test_the_scheduler_does_not_remove_due_tasks(huey):
     huey.add_schedule(huey.task()(echo).s(1, eta=datetime(2000, 1, 1)))
+    consumer = huey.create_consumer(scheduler_interval=60)
+    consumer.stop_flag.set()  # the scheduler does not sleep after its iteration
+    consumer._create_scheduler().loop()
     assert (huey.read_schedule(), huey.scheduled_count()) == ([], 1)
     assert work(huey) == 1
 
@@ -321,11 +324,29 @@ def test_a_committed_task_is_not_retried_for_a_result_that_cannot_be_pickled(hue
 
 def test_an_argument_for_the_next_task_that_cannot_be_pickled_makes_a_dead_job(new_huey):
     huey = new_huey(results=False)
-    first = huey.task(name="unpicklable")(lambda: threading.Lock())
+
+    @huey.task(context=True)
+    def first(task):
+        task.on_complete.extend_data(threading.Lock())
+
     huey.enqueue(first.s().then(huey.task()(echo)))
     with pytest.raises(TypeError, match="pickle"):
         work(huey)
     assert counted(huey.storage.queue) == {"dead": 1}
+
+
+def test_a_result_for_the_next_task_that_cannot_be_pickled_is_reported(new_huey):
+    huey = new_huey(results=False)
+    first = huey.task(name="unpicklable")(lambda: threading.Lock())
+    huey.enqueue(first.s().then(huey.task()(echo)).error(huey.task(name="handler")(echo)))
+    if Version(version("huey")) < Version("3.6.1"):
+        with pytest.raises(TypeError, match="pickle"):
+            work(huey)
+        assert counted(huey.storage.queue) == {"dead": 1}
+    else:  # Huey treats it as an error of the task
+        work(huey)
+        assert "pickle" in str(work(huey))
+        assert counted(huey.storage.queue) == {}
 
 
 def test_several_consumers_enqueue_a_periodic_task_once(new_huey):

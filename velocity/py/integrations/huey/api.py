@@ -58,7 +58,9 @@ class VelocityHuey(framework.HookedHuey):
         else:
             running = executing.get()
             previous = running if running is not None and task is running.on_complete else task
-            self.storage.enqueue(*self._prepare(task), previous.receipt)
+            # Code that wraps the storage's method may accept only Huey's own arguments.
+            replaced = [] if previous.receipt is None else [previous.receipt]
+            self.storage.enqueue(*self._prepare(task), *replaced)
             previous.receipt = None
         if not self.results:
             return None
@@ -94,6 +96,16 @@ class VelocityHuey(framework.HookedHuey):
         if timestamp is None and self._is_queued:
             return []
         return super().read_schedule(timestamp)
+
+    def enqueue_scheduled(self, timestamp: datetime | None = None) -> Any:
+        """Enqueue and return the tasks that are due at `timestamp` (Huey 3.6.1 or newer).
+
+        Without one, as the consumer calls it, there are none. Huey's own version removes the tasks
+        before it enqueues them, so a crash in between would lose them.
+        """
+        if timestamp is None and self._is_queued:
+            return []
+        return super().enqueue_scheduled(timestamp)
 
     def read_periodic(self, timestamp: datetime | None) -> Any:
         """Return the periodic tasks of a minute.
