@@ -209,3 +209,36 @@ def test_asyncio(scratch):
             assert await queue.paused("mail")
 
     run_async(main())
+
+
+def test_iterators_are_read_like_lists(queue, model):
+    def results(jobs, of):
+        def held():
+            return {"$and": of([{"state": "held"}]), "state": {"$in": of(["held", "lease"])}}
+
+        page = jobs.find(held(), sort=of([of(["due", 1])]), limit=1, fields=of(["due"]))
+        return [
+            rows(page),
+            page.total,
+            jobs.count({"due": {"$in": of([model["large"]["due"]])}}),
+            jobs.aggregate(of([{"$count": "n"}])),
+            jobs.aggregate([{"$match": held()}, {"$count": "n"}]),
+        ]
+
+    assert results(queue.jobs, iter) == results(model, list)
+
+
+@pytest.mark.parametrize("method", ["aggregate", "aggregate_cursor"])
+def test_an_invalid_stage_is_reported_with_its_own_number(queue, model, method):
+    for pipeline in (
+        [{"$match": {"state": {"$bad": 1}}}],
+        [{"$match": {"due": {"$bad": 1}}}],
+        [{"$limit": 0}],
+        [{"$limit": 1}, {"$bad": 1}],
+        [{"$match": {}}, {"$unionWith": "jobs"}, {"$set": {"a": {"$bad": 1}}}],
+    ):
+        with pytest.raises(velocity.QueryError) as expected:
+            model.aggregate(pipeline)
+        with pytest.raises(velocity.QueryError) as raised:
+            list(getattr(queue.jobs, method)(pipeline))
+        assert str(raised.value) == str(expected.value)

@@ -255,6 +255,11 @@ def _acquire(collection: Collection, spec: Any, converted: bool = False) -> _Pip
     return pipeline
 
 
+def check_stages(collection: Collection, pipeline: Any) -> None:
+    """Raise QueryError for the first invalid stage, without running any."""
+    _Collections(collection).compile(plain_pipeline(collection, pipeline))
+
+
 def aggregate(collection: Collection, pipeline: Any) -> list[Fields]:
     """Run a pipeline and return its results."""
     compiled = _acquire(collection, pipeline)

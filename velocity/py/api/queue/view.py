@@ -6,6 +6,7 @@ import inspect
 import re
 import sys
 from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
 from dataclasses import replace
 from functools import cache, partial
 from types import SimpleNamespace
@@ -15,6 +16,7 @@ from velocity._core.document import Document
 from velocity._core.engine import QueryResult, check_write
 from velocity._core.errors import NotFoundError, QueryError
 from velocity._core.filter import Filter
+from velocity._core.limits import checked
 from velocity._core.usage import forwarder
 from velocity.py.api.backend import DocumentScan
 from velocity.py.api.bulk import id_list
@@ -72,13 +74,15 @@ class JobsView(ProxyCollection):
         signature = _signature(name)
         given = signature.bind(self, *args, **kwargs).arguments
         del given["self"]
+        if "filter" in signature.parameters or "pipeline" in given:
+            _read_iterators(given)
         if name in _RESTRICTED:
             return _RESTRICTED[name](jobs, **given)
         if given.get("pipeline") is not None:
-            given["pipeline"] = _pipeline(jobs, given["pipeline"], given.get("consistency"))
-        elif "filter" in signature.parameters:
+            return _aggregate(jobs, method, given)
+        if "filter" in signature.parameters:
             return _query(jobs, method, given)
-        elif _is_hidden(jobs, given.get("id")):
+        if _is_hidden(jobs, given.get("id")):
             return _write_to_hidden(jobs, name, given)
         return method.invoke(jobs, **given)
 
@@ -89,6 +93,23 @@ def _signature(name: str) -> inspect.Signature:
 
 
 # --- by filter ---
+
+
+def _read_iterators(given: dict[str, Any]) -> None:
+    """Replace the iterators in a query with lists, as a client does when it sends them."""
+    for name in given.keys() & {"filter", "sort", "fields", "pipeline"}:
+        with suppress(RecursionError):  # the collection rejects such nesting
+            given[name] = _listed(given[name])
+
+
+def _listed(value: Any) -> Any:
+    if isinstance(value, dict):
+        return {name: _listed(item) for name, item in value.items()}
+    if type(value) in (list, tuple):
+        return type(value)([_listed(item) for item in value])
+    if isinstance(value, Iterator):
+        return [_listed(item) for item in checked(value)]
+    return value
 
 
 def _only_jobs(
@@ -126,6 +147,21 @@ def _query(jobs: Collection, method: Method, given: dict[str, Any]) -> Any:
         page._set_staleness(result.staleness)
         return page
     return result
+
+
+def _aggregate(jobs: Collection, method: Method, given: dict[str, Any]) -> Any:
+    """Call a method that takes a pipeline. An invalid stage has its number in the caller's list."""
+    try:
+        stages = _pipeline(jobs, given["pipeline"], given.get("consistency"))
+        return method.invoke(jobs, **{**given, "pipeline": stages})
+    except QueryError:
+        from velocity.py.api.aggregation import check_stages
+
+        try:
+            check_stages(jobs, given["pipeline"])
+        except QueryError as error:
+            raise error from None
+        raise
 
 
 def _pipeline(jobs: Collection, pipeline: Any, consistency: Level) -> Any:
