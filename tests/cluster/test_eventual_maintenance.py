@@ -136,3 +136,19 @@ def test_a_removed_schema_is_not_enforced_on_any_node(cluster):
     one["users"].put("last", {})
     eventually(lambda: "last" in two["users"])
     assert two["users"].put("new", {"plan": 5}) == 1
+
+
+def test_writes_that_win_over_the_fill_get_the_defaults(cluster):
+    one, two, _ = cluster.nodes.values()
+    ids = [f"{n:04}" for n in range(6000)]
+    updated = ids[::10]
+    one.create_collection("c", consistency="eventual").put_many(dict.fromkeys(ids, OLD))
+    eventually(lambda: len(two["c"]) == len(ids))
+    with ThreadPoolExecutor(1) as pool:
+        evolving = pool.submit(one["c"].evolve, SCHEMA)
+        eventually(lambda: "plan" in two["c"][ids[0]])  # later rewrites are on their way
+        two["c"].update_where({"_id": {"$in": updated}}, {"$inc": {"n": 1}})
+        evolving.result(DEADLINE)
+    for db in cluster.nodes.values():
+        eventually(lambda db=db: db["c"].count({"n": 1}) == len(updated))
+        eventually(lambda db=db: db["c"].count({"plan": "free"}) == len(ids))

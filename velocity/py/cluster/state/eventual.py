@@ -23,6 +23,7 @@ from velocity._core.errors import (
     MemoryLimitError,
     NotFoundError,
     SchemaError,
+    UnavailableError,
     collection_dropped_error,
 )
 from velocity._core.suggestions import similar
@@ -56,6 +57,8 @@ from velocity.py.schema.definition import Schema
 logger = logging.getLogger("velocity")
 
 NUMBERS = "numbers"  # the document with the numbers of the collections
+REFILLS_MAX = 8  # passes of `evolve` after the first
+REFILL_DELAY = 0.5  # seconds for other nodes to send the writes that have won over a pass
 
 Layout = dict[str, tuple[int, bytes]]  # by name: the number on all nodes, the metadata
 
@@ -199,11 +202,14 @@ class EventualBackend(EmbeddedBackend):
         """Validate this node's documents, replicate the schema, and fill in its defaults."""
         reject_unique(collection.name, schema)
         self.catch_up()
-        self._evolve(direct(collection), schema)
+        has_changed = self._evolve(direct(collection), schema)
         wait_until_sent(self.own, self._config.timeout)  # the next evolve may be on another node
+        if has_changed and not self.alone:
+            self._refill(direct(collection))
 
     @uninterrupted
-    def _evolve(self, collection: EmbeddedCollection, schema: Schema | None) -> None:
+    def _evolve(self, collection: EmbeddedCollection, schema: Schema | None) -> bool:
+        """Return whether any document has changed."""
         before = read_metadata(collection)
         evolve.replace_schema(collection, schema)
         try:
@@ -212,9 +218,21 @@ class EventualBackend(EmbeddedBackend):
             evolve.replace_schema(collection, stored_schema(before))
             change_metadata(collection, lambda m: _replace(m, "filling", before.get("filling")))
             raise
-        if schema is not None:
+        with evolve.filling():
+            return schema is not None and self._fill(collection)
+
+    def _refill(self, collection: EmbeddedCollection) -> None:
+        """Fill the writes of other nodes that have won over a pass, until a pass finds none."""
+        for _ in range(REFILLS_MAX):
+            time.sleep(REFILL_DELAY)
+            try:
+                self.catch_up()
+            except UnavailableError:  # the schema is in effect, and no more writes can arrive
+                return
             with evolve.filling():
-                self._fill(collection)
+                if not self.rewriter(collection).fill(all_ids(collection)):
+                    return
+            wait_until_sent(self.own, self._config.timeout)
 
     def resume_fills(self) -> None:
         """Complete each `evolve` that a crash or an error has interrupted."""
@@ -225,9 +243,10 @@ class EventualBackend(EmbeddedBackend):
                 if read_metadata(collection).get("filling"):
                     self._fill(collection)
 
-    def _fill(self, collection: EmbeddedCollection) -> None:
-        self.rewriter(collection).fill(all_ids(collection))
+    def _fill(self, collection: EmbeddedCollection) -> bool:
+        has_changed = self.rewriter(collection).fill(all_ids(collection))
         change_metadata(collection, lambda m: m.pop("filling", None))
+        return has_changed
 
     def rewriter(self, collection: EmbeddedCollection) -> Rewriter:
         """Return the only means by which maintenance may change a collection's documents."""

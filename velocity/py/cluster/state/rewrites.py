@@ -36,11 +36,16 @@ class Rewriter(NamedTuple):
     own: EmbeddedCollection  # has the markers
     node: str
 
-    def fill(self, ids: Iterable[str]) -> None:
-        """Apply the schema's defaults and conversions. Raises SchemaError."""
+    def fill(self, ids: Iterable[str]) -> bool:
+        """Apply the schema's defaults and conversions. Return whether any document has changed.
+
+        Raises SchemaError.
+        """
         remaining = iter(ids)
+        has_changed = False
         while batch := list(islice(remaining, BATCH_SIZE)):
-            self.rewrite(batch, self._filled)
+            has_changed |= self.rewrite(batch, self._filled)
+        return has_changed
 
     def _filled(self, document: Document) -> Mapping[str, Any] | None:
         fields = document.to_dict()
