@@ -69,7 +69,7 @@ cdef class Limits:
     cdef double seconds
     cdef str remedy
     cdef bint nested, entered
-    cdef long thread         # that has entered them
+    cdef unsigned long thread  # that has entered them
     cdef list callbacks
 
     def __cinit__(self, timeout=None, *, memory=None, str remedy=None, bint nested=True):

@@ -86,6 +86,7 @@ static int decode_shaped(decoder *d, const uint8_t *p, const uint8_t *end, uint3
     uint32_t numbers[SHAPE_FIELDS_MAX];
     const uint8_t *values[SHAPE_FIELDS_MAX], *ends[SHAPE_FIELDS_MAX];
     vel_shaped shaped;
+    if (!count || count > SHAPE_FIELDS_MAX) return 0;
     for (uint32_t i = 0; i < count; i++) {
         p = varint_read(p, end, &numbers[i]);
         if (!p || !numbers[i] || numbers[i] > d->name_count) return 0;
@@ -112,10 +113,7 @@ static PyObject *decode_fields(decoder *d, const uint8_t *p, const uint8_t *end)
     PyObject *dict = NULL;
     p = varint_read(p, end, &count);
     if (!p) return malformed("invalid field count");
-    if (count && count <= SHAPE_FIELDS_MAX) {
-        int done = decode_shaped(d, p, end, count, &dict);
-        if (done) return dict;
-    }
+    if (decode_shaped(d, p, end, count, &dict)) return dict;
     return decode_many(d, p, end, count);
 }
 
