@@ -1,32 +1,36 @@
 # All targets use the virtual environment .venv, created from PYTHON (3.10 or newer). They require
-# a C compiler. The core is built in place, and rebuilt only when its sources change.
+# a C compiler. The core is built in place, incrementally.
 
 PYTHON ?= python3
 VENV := .venv
 PY := $(VENV)/bin/python
 PIP := $(PY) -m pip --disable-pip-version-check -q
+PINS := .ci/pins/current.txt
+PIP_INSTALL := $(PIP) install --constraint $(PINS)
 JOBS := $(shell getconf _NPROCESSORS_ONLN 2>/dev/null || echo 1)
 # Some tests mostly wait for subprocesses, so use one more worker than there are CPUs.
 export PYTEST_XDIST_AUTO_NUM_WORKERS ?= $(shell expr $(JOBS) + 1)
 PYTEST := $(PY) -m pytest -n auto --dist worksteal
 # Install without the extensions: an editable install would recompile them from scratch every time.
-INSTALL := VELOCITY_EXTENSIONS= $(PIP) install --no-build-isolation -e
-SOURCES := setup.py $(shell find velocity/_core -name '*.[ch]' -o -name '*.pyx' -o -name '*.px[di]')
-BUILT := build/.built
+INSTALL := VELOCITY_EXTENSIONS= $(PIP_INSTALL) --no-build-isolation -e
+# The profile of the in-place build. See docs/internals/building.md.
+VELOCITY_BUILD ?= development
 comma := ,
 # Runs a command, and shows its output only if it fails.
 quietly = output=$$($(1) 2>&1) || { printf '%s\n' "$$output" >&2; exit 1; }
 # Container images often set this. Each of the tests' many interpreters would recompile the package.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: build demo cluster-demo sharded-demo colonyos-demo test test-all test-sharded large-copy large-workflow test-workers test-integrations conformance handles crash debug asan tsan oldest newest freethreaded coverage analyze fuzz soak soak-frameworks soak-cluster replacing procedures upgrade simulate bench lint portability docs wheel sdist clean
+.PHONY: build demo cluster-demo sharded-demo colonyos-demo test test-all test-sharded large-copy large-workflow test-workers test-integrations conformance handles crash debug asan tsan oldest newest freethreaded coverage analyze fuzz soak soak-frameworks soak-cluster replacing procedures upgrade simulate bench lint portability docs pins wheel sdist clean
 
-build: $(BUILT)
+build: $(VENV)/.base
+	@VELOCITY_BUILD=$(VELOCITY_BUILD) $(PY) setup.py -q build_ext --inplace -j $(JOBS)
 
-$(VENV)/.base: pyproject.toml
+$(VENV)/.base: pyproject.toml $(PINS)
 	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 10) and "Python 3.10 or newer is required")'
+	@echo "Installing the build tools in $(VENV)."
 	@$(call quietly,$(PYTHON) -m venv $(VENV))
-	@$(call quietly,$(PIP) install --upgrade pip "setuptools>=77" "cython>=3.1" "cyclonedx-python-lib>=11" wheel)
+	@$(call quietly,$(PIP_INSTALL) --no-compile pip setuptools cython cyclonedx-python-lib)
 	@$(call quietly,$(INSTALL) .)
 	@touch $@
 
@@ -48,38 +52,23 @@ $(VENV)/.colonyos: $(VENV)/.base
 	@$(call quietly,$(INSTALL) ".[colonyos]" pycolonies)
 	@touch $@
 
-# The tasks of Celery's own tests use a Redis client.
-$(VENV)/.redis: $(VENV)/.base
-	@$(call quietly,$(PIP) install "redis>=5")
-	@touch $@
-
 $(VENV)/.dev: $(VENV)/.test
 	@$(call quietly,$(INSTALL) ".[dev]")
 	@touch $@
 
-$(VENV)/.zig: $(VENV)/.base
-	@$(call quietly,$(PIP) install "ziglang>=0.14")
-	@touch $@
-
-$(VENV)/.uv $(VENV)/.gcovr: $(VENV)/.%: $(VENV)/.base
-	@$(call quietly,$(PIP) install $*)
+# The dependency group `tools`. The tasks of Celery's own tests use a Redis client.
+$(VENV)/.gcovr $(VENV)/.redis $(VENV)/.uv $(VENV)/.ziglang: $(VENV)/.%: $(VENV)/.base
+	@$(call quietly,$(PIP_INSTALL) $*)
 	@touch $@
 
 # The databases that `make bench` compares with. Unavailable ones are skipped.
 $(VENV)/.peers: $(VENV)/.dev
-	$(PY) -m bench.peers.install
+	PIP_CONSTRAINT=$(PINS) $(PY) -I bench/peers/install.py
 	@touch $@
 
 $(VENV)/.docs: $(VENV)/.base
 	@$(call quietly,$(INSTALL) ".[docs]")
 	@touch $@
-
-# The marker has the build's start time, so files edited during a build are rebuilt next time.
-$(BUILT): $(SOURCES) | $(VENV)/.base
-	@mkdir -p build && touch $@.begun
-	@echo "Compiling the core; this takes a few minutes."
-	@$(call quietly,$(PY) setup.py -q build_ext --inplace -j $(JOBS))
-	@mv $@.begun $@
 
 demo: build
 	@$(PY) -m velocity demo $(ARGS)
@@ -200,13 +189,14 @@ upgrade: build $(VENV)/.test $(VENV)/.mongodb build/release-0.1.0/.built build/r
 		$(SHARDED) tests/mongodb/test_old_clients.py $(ARGS)
 
 # A debug build, because it compiles faster.
-build/release-%/.built:
+build/release-%/.built: | $(VENV)/.base
 	rm -rf $(@D) && mkdir -p $(@D)
 	git archive -o $(@D)/source.tar $(COMMIT_$*)
 	tar -xf $(@D)/source.tar -C $(@D)
-	$(PYTHON) -m venv $(@D)/.venv
+	$(PYTHON) -m venv --without-pip $(@D)/.venv
 	@echo "Compiling release $*; this takes a few minutes."
-	@$(call quietly,VELOCITY_DEBUG=1 $(@D)/.venv/bin/python -m pip install "./$(@D)[cluster]")
+	@$(call quietly,VELOCITY_DEBUG=1 $(PIP) --python $(@D)/.venv install \
+		--constraint $(PINS) --build-constraint $(PINS) "./$(@D)[cluster]")
 	@touch $@
 
 # Runs fault-injection simulations of a cluster on all CPUs. See docs/internals/replication.md.
@@ -219,7 +209,8 @@ simulate: build $(VENV)/.test
 build/porcupine: $(wildcard tests/porcupine/*)
 	cd tests/porcupine && go build -o ../../$@ .
 
-bench: build wheel $(VENV)/.peers
+bench: $(VENV)/.peers
+	@$(MAKE) --no-print-directory build VELOCITY_BUILD=release
 	$(PY) -m bench.report $(ARGS)
 
 lint: build $(VENV)/.dev
@@ -229,17 +220,21 @@ lint: build $(VENV)/.dev
 	$(VENV)/bin/lint-imports --no-cache
 
 # Checks that the core compiles for macOS and Linux with musl. See docs/internals/testing.md.
-portability: build $(VENV)/.zig
+portability: build $(VENV)/.ziglang
 	$(PY) tools/check_portability.py
 
 # Builds the documentation site in build/site. Warnings are errors.
 docs: build $(VENV)/.docs
 	NO_MKDOCS_2_WARNING=1 $(VENV)/bin/mkdocs build --strict --quiet $(ARGS)
 
+# Updates the pinned versions after a change of the requirements. ARGS=--upgrade takes the newest.
+pins:
+	tools/pin-versions.sh $(ARGS)
+
 # Removes build/lib* first, because stale files there would end up in the wheel.
 wheel: $(VENV)/.base
 	rm -rf dist build/lib*
-	$(PIP) wheel --no-build-isolation --no-deps -w dist .
+	VELOCITY_BUILD=release $(PIP) wheel --no-build-isolation --no-deps -w dist .
 
 sdist: $(VENV)/.base
 	rm -rf dist/*.tar.gz

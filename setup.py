@@ -1,21 +1,28 @@
 """Builds the C core. Metadata is in pyproject.toml.
 
 Environment variables:
-  VELOCITY_DEBUG=1            assertions on every invariant, -O1 at most, debug symbols
+  VELOCITY_BUILD=release      the build profile (also: development; default: source)
+  VELOCITY_DEBUG=1            the profile debug instead, with assertions on every invariant
   VELOCITY_SANITIZE=address   -fsanitize=address,undefined (also: thread)
   VELOCITY_EXTENSIONS=a,b     build only these extensions (empty: none)
   VELOCITY_REPOSITORY=URL     the GitHub repository, for the links in the package metadata
 """
 
+import filecmp
+import hashlib
+import json
 import os
 import re
+import shutil
 import subprocess
 import sys
 import sysconfig
 import time
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Callable
+from concurrent.futures import Future, ThreadPoolExecutor, as_completed
 from datetime import datetime, timezone
 from pathlib import Path
+from typing import NamedTuple
 
 if sys.platform in ("win32", "cygwin", "msys"):
     sys.exit(
@@ -27,9 +34,10 @@ import Cython
 from setuptools import Extension, setup
 from setuptools.command.bdist_wheel import bdist_wheel
 from setuptools.command.build_ext import build_ext
-from setuptools.modified import newer_group
 
 CORE = "velocity/_core"
+GENERATED = "build/generated"  # Cython's output
+PROGRESS_SECONDS = 5
 
 # The layers of the core. Each uses only those before it. An extension is one .pyx file plus the C
 # files of some layers. `engine` is the database; the others allow parts to be tested and measured
@@ -74,54 +82,70 @@ TESTING = "velocity._core.testing."  # built in the source tree only, never into
 # Their Cython code runs in every call.
 HOT = ("velocity._core.engine", "velocity._core.document", "velocity._core.instances")
 DEVELOPMENT_EXTRAS = {"bench", "dev", "docs", "libraries", "peers", "test"}
+
+
+class Profile(NamedTuple):
+    """The optimization flags of a kind of build."""
+
+    core: list[str]  # for the C files and the link
+    hot: list[str]  # added for Cython's output of the HOT extensions
+    cold: list[str]  # added for Cython's other output
+
+
+# The core has many small files. Inlining across them (LTO) makes a put about 20% faster.
+LTO = "-flto" if sys.platform == "darwin" else "-flto=auto"  # on all cores
+# Debug line tables would be half of the wheel. Symbols stay, for perf.
+OPTIMIZED = ["-O3", "-g0", LTO, "-fno-plt"]
+# Cython's output is most of the code, and gains least from optimization.
+BASIC = ["-O1", "-fno-lto", "-w"]  # -O1 reports initialized values as uninitialized
+ASSERTIONS = ["-UNDEBUG", "-DVEL_DEBUG", "-Werror=unused-result"]
+PROFILES = {
+    "release": Profile(OPTIMIZED, hot=[], cold=BASIC),
+    "source": Profile(OPTIMIZED, hot=BASIC, cold=BASIC),
+    "development": Profile(["-O2", "-g0", "-fno-plt"], hot=["-Og", "-w"], cold=["-O0"]),
+    "debug": Profile(["-O1", "-g", *ASSERTIONS], hot=["-O0"], cold=["-O0"]),
+}
+BUILD = "debug" if os.environ.get("VELOCITY_DEBUG") else os.environ.get("VELOCITY_BUILD", "source")
+if BUILD not in PROFILES:
+    sys.exit(f"VELOCITY_BUILD must be one of {', '.join(PROFILES)}, got {BUILD!r}")
+SANITIZER = os.environ.get("VELOCITY_SANITIZE")
+BUILD_NAME = f"{BUILD}-{SANITIZER}" if SANITIZER else BUILD
 DIRECTIVES = {
     "language_level": "3",
     "binding": False,
     "embedsignature": True,
     "embedsignature.format": "clinic",  # the format that inspect.signature parses
     "freethreading_compatible": True,
-    "boundscheck": bool(os.environ.get("VELOCITY_DEBUG")),
+    "boundscheck": BUILD == "debug",
     "wraparound": False,
 }
+C_FLAGS = [
+    "-std=gnu11",
+    "-fvisibility=hidden",
+    "-ffp-contract=off",  # fused multiply-add would round differently on Arm than on x86-64
+    "-Wall",
+    "-Wextra",
+    "-Wno-unused-parameter",
+    "-Werror=incompatible-pointer-types",
+]
 
 
-def compile_flags():
-    flags = [
-        "-std=gnu11",
-        "-fvisibility=hidden",
-        "-ffp-contract=off",  # fused multiply-add would round differently on Arm than on x86-64
-        "-Wall",
-        "-Wextra",
-        "-Wno-unused-parameter",
-        "-Werror=incompatible-pointer-types",
-    ]
-    sanitize = os.environ.get("VELOCITY_SANITIZE")
-    if os.environ.get("VELOCITY_DEBUG"):
-        flags += ["-O1", "-g", "-UNDEBUG", "-DVEL_DEBUG", "-Werror=unused-result"]
-    else:
-        flags += ["-O3", "-g0"]
-    if sanitize:
-        kinds = "address,undefined" if sanitize == "address" else sanitize
-        flags += [f"-fsanitize={kinds}", "-fno-omit-frame-pointer", "-g"]
-        # gcc warns at each fence that ThreadSanitizer does not model it.
-        flags += ["-Wno-tsan"] if sanitize == "thread" else []
-        return flags, [f"-fsanitize={kinds}"]
-    if os.environ.get("VELOCITY_DEBUG"):
-        return flags, []
-    # The core has many small files. Inlining across them (LTO) makes a put about 20% faster.
-    # There are no debug line tables, which would be half of the wheel. Symbols stay, for perf.
-    lto = "-flto" if sys.platform == "darwin" else "-flto=auto"  # on all cores
-    return [*flags, lto, "-fno-plt"], [lto, "-O3"]
+def build_flags() -> list[str]:
+    """Return the flags of the profile and the sanitizer, for both the compiler and the linker."""
+    flags = list(PROFILES[BUILD].core)
+    if SANITIZER:
+        kinds = "address,undefined" if SANITIZER == "address" else SANITIZER
+        flags += [f"-fsanitize={kinds}", "-fno-omit-frame-pointer", "-fno-lto", "-g"]
+    if SANITIZER == "thread":
+        flags += ["-Wno-tsan"]  # gcc warns at each fence that ThreadSanitizer does not model it
+    return flags
 
 
-def generated_flags(extension):
-    """Return the flags for Cython's output, which takes twice as long to compile with -O3. Only
-    the hot extensions gain from that: with -O2, a put needs 4% more instructions.
-    """
+def generated_flags(extension: Extension) -> list[str]:
+    """Return the flags for Cython's output."""
     # GCC needs 15 seconds to check the indentation of the engine's file.
     flags = [*extension.extra_compile_args, "-Wno-misleading-indentation"]
-    if "-O3" in flags and extension.name not in HOT:
-        flags += ["-O1", "-fno-lto", "-w"]  # -O1 reports initialized values as uninitialized
+    flags += PROFILES[BUILD].hot if extension.name in HOT else PROFILES[BUILD].cold
     if "-g" in flags:
         flags += ["-g1"]  # line tables suffice for stack traces, and tracking variables is slow
     return flags
@@ -130,11 +154,9 @@ def generated_flags(extension):
 def extensions():
     named = os.environ.get("VELOCITY_EXTENSIONS", ",".join(EXTENSIONS))
     selected = [name for name in named.split(",") if name]
-    compile_args, link_args = compile_flags()
-    macros = [("CYTHON_USE_TYPE_SPECS", "0")]
+    macros = [("CYTHON_USE_TYPE_SPECS", "0"), ("VEL_BUILD", f'"{BUILD_NAME}"')]
     if sysconfig.get_config_var("Py_GIL_DISABLED"):
         macros.append(("VEL_FREE_THREADED", "1"))
-    headers = sorted(str(p) for end in ("h", "pxd", "pxi") for p in Path(CORE).rglob(f"*.{end}"))
     return [
         Extension(
             f"velocity._core.{name}",
@@ -145,11 +167,10 @@ def extensions():
                 ),
             ],
             include_dirs=[CORE],
-            depends=headers,
             define_macros=macros,
             libraries=["m", "dl"] if name == "engine" and sys.platform == "linux" else ["m"],
-            extra_compile_args=compile_args,
-            extra_link_args=[*link_args, "-pthread"],
+            extra_compile_args=[*C_FLAGS, *build_flags()],
+            extra_link_args=[*build_flags(), "-pthread"],
         )
         for name in selected
     ]
@@ -176,69 +197,150 @@ def metadata():
     }
 
 
+def digest(path: str | Path) -> str:
+    return hashlib.sha256(Path(path).read_bytes()).hexdigest()
+
+
+class BuildCache:
+    """Skips a build step whose settings, inputs and output are unchanged since it last ran.
+
+    OUTPUT.json records them. Files are compared by content, because copies and checkouts change
+    modification times in both directions.
+    """
+
+    def __init__(self) -> None:
+        # Read before any step, so that a file edited during this build is outdated in the next.
+        patterns = "*.[ch]", "*.pyx", "*.px[di]"
+        sources = [path for pattern in patterns for path in Path(CORE).rglob(pattern)]
+        self.digests = {str(path): digest(path) for path in sources if path.is_file()}
+        self.has_missed = False
+
+    def update(self, output: str, settings: list[str], step: Callable[[], list[str]]) -> None:
+        """Call `step` if necessary. It writes `output`, and returns the paths of its inputs."""
+        record = Path(f"{output}.json")
+        if self.is_current(output, settings, record):
+            return
+        self.has_missed = True
+        record.parent.mkdir(parents=True, exist_ok=True)
+        Path(output).unlink(missing_ok=True)  # otherwise setuptools compares modification times
+        paths = [*map(os.path.normpath, step()), output]
+        self.digests[output] = digest(output)
+        # The settings name the versions of Python and Cython, which stand for their own headers.
+        files = {path: self.digests[path] for path in paths if path in self.digests}
+        record.write_text(json.dumps({"settings": settings, "files": files}))
+
+    def is_current(self, output: str, settings: list[str], record: Path) -> bool:
+        try:
+            last = json.loads(record.read_text())
+            self.digests[output] = digest(output)
+        except (FileNotFoundError, ValueError):  # never built, or interrupted
+            return False
+        return last["settings"] == settings and last["files"].items() <= self.digests.items()
+
+
 class BuildExtensions(build_ext):
     """Builds on all CPUs, and compiles each C file once for all extensions that contain it."""
 
     def finalize_options(self):
         super().finalize_options()
         if self.inplace:
-            # Keeps in-place builds, which may be debug builds, out of wheels.
+            # Keeps the test-only extensions out of wheels.
             self.build_lib = str(Path("build", "inplace"))
         else:
             self.extensions = [e for e in self.extensions or () if not e.name.startswith(TESTING)]
 
     def build_extensions(self):
-        outdated = [e for e in self.extensions if self.force or self.is_outdated(e)]
-        outdated.sort(key=lambda e: -len(e.sources))  # the engine takes longest, so it starts first
+        self.directory = Path(self.build_temp, BUILD_NAME)  # so that profiles can alternate
+        if self.force:
+            for directory in (self.directory, GENERATED):
+                shutil.rmtree(directory, ignore_errors=True)
+        self.cache = BuildCache()
+        self.versions = [sys.version, compiler_version(self.compiler.compiler_so)]
         objects, links = {}, []
         pool = ThreadPoolExecutor(self.parallel or os.cpu_count())
         try:
-            # Jobs start in order, so a link job waits only for jobs that have started.
-            for extension in outdated:
+            # Jobs start in order, so a link job waits only for jobs that have started. The engine
+            # takes longest, so it starts first.
+            for extension in sorted(self.extensions, key=lambda e: -len(e.sources)):
                 for source in extension.sources:
                     if source not in objects:
                         objects[source] = pool.submit(self.compile, source, extension)
                 links.append(pool.submit(self.link, extension, objects))
-            for link in links:
-                link.result()
+            self.show_progress([*objects.values(), *links])
         finally:
             pool.shutdown(cancel_futures=True)
 
-    def is_outdated(self, extension):
-        inputs = [*extension.sources, *extension.depends]
-        return newer_group(inputs, self.get_ext_fullpath(extension.name))
+    def show_progress(self, jobs: list[Future]) -> None:
+        """Wait for the jobs, and raise the first error. An up-to-date build prints nothing."""
+        printed = time.monotonic()
+        for count, job in enumerate(as_completed(jobs), 1):
+            job.result()
+            is_due = time.monotonic() - printed >= PROGRESS_SECONDS or count == len(jobs)
+            if is_due and self.cache.has_missed:
+                print(f"Building the core ({BUILD_NAME}): {count}/{len(jobs)}", file=sys.stderr)
+                printed = time.monotonic()
 
-    def compile(self, source, extension):
+    def cythonize(self, source: str) -> str:
+        """Translate a Cython file to C in a new process, since Cython is not thread-safe."""
+        output = str(Path(GENERATED, source).with_suffix(".c"))
+        directives = ",".join(f"{name}={value}" for name, value in DIRECTIVES.items())
+        arguments = ["-I.", "--depfile", "-X", directives, source, "-o", output]
+
+        def step() -> list[str]:
+            subprocess.run([sys.executable, "-m", "cython", *arguments], check=True)
+            return Path(f"{output}.dep").read_text().split()
+
+        self.cache.update(output, [Cython.__version__, *arguments], step)
+        return output
+
+    def compile(self, source: str, extension: Extension) -> str:
         """Compile a C or Cython file, and return the path of the object file."""
         flags = extension.extra_compile_args
         if source.endswith(".pyx"):
-            source, flags = cythonize(source), generated_flags(extension)
-        [compiled] = self.compiler.compile(
-            [source],
-            output_dir=self.build_temp,
-            macros=extension.define_macros,
-            include_dirs=extension.include_dirs,
-            extra_postargs=flags,
-        )
-        return compiled
+            source, flags = self.cythonize(source), generated_flags(extension)
+        output = Path(self.directory, source).with_suffix(".o")
 
-    def link(self, extension, objects):
-        self.compiler.link_shared_object(
-            [objects[source].result() for source in extension.sources],
-            self.get_ext_fullpath(extension.name),
-            libraries=self.get_libraries(extension),
-            extra_postargs=extension.extra_link_args,
-        )
+        def step() -> list[str]:
+            self.compiler.compile(
+                [source],
+                output_dir=str(self.directory),
+                extra_postargs=[*flags, "-MMD"],
+                macros=extension.define_macros,
+                include_dirs=extension.include_dirs,
+            )
+            return output.with_suffix(".d").read_text().split()
+
+        macros = repr([*self.compiler.macros, *extension.define_macros])
+        settings = [*self.versions, *self.compiler.compiler_so, *flags, macros]
+        self.cache.update(str(output), settings, step)
+        return str(output)
+
+    def link(self, extension: Extension, objects: dict[str, Future]) -> None:
+        inputs = [objects[source].result() for source in extension.sources]
+        output = str(self.directory / self.get_ext_filename(extension.name))
+        libraries, flags = self.get_libraries(extension), extension.extra_link_args
+
+        def step() -> list[str]:
+            self.compiler.link_shared_object(
+                inputs, output, libraries=libraries, extra_postargs=flags
+            )
+            return inputs
+
+        self.cache.update(output, [*self.compiler.linker_so, *inputs, *libraries, *flags], step)
+        self.copy_file(output, self.get_ext_fullpath(extension.name))
+
+    def copy_file(self, source: str, target: str, **_: object) -> None:
+        """Replace an extension that differs, atomically, since other processes may import it."""
+        if not os.path.exists(target) or not filecmp.cmp(source, target, shallow=False):
+            Path(target).parent.mkdir(parents=True, exist_ok=True)
+            os.replace(shutil.copy(source, f"{target}.partial"), target)
 
 
-def cythonize(source):
-    """Translate a Cython file to C in a new process, since Cython is not thread-safe."""
-    generated = Path("build", "generated", source).with_suffix(".c")
-    generated.parent.mkdir(parents=True, exist_ok=True)
-    directives = ",".join(f"{name}={value}" for name, value in DIRECTIVES.items())
-    command = [sys.executable, "-m", "cython", "-I.", "-X", directives, source, "-o", generated]
-    subprocess.run(command, check=True)
-    return str(generated)
+def compiler_version(command: list[str]) -> str:
+    try:
+        return subprocess.run([*command, "--version"], capture_output=True, text=True).stdout
+    except FileNotFoundError:
+        sys.exit(f"The C compiler {command[0]} was not found. Install it, or set CC to another")
 
 
 def dependencies(distribution):

@@ -17,14 +17,14 @@ END
 chmod +x "$python"
 "${install[@]}" setuptools cython cyclonedx-python-lib
 
-# The copy keeps its extensions and the modification times, so an unchanged core is not rebuilt.
+# The copy keeps its object files, so an unchanged core is not rebuilt.
 mkdir -p "$copy"
-find "$copy" -type f ! -name '*.so' -delete
+rm -rf "$copy"/{velocity,dist,build/lib*}
 tar -cf - --exclude='*.so' --exclude=__pycache__ LICENSE README.md pyproject.toml setup.py velocity |
     tar -xf - -C "$copy"
 cd "$copy"
 # Only setup.py is emulated. The compiler and Cython, which it starts, run natively.
-CC=aarch64-linux-gnu-gcc "$python" - "$venv/bin/python" << END
+VELOCITY_BUILD=release CC=aarch64-linux-gnu-gcc "$python" - "$venv/bin/python" << END
 import sys
 from setuptools import build_meta
 sys.executable = sys.argv[1]

@@ -28,6 +28,7 @@ FLAGS = (
     "-g0",
     "-O0",
     "-DCYTHON_USE_TYPE_SPECS=0",
+    '-DVEL_BUILD="release"',
     "-fno-sanitize=undefined",
     "-I",
     CORE,

@@ -40,7 +40,7 @@ asan)
     export LSAN_OPTIONS=print_suppressions=0:suppressions=$root/tools/lsan.supp
     ;;
 tsan)
-    export VELOCITY_SANITIZE=thread
+    export VELOCITY_BUILD=development VELOCITY_SANITIZE=thread
     preload=(libtsan.so)
     export TSAN_OPTIONS=halt_on_error=1:suppressions=$root/tools/tsan.supp
     ;;
@@ -59,7 +59,7 @@ oldest | newest | freethreaded)
     ;;
 esac
 
-# Copy the files with their modification times, so that only changed files are rebuilt.
+# The copy keeps its object files, so only changed files are rebuilt.
 mkdir -p "$copy"
 find "$copy" \( -path "$copy/build" -o -path "$copy/.venv" \) -prune \
     -o -type f ! -name '*.so' -exec rm -f {} +

@@ -3,17 +3,18 @@
 #
 #   tools/test-environment.sh oldest|newest|freethreaded
 #
-# Environment: INTERPRETER (conda-forge's), EXTRAS (those that the tests use, separated by commas).
+# Environment: INTERPRETER (conda-forge's), EXTRAS (those that the tests use, separated by commas),
+# UV_CONSTRAINT (none; a file of pinned versions).
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 extras=test,search,libraries,mongodb resolution=highest
 case ${1:-} in
-oldest) package=python=3.10 resolution=lowest-direct ;;
+oldest) package=python=3.10.22 resolution=lowest-direct ;;
 newest) package=python=3.15 ;;
-freethreaded) package=python-freethreading=3.14 extras=test,files,metrics,tracing ;;
+freethreaded) package=python-freethreading=3.14.3 extras=test,files,metrics,tracing ;;
 *)
-    sed -n '2,6s/^# \{0,1\}//p' "$0" >&2
+    sed -n '2,7s/^# \{0,1\}//p' "$0" >&2
     exit 2
     ;;
 esac
@@ -25,7 +26,7 @@ if [ ! -x "$venv/bin/python" ]; then
 fi
 make --no-print-directory -s .venv/.uv
 # The requirements of the build are resolved together with the others.
-sed -n 's/^requires = \["\(.*\)"\]$/\1/p' pyproject.toml | sed 's/", "/ /g' | tr ' ' '\n' |
+tools/build-requirements.sh |
     .venv/bin/uv pip compile -q --python "$venv" --resolution "$resolution" \
         --extra "${EXTRAS:-$extras}" pyproject.toml - > "$venv/requirements.txt"
 .venv/bin/uv pip sync -q --python "$venv" "$venv/requirements.txt"

@@ -12,6 +12,7 @@ T = TypeVar("T")
 _Objects = Sequence[Mapping[str, Any]]
 
 AFTER: bytes
+BUILD: str  # the build profile (setup.py)
 """An index key with this suffix sorts after all entries that begin with the key."""
 
 @final

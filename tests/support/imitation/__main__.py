@@ -51,7 +51,7 @@ def tree_for_macos(build: Path) -> Path:
     ignored = shutil.ignore_patterns(".*", "build", "dist", "*.so", "__pycache__")
     shutil.copytree(ROOT, tree, ignore=ignored)
     shutil.copy(HERE / "darwin_site.py", tree / "sitecustomize.py")
-    [objects] = build.glob(f"build/temp.*{sys.implementation.cache_tag}*")
+    [objects] = build.glob(f"build/temp.*{sys.implementation.cache_tag}*/debug")
     layers = [
         object_for_macos(source)
         if source.parent.name == "platform"
