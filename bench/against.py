@@ -12,7 +12,6 @@ import shutil
 import statistics
 import subprocess
 import sys
-import zipfile
 from pathlib import Path
 
 from bench.harness.command import ROOT, progress
@@ -46,7 +45,7 @@ def built(commit: str) -> Path:
     subprocess.run(
         [sys.executable, "setup.py", "-q", "build", "--build-lib", "new", "-j", "2"],
         cwd=tree,
-        env=environment,
+        env=environment | {"VELOCITY_BUILD": "release"},
         check=True,
         stdout=sys.stderr,
     )
@@ -58,15 +57,6 @@ def built(commit: str) -> Path:
 def library_of(version: str) -> Path:
     """Like `built`, but also accepts a directory that has a built package."""
     return Path(version).absolute() if Path(version, "velocity").is_dir() else built(version)
-
-
-def unpacked_wheel() -> Path:
-    """Unpack the wheel that `make bench` built. The in-place build may be a debug build."""
-    (wheel,) = (ROOT / "dist").glob("*.whl")
-    library = BUILDS / "tree.lib"
-    shutil.rmtree(library, ignore_errors=True)
-    zipfile.ZipFile(wheel).extractall(library)
-    return library
 
 
 class Version:
@@ -114,7 +104,7 @@ def compared(before: Version, now: Version, row: str, rounds: int) -> tuple[floa
 
 def compare(commit: str, rounds: int, parts: str) -> str:
     """Return the table and the regressions, for the rows whose name contains one of *parts*."""
-    before, now = Version(built(commit)), Version(unpacked_wheel())
+    before, now = Version(built(commit)), Version(ROOT)
     known = set(before.rows())
     names = [name for name in now.rows() if name in known]
     names = [name for name in names if any(part in name for part in parts.split(","))]

@@ -12,10 +12,15 @@ import pytest
 
 import velocity
 from bench.harness import baselines
+from bench.harness.command import require_release_build
 from bench.harness.data import pairs
 from bench.harness.timing import Case
 
 MODES = ("memory-only", "memory-first", "hybrid", "persistent")
+
+
+def pytest_configure() -> None:
+    require_release_build()
 
 
 @pytest.fixture(scope="session")

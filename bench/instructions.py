@@ -4,7 +4,7 @@
 
 OTHER is a commit, or a directory that contains a built `velocity` package. Callgrind counts the
 instructions between two marks that the program sets. Only the calling thread is compared, because
-background threads run on timers. Both versions must be optimized builds for this interpreter.
+background threads run on timers. Both versions must be release builds for this interpreter.
 """
 
 import os

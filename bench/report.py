@@ -20,7 +20,7 @@ from typing import Any
 
 from bench import against, page
 from bench.harness import machine
-from bench.harness.command import add_directory, progress
+from bench.harness.command import add_directory, progress, require_release_build
 from bench.harness.section import Section, SkippedError
 from bench.peers.registry import add_stores
 from bench.sections import SECTIONS, SUMMARIZED
@@ -191,6 +191,7 @@ def run_sections(options: argparse.Namespace) -> list[str]:
 
 def main(arguments: list[str] | None = None) -> int:
     options = parse(arguments)
+    require_release_build()
     if options.against:
         print(against.compare(options.against, options.rounds, options.rows))
         return 0

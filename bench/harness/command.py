@@ -9,6 +9,8 @@ from contextlib import contextmanager
 from importlib.machinery import ModuleSpec
 from pathlib import Path
 
+from velocity._core import engine
+
 ROOT = Path(__file__).parents[2]  # the repository
 
 Progress = Callable[[str], None]
@@ -18,9 +20,19 @@ def progress(line: str) -> None:
     print(f"{time.strftime('%H:%M:%S')} {line}", file=sys.stderr, flush=True)
 
 
+def require_release_build() -> None:
+    """Exit unless the core has the flags of the published wheels."""
+    if engine.BUILD != "release":
+        sys.exit(
+            f"benchmarks require a release build, got a {engine.BUILD} build. "
+            "Run `make build VELOCITY_BUILD=release`"
+        )
+
+
 def parser_for(
     module: ModuleSpec, doc: str, count: int | None = 1_000_000
 ) -> argparse.ArgumentParser:
+    require_release_build()
     parser = argparse.ArgumentParser(
         prog=f"python -m {module.name}", description=doc.split("\n")[0]
     )

@@ -11,6 +11,7 @@ from importlib.metadata import PackageNotFoundError, version
 from pathlib import Path
 
 import velocity
+from velocity._core import engine
 
 
 def _first(path: str, prefix: str) -> str:
@@ -85,5 +86,5 @@ def description(directory: Path) -> str:
     return (
         f"- Hardware: {processor()}, {os.cpu_count()} CPUs, {memory_gib()} GiB of memory.\n"
         f"- Software: {platform.system()} {kernel}, {filesystem(directory)}, {python()}, "
-        f"VelocityDB {velocity.__version__}."
+        f"VelocityDB {velocity.__version__} ({engine.BUILD} build)."
     )

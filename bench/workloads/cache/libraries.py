@@ -22,6 +22,7 @@ from statistics import fmean, median
 from typing import Any, NamedTuple
 
 import velocity
+from bench.harness.command import require_release_build
 from bench.harness.data import Access, Zipf, document, document_id, pairs
 from bench.harness.rounds import Rounds
 from bench.harness.tables import VELOCITY, counted, latency_cell, table
@@ -184,6 +185,7 @@ def libraries_table(results: Results) -> str:
 
 
 def main(arguments: list[str] | None = None) -> None:
+    require_release_build()
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     add = parser.add_argument
     add("--memory", default=MEMORY, help="VelocityDB's max_memory (default: %(default)s)")

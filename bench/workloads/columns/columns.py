@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 import velocity
-from bench.harness.command import add_rounds, progress
+from bench.harness.command import add_rounds, progress, require_release_build
 from bench.harness.data import Fields, document, pairs
 from bench.harness.tables import VELOCITY, latency_cell, table
 from bench.harness.timing import Samples, WrongAnswerError, collector_off
@@ -157,6 +157,7 @@ def columns_table(rows: list[Row], count: int) -> str:
 
 
 def main(arguments: list[str] | None = None) -> None:
+    require_release_build()
     parser = argparse.ArgumentParser(
         prog="python -m bench.workloads.columns.columns", description=__doc__.split("\n")[0]
     )

@@ -17,6 +17,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 import velocity
+from bench.harness.command import require_release_build
 from bench.harness.data import document, document_id
 
 CHUNK = 1_000  # operations whose arguments are built before they are timed
@@ -75,6 +76,7 @@ def read_between_writes(users: velocity.Collection, count: int) -> Pauses:
 
 
 def main() -> None:
+    require_release_build()
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     add = parser.add_argument
     add("--documents", type=int, default=2_000_000, help="documents to load (default: %(default)s)")
