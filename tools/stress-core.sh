@@ -11,18 +11,23 @@ cd "$(dirname "$0")/.."
 
 rounds=${1:-3000}
 out=build/stress-core
+rm -rf "$out"
 mkdir -p "$out"
 data=$(mktemp -d -p "$([ -w /dev/shm ] && echo /dev/shm || echo "$out")")
 trap 'rm -rf "$data"' EXIT
 
 # -Wno-tsan: gcc warns at each fence that ThreadSanitizer does not model it.
+compiler=("${CC:-gcc}" -std=gnu11 -O1 -g1 -fsanitize=thread -fno-omit-frame-pointer -Wall -Wextra
+    -Wno-unused-parameter -Wno-tsan -DVEL_DEBUG -DVEL_FREE_THREADED=1 -Ivelocity/_core)
+
 build() {
-    "${CC:-gcc}" -std=gnu11 -O1 -g -fsanitize=thread -fno-omit-frame-pointer -Wall -Wextra \
-        -Wno-unused-parameter -Wno-tsan -DVEL_DEBUG -DVEL_FREE_THREADED=1 "${@:2}" \
-        -Ivelocity/_core tests/stress/core_*.c $(find velocity/_core -name '*.c' ! -name 'py*') \
-        -o "$out/$1" -pthread -lm
+    "${compiler[@]}" "${@:2}" tests/stress/core_*.c "$out"/velocity/_core/*/*.o -o "$out/$1" \
+        -pthread -lm
 }
 
+for layer in velocity/_core/*/; do mkdir -p "$out/$layer"; done
+find velocity/_core -name '*.c' ! -name 'py*' |
+    xargs -P "$(getconf _NPROCESSORS_ONLN)" -I {} "${compiler[@]}" -c {} -o "$out/{}.o"
 build canary -DCANARY
 if "$out/canary" "$data/canary" 300 > "$out/canary.log" 2>&1 ||
     ! grep -q 'data race' "$out/canary.log"; then

@@ -4,7 +4,7 @@ set -euo pipefail
 root=$(cd "$(dirname "$0")/.." && pwd)
 
 if ! command -v initdb > /dev/null && ! compgen -G "/usr/lib/postgresql/*/bin/initdb" > /dev/null; then
-    "$root/tools/install-conda.sh" postgres "postgresql>=15"
+    "$root/tools/install-conda.sh" postgres postgresql=18.6
     PATH=$PATH:$root/build/postgres/bin
 fi
 exec "$@"

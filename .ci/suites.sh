@@ -1,0 +1,108 @@
+# shellcheck shell=bash disable=SC2034,SC2154
+# The stages of both .ci/gate and .ci/search. Each installs what it needs. The scripts define:
+#
+#   sample N      prints the option that selects the cases: one in N, or all
+#   pinned NAME   prints the variable that selects the packages: those of .ci/pins/NAME.txt, or any
+
+keep_going=true
+stages=(
+    debug cluster procedures upgrade crash conformance conditions growth replicated
+    mongodb mongodb_shared simulation asan tsan oldest freethreaded
+)
+
+programs=(tools/with-chromium.sh tools/with-postgres.sh)
+sharded=(env PYTHONPATH=tests tools/with-mongodb.sh .venv/bin/python -m support.mongodb)
+mongodb_tests=(tests/mongodb --ignore=tests/mongodb/test_old_clients.py)  # `make upgrade` runs that
+core_tests=(tests/{conformance,crash,embedded,fuzz,language,property,queues,regress,served,stress,unit/core})
+# The extras in pyproject.toml omit packages that have no wheels for an interpreter.
+without_wheels='--expect-skip=could not import|is not installed|No module named'
+
+prepare() {
+    run make build .venv/.dev "$@"
+}
+
+# The cases that `make test` omits, with all assertions. Other stages have the remainder.
+stage_debug() {
+    run make .venv/.dev
+    run tools/install-debian.sh fish libssl-dev zsh
+    run "${programs[@]}" tools/with-mongodb.sh tools/test-build.sh debug -q --modes=rest \
+        --ignore=tests/{cluster,procedures,crash,conditions,growth,docs}
+}
+
+stage_cluster() {
+    run tools/test-build.sh debug -q --modes=rest tests/cluster -n $((2 * cpus + 1))
+}
+
+stage_procedures() {
+    prepare
+    suite tests/procedures --ignore=tests/procedures/test_{rolling_upgrade,old_queue_clients,old_native_types,old_placement,old_workflows}.py
+}
+
+stage_upgrade() {
+    run make upgrade ARGS=-q
+}
+
+stage_crash() {
+    run tools/install-debian.sh bindfs btrfs-progs runsc xfsprogs
+    run tools/test-build.sh debug -q tests/crash
+}
+
+# Each case on one backend.
+stage_conformance() {
+    prepare
+    suite tests/conformance --backend="traced,$unreplicated,sqlite" --ignore=tests/conformance/test_differential.py
+    suite tests/embedded --backend=traced,served,shared "$(sample 4)"
+}
+
+stage_conditions() {
+    prepare
+    suite tests/conditions "$(sample 4)"
+    for condition in cold restarted busy full; do
+        suite tests/conformance --backend="embedded,$unreplicated" --condition=$condition "$(sample 16)"
+    done
+}
+
+stage_growth() {
+    prepare
+    suite tests/growth
+}
+
+stage_replicated() {
+    prepare
+    suite tests/embedded --backend="$replicated" "$(sample 4)"
+}
+
+stage_mongodb() {
+    prepare
+    run "${sharded[@]}" "${pytest[@]}" "${mongodb_tests[@]}" "$(sample 4)"
+}
+
+stage_mongodb_shared() {
+    prepare
+    run "${sharded[@]}" "${pytest[@]}" tests/conformance tests/colonyos --backend=mongodb "$(sample 16)"
+    run "${sharded[@]}" "${pytest[@]}" tests/conformance/writes --backend=mongodb-unsharded "$(sample 16)"
+}
+
+stage_simulation() {
+    run make simulate SCHEDULES=2000 SEED="$seed"
+    run .venv/bin/python -m velocity simulate --replicas --schedules 40 --seed "$seed"
+}
+
+stage_asan() {
+    run tools/with-chromium.sh tools/test-build.sh asan -q --modes=some "${core_tests[@]}" "$(sample 4)"
+}
+
+stage_tsan() {
+    run make tsan ARGS="-q $(sample 4)"
+}
+
+# The oldest CPython, with the lowest declared version of each dependency.
+stage_oldest() {
+    run "${programs[@]}" env "$(pinned oldest)" tools/test-build.sh oldest -q --modes=some "$(sample 4)"
+}
+
+stage_freethreaded() {
+    local tests=(env "$(pinned current)" tools/test-build.sh freethreaded -q "$without_wheels")
+    run "${programs[@]}" "${tests[@]}" --modes=some --ignore=tests/stress "$(sample 4)"
+    run "${tests[@]}" tests/stress
+}
