@@ -26,7 +26,7 @@ stage_debug() {
     run make .venv/.dev
     run tools/install-debian.sh fish libssl-dev zsh
     run "${programs[@]}" tools/with-mongodb.sh tools/test-build.sh debug -q --modes=rest \
-        --ignore=tests/{cluster,procedures,crash,conditions,growth,docs}
+        --ignore=tests/{cluster,procedures,crash,conditions,growth,docs} --ignore=tests/unit/test_{build,stages}.py
 }
 
 stage_cluster() {

@@ -1,4 +1,4 @@
-"""The seed of the random tests. .ci/full sets a new one for each run."""
+"""The seed of the random tests. .ci/search sets a new one for each run."""
 
 import os
 

@@ -1,4 +1,4 @@
-"""Finds the tests that the stages of .ci/run and .ci/full omit, from the commands that they print.
+"""Finds the tests that the stages of the CI scripts omit, from the commands that they print.
 
 As a program, it collects every test once. Its input maps names to lists of commands, as JSON. For
 each name, it writes the omitted tests to the file that its argument names.

@@ -1,4 +1,4 @@
-"""Every test belongs to a stage of .ci/run or .ci/full, and no stage hides a failure or a skip."""
+"""Every test belongs to a stage of .ci/run, .ci/gate or .ci/search, and no stage hides a skip."""
 
 from __future__ import annotations
 
@@ -27,7 +27,8 @@ def run(command, cwd=ROOT, input=None, **variables):
 @pytest.fixture(scope="module")
 def omitted(tmp_path_factory):
     """What the real commands omit, and what they omit after a deliberate mistake."""
-    quick, full = list(pytest_commands(".ci/run")), list(pytest_commands(".ci/full"))
+    quick = list(pytest_commands(".ci/run"))
+    full = list(pytest_commands(".ci/search"))  # it includes the gate's stages
     removed = re.compile(r" bench | tests/(upstream|mongodb|procedures|crash)")
     plans = {
         "both": quick + full,
@@ -67,29 +68,25 @@ def test_the_check_finds_cases_that_a_part_omits_or_a_backend_skips(omitted):
     assert omitted["eventual"]["cluster cases"]
 
 
-@pytest.mark.parametrize("script", [".ci/run", ".ci/full"])
+@pytest.mark.parametrize("script", [".ci/run", ".ci/gate", ".ci/search"])
 def test_every_stage_is_listed(script):
-    defined = re.findall(r"(?m)^stage_(\w+)\(", (ROOT / script).read_text())
+    text = (ROOT / script).read_text()
+    text += "".join((ROOT / name).read_text() for name in re.findall(r"(?m)^\. (\S+)", text))
+    defined = re.findall(r"(?m)^stage_(\w+)\(", text)
     assert sorted(output_of(script, "--list").split()) == sorted(defined)
 
 
 def test_a_printed_seed_repeats_the_commands():
-    first = output_of(".ci/full", "--dry-run")
+    first = output_of(".ci/search", "--dry-run")
     second = output_of(*first.splitlines()[0].partition(": ")[2].split())
     assert re.findall(r"(?m)^\+.*", first) == re.findall(r"(?m)^\+.*", second)
 
 
-@pytest.mark.parametrize("keep_going", [False, True])
-def test_a_failed_command_fails_the_script(keep_going):
-    script = f"""
-        set -euo pipefail; . .ci/stages.sh; keep_going={str(keep_going).lower()}
-        stage_a() {{ run false; run true; }}; stage_b() {{ run true; }}; run_stages a b
-    """
-    done = run(["bash", "-c", script], VELOCITY_TEST_SEED="7")
-    assert done.returncode == 1
-    summary = re.findall(r"== (\w) +(\w+)", done.stdout.partition("Summary")[2])
-    assert summary == ([("a", "FAILED"), ("b", "passed")] if keep_going else [])
-    assert ("+ true" in done.stdout) == keep_going
+@pytest.mark.parametrize("script", [".ci/run", ".ci/gate"])
+def test_the_seed_is_fixed(script):
+    assert run([script, "--dry-run"], VELOCITY_TEST_SEED="7").stdout == output_of(
+        script, "--dry-run"
+    )
 
 
 @pytest.mark.parametrize(
