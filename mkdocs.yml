@@ -207,5 +207,6 @@ nav:
       - internals/design-decisions.md
       - internals/formats.md
       - internals/wire-protocol.md
+      - internals/building.md
       - internals/testing.md
       - contributing.md

@@ -7,6 +7,10 @@ on:
   schedule:
     - cron: "17 2 * * 6"
   workflow_dispatch:
+    inputs:
+      script:
+        type: choice
+        options: [gate, search]
   workflow_call:  # by wheels.yml, before publishing
 
 permissions:
@@ -19,14 +23,14 @@ jobs:
       commands: ${{ steps.list.outputs.commands }}
     steps:
       - uses: actions/checkout@v7
-      - name: List .ci/run, and the stages of .ci/full for schedules, manual runs and tags
+      - name: List .ci/run, and the stages of the gate for a tag or of the search for a schedule
         id: list
         shell: bash
         env:
-          FULL: ${{ github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' || github.ref_type == 'tag' }}
+          SCRIPT: ${{ inputs.script || (github.ref_type == 'tag' && 'gate') || (github.event_name == 'schedule' && 'search') || '' }}
         run: |
           echo .ci/run > commands
-          [ "$FULL" = false ] || .ci/full --list | sed 's|^|.ci/full |' >> commands
+          [ -z "$SCRIPT" ] || ".ci/$SCRIPT" --list | sed "s|^|.ci/$SCRIPT |" >> commands
           echo "commands=$(jq -Rnc '[inputs]' commands)" >> "$GITHUB_OUTPUT"
 
   check:
@@ -63,4 +67,5 @@ jobs:
             build/coverage-report
             build/fuzz/found
             build/porcupine.html
+            build/results
           if-no-files-found: ignore
