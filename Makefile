@@ -82,7 +82,7 @@ sharded-demo: build $(VENV)/.mongodb
 colonyos-demo: build $(VENV)/.colonyos
 	@$(PY) -m examples.colonyos_site
 
-# The tests that are not marked slow, each in half of its storage modes and cases.
+# The tests that are not marked slow, each in a sample of its storage modes and cases.
 test: build $(VENV)/.test
 	$(PYTEST) --modes=some $(ARGS)
 

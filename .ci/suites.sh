@@ -13,7 +13,7 @@ stages=(
 programs=(tools/with-chromium.sh tools/with-postgres.sh)
 sharded=(env PYTHONPATH=tests tools/with-mongodb.sh .venv/bin/python -m support.mongodb)
 mongodb_tests=(tests/mongodb --ignore=tests/mongodb/test_old_clients.py)  # `make upgrade` runs that
-core_tests=(tests/{conformance,crash,embedded,fuzz,language,property,queues,regress,served,stress,unit/core})
+core_tests=(tests/{conformance,crash,embedded,fuzz,language,property,queues,regress,releases,served,stress,unit/core})
 # The extras in pyproject.toml omit packages that have no wheels for an interpreter.
 without_wheels='--expect-skip=could not import|is not installed|No module named'
 
