@@ -231,9 +231,8 @@ docs: build $(VENV)/.docs
 pins:
 	tools/pin-versions.sh $(ARGS)
 
-# Removes build/lib* first, because stale files there would end up in the wheel.
 wheel: $(VENV)/.base
-	rm -rf dist build/lib*
+	rm -rf dist
 	VELOCITY_BUILD=release $(PIP) wheel --no-build-isolation --no-deps -w dist .
 
 sdist: $(VENV)/.base

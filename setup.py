@@ -209,9 +209,8 @@ class BuildCache:
     """
 
     def __init__(self) -> None:
-        # Read before any step, so that a file edited during this build is outdated in the next.
-        patterns = "*.[ch]", "*.pyx", "*.px[di]"
-        sources = [path for pattern in patterns for path in Path(CORE).rglob(pattern)]
+        # Read before any step, to detect files that are edited during the build.
+        sources = [p for p in Path(CORE).rglob("*") if {".so", ".pyc"}.isdisjoint(p.suffixes)]
         self.digests = {str(path): digest(path) for path in sources if path.is_file()}
         self.has_missed = False
 
@@ -227,7 +226,8 @@ class BuildCache:
         self.digests[output] = digest(output)
         # The settings name the versions of Python and Cython, which stand for their own headers.
         files = {path: self.digests[path] for path in paths if path in self.digests}
-        record.write_text(json.dumps({"settings": settings, "files": files}))
+        if all(digest(path) == before for path, before in files.items()):
+            record.write_text(json.dumps({"settings": settings, "files": files}))
 
     def is_current(self, output: str, settings: list[str], record: Path) -> bool:
         try:
@@ -394,6 +394,13 @@ def sbom(distribution):
 
 class BuildWheel(bdist_wheel):
     """Adds the SBOM to the wheel, at the location that PEP 770 specifies."""
+
+    def run(self) -> None:
+        if not self.skip_build:
+            # Otherwise the wheel would contain the modules of earlier builds that no longer exist.
+            library = self.get_finalized_command("build").build_lib
+            shutil.rmtree(Path(library, "velocity"), ignore_errors=True)
+        super().run()
 
     def write_wheelfile(self, wheelfile_base, *args, **more):
         super().write_wheelfile(wheelfile_base, *args, **more)

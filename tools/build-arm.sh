@@ -19,7 +19,7 @@ chmod +x "$python"
 
 # The copy keeps its object files, so an unchanged core is not rebuilt.
 mkdir -p "$copy"
-rm -rf "$copy"/{velocity,dist,build/lib*}
+rm -rf "$copy"/{velocity,dist}
 tar -cf - --exclude='*.so' --exclude=__pycache__ LICENSE README.md pyproject.toml setup.py velocity |
     tar -xf - -C "$copy"
 cd "$copy"

@@ -4,6 +4,7 @@ import os
 import shutil
 import subprocess
 import sys
+import zipfile
 from pathlib import Path
 
 import pytest
@@ -89,6 +90,33 @@ def test_an_edit_recompiles_only_its_users_even_with_an_older_time(tree, name):
     os.utime(path, (1, 1))
     assert tree.rebuilt() == {"probe.o"}
     assert tree.probe() == "2"
+
+
+def test_an_edit_during_a_build_can_be_undone(tree):
+    compiler = tree.root / "editing-cc"
+    edit = "echo '#define PROBE 5' > velocity/_core/base/probe.h"
+    compiler.write_text(f'#!/bin/sh\ncase "$EDIT $*" in 1*/probe.c*) {edit};; esac\nexec cc "$@"')
+    compiler.chmod(0o755)
+    header = tree.core / "base/probe.h"
+    original = header.read_text()
+    tree.rebuilt(CC="./editing-cc", EDIT="1")
+    assert tree.probe() == "5"
+    header.write_text(original)
+    assert tree.rebuilt(CC="./editing-cc") == {"probe.o"}
+    assert tree.probe() == "1"
+
+
+def test_a_deleted_module_leaves_the_wheel(tree):
+    def packaged():
+        code = "from setuptools import build_meta; build_meta.build_wheel('dist')"
+        tree.run("-c", code).check_returncode()
+        with zipfile.ZipFile(*tree.root.glob("dist/*.whl")) as wheel:
+            return set(wheel.namelist())
+
+    (module := tree.root / "velocity/gone.py").touch()
+    before = packaged()
+    module.unlink()
+    assert before - packaged() == {"velocity/gone.py"}
 
 
 def test_an_edit_of_a_cython_declaration_runs_cython(tree):

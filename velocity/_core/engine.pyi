@@ -11,8 +11,8 @@ from velocity._core.foreign import Default, Fields, TimeToLive
 T = TypeVar("T")
 _Objects = Sequence[Mapping[str, Any]]
 
-AFTER: bytes
 BUILD: str  # the build profile (setup.py)
+AFTER: bytes
 """An index key with this suffix sorts after all entries that begin with the key."""
 
 @final
