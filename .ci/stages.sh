@@ -4,6 +4,7 @@
 # or `suite`: tests/unit/test_stages.py reads --dry-run.
 
 unset PYTHONDONTWRITEBYTECODE  # as in the Makefile
+unset PYTEST_ADDOPTS VELOCITY_{DEBUG,EXTENSIONS,SANITIZE}  # they would change what a pass means
 export VELOCITY_TEST_STRICT=1  # see tests/support/skips.py
 export VELOCITY_BUILD=release MONGODB_VERSION=7.0.34
 # shellcheck disable=SC2034

@@ -5,6 +5,7 @@
 #   pinned NAME   prints the variable that selects the packages: those of .ci/pins/NAME.txt, or any
 
 keep_going=true
+export PYTEST_ADDOPTS=--durations=20
 stages=(
     debug cluster procedures upgrade crash conformance conditions growth replicated
     mongodb mongodb_shared simulation asan tsan oldest freethreaded
@@ -73,8 +74,10 @@ stage_replicated() {
 }
 
 stage_mongodb() {
+    local dumps=tests/mongodb/test_dumps.py
     prepare
-    run "${sharded[@]}" "${pytest[@]}" "${mongodb_tests[@]}" "$(sample 4)"
+    run "${sharded[@]}" "${pytest[@]}" "${mongodb_tests[@]}" --ignore=$dumps "$(sample 4)"
+    run "${sharded[@]}" "${pytest[@]}" $dumps
 }
 
 stage_mongodb_shared() {

@@ -65,6 +65,11 @@ def test_the_gate_continues_after_a_failure_and_resumes_with_that_stage(shell):
     assert PASSED + shell("git rev-parse HEAD").stdout.strip() in done.stdout
 
 
+def test_a_stage_does_not_inherit_a_selection_of_tests(shell):
+    done = shell("""PYTEST_ADDOPTS=--co B='test -z "${PYTEST_ADDOPTS:-}"' bash gate""")
+    assert done.returncode == 0
+
+
 def test_some_stages_do_not_pass_the_gate(shell):
     assert shell("bash gate a").stdout.endswith(": b c\n")
 
