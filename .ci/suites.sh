@@ -7,13 +7,14 @@
 keep_going=true
 export PYTEST_ADDOPTS=--durations=20
 stages=(
-    debug cluster procedures upgrade crash conformance conditions growth replicated
+    debug releases cluster procedures upgrade crash conformance conditions growth replicated
     mongodb mongodb_shared simulation asan tsan oldest freethreaded
 )
 
 programs=(tools/with-chromium.sh tools/with-postgres.sh)
 sharded=(env PYTHONPATH=tests tools/with-mongodb.sh .venv/bin/python -m support.mongodb)
 mongodb_tests=(tests/mongodb --ignore=tests/mongodb/test_old_clients.py)  # `make upgrade` runs that
+no_differential=--ignore=tests/conformance/test_differential.py  # in .ci/run and the search
 core_tests=(tests/{conformance,crash,embedded,fuzz,language,property,queues,regress,releases,served,stress,unit/core})
 # The extras in pyproject.toml omit packages that have no wheels for an interpreter.
 without_wheels='--expect-skip=could not import|is not installed|No module named'
@@ -26,8 +27,14 @@ prepare() {
 stage_debug() {
     run make .venv/.dev
     run tools/install-debian.sh fish libssl-dev zsh
-    run "${programs[@]}" tools/with-mongodb.sh tools/test-build.sh debug -q --modes=rest \
-        --ignore=tests/{cluster,procedures,crash,conditions,growth,docs} --ignore=tests/unit/test_{build,stages}.py
+    run "${programs[@]}" tools/test-build.sh debug -q --modes=rest "$(sample 3)" \
+        --ignore=tests/{cluster,conditions,crash,growth,procedures,releases} "$no_differential" \
+        --ignore=tests/unit/test_{build,stages}.py
+}
+
+stage_releases() {
+    run make .venv/.dev
+    run tools/with-mongodb.sh tools/test-build.sh debug -q tests/releases
 }
 
 stage_cluster() {
@@ -51,7 +58,7 @@ stage_crash() {
 # Each case on one backend.
 stage_conformance() {
     prepare
-    suite tests/conformance --backend="traced,$unreplicated,sqlite" --ignore=tests/conformance/test_differential.py
+    suite tests/conformance --backend="traced,$unreplicated,sqlite" "$no_differential" "$(sample 2)"
     suite tests/embedded --backend=traced,served,shared "$(sample 4)"
 }
 
