@@ -63,7 +63,7 @@ $(VENV)/.gcovr $(VENV)/.redis $(VENV)/.uv $(VENV)/.ziglang: $(VENV)/.%: $(VENV)/
 
 # The databases that `make bench` compares with. Unavailable ones are skipped.
 $(VENV)/.peers: $(VENV)/.dev
-	PIP_CONSTRAINT=$(PINS) $(PY) -I bench/peers/install.py
+	PIP_CONSTRAINT=$(PINS) $(PY) -m bench.peers.install
 	@touch $@
 
 $(VENV)/.docs: $(VENV)/.base

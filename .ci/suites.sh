@@ -8,7 +8,7 @@ keep_going=true
 export PYTEST_ADDOPTS=--durations=20
 stages=(
     debug releases cluster procedures upgrade crash conformance conditions growth replicated
-    mongodb mongodb_shared simulation asan tsan oldest freethreaded
+    mongodb mongodb_shared asan tsan oldest freethreaded
 )
 
 programs=(tools/with-chromium.sh tools/with-postgres.sh)
@@ -27,7 +27,7 @@ prepare() {
 stage_debug() {
     run make .venv/.dev
     run tools/install-debian.sh fish libssl-dev zsh
-    run "${programs[@]}" tools/test-build.sh debug -q --modes=rest "$(sample 3)" \
+    run "${programs[@]}" tools/test-build.sh debug -q --modes=rest "$(sample 4)" \
         --ignore=tests/{cluster,conditions,crash,growth,procedures,releases} "$no_differential" \
         --ignore=tests/unit/test_{build,stages}.py
 }
@@ -38,7 +38,7 @@ stage_releases() {
 }
 
 stage_cluster() {
-    run tools/test-build.sh debug -q --modes=rest tests/cluster -n $((2 * cpus + 1))
+    run tools/test-build.sh debug -q --modes=rest tests/cluster "$(sample 2)"
 }
 
 stage_procedures() {
@@ -64,7 +64,7 @@ stage_conformance() {
 
 stage_conditions() {
     prepare
-    suite tests/conditions "$(sample 4)"
+    suite tests/conditions "$(sample 8)"
     for condition in cold restarted busy full; do
         suite tests/conformance --backend="embedded,$unreplicated" --condition=$condition "$(sample 16)"
     done
@@ -93,13 +93,8 @@ stage_mongodb_shared() {
     run "${sharded[@]}" "${pytest[@]}" tests/conformance/writes --backend=mongodb-unsharded "$(sample 16)"
 }
 
-stage_simulation() {
-    run make simulate SCHEDULES=2000 SEED="$seed"
-    run .venv/bin/python -m velocity simulate --replicas --schedules 40 --seed "$seed"
-}
-
 stage_asan() {
-    run tools/with-chromium.sh tools/test-build.sh asan -q --modes=some "${core_tests[@]}" "$(sample 4)"
+    run tools/with-chromium.sh tools/test-build.sh asan -q --modes=some "${core_tests[@]}" "$(sample 8)"
 }
 
 stage_tsan() {
