@@ -70,7 +70,9 @@ $(VENV)/.docs: $(VENV)/.base
 	@$(call quietly,$(INSTALL) ".[docs]")
 	@touch $@
 
-demo: build
+# Omits the test-only extensions, which are in a subdirectory.
+demo:
+	@VELOCITY_EXTENSIONS="$(basename $(notdir $(wildcard velocity/_core/*.pyx)))" $(MAKE) --no-print-directory build
 	@$(PY) -m velocity demo $(ARGS)
 
 cluster-demo: build $(VENV)/.cluster

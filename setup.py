@@ -38,6 +38,8 @@ from setuptools.command.build_ext import build_ext
 CORE = "velocity/_core"
 GENERATED = "build/generated"  # Cython's output
 PROGRESS_SECONDS = 5
+# Cython spends a quarter of its time on garbage collection. Without it, it needs about 400 MB.
+CYTHON = "import gc, runpy; gc.disable(); runpy.run_module('cython', run_name='__main__')"
 
 # The layers of the core. Each uses only those before it. An extension is one .pyx file plus the C
 # files of some layers. `engine` is the database; the others allow parts to be tested and measured
@@ -94,15 +96,17 @@ class Profile(NamedTuple):
 
 # The core has many small files. Inlining across them (LTO) makes a put about 20% faster.
 LTO = "-flto" if sys.platform == "darwin" else "-flto=auto"  # on all cores
+# With -O2, GCC does not vectorize the column scans, which then take three times as long.
 # Debug line tables would be half of the wheel. Symbols stay, for perf.
 OPTIMIZED = ["-O3", "-g0", LTO, "-fno-plt"]
 # Cython's output is most of the code, and gains least from optimization.
 BASIC = ["-O1", "-fno-lto", "-w"]  # -O1 reports initialized values as uninitialized
+MINIMAL = [*BASIC, "-Og"]
 ASSERTIONS = ["-UNDEBUG", "-DVEL_DEBUG", "-Werror=unused-result"]
 PROFILES = {
     "release": Profile(OPTIMIZED, hot=[], cold=BASIC),
-    "source": Profile(OPTIMIZED, hot=BASIC, cold=BASIC),
-    "development": Profile(["-O2", "-g0", "-fno-plt"], hot=["-Og", "-w"], cold=["-O0"]),
+    "source": Profile(OPTIMIZED, hot=BASIC, cold=MINIMAL),
+    "development": Profile(["-O2", "-g0", "-fno-plt"], hot=MINIMAL, cold=["-O0"]),
     "debug": Profile(["-O1", "-g", *ASSERTIONS], hot=["-O0"], cold=["-O0"]),
 }
 BUILD = "debug" if os.environ.get("VELOCITY_DEBUG") else os.environ.get("VELOCITY_BUILD", "source")
@@ -153,7 +157,7 @@ def generated_flags(extension: Extension) -> list[str]:
 
 def extensions():
     named = os.environ.get("VELOCITY_EXTENSIONS", ",".join(EXTENSIONS))
-    selected = [name for name in named.split(",") if name]
+    selected = named.replace(",", " ").split()
     macros = [("CYTHON_USE_TYPE_SPECS", "0"), ("VEL_BUILD", f'"{BUILD_NAME}"')]
     if sysconfig.get_config_var("Py_GIL_DISABLED"):
         macros.append(("VEL_FREE_THREADED", "1"))
@@ -287,7 +291,7 @@ class BuildExtensions(build_ext):
         arguments = ["-I.", "--depfile", "-X", directives, source, "-o", output]
 
         def step() -> list[str]:
-            subprocess.run([sys.executable, "-m", "cython", *arguments], check=True)
+            subprocess.run([sys.executable, "-c", CYTHON, *arguments], check=True)
             return Path(f"{output}.dep").read_text().split()
 
         self.cache.update(output, [Cython.__version__, *arguments], step)
