@@ -187,7 +187,8 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
 
         Raises:
             SchemaError: Existing documents violate the new schema. The message lists some of them.
-                Nothing was changed.
+                Nothing was changed, unless the message says that the schema is in effect: on an
+                eventual cluster, another node can accept such a document during the change.
         """
         from velocity.py.schema.definition import schema_of
 
