@@ -145,7 +145,11 @@ class _Link(socketserver.StreamRequestHandler):
 
     def forward(self, message):
         self.answered.clear()
-        self.upstream.sendall(message)
+        try:
+            self.upstream.sendall(message)
+        except OSError:  # the link was closed after the request had arrived, so no reply will come
+            self.answered.set()
+            raise
 
     def _fail(self, message):
         relay, fault = self.server, self.fault
@@ -164,8 +168,8 @@ class _Link(socketserver.StreamRequestHandler):
                 self.answered.set()
                 if not is_lost:
                     self.connection.sendall(message)
+        self.close()  # first, so that a later `forward` fails
         self.answered.set()
-        _shut(self.connection)
 
     def close(self):
         _shut(self.connection)
