@@ -103,6 +103,15 @@ def test_watermark_survives_power_loss_and_a_clock_set_back(pair):
     assert two.values() == {"x": (2, 2)}
 
 
+def test_recovered_state_survives_a_power_loss(pair):
+    one, two = pair.nodes
+    one.write("x", 1)
+    pair.send(one, [one, two])
+    two.crash(lost=False)
+    two.crash(lost=True)
+    assert (two.applied, two.values()) == (one.applied, {"x": (1, 1)})
+
+
 def test_overwritten_writes_are_not_sent(pair, monkeypatch):
     monkeypatch.setattr(outbox, "BATCH_COUNT", 2)
     one, two = pair.nodes

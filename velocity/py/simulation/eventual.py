@@ -128,6 +128,7 @@ class EventualStateMachine:
         if lost:
             self._open(self.disk)
         else:
+            self.disk = self.image()  # recovery syncs the log, which Raft's compaction relies on
             self.restart()
 
     # --- the StateMachine interface ---
