@@ -71,19 +71,17 @@ from velocity._core.errors import (
     UsageWarning,
     VelocityError,
 )
-from velocity.py.api.collection import Collection
-from velocity.py.api.database import VelocityDB
-from velocity.py.api.open import open
-from velocity.py.config.settings import Config
-from velocity.py.records.enums import Consistency, StorageMode
 
 if TYPE_CHECKING:
     from velocity import aio as aio
     from velocity import backend as backend
     from velocity import colonyos as colonyos
+    from velocity.py.api.collection import Collection
     from velocity.py.api.connect import connect
     from velocity.py.api.cursor import Cursor
+    from velocity.py.api.database import VelocityDB
     from velocity.py.api.from_url import from_url
+    from velocity.py.api.open import open
     from velocity.py.api.queue.info import JobInfo
     from velocity.py.api.queue.job import Job
     from velocity.py.api.queue.listener import Listener
@@ -107,10 +105,12 @@ if TYPE_CHECKING:
     from velocity.py.backup.verify import verify
     from velocity.py.config.access import Grant
     from velocity.py.config.cluster import ClusterConfig, Member
+    from velocity.py.config.settings import Config
     from velocity.py.config.tls import TLSConfig
     from velocity.py.copying.copy import copy
     from velocity.py.records.change_event import ChangeEvent
     from velocity.py.records.copying import CopyProgress, CopyReport
+    from velocity.py.records.enums import Consistency, StorageMode
     from velocity.py.records.importing import ImportColumn, ImportOptions, ImportReport
     from velocity.py.records.index_info import IndexInfo
     from velocity.py.records.operation import BatchOperation
@@ -229,7 +229,10 @@ _MODULE_OF = {
     "CASRequest": "records.results",
     "ChangeEvent": "records.change_event",
     "ClusterConfig": "config.cluster",
+    "Collection": "api.collection",
     "Compare": "records.results",
+    "Config": "config.settings",
+    "Consistency": "records.enums",
     "CopyProgress": "records.copying",
     "CopyReport": "records.copying",
     "Cursor": "api.cursor",
@@ -255,6 +258,7 @@ _MODULE_OF = {
     "Schema": "schema.definition",
     "SearchHit": "records.search_hit",
     "Stats": "records.results",
+    "StorageMode": "records.enums",
     "TLSConfig": "config.tls",
     "TransactResult": "records.results",
     "Transaction": "api.transaction",
@@ -265,12 +269,14 @@ _MODULE_OF = {
     "TypedSearchHit": "api.typed.results",
     "TypedTransaction": "api.typed.documents",
     "TypedWatch": "api.typed.results",
+    "VelocityDB": "api.database",
     "VerifyReport": "records.results",
     "Watch": "api.watch",
     "connect": "api.connect",
     "copy": "copying.copy",
     "delegate_ownership": "shared.ownership",
     "from_url": "api.from_url",
+    "open": "api.open",
     "repair": "backup.repair",
     "restore": "backup.restore",
     "serve": "server.serve",

@@ -13,11 +13,11 @@ from velocity.py.language.expressions import registry as operator_registry
 from velocity.py.language.expressions.families import FAMILIES
 
 FIRST_USE = """
-import sys, typing, copy, dataclasses, inspect, logging, math
+import sys, typing, contextlib, enum, math, re, threading, weakref
 before = set(sys.modules)
 import velocity
 with velocity.open(*sys.argv[1:]) as db:
-    users = db.create_collection("users")
+    users = db.create_collection("users", if_not_exists=True)
     users.put("a", {})
     users["a"]
 print(*set(sys.modules) - before)
@@ -54,6 +54,29 @@ def test_put_and_get_import_only_what_they_need(tmp_path, on_disk):
     assert packages - STANDARD == {"velocity"}
 
 
+def test_put_and_get_do_not_import_slow_standard_modules(tmp_path):
+    program = f"import sys; started = set(sys.modules){FIRST_USE}print(*set(sys.modules) - started)"
+    for _ in ("create", "reopen"):
+        modules = output_of(program, str(tmp_path)).split()
+        assert {"dataclasses", "inspect", "logging"}.isdisjoint(modules)
+
+
+LATE_LOGGING = """
+import sys, velocity
+sys.stderr = sys.stdout
+users = velocity.open(slow_query=0).create_collection("users")
+users.count({"not imported": 1})
+import logging
+users.count({"not configured": 1})
+logging.basicConfig(format="%(name)s %(levelname)s %(module)s")
+users.count({"configured": 1})
+"""
+
+
+def test_logging_can_be_imported_and_configured_later():
+    assert output_of(LATE_LOGGING) == "velocity WARNING call_stats\n"
+
+
 STEPS = """
 import sys, typing, copy, dataclasses, inspect, logging, math
 for step in sys.argv[2:]:
@@ -63,7 +86,8 @@ for step in sys.argv[2:]:
 """
 GROUP = "{'$group': {'_id': '$n', 'sum': {'$sum': {'$add': ['$n', 1]}}}}"
 MODULES_MAX = {
-    "import velocity": 58,
+    "import velocity": 18,
+    "velocity.open": 44,
     "jobs = velocity.open(sys.argv[1], storage_mode='persistent')['jobs']; jobs['a']": 25,
     "jobs.find_one({'n': 1}).id": 8,
     f"jobs.aggregate([{{'$match': {{'n': 1}}}}, {GROUP}])": 48,

@@ -115,6 +115,7 @@ def test_python_layer_imports_only_allowed_core_modules():
         "instances",
         "interrupts",
         "limits",
+        "loggers",
         "plurals",
         "suggestions",
         "usage",
@@ -127,6 +128,17 @@ def test_python_layer_imports_only_allowed_core_modules():
         }
 
     assert_tidy((PACKAGE / "py").rglob("*.py"), complaints)
+
+
+def test_the_library_logs_through_its_own_loggers():
+    """Otherwise the NullHandler may be missing, and Python prints the message."""
+
+    def complaints(path):
+        if path == CORE / "loggers.py" or path.is_relative_to(PACKAGE / "py/cli"):
+            return []
+        return re.findall(r'getLogger\((?:__name__|"velocity[."])', path.read_text("utf-8"))
+
+    assert_tidy(PYTHON, complaints)
 
 
 def test_no_object_changes_its_class():

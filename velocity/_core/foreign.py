@@ -7,7 +7,6 @@ to the program's `default` function, as in json.dumps.
 
 from __future__ import annotations
 
-import dataclasses
 import re
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -161,7 +160,9 @@ def _scalar(value: Any, native_types: bool) -> Any:
 def fields_of(value: Any) -> Mapping[str, Any] | None:
     """Return the fields of a dataclass, pydantic model or msgspec struct, else None."""
     kind = type(value)
-    if dataclasses.is_dataclass(kind):
+    if hasattr(kind, "__dataclass_fields__"):
+        import dataclasses  # slow to import
+
         return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
     if isinstance(getattr(kind, "__struct_fields__", None), tuple):
         return _encoded(value)

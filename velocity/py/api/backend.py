@@ -10,7 +10,6 @@ import os
 from abc import abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
-from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Literal, Protocol, get_args
 
 from velocity._core.document import Document
@@ -18,8 +17,8 @@ from velocity._core.errors import ConfigError, QueryError
 from velocity._core.foreign import Default, Fields, TimeToLive
 from velocity.py.api.methods import Call
 from velocity.py.config.settings import Config
-from velocity.py.records.by_fields import ByFields
 from velocity.py.records.enums import Consistency
+from velocity.py.records.frozen import frozen_dataclass
 from velocity.py.runtime.deferred import import_module
 
 if TYPE_CHECKING:
@@ -77,8 +76,8 @@ def no_queue_rules() -> QueryError:
     )
 
 
-@dataclass(frozen=True, repr=False, eq=False)
-class Capabilities(ByFields):
+@frozen_dataclass
+class Capabilities:
     """The optional features that a database supports, as returned by `db.capabilities`.
 
     Attributes:

@@ -2,19 +2,17 @@
 
 from __future__ import annotations
 
-import logging
 import secrets
 import threading
 from collections.abc import Callable
 from typing import Any
 
 from velocity._core.errors import ConfigError, DatabaseClosedError, UnavailableError, VelocityError
+from velocity._core.loggers import logger
 from velocity.py.config.cluster import Member
 from velocity.py.records.position import Position
 from velocity.py.records.replica_check import ReplicaCheck
 from velocity.py.records.results import known_fields
-
-logger = logging.getLogger("velocity")
 
 POLL_INTERVAL = 0.1  # seconds between two polls of the members
 

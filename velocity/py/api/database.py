@@ -6,7 +6,6 @@ name as the first argument.
 
 from __future__ import annotations
 
-import dataclasses
 import os
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -41,10 +40,11 @@ from velocity.py.api.signatures import Described, GetByName, NamedMethod, PopByN
 from velocity.py.config.settings import Config, consistency_setting, flag_setting, seconds_setting
 from velocity.py.config.values import QUEUE_ATTEMPTS, QUEUE_KEEP, QUEUE_LEASE
 from velocity.py.records.enums import Consistency
-from velocity.py.runtime.aliases import with_aliases
 from velocity.py.runtime.deferred import Deferred
 
 if TYPE_CHECKING:
+    import dataclasses
+
     from velocity.py.api import transaction
     from velocity.py.api.cluster import Cluster
     from velocity.py.api.queue.defaults import Body
@@ -58,8 +58,11 @@ if TYPE_CHECKING:
     from velocity.py.records.operation import BatchOperation
     from velocity.py.records.query import Query
     from velocity.py.records.results import CASRequest, Compare, Health, Stats, TransactResult
+    from velocity.py.runtime import aliases
     from velocity.py.schema.definition import Schema
 else:
+    aliases = Deferred(globals(), "velocity.py.runtime.aliases")
+    dataclasses = Deferred(globals(), "dataclasses")
     transaction = Deferred(globals(), "velocity.py.api.transaction")
 
 P = ParamSpec("P")
@@ -757,12 +760,12 @@ class VelocityDB:
     def stats(self) -> Stats:
         """Return statistics on documents, memory, disk, the cache and the write-ahead log."""
         stats = self._backend.admin.stats()
-        return dataclasses.replace(stats, extra=with_aliases(stats.extra))
+        return dataclasses.replace(stats, extra=aliases.with_aliases(stats.extra))
 
     def health(self) -> Health:
         """Run the health checks and return their results. New warnings are logged."""
         health = self._backend.admin.health()
-        return dataclasses.replace(health, checks=with_aliases(health.checks))
+        return dataclasses.replace(health, checks=aliases.with_aliases(health.checks))
 
     def calls(self) -> dict[str, dict[str, Any]]:
         """Return call counts and latency histograms, by kind of call.

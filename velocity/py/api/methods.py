@@ -8,7 +8,6 @@ keyword arguments are stored in the Raft log and sent by released clients, so th
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass
 from datetime import timedelta
 from enum import Enum
 from functools import partial, wraps
@@ -18,7 +17,7 @@ from velocity._core.engine import check_write
 from velocity._core.limits import Limits
 from velocity._core.usage import forwarder
 from velocity.py.api.usage import check_query, checks_arguments, query_of, register_query
-from velocity.py.records.by_fields import ByFields
+from velocity.py.records.frozen import frozen_dataclass
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -47,8 +46,8 @@ class Access(Enum):
     ADMIN = "admin"
 
 
-@dataclass(frozen=True, repr=False, eq=False)
-class Method(ByFields):
+@frozen_dataclass
+class Method:
     """The description of one database or collection method, as listed in `METHODS`.
 
     Attributes:

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-import inspect
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, Protocol, TypeVar, overload
 
 if TYPE_CHECKING:
+    import inspect
+
     from velocity._core.document import Document
     from velocity.py.api.collection import Level
 
@@ -72,6 +73,8 @@ class Described:
 
 def method_signature(method: Callable[..., Any], first: tuple[str, ...]) -> inspect.Signature:
     """Return the method's signature with its first parameter (self) replaced by `first`."""
+    import inspect
+
     kind = inspect.Parameter.POSITIONAL_OR_KEYWORD
     own = list(inspect.signature(method).parameters.values())[1:]
     return inspect.Signature([*(inspect.Parameter(name, kind) for name in first), *own])

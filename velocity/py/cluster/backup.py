@@ -5,7 +5,6 @@ Restoring it yields a standalone directory, which can become the first node of a
 
 from __future__ import annotations
 
-import logging
 import os
 import shutil
 import tempfile
@@ -16,6 +15,7 @@ from glob import glob
 
 from velocity._core.engine import Engine
 from velocity._core.errors import BackupError
+from velocity._core.loggers import logger
 from velocity.py.api.database import VelocityDB
 from velocity.py.backup.create import BackupReport, backup, open_backup
 from velocity.py.backup.restore import create_collections, restore
@@ -30,8 +30,6 @@ from velocity.py.embedded.copies import COPY_PREFIX
 from velocity.py.embedded.follower import refresh
 from velocity.py.records.enums import StorageMode
 from velocity.py.runtime.files import retry_interrupted
-
-logger = logging.getLogger("velocity")
 
 TEMPORARY_PREFIX = ".backup-"  # of the working directories of backups in progress
 

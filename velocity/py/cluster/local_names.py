@@ -7,7 +7,6 @@ the local one is renamed.
 
 from __future__ import annotations
 
-import logging
 import threading
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
@@ -15,6 +14,7 @@ from typing import Any
 
 from velocity._core.engine import CollectionBase, Engine, catalog_version
 from velocity._core.errors import NotFoundError, SchemaError, VelocityError
+from velocity._core.loggers import logger
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import METHODS
 from velocity.py.cluster.node.node import Node
@@ -27,8 +27,6 @@ from velocity.py.cluster.state.reservations import (
 )
 from velocity.py.rpc.deadline import bounded
 from velocity.py.wire.values import encoded
-
-logger = logging.getLogger("velocity")
 
 PATIENCE = 1.0  # seconds for which a change of a local collection waits for a majority
 CHECK_INTERVAL = 0.5  # seconds

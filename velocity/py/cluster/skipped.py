@@ -4,14 +4,12 @@ from __future__ import annotations
 
 import base64
 import json
-import logging
 import os
 from collections.abc import Callable, Container
 from typing import Any, NamedTuple
 
+from velocity._core.loggers import logger
 from velocity.py.runtime.files import inherit_permissions, sync_directory, sync_file
-
-logger = logging.getLogger("velocity")
 
 SKIPPED_FILE = "skipped.jsonl"  # in the directory of a recovered node
 

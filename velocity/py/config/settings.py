@@ -10,7 +10,6 @@ import math
 import os
 import sys
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, fields
 from enum import Enum
 from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 
@@ -18,8 +17,8 @@ from velocity._core.errors import ConfigError
 from velocity._core.foreign import plain
 from velocity._core.suggestions import similar, unknown_name_error
 from velocity.py.config.values import path_setting, reject, size_of
-from velocity.py.records.by_fields import ByFields
 from velocity.py.records.enums import Consistency, ModeName, StorageMode, choices
+from velocity.py.records.frozen import frozen_dataclass
 from velocity.py.runtime.deferred import Deferred
 
 if TYPE_CHECKING:
@@ -190,8 +189,8 @@ class _ByDirectory:
 _BY_DIRECTORY: Any = _ByDirectory()
 
 
-@dataclass(frozen=True, init=False, repr=False, eq=False)
-class Config(ByFields):
+@frozen_dataclass
+class Config:
     """The settings of a database, validated on construction.
 
     Each setting is also a read-only attribute. In a size string such as `"64MB"` or `"2GiB"`, units
@@ -315,7 +314,7 @@ class Config(ByFields):
     ) -> None:
         if unknown:
             name = next(iter(unknown))
-            known = [field.name for field in fields(self)]
+            known = list(Config.__annotations__)
             raise unknown_name_error(ConfigError, f"unknown setting {name!r:.80}", name, known)
         if default is not None and not callable(default):
             reject("default", default, "a callable or None")

@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-import logging
 import os
 import re
 from typing import NoReturn
 
 from velocity._core.errors import ConfigError
-
-logger = logging.getLogger("velocity")
+from velocity._core.loggers import logger
 
 _UNITS = "BKMGT"
 _SIZE = r"(?i)\s*(\d+(?:\.\d+)?)\s*(?:([KMGT])I?B?|B)\s*"

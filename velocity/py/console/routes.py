@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import logging
 import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -23,6 +22,7 @@ from velocity._core.errors import (
     UnavailableError,
     VelocityError,
 )
+from velocity._core.loggers import logger
 from velocity._core.waiting import steady_clock
 from velocity.py.api.collection import Collection
 from velocity.py.config.access import Role
@@ -35,8 +35,6 @@ from velocity.py.formats.errors import InputError
 from velocity.py.monitoring.queues import describe_queues
 from velocity.py.runtime.aliases import ALIASES, with_aliases
 from velocity.py.server.guard import hiding_names, visible_collections, visible_health
-
-logger = logging.getLogger("velocity")
 
 
 def _info(request: Request) -> Response:

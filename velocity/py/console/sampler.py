@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import logging
 import threading
 from typing import Any, NamedTuple
 
 from velocity._core.errors import PermissionDeniedError, VelocityError
+from velocity._core.loggers import logger
 from velocity._core.waiting import steady_clock
 from velocity.py.console.history import History, Sample
 from velocity.py.console.queues.recorder import Recorder
@@ -14,8 +14,6 @@ from velocity.py.console.redaction import redacted
 from velocity.py.console.sources import Source
 from velocity.py.console.subject import Access, Description, Subject
 from velocity.py.formats.errors import InputError
-
-logger = logging.getLogger("velocity")
 
 INTERVAL = 1.0  # seconds between samples
 # Where a sample is expensive, as on MongoDB, the pause is this many times as long, up to a limit.

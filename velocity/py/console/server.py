@@ -11,7 +11,6 @@ from __future__ import annotations
 import hmac
 import ipaddress
 import json
-import logging
 import re
 import socket
 import threading
@@ -21,6 +20,7 @@ from typing import Any
 from urllib.parse import parse_qsl, urlsplit
 
 from velocity._core.errors import ConfigError, StorageError
+from velocity._core.loggers import logger
 from velocity._core.suggestions import did_you_mean
 from velocity.py.api.database import VelocityDB
 from velocity.py.config.access import Role
@@ -35,8 +35,6 @@ from velocity.py.server.permissions import UNRESTRICTED, Credentials, Permission
 from velocity.py.server.rejections import RejectionLog
 from velocity.py.tls.certificates import HTTPSCertificate
 from velocity.py.wire.addresses import Address, host_and_port
-
-logger = logging.getLogger("velocity")
 
 TIMEOUT = 20.0  # seconds to receive a request or to send a response
 BODY_MAX = 256 << 10  # bytes per request

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import logging
 import sys
 from collections.abc import Mapping
 from contextlib import suppress
@@ -10,6 +9,7 @@ from typing import TYPE_CHECKING, cast
 
 from velocity._core.document import Document
 from velocity._core.errors import ConfigError, HistoryLostError, NotFoundError, SchemaError
+from velocity._core.loggers import logger
 from velocity._core.suggestions import similar
 from velocity.py.api.backend import Backend
 from velocity.py.api.collection import Collection
@@ -34,7 +34,6 @@ from velocity.py.storage.backend import StorageBackend
 if TYPE_CHECKING:
     from velocity.py.mongodb.backend import MongoBackend
 
-logger = logging.getLogger("velocity")
 
 _EXCLUDE = "or leave the collection out of the copy"
 _OVERWRITE = "Drop it there, leave it out of the copy, or pass overwrite=True to replace it"

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import logging
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -11,6 +10,7 @@ from functools import partial
 from typing import TypeVar
 
 from velocity._core.errors import ConflictError, NotFoundError, UnavailableError
+from velocity._core.loggers import logger
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.registry import is_mongodb
@@ -22,8 +22,6 @@ from velocity.py.copying.mirror import Mirror
 from velocity.py.copying.options import Options
 from velocity.py.copying.placement import is_spread
 from velocity.py.records.copying import MARKER, CopyProgress, CopyReport
-
-logger = logging.getLogger("velocity")
 
 T = TypeVar("T")
 

@@ -11,7 +11,6 @@ has therefore been compared after its last change on either side, and the cut-ov
 
 from __future__ import annotations
 
-import logging
 import sys
 import threading
 import time
@@ -23,6 +22,7 @@ from typing import NamedTuple
 
 from velocity._core.document import Document
 from velocity._core.errors import ConflictError, HistoryLostError, SchemaError, UniqueError
+from velocity._core.loggers import logger
 from velocity.py.api.collection import Collection
 from velocity.py.copying.checkpoint import Checkpoint
 from velocity.py.copying.comparison import Comparison, Pair
@@ -34,8 +34,6 @@ from velocity.py.copying.pages import Page
 from velocity.py.copying.ranges import EVERYTHING, Bounds, Ranges
 from velocity.py.copying.writer import Sizes, deletion, read_batches, store
 from velocity.py.records.copying import CopyPhase
-
-logger = logging.getLogger("velocity")
 
 STEP = 2.0  # seconds of a pass, between which changes are applied and a checkpoint is saved
 PENDING_MAX = 50_000  # ids that a unique index rejects; beyond that, another pass finds them again

@@ -7,16 +7,13 @@ separate engine, so they never hold the directory's lock.
 
 from __future__ import annotations
 
-import copy
 import errno
-import logging
 import os
 import threading
 import time
 import weakref
 from collections import deque
 from contextlib import suppress
-from dataclasses import fields
 from enum import Enum
 from typing import TYPE_CHECKING, Any
 
@@ -38,6 +35,7 @@ from velocity._core.errors import (
     StorageError,
 )
 from velocity._core.interrupts import reraise_interrupt
+from velocity._core.loggers import logger
 from velocity.py.api.attempts import Attempts
 from velocity.py.config.settings import CACHE_SIZE, MEGABYTE, Config
 from velocity.py.config.values import shown, warn_of_unit
@@ -52,7 +50,6 @@ from velocity.py.runtime.threads import native_lock
 if TYPE_CHECKING:
     from velocity.py.embedded.search.index import SearchIndex
 
-logger = logging.getLogger("velocity")
 
 SLOW_OPEN = 5.0  # seconds; a slower open is logged
 LOCK_RETRY_INTERVAL = 0.05  # seconds between two attempts to open a locked directory
@@ -154,6 +151,8 @@ def _read_only_handle(config: Config, entry: _Directory) -> Engine:
     """
     owner = entry.engine and entry.engine()
     if owner and not owner.closed:
+        import copy
+
         _check_same_settings(owner.config, config)
         config, path = copy.copy(owner.config), config.data_dir
         vars(config).update(data_dir=path, read_only=True)
@@ -258,7 +257,7 @@ def _check_same_settings(current: Config, requested: Config) -> None:
         ignored.add("cache_size")  # they differ only in a small container
     other = [
         f"{name}={_shown(current, name)} (requested {_shown(requested, name)})"
-        for name in (field.name for field in fields(Config))
+        for name in Config.__annotations__
         if name not in ignored
         and getattr(current, name) != getattr(requested, name)
         and (not requested.read_only or getattr(requested, name) != getattr(defaults, name))

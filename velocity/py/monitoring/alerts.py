@@ -5,7 +5,6 @@ health() reports them. The metrics, the web console and the log output all use i
 
 from __future__ import annotations
 
-import logging
 import os
 import re
 import time
@@ -17,6 +16,7 @@ from typing import TYPE_CHECKING
 from velocity._core.engine import Engine, check_memory
 from velocity._core.errors import DatabaseClosedError, MemoryLimitError
 from velocity._core.interrupts import reraise_interrupt
+from velocity._core.loggers import logger
 from velocity._core.waiting import steady_clock
 from velocity.py.config.values import shown
 from velocity.py.platform.cgroup import memory_usage
@@ -24,7 +24,6 @@ from velocity.py.platform.cgroup import memory_usage
 if TYPE_CHECKING:
     from velocity.py.records.results import Level
 
-logger = logging.getLogger("velocity")
 
 DISK_PART, DISK_BYTES = 20, 4 << 30  # nearly full: below both 1/20 and 4 GiB free
 MEMORY_FULL = 0.9  # of a cgroup's limit

@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-import logging
 from collections.abc import Iterable, Sequence
 from datetime import datetime, timezone
 from typing import Any
 
 from velocity._core.engine import TIME_BOUNDS, Engine, call_times, count_calls, sync_times
-
-logger = logging.getLogger("velocity")
+from velocity._core.loggers import logger
 
 SLOW_KEPT = 100  # queries
 TEXT_MAX = 500  # characters of a filter

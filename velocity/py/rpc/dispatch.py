@@ -6,12 +6,12 @@ that a client sends names an attribute or a module.
 
 from __future__ import annotations
 
-import logging
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
 from velocity._core.engine import FastPathHandler
 from velocity._core.errors import QueryError, VelocityError
+from velocity._core.loggers import logger
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import WIRE_METHODS, Method, Target
 from velocity.py.rpc.legacy_operations import LEGACY, mark_legacy
@@ -19,8 +19,6 @@ from velocity.py.rpc.session import HANDLERS, Session, handle_of
 from velocity.py.wire.errors import error_data
 from velocity.py.wire.frames import ERROR, RESULT
 from velocity.py.wire.values import decoded, encoded, encoded_result
-
-logger = logging.getLogger("velocity")
 
 
 class WireCall(NamedTuple):

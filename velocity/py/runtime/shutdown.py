@@ -5,7 +5,6 @@ from __future__ import annotations
 import atexit
 import errno
 import functools
-import logging
 import os
 import sys
 import threading
@@ -14,9 +13,8 @@ from contextlib import ExitStack
 from typing import Any
 
 from velocity._core.errors import DatabaseClosedError, StorageError
+from velocity._core.loggers import logger
 from velocity.py.runtime.threads import BackgroundThread
-
-logger = logging.getLogger("velocity")
 
 JOIN_TIMEOUT = 1.0  # seconds for the thread of a closed engine
 

@@ -7,12 +7,12 @@ the Python threads, which prepare the statement again.
 
 from __future__ import annotations
 
-import logging
 import math
 from typing import Any
 
 from velocity._core.engine import Statements, query_call_parts
 from velocity._core.errors import VelocityError
+from velocity._core.loggers import logger
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import WIRE_METHODS
 from velocity.py.embedded.backend import embedded_backend
@@ -21,8 +21,6 @@ from velocity.py.embedded.queries import log_slow_query
 from velocity.py.rpc.session import handle_of
 from velocity.py.server.limits import query_memory
 from velocity.py.wire.values import decode_value, decoded
-
-logger = logging.getLogger("velocity")
 
 # Decoded documents count against `query_memory` with at most this many times their stored size.
 MEMORY_FACTOR = 16

@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import logging
 import time
 from collections import Counter
 
+from velocity._core.loggers import logger
 from velocity.py.runtime.threads import native_lock
-
-logger = logging.getLogger("velocity")
 
 PERIOD = 60.0  # seconds
 REPEATS_MAX = 5  # messages with the same cause in a period

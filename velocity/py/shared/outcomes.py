@@ -9,7 +9,6 @@ Clients keep the old file open. docs/internals/formats.md has the layout.
 from __future__ import annotations
 
 import contextlib
-import logging
 import mmap
 import os
 import struct
@@ -18,9 +17,8 @@ import weakref
 from velocity._core.engine import MARK_SIZE, MARK_SLOTS, read_mark
 from velocity._core.errors import StorageError
 from velocity._core.interrupts import reraise_interrupt
+from velocity._core.loggers import logger
 from velocity.py.runtime.files import DISK_FULL, inherit_permissions, read_at, retry_interrupted
-
-logger = logging.getLogger("velocity")
 
 NAME = "SHARED"
 MAGIC = b"VELSHAR1"

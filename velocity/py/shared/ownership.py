@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import logging
 import os
 import sys
 import time
@@ -13,14 +12,13 @@ from dataclasses import replace
 
 from velocity._core.engine import after_fork, detect_fork
 from velocity._core.errors import database_closed
+from velocity._core.loggers import logger
 from velocity.py.config.settings import Config
 from velocity.py.runtime.shutdown import stop_at_exit
 from velocity.py.runtime.threads import native_lock, no_op
 from velocity.py.shared.delegate import POLL, CannotDelegate, Delegate
 from velocity.py.shared.owner import Service, own, owned_directories
 from velocity.py.shared.worker_commands import is_worker_command
-
-logger = logging.getLogger("velocity")
 
 _delegates = is_worker_command(sys.argv)  # a forked child inherits it
 _in_process: weakref.WeakSet[Ownership] = weakref.WeakSet()  # those that have used a Service

@@ -7,7 +7,6 @@ Established connections are not affected by a reload.
 from __future__ import annotations
 
 import contextlib
-import logging
 import os
 import ssl
 import weakref
@@ -16,9 +15,8 @@ from collections.abc import Callable, Sequence
 from typing import Any, Generic, TypeVar
 
 from velocity._core.errors import ConfigError
+from velocity._core.loggers import logger
 from velocity.py.runtime.threads import native_lock
-
-logger = logging.getLogger("velocity")
 
 T = TypeVar("T")
 

@@ -89,6 +89,10 @@ cdef class ChangeReader:
         except IndexError:
             raise StopIteration from None
 
+    def __length_hint__(self):
+        """Count the changes that are read but not returned, including those not yet filtered."""
+        return len(self.ready) + self.count
+
     def read(self):
         """Make changes available for iteration without waiting. Return False if there are none."""
         if self.reading:

@@ -7,6 +7,7 @@ cdef extern from "db/engine.h" nogil:
     uint64_t generation_get "atomic_get_acquire"(uint64_t *at)
     void generation_set "atomic_set_release"(uint64_t *at, uint64_t value)
 
+import threading  # registers its fork hook, which must run before ours
 from _thread import RLock as _RLock
 
 cdef uint64_t handled_generation = fork_generation

@@ -1,7 +1,8 @@
 # Passes the core's log messages (base/report.h) to the logger "velocity". Included by engine.pyx.
 
 import atexit
-import logging
+
+from velocity._core.loggers import logger
 
 cdef extern from "base/report.h" nogil:
     ctypedef struct report:
@@ -12,9 +13,6 @@ cdef extern from "base/report.h" nogil:
     report *reports_take()
     void reports_begin(void (*deliver)() noexcept nogil)
     void reports_end(int64_t ns)
-
-cdef object logger = logging.getLogger("velocity")
-logger.addHandler(logging.NullHandler())
 
 
 cdef int log_reports() except -1:

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import logging
-
 from velocity._core.engine import new_token
 from velocity._core.errors import (
     ConflictError,
@@ -12,8 +10,7 @@ from velocity._core.errors import (
     StorageError,
     UnavailableError,
 )
-
-logger = logging.getLogger("velocity")
+from velocity._core.loggers import logger
 
 DELAY_MIN, DELAY_MAX = 0.05, 2.0  # seconds
 _TRANSIENT = ConflictError, MemoryLimitError, QueryTimeoutError, StorageError, UnavailableError

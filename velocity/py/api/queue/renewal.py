@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-import logging
 import threading
 
 from velocity._core.engine import Renewer
 from velocity._core.errors import DatabaseClosedError, NotFoundError, PermissionDeniedError
+from velocity._core.loggers import logger
 from velocity.py.api.queue.events import EXTEND, RENEW
 from velocity.py.api.queue.store import JobStore
 from velocity.py.runtime.threads import BackgroundThread
-
-logger = logging.getLogger("velocity")
 
 STOP_TIMEOUT = 3.0  # seconds to wait for the thread's last calls
 

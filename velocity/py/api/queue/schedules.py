@@ -7,7 +7,6 @@ occurrence. It equals the document's `due`, except while that occurrence is post
 from __future__ import annotations
 
 import contextlib
-import logging
 from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta
@@ -23,6 +22,7 @@ from velocity._core.errors import (
     StorageError,
     UniqueError,
 )
+from velocity._core.loggers import logger
 from velocity.py.api.queue.arguments import EPOCH, SECOND, SECONDS_MIN, checked_topic, duration
 from velocity.py.api.queue.documents import RESERVED, SCHEDULE
 from velocity.py.wire.values import encoded_plain
@@ -31,7 +31,6 @@ if TYPE_CHECKING:
     from velocity.py.api.backend import Op
     from velocity.py.api.queue.store import JobStore
 
-logger = logging.getLogger("velocity")
 
 STEP = 64  # schedules in one call of enqueue_due
 CRON_MAX = 1000  # characters

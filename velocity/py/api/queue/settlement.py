@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import logging
 import math
 import time
 from collections.abc import Iterable
@@ -11,12 +10,11 @@ from typing import Any, NoReturn
 
 from velocity._core.codec import message_decode, message_encode
 from velocity._core.errors import MemoryLimitError, UnavailableError, VelocityError
+from velocity._core.loggers import logger
 from velocity.py.api.queue.arguments import SECOND
 from velocity.py.api.queue.events import DONE, EXTEND, RETURN
 from velocity.py.api.queue.job import Job, complete_all
 from velocity.py.api.queue.outages import Outage, is_transient
-
-logger = logging.getLogger("velocity")
 
 Results = dict[Job, Any]
 

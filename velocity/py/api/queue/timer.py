@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import logging
 import math
 import threading
 import time
@@ -12,14 +11,13 @@ from collections.abc import Callable
 from velocity._core.engine import new_job_id
 from velocity._core.errors import DatabaseClosedError, NotFoundError, VelocityError
 from velocity._core.limits import Limits
+from velocity._core.loggers import logger
 from velocity.py.api.queue.arguments import SECOND
 from velocity.py.api.queue.documents import RESERVED
 from velocity.py.api.queue.outages import Outage
 from velocity.py.api.queue.schedules import enqueue_due
 from velocity.py.api.queue.state import Backoff, QueueState
 from velocity.py.runtime.threads import released_on_fork
-
-logger = logging.getLogger("velocity")
 
 _kept: weakref.WeakKeyDictionary[QueueState, Timer] = weakref.WeakKeyDictionary()
 _lock = released_on_fork(threading.Lock())

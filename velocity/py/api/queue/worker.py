@@ -7,7 +7,6 @@ supervises them, so that it can act on a signal while all of them are busy.
 from __future__ import annotations
 
 import inspect
-import logging
 import math
 import sys
 import threading
@@ -20,6 +19,7 @@ from typing import TYPE_CHECKING, Any
 
 from velocity._core.errors import QueryError, QueryTimeoutError, VelocityError
 from velocity._core.limits import Limits
+from velocity._core.loggers import logger
 from velocity.py.api.queue.arguments import SECOND, checked_topics, duration, integer
 from velocity.py.api.queue.job import Job, is_stop_request
 from velocity.py.api.queue.outages import Outage, is_transient
@@ -42,7 +42,6 @@ from velocity.py.runtime.wakeup import Wakeup
 if TYPE_CHECKING:
     from velocity.py.api.queue.queue import Queue
 
-logger = logging.getLogger("velocity")
 
 CONCURRENCY_MAX = 10_000
 ABANDONED_MAX = 100  # handlers of lost jobs that may still run, in addition to `concurrency`

@@ -13,6 +13,7 @@ from pathlib import Path
 
 from velocity import __version__
 from velocity._core.errors import DatabaseLockedError, UnavailableError
+from velocity._core.loggers import child_logger
 from velocity.py.api.database import VelocityDB
 from velocity.py.backup.restore import is_unfinished
 from velocity.py.cli.colonyos.variables import read_certificate, read_server_id, read_settings
@@ -49,7 +50,7 @@ def run_server(options: argparse.Namespace) -> int:
         Listener(settings.host, settings.port, tls) as listener,
         _open_service(options, config) as service,
     ):
-        logging.getLogger("velocity.colonyos").setLevel(logging.INFO)
+        child_logger("colonyos").setLevel(logging.INFO)
         key = Path(str(config.data_dir), KEY_FILE).absolute()
         if (site := _open_site(service, key.parent, proposed_id)) is None:
             return service.run_until_shutdown()  # returns at once

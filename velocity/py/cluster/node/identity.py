@@ -7,19 +7,17 @@ the configuration, and its recent starts with the last one that they have seen.
 
 from __future__ import annotations
 
-import logging
 import time
 from collections.abc import Callable
 from typing import Any
 
 from velocity._core.errors import ConfigError
+from velocity._core.loggers import logger
 from velocity.py.cluster.node.log_store import FOUNDED, JOINED, EngineLogStore
 from velocity.py.cluster.node.transport import PeerRejectedError
 from velocity.py.cluster.raft.consensus import Consensus
 from velocity.py.cluster.raft.members import Members
 from velocity.py.cluster.raft.pre_vote import ABSTAIN, Minimum
-
-logger = logging.getLogger("velocity")
 
 Message = dict[str, Any]
 

@@ -6,7 +6,6 @@ background.
 
 from __future__ import annotations
 
-import logging
 from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial
@@ -19,14 +18,13 @@ from velocity._core.errors import (
     UnavailableError,
     VelocityError,
 )
+from velocity._core.loggers import logger
 from velocity._core.waiting import steady_clock
 from velocity.py.api.connect import connect
 from velocity.py.cluster.node.log_store import RECOVERED
 from velocity.py.cluster.node.node import Node
 from velocity.py.config.cluster import ClusterConfig
 from velocity.py.wire.addresses import address_of
-
-logger = logging.getLogger("velocity")
 
 JOIN_ADVICE = (
     "A new cluster needs `velocity cluster init` on one node, and one that has lost its majority "

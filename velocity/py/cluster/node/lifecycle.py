@@ -6,7 +6,6 @@ Raft instance that starts from the stored log and state, as after a crash.
 
 from __future__ import annotations
 
-import logging
 import math
 import threading
 import time
@@ -16,6 +15,7 @@ from functools import partial
 from typing import Any
 
 from velocity._core.errors import DatabaseClosedError, StorageError
+from velocity._core.loggers import logger
 from velocity._core.waiting import steady_clock
 from velocity.py.cluster.node.node import Node
 from velocity.py.cluster.node.proposals import ProposalQueue
@@ -25,8 +25,6 @@ from velocity.py.embedded.backend import engine_of
 from velocity.py.records.position import Position
 from velocity.py.runtime.files import DISK_FULL
 from velocity.py.runtime.threads import no_op
-
-logger = logging.getLogger("velocity")
 
 HANDOVER_POLL = 0.005  # seconds
 # Seconds between two checks for space. The interval doubles if the disk fills again within RELAPSE

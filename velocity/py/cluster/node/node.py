@@ -21,6 +21,7 @@ from velocity._core.errors import (
     database_closed,
 )
 from velocity._core.limits import check as check_limits
+from velocity._core.loggers import logger
 from velocity._core.waiting import PendingRequest, Wait, steady_clock
 from velocity.py.cluster.node.clock import ClusterClock
 from velocity.py.cluster.node.driver import Driver
@@ -51,8 +52,6 @@ from velocity.py.runtime.threads import no_op
 from velocity.py.values.clock import commit_time
 from velocity.py.wire.errors import OUTCOME_TEXT
 from velocity.py.wire.frames import FrameError
-
-logger = logging.getLogger("velocity")
 
 TIMEOUT_CHECK_INTERVAL = 0.05  # seconds between two checks for expired calls
 RETAINED_ENTRIES = 10_000  # kept after log compaction, for lagging followers

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import logging
 import threading
 import time
 
@@ -12,11 +11,10 @@ from velocity._core.errors import (
     NotFoundError,
     UnavailableError,
 )
+from velocity._core.loggers import logger
 from velocity.py.cluster.node.lifecycle import ManagedNode, is_disk_full
 from velocity.py.cluster.state.chunks import split_call
 from velocity.py.cluster.state.outbox import Outbox
-
-logger = logging.getLogger("velocity")
 
 PERIOD = 0.02  # minimum seconds between two polls for new writes
 PERIOD_MAX = 0.25  # maximum seconds that a poll waits for a write

@@ -5,7 +5,6 @@ A message that cannot be sent is dropped. Raft tolerates that and retransmits.
 
 from __future__ import annotations
 
-import logging
 import threading
 import time
 from collections import deque
@@ -22,8 +21,6 @@ from velocity.py.tls.errors import without_internals
 from velocity.py.wire.addresses import address_of
 from velocity.py.wire.frames import FRAGMENT_SIZE, PEER, FramedSocket, FrameError, framed
 from velocity.py.wire.values import decoded, encoded
-
-logger = logging.getLogger("velocity")
 
 QUEUED_MAX = 1000  # messages per peer; the oldest are dropped
 RECONNECT_DELAY = 0.1  # seconds

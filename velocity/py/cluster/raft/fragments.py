@@ -8,12 +8,12 @@ by then, it is lost as any other message can be.
 
 from __future__ import annotations
 
-import logging
 from collections import defaultdict, deque
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from velocity._core.loggers import logger
 from velocity.py.cluster.raft.log import DATA
 from velocity.py.cluster.raft.messages import Kind, Message, pack, unpack
 from velocity.py.runtime.threads import no_op
@@ -21,7 +21,6 @@ from velocity.py.runtime.threads import no_op
 if TYPE_CHECKING:
     from velocity.py.cluster.raft.consensus import Consensus
 
-logger = logging.getLogger("velocity")
 
 VERSION = 3  # the first protocol version with fragments
 DELAY_RATIO = 0.2  # of the election timeout; how long fragments may delay another message

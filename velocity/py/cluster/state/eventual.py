@@ -9,7 +9,6 @@ stamps of the two show.
 
 from __future__ import annotations
 
-import logging
 import re
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -26,6 +25,7 @@ from velocity._core.errors import (
     UnavailableError,
     collection_dropped_error,
 )
+from velocity._core.loggers import logger
 from velocity._core.suggestions import similar
 from velocity.py.api.backend import Op
 from velocity.py.api.batched_writes import all_ids
@@ -53,8 +53,6 @@ from velocity.py.records.enums import Consistency
 from velocity.py.records.index_info import IndexDefinition, signed_fields
 from velocity.py.runtime.uninterrupted import uninterrupted
 from velocity.py.schema.definition import Schema
-
-logger = logging.getLogger("velocity")
 
 NUMBERS = "numbers"  # the document with the numbers of the collections
 REFILLS_MAX = 8  # passes of `evolve` after the first

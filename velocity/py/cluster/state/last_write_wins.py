@@ -8,7 +8,6 @@ that the watermarks of all members have ever reached.
 
 from __future__ import annotations
 
-import logging
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
@@ -18,6 +17,7 @@ from typing import Any, NamedTuple
 from velocity._core.document import Document
 from velocity._core.engine import LastWriteWinsBatch, set_fixed_time
 from velocity._core.errors import ConflictError, MemoryLimitError, SchemaError
+from velocity._core.loggers import logger
 from velocity.py.api.attempts import Attempts
 from velocity.py.cluster.raft.members import APPLIED, MEMBERS, Members
 from velocity.py.cluster.state.chunks import ChunkStore
@@ -26,8 +26,6 @@ from velocity.py.cluster.state.eventual import EventualDatabase, Layout
 from velocity.py.cluster.state.rewrites import MARKERS
 from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.wire.values import decode_value, encode_value
-
-logger = logging.getLogger("velocity")
 
 BATCH_SIZE = 256  # writes per engine batch
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import logging
 import os
 import shutil
 import struct
@@ -11,14 +10,13 @@ import threading
 from collections.abc import Sequence
 from typing import Any
 
+from velocity._core.loggers import logger
 from velocity.py.api.database import VelocityDB
 from velocity.py.backup.create import open_backup
 from velocity.py.cluster.raft.members import APPLIED
 from velocity.py.embedded.backend import engine_of
 from velocity.py.embedded.collection import direct
 from velocity.py.runtime.files import retry_interrupted
-
-logger = logging.getLogger("velocity")
 
 CHUNK_SIZE = 1 << 20  # bytes
 _SIZE = struct.Struct("<Q")  # the size that precedes each backup

@@ -6,7 +6,6 @@ The adapter's own calls ignore that field, because a program need not register i
 
 from __future__ import annotations
 
-import logging
 import re
 from collections.abc import Callable, Iterator
 from datetime import datetime
@@ -14,6 +13,7 @@ from functools import partial
 
 from velocity._core.document import Document
 from velocity._core.errors import QueryError, SchemaError
+from velocity._core.loggers import child_logger
 from velocity.py.colonyos.adapter import ColonyOSAdapter
 from velocity.py.colonyos.automation.cron_runs import due_crons
 from velocity.py.colonyos.automation.crons import cron_of
@@ -24,7 +24,7 @@ from velocity.py.colonyos.storage.store import now
 from velocity.py.colonyos.storage.timers import Due, handle_each
 from velocity.py.colonyos.types.graph import ProcessGraph
 
-_log = logging.getLogger("velocity.colonyos")
+_log = child_logger("colonyos")
 
 _KEY_ID = re.compile(r"[0-9a-fA-F]{64}")  # any other initiator has been set through the adapter
 

@@ -8,13 +8,13 @@ a new connection replaces the one that has waited longest, so silent clients can
 from __future__ import annotations
 
 import asyncio
-import logging
 import resource
 from collections.abc import Coroutine
 from contextlib import suppress
 from time import monotonic
 from typing import Any
 
+from velocity._core.loggers import child_logger
 from velocity._core.plurals import counted
 from velocity.py.colonyos.server.bodies import Bodies
 from velocity.py.colonyos.server.http_connection import Connection, Handler
@@ -22,7 +22,7 @@ from velocity.py.colonyos.server.listener import Listener
 from velocity.py.colonyos.server.settings import ServerSettings
 from velocity.py.platform.sockets import inherit_options
 
-_log = logging.getLogger("velocity.colonyos")
+_log = child_logger("colonyos")
 
 BACKLOG = 4096  # clients that the kernel holds until they are accepted
 ACCEPTS_MAX = 64  # per iteration of the event loop

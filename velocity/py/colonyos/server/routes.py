@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import logging
 from collections.abc import Callable
 from http import HTTPStatus
 from time import perf_counter
@@ -11,6 +10,7 @@ from urllib.parse import unquote
 
 from httptools import HttpParserInvalidURLError, parse_url
 
+from velocity._core.loggers import child_logger
 from velocity.py.colonyos.server.context import Context
 from velocity.py.colonyos.server.dispatch import Dispatcher
 from velocity.py.colonyos.server.http_connection import Connection, Handler
@@ -21,7 +21,7 @@ from velocity.py.colonyos.server.responses import JSON, PREFLIGHT, refusal
 from velocity.py.colonyos.server.websocket import WebSockets
 from velocity.py.monitoring.probes import failure_reason
 
-_log = logging.getLogger("velocity.colonyos")
+_log = child_logger("colonyos")
 
 
 class Routes:

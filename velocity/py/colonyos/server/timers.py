@@ -10,7 +10,6 @@ A timer begins no work without a majority, because shutdown would have to wait f
 from __future__ import annotations
 
 import asyncio
-import logging
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
@@ -21,6 +20,7 @@ from typing import Any
 
 from velocity._core.document import Document
 from velocity._core.errors import VelocityError
+from velocity._core.loggers import child_logger
 from velocity.py.colonyos.identity.liveness import write_callers
 from velocity.py.colonyos.processes.search import close_unused_backlogs
 from velocity.py.colonyos.server.automation import cron_work, generator_work, retry_suspended
@@ -32,7 +32,7 @@ from velocity.py.colonyos.storage.timers import Due
 from velocity.py.monitoring.probes import failure_reason
 from velocity.py.wire.errors import OUTCOME_TEXT
 
-_log = logging.getLogger("velocity.colonyos")
+_log = child_logger("colonyos")
 
 HEARTBEAT_PERIOD_MAX = 10.0  # seconds
 LATENESS_MAX = 5.0  # seconds by which a round of heartbeats may be late without being an outage

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-import logging
 from collections.abc import Callable
 from enum import Enum, auto
 from functools import partial
 from typing import Any, TypeVar
 
 from velocity._core.engine import WouldBlock, without_sync_wait
+from velocity._core.loggers import child_logger
 from velocity.py.api.database import VelocityDB
 from velocity.py.cluster.node.request_scope import RequestScope
 from velocity.py.colonyos.server.group_commit import GroupCommit
@@ -19,7 +19,7 @@ from velocity.py.embedded.backend import engine_of
 
 T = TypeVar("T")
 
-_log = logging.getLogger("velocity.colonyos")
+_log = child_logger("colonyos")
 
 THREADS = 64
 NODE_SHARE = 32  # threads per colony on a cluster node, where their writes share a Raft round

@@ -7,7 +7,6 @@ record still exists, so a runner that has stalled changes nothing after another 
 
 from __future__ import annotations
 
-import logging
 from collections.abc import Callable
 from contextlib import suppress
 from datetime import datetime
@@ -18,6 +17,7 @@ from typing import Any, TypeVar
 from velocity._core.document import Document
 from velocity._core.engine import before_commit_wait
 from velocity._core.errors import MemoryLimitError, StorageError, VelocityError
+from velocity._core.loggers import child_logger
 from velocity.py.api.outcomes import finishing
 from velocity.py.colonyos.identifiers import random_id
 from velocity.py.colonyos.storage.holds import Hold, add_hold, release_hold
@@ -134,7 +134,7 @@ def try_to_resume(store: Store, idle_seconds: float) -> None:
             operation.finish()
         except VelocityError as error:
             text = "could not finish an interrupted operation: %s"
-            logging.getLogger("velocity.colonyos").warning(text, error)
+            child_logger("colonyos").warning(text, error)
 
 
 def _idle_seconds(record: Document) -> float:

@@ -7,7 +7,6 @@ only close() changes its state.
 
 from __future__ import annotations
 
-import logging
 import threading
 from collections.abc import Callable, Iterable, Mapping, Sized
 from contextlib import suppress
@@ -28,6 +27,7 @@ from velocity._core.errors import (
     SchemaError,
     UniqueError,
 )
+from velocity._core.loggers import child_logger
 from velocity._core.suggestions import similar
 from velocity.py.api.attempts import Attempts
 from velocity.py.api.collection import Collection
@@ -240,7 +240,7 @@ def add_indexes(collection: Collection, indexes: Iterable[Index]) -> None:
             if index.unique:
                 raise
             text = "some calls will be slow, because an index cannot be built: %s"
-            logging.getLogger("velocity.colonyos").warning(text, error)
+            child_logger("colonyos").warning(text, error)
 
 
 def now() -> datetime:

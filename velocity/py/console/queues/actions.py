@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import logging
 import time
 from collections.abc import Callable
 from functools import partial
 from typing import Any
 
 from velocity._core.errors import PermissionDeniedError
+from velocity._core.loggers import logger
 from velocity.py.api.queue.arguments import checked_topic
 from velocity.py.api.queue.queue import Queue
 from velocity.py.config.access import Role
@@ -18,8 +18,6 @@ from velocity.py.console.queues.jobs import CANCELLABLE, outlines
 from velocity.py.console.subject import Access
 from velocity.py.formats.errors import InputError
 from velocity.py.formats.json_text import load_fields
-
-logger = logging.getLogger("velocity")
 
 JOBS_MAX = 1000  # per request
 _SELECTION: dict[str, type] = {"ids": list, "state": str, "topic": str, "limit": int, "after": str}

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import logging
 import threading
 import time
 from contextlib import suppress
@@ -10,6 +9,7 @@ from itertools import islice
 from typing import Any
 
 from velocity._core.errors import UnavailableError, VelocityError
+from velocity._core.loggers import logger
 from velocity._core.waiting import steady_clock
 from velocity.py.api.queue import listing
 from velocity.py.api.queue.queue import Queue
@@ -17,8 +17,6 @@ from velocity.py.console.history import History, Point, Sample
 from velocity.py.console.queues.throughput import OUTCOMES, Meter, Reading
 from velocity.py.console.sources import Source
 from velocity.py.monitoring.queues import STATES, queue_figures
-
-logger = logging.getLogger("velocity")
 
 INTERVAL = 2.0  # seconds between samples
 PAUSE_FACTOR, PAUSE_MAX = 10, 30.0  # after a slow sample, the pause is this many times as long

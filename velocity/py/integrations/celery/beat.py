@@ -3,19 +3,19 @@
 from __future__ import annotations
 
 import contextlib
-import logging
 from datetime import datetime
 from typing import Any
 
 from celery import beat
 
 import velocity
+from velocity._core.loggers import child_logger
 from velocity.py.integrations.celery import framework
 from velocity.py.integrations.celery.outbox import OUTAGES, Outbox
 from velocity.py.integrations.celery.storage import RUNS, collection
 from velocity.py.integrations.celery.transport import Transport
 
-logger = logging.getLogger("velocity.celery")
+logger = child_logger("celery")
 
 STANDBY_WAIT = 5.0  # seconds; between two waits for the lock, beat checks whether it must stop
 RETRY_DELAY = 1.0

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import logging
 import re
 import threading
 import weakref
@@ -11,9 +10,10 @@ from collections.abc import Callable
 from typing import Any
 
 import velocity
+from velocity._core.loggers import child_logger
 from velocity.py.integrations.celery.storage import BINDINGS, collection
 
-logger = logging.getLogger("velocity.celery")
+logger = child_logger("celery")
 
 
 class Bindings:

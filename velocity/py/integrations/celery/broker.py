@@ -3,20 +3,20 @@
 from __future__ import annotations
 
 import contextlib
-import logging
 import os
 from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any
 
 import velocity
+from velocity._core.loggers import child_logger
 from velocity.py.integrations.celery.bindings import Bindings
 from velocity.py.integrations.celery.ordering import STRATEGIES
 from velocity.py.integrations.celery.revocations import Revocations
 from velocity.py.integrations.celery.storage import MESSAGES, masked
 from velocity.py.integrations.databases import database
 
-logger = logging.getLogger("velocity.celery")
+logger = child_logger("celery")
 
 MAILBOX = ".pidbox"  # ends the names of the exchanges and queues for commands and their replies
 LEASE = 30  # seconds

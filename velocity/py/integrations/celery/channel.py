@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import logging
 import uuid
 from collections.abc import Callable
 from functools import partial
@@ -11,6 +10,7 @@ from typing import Any
 from kombu.transport import base, virtual
 
 import velocity
+from velocity._core.loggers import child_logger
 from velocity._core.plurals import counted
 from velocity.py.integrations.celery import framework
 from velocity.py.integrations.celery.broker import MAILBOX, Broker, report_outage
@@ -18,7 +18,7 @@ from velocity.py.integrations.celery.messages import Message, job_of, message_of
 from velocity.py.integrations.celery.outbox import publish
 from velocity.py.integrations.celery.prefetch import REJECTED, Prefetch
 
-logger = logging.getLogger("velocity.celery")
+logger = child_logger("celery")
 
 UNCONFIRMED = "velocity_unconfirmed"  # a property: the tag of a publish that kombu may retry
 

@@ -10,7 +10,6 @@ documents last twice as long, so it suffices to renew them once in each time to 
 
 from __future__ import annotations
 
-import logging
 import math
 import time
 from collections.abc import Callable, Mapping, Sequence
@@ -22,13 +21,14 @@ from celery.exceptions import ChordError
 from celery.result import ResultSet, result_from_tuple
 
 import velocity
+from velocity._core.loggers import child_logger
 from velocity.py.integrations.celery.outbox import OUTAGES, Outbox
 from velocity.py.integrations.celery.storage import CHORDS, RESULTS, collection
 
 if TYPE_CHECKING:
     from velocity.py.integrations.celery.results import ResultBackend
 
-logger = logging.getLogger("velocity.celery")
+logger = child_logger("celery")
 
 Write = tuple[str, dict[str, Any], float | None]  # the id, fields and time to live of a result
 State = dict[str, Any]

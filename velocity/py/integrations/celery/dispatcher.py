@@ -7,7 +7,6 @@ ready, so it is waited for only while the channel is below its prefetch limit.
 from __future__ import annotations
 
 import contextlib
-import logging
 import selectors
 import socket
 import time
@@ -16,12 +15,13 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 import velocity
+from velocity._core.loggers import child_logger
 from velocity.py.integrations.celery.broker import MAILBOX, Broker
 
 if TYPE_CHECKING:
     from velocity.py.integrations.celery.channel import Channel
 
-logger = logging.getLogger("velocity.celery")
+logger = child_logger("celery")
 
 RETRY_DELAY = 1.0  # seconds
 

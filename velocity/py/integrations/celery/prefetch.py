@@ -7,7 +7,6 @@ attempt runs alone, and only the claim of that attempt has a limit that can make
 
 from __future__ import annotations
 
-import logging
 import math
 from collections import deque
 from collections.abc import Callable, Collection
@@ -15,11 +14,12 @@ from dataclasses import dataclass
 from typing import Any
 
 import velocity
+from velocity._core.loggers import child_logger
 from velocity.py.integrations.celery.broker import Broker
 from velocity.py.integrations.celery.messages import is_early
 from velocity.py.integrations.celery.ordering import QueueOrder
 
-logger = logging.getLogger("velocity.celery")
+logger = child_logger("celery")
 
 CLAIM_MAX = 100  # messages in one claim
 REJECTED = "the consumer rejected the message"  # the error of an attempt that was not a crash

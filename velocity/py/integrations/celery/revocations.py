@@ -8,7 +8,6 @@ stamp expires at once, because Celery lets a program reuse the stamp after a res
 from __future__ import annotations
 
 import hashlib
-import logging
 import time
 from collections.abc import Iterable, Mapping
 from typing import Any
@@ -18,11 +17,12 @@ from kombu.exceptions import DecodeError
 from kombu.utils.functional import maybe_list
 
 import velocity
+from velocity._core.loggers import child_logger
 from velocity.py.integrations.celery.framework import worker_state
 from velocity.py.integrations.celery.messages import Message, sent_at
 from velocity.py.integrations.celery.storage import REVOCATIONS, collection
 
-logger = logging.getLogger("velocity.celery")
+logger = child_logger("celery")
 
 
 class Revocations:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import logging
 import math
 import time
 from collections.abc import Callable, Iterable
@@ -12,6 +11,7 @@ from typing import Any
 from bson import MaxKey, MinKey
 
 from velocity._core.errors import ConfigError, PermissionDeniedError, UnavailableError
+from velocity._core.loggers import logger
 from velocity.py.mongodb.client.connection import Connection, StoredCollection
 from velocity.py.mongodb.client.errors import (
     CANNOT_CREATE_INDEX,
@@ -25,8 +25,6 @@ from velocity.py.mongodb.definitions.indexes import INDEX_PREFIX, stored_index
 from velocity.py.mongodb.definitions.placement import Zone
 from velocity.py.mongodb.layout import Stored
 from velocity.py.records.index_info import IndexDefinition
-
-logger = logging.getLogger("velocity")
 
 TIMEOUT_MIN = 120.0  # seconds; a command waits for all shards and for their open transactions
 TOMBSTONE_ATTEMPTS = 100

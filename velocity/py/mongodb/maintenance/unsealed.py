@@ -6,7 +6,6 @@ interrupted. In both cases, the entry's `sealed` is below the generation that it
 
 from __future__ import annotations
 
-import logging
 import threading
 import time
 from collections.abc import Iterator
@@ -14,6 +13,7 @@ from contextlib import contextmanager, suppress
 from functools import partial
 
 from velocity._core.errors import NotFoundError, PermissionDeniedError, VelocityError
+from velocity._core.loggers import logger
 from velocity.py.mongodb.client.connection import Connection
 from velocity.py.mongodb.definitions import sealing
 from velocity.py.mongodb.definitions.catalog import CATALOG, PATIENCE, Catalog
@@ -21,8 +21,6 @@ from velocity.py.mongodb.definitions.definition import Definition
 from velocity.py.mongodb.definitions.entries import FORMATS, definition_in, sealed_fields, unchanged
 from velocity.py.mongodb.definitions.heartbeats import heartbeat
 from velocity.py.mongodb.layout import Stored
-
-logger = logging.getLogger("velocity")
 
 WAIT_MAX = 5.0  # seconds for which `connect` waits for a migration
 

@@ -7,7 +7,6 @@ write that may change whose turn it is. The sweep finds the keys for which it di
 
 from __future__ import annotations
 
-import logging
 from collections.abc import Sequence
 from contextlib import suppress
 from itertools import groupby
@@ -16,6 +15,7 @@ from typing import Any
 from pymongo.client_session import ClientSession
 
 from velocity._core.errors import UnavailableError, VelocityError
+from velocity._core.loggers import logger
 from velocity.py.api.backend import Op
 from velocity.py.api.queue.documents import BLOCKED, RESERVED, SETTINGS
 from velocity.py.api.queue.store import JobStore
@@ -25,8 +25,6 @@ from velocity.py.mongodb.queue.table import KEY_ORDER, UNFINISHED, JobTable
 from velocity.py.mongodb.reads.source import Source
 from velocity.py.mongodb.writes import commit
 from velocity.py.storage import writes
-
-logger = logging.getLogger("velocity")
 
 LOCK = f"{RESERVED}key/"  # with a key, an id that is always absent
 SWEPT = 64  # jobs that one step of the sweep reads

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import logging
 from dataclasses import replace
 from datetime import datetime
 from http import HTTPStatus
 
+from velocity._core.loggers import child_logger
 from velocity.py.colonyos.constants import NOTSET, ZERO_TIME
 from velocity.py.colonyos.server.access import (
     COLONY,
@@ -22,7 +22,7 @@ from velocity.py.colonyos.server.messages.specs import workflow_to_store
 from velocity.py.colonyos.server.protocol.errors import RequestError, bad_request
 from velocity.py.colonyos.types.automation import Cron
 
-_log = logging.getLogger("velocity.colonyos")
+_log = child_logger("colonyos")
 
 messages = MessageTable()
 

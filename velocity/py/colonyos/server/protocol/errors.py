@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import logging
 from http import HTTPStatus
 
 from velocity._core.errors import (
@@ -16,9 +15,10 @@ from velocity._core.errors import (
     UnavailableError,
     VelocityError,
 )
+from velocity._core.loggers import child_logger
 from velocity.py.colonyos.errors import ProcessStateError
 
-_log = logging.getLogger("velocity.colonyos")
+_log = child_logger("colonyos")
 
 _STATUSES = (
     ((SchemaError, QueryError, DuplicateKeyError, ProcessStateError), HTTPStatus.BAD_REQUEST),

@@ -11,17 +11,17 @@ thread. A thread reports all other writes, and rests after each report.
 from __future__ import annotations
 
 import asyncio
-import logging
 import threading
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, NamedTuple
 
 from velocity._core.errors import VelocityError
+from velocity._core.loggers import child_logger
 from velocity.py.api.watch import Watch
 from velocity.py.records.change_event import ChangeEvent
 
-_log = logging.getLogger("velocity.colonyos")
+_log = child_logger("colonyos")
 
 IDLE_CHECK_PERIOD = 2.0  # seconds
 RETRY_DELAY = 0.25  # seconds

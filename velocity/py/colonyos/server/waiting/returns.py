@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-import logging
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
 from velocity._core.errors import VelocityError
+from velocity._core.loggers import child_logger
 from velocity.py.colonyos.adapter import ColonyOSAdapter
 from velocity.py.colonyos.scheduling.long_polls import undo_assignment
 from velocity.py.colonyos.types.process import Process
 
-_log = logging.getLogger("velocity.colonyos")
+_log = child_logger("colonyos")
 
 RETRY_DELAY = 0.5  # seconds
 
