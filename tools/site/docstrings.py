@@ -68,6 +68,13 @@ def wrapped_function(attribute: griffe.Attribute) -> griffe.Function | None:
 class Signatures(griffe.Extension):
     """Shows wrapped methods as functions, and hides constructors that users do not call."""
 
+    def on_class_instance(self, *, cls: griffe.Class, **_: Any) -> None:
+        """Let the `dataclasses` extension generate the constructor of a `frozen_dataclass`."""
+        for decorator in cls.decorators:
+            if str(decorator.value) == "frozen_dataclass":
+                decorator.value = griffe.ExprName("dataclass", "dataclasses")
+                cls.labels.add("dataclass")
+
     def on_package(self, *, pkg: griffe.Module, **_: Any) -> None:
         self.visit(pkg)
 
