@@ -121,3 +121,18 @@ def test_the_numbers_outlast_many_elections_and_recoveries():
         end = numbering.start + 10**8
     assert end < PER_NODE_BASE and len(numbering.gaps) == 1000
     assert numbering.skips(REPLICATED_BASE) and not numbering.skips(numbering.start)
+
+
+def test_token_of_a_quiet_collection_resumes_on_every_node(tmp_path):
+    with Cluster(tmp_path, 3, timeout=DEADLINE) as cluster:
+        db = cluster.nodes["n1"]
+        quiet = db.create_collection("quiet", consistency="strong")
+        with quiet.watch() as changes:
+            write(db, 20)
+            assert changes.next(0) is None
+        quiet.put("missed", {})
+        for node in cluster.nodes.values():
+            with node["quiet"].watch(since=changes.resume_token) as resumed:
+                assert resumed.next(DEADLINE).id == "missed"
+            with node["orders"].watch(since=changes.resume_token) as passed:
+                assert passed.next(0) is None

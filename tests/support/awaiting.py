@@ -117,6 +117,10 @@ class Stream:
     def closed(self):
         return self._twin.closed
 
+    @property
+    def resume_token(self):
+        return self._twin.resume_token
+
     def close(self):
         self._run(self._twin.close)
 

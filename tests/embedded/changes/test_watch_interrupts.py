@@ -8,6 +8,7 @@ import pytest
 
 from support.interrupts import interrupt_after, interrupting_signal
 from support.watching import drain
+from velocity import ChangeEvent
 from velocity._core.engine import ChangeReader
 
 
@@ -53,19 +54,22 @@ def test_an_interrupt_anywhere_loses_nothing(filter, interrupts, users):
 @pytest.mark.needs("internals")
 def test_signal_handler_can_read_the_stream_it_interrupts(users):
     """The same applies to a finalizer, as used here. `Watch.next` must not deadlock."""
-    received = []
+    received, tokens = [], []
 
     class Listener:
         def __del__(self):
             received.extend(drain(watch))
+            tokens.append(watch.resume_token)
 
     def make(*change):
         if change[1] == "u3":
             Listener()
-        return change
+        return ChangeEvent(*change)
 
     watch = users.watch()
     watch._reader = watch._events = ChangeReader(users, None, None, None, make)
     users.put_many((f"u{n}", {"n": n}) for n in range(9))
     received += drain(watch)
-    assert [change[1] for change in received] == [f"u{n}" for n in range(9)]
+    assert [event.id for event in received] == [f"u{n}" for n in range(9)]
+    with users.watch(since=tokens[0]) as resumed:
+        assert resumed.next(0).id == "u3"

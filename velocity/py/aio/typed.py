@@ -199,6 +199,11 @@ class AsyncTypedWatch(AsyncIterator[TypedChangeEvent[T]]):
         """Whether the change stream has been closed."""
         return self._watch.closed
 
+    @property
+    def resume_token(self) -> str:
+        """A string that resumes after the events returned so far. See `AsyncWatch.resume_token`."""
+        return self._watch.resume_token
+
     async def next(self, timeout: float | None = None) -> TypedChangeEvent[T] | None:
         """Wait for the next event and return it. See `AsyncWatch.next`."""
         event = await self._watch.next(timeout)
@@ -289,7 +294,9 @@ class AsyncTypedCollection(
         return await self._claim("pop", key, default)
 
     def watch(
-        self, filter: Filter = None, since: int | ChangeEvent | TypedChangeEvent[T] | None = None
+        self,
+        filter: Filter = None,
+        since: str | int | ChangeEvent | TypedChangeEvent[T] | None = None,
     ) -> AsyncTypedWatch[T]:
         """Open a change stream whose events have instances. See `TypedCollection.watch`."""
         _, _, arguments, _ = self._planner.watch(filter, since)

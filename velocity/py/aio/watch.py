@@ -135,6 +135,19 @@ class AsyncWatch(AsyncIterator[ChangeEvent]):
         """Whether the change stream has been closed."""
         return self._closed or (self._watch is not None and self._watch.closed)
 
+    @property
+    def resume_token(self) -> str:
+        """A string that resumes after the events returned so far. See `Watch.resume_token`.
+
+        Raises:
+            VelocityError: The stream has not opened yet.
+        """
+        if self._watch is None:
+            raise VelocityError(
+                "the change stream has not opened. Enter its `async with` block or await next()"
+            )
+        return self._watch.resume_token
+
     async def next(self, timeout: float | None = None) -> ChangeEvent | None:
         """Wait for the next event and return it.
 
@@ -151,6 +164,8 @@ class AsyncWatch(AsyncIterator[ChangeEvent]):
         watch = self._watch or await self._opened()
         while watch is not None and not (self._closed or watch.closed):
             for event in watch._events:
+                if not watch._closed:  # closing may have discarded earlier events
+                    watch._delivered = event.sequence, event.position
                 return event
             sequence = await self._run(watch._poll)
             if sequence is not None:

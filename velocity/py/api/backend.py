@@ -507,7 +507,8 @@ class Backend(Protocol):
         Args:
             collection: A handle that this backend returned from `collection`.
             filter: The filter for the changes, or None.
-            since: The sequence number or event to resume after, or None.
+            since: The sequence number or event to resume after, or None. The resume token
+                `"12:end"` arrives as 12, and `"12:3"` as an event with that sequence and position.
         """
         raise unsupported("watch")
 

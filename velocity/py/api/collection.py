@@ -1041,14 +1041,14 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
         return self._timed("search", lambda text: self._search(text, fields, limit), text)
 
     @intercepted
-    def watch(self, filter: Filter = None, since: int | ChangeEvent | None = None) -> Watch:
+    def watch(self, filter: Filter = None, since: str | int | ChangeEvent | None = None) -> Watch:
         """Open a change stream, which yields each change to the collection once, in order.
 
         Args:
             filter: Report only changes after which the document matches this filter. Deletions are
                 always reported.
-            since: Resume after this sequence number or event, which stays valid across restarts.
-                None starts with the next change.
+            since: Resume after this `Watch.resume_token`, sequence number or event, which stays
+                valid across restarts. None starts with the next change.
 
         Returns:
             A `Watch`, which is an iterator of `ChangeEvent` objects.
@@ -1056,6 +1056,10 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
         Raises:
             HistoryLostError: The changes after `since` are no longer available.
         """
+        if isinstance(since, str):
+            from velocity.py.records.resume_token import since_of
+
+            since = since_of(since)
         return self._backend.watch(self, self._plain(filter), since)
 
     # --- writes by filter ---

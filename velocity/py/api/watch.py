@@ -6,6 +6,9 @@ sequence number up to which it found nothing, so it cannot miss another thread's
 
 An interrupt (an exception from a signal handler) loses no event. One can occur after any call, so
 an event is taken by a step of a `for` loop and returned with no call in between.
+
+The resume token is the later of two places: that of the last delivered event, and that up to which
+a read found nothing to deliver. Neither can be beyond an undelivered event.
 """
 
 from __future__ import annotations
@@ -13,6 +16,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
+from operator import length_hint
 from typing import Any, Protocol
 
 from velocity._core.document import Document
@@ -22,11 +26,11 @@ from velocity._core.filter import Filter
 from velocity._core.foreign import plain
 from velocity.py.language.id_field import ID, names_id
 from velocity.py.records.change_event import ChangeEvent, ChangeKind
+from velocity.py.records.resume_token import END, SEQUENCE_MAX, Place, token_of
 from velocity.py.runtime.shutdown import check_main_thread
 from velocity.py.runtime.threads import native_lock, wait_cooperatively
 
 SLICE = 0.25  # seconds between checks for signals during a wait
-SEQUENCE_MAX = 2**63 - 1
 
 MakeEvent = Callable[..., ChangeEvent | None]  # takes an event's fields; None skips the change
 
@@ -62,9 +66,13 @@ class Watch(Iterator[ChangeEvent]):
         make: MakeEvent = ChangeEvent
         if isinstance(filter, Mapping) and names_id(filter):
             make, filter = _id_filter(filter, collection._native_types), None
-        self._begin(collection._change_reader(*_start_position(since), filter, make))
+        reader = collection._change_reader(*_start_position(since), filter, make)
+        self._begin(reader, reader.sequence if since is None else since)
 
-    def _begin(self, reader: Any) -> None:
+    def _begin(self, reader: Any, since: int | ChangeEvent) -> None:
+        sequence, position = _start_position(since)
+        self._delivered: Place = sequence or 0, END if position is None else position
+        self._passed = self._delivered
         self._reader = reader
         self._events: Iterator[ChangeEvent] = self._reader  # already read
         self._lock = native_lock()  # held while reading, not while waiting
@@ -82,6 +90,8 @@ class Watch(Iterator[ChangeEvent]):
     def __next__(self) -> ChangeEvent:
         while not self._closed:
             for event in self._events:
+                if not self._closed:  # closing may have discarded earlier events
+                    self._delivered = event.sequence, event.position
                 return event
             self._wait(None)
         raise StopIteration
@@ -90,6 +100,15 @@ class Watch(Iterator[ChangeEvent]):
     def closed(self) -> bool:
         """Whether `close` has been called."""
         return self._closed
+
+    @property
+    def resume_token(self) -> str:
+        """A string that resumes after the events returned so far, as `since` of a new stream.
+
+        It also advances while `next` or a loop finds no event, past the writes to other collections
+        and those that the filter excludes. Reading it never blocks, and works after `close`.
+        """
+        return token_of(max(self._delivered, self._passed))
 
     def next(self, timeout: float | None = None) -> ChangeEvent | None:
         """Wait for the next change.
@@ -109,6 +128,8 @@ class Watch(Iterator[ChangeEvent]):
         deadline = None if timeout is None else time.monotonic() + timeout
         while not self._closed:
             for event in self._events:
+                if not self._closed:  # closing may have discarded earlier events
+                    self._delivered = event.sequence, event.position
                 return event
             if not self._wait(deadline):
                 return None
@@ -159,7 +180,14 @@ class Watch(Iterator[ChangeEvent]):
             if self._closed or self._reader.read():
                 return None
             sequence: int = self._reader.sequence
+            # Test these afterwards: another thread or a signal handler may have read or closed.
+            if not self._has_pending() and not self._closed:
+                self._passed = max(self._passed, (sequence, END))
             return sequence
+
+    def _has_pending(self) -> bool:
+        """Whether the reader has passed changes that it has not delivered."""
+        return length_hint(iter(self._events)) > 0
 
     def close(self) -> None:
         """Close the stream and wake any waiting thread. Closing it again has no effect."""
@@ -201,7 +229,8 @@ def _start_position(since: Any) -> tuple[int | None, int | None]:
     since = plain(since)
     if isinstance(since, bool) or not isinstance(since, int):
         raise QueryError(
-            f"since must be a sequence number, a ChangeEvent or None, got {type(since).__name__}"
+            "since must be a resume token, a sequence number, a ChangeEvent or None, "
+            f"got {type(since).__name__}"
         )
     if not 0 <= since <= SEQUENCE_MAX:
         raise QueryError(f"since must be a sequence number from 0 to 2**63 - 1, got {since}")

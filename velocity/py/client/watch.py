@@ -1,7 +1,7 @@
 """RemoteWatch: the changes of a served collection.
 
 The watch has a dedicated connection, and the server keeps it open for as long as that lasts. After
-a reconnect, the watch resumes after the last change that it received.
+a reconnect, the watch resumes where the server's last reply ended, even if that had no changes.
 
 A watch of a shared directory also pins its position there, so that the history it has yet to read
 survives a failover.
@@ -12,6 +12,7 @@ from __future__ import annotations
 import threading
 import time
 from collections.abc import Callable, Iterator, Mapping
+from copy import copy
 from operator import length_hint
 from typing import TYPE_CHECKING, Any
 
@@ -57,6 +58,8 @@ class RemoteReader:
         except BaseException:
             self.stop()
             raise
+        first = next(copy(self._ready), None)
+        self.start = self.sequence if first is None else first.sequence - 1  # precedes all events
 
     def __iter__(self) -> Iterator[ChangeEvent]:
         return self._ready
@@ -127,7 +130,8 @@ class RemoteWatch(Watch):
         filter: Mapping[str, Any] | None = None,
         since: int | ChangeEvent | None = None,
     ) -> None:
-        self._begin(RemoteReader(backend, collection, filter, since))
+        reader = RemoteReader(backend, collection, filter, since)
+        self._begin(reader, reader.start if since is None else since)
 
     def _wait_after(self, sequence: int, seconds: float) -> None:
         self._reader.wait(sequence, seconds)  # blocks on a socket, where a greenlet yields

@@ -78,6 +78,8 @@ class WatchRequest:
         read = self.sequence
         if watch.closed:  # by a stopping server, which discards the events that were read
             return [], self._start, (self._start, None) if self._since is None else self._since
+        if events and watch._has_pending():  # the filter has failed for the next change
+            read = events[-1].sequence - 1
         watch.position = read, None
         if events and events[-1].sequence > read:  # part of a large batch
             watch.position = events[-1].sequence, events[-1].position

@@ -500,7 +500,9 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         return self._call("search", convert, text, fields, limit, timeout=timeout)
 
     def watch(
-        self, filter: Filter = None, since: int | ChangeEvent | TypedChangeEvent[T] | None = None
+        self,
+        filter: Filter = None,
+        since: str | int | ChangeEvent | TypedChangeEvent[T] | None = None,
     ) -> TypedWatch[T]:
         """Open a change stream whose events have instances. See `Collection.watch`."""
         start = since.untyped if isinstance(since, TypedChangeEvent) else since

@@ -183,6 +183,11 @@ class TypedWatch(Iterator[TypedChangeEvent[T]]):
         """Whether `close` has been called."""
         return self._watch.closed
 
+    @property
+    def resume_token(self) -> str:
+        """A string that resumes after the events returned so far. See `Watch.resume_token`."""
+        return self._watch.resume_token
+
     def next(self, timeout: float | None = None) -> TypedChangeEvent[T] | None:
         """Wait for the next change. See `Watch.next`."""
         event = self._watch.next(timeout)

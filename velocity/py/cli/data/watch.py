@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import argparse
-import re
 import select
 import sys
 from contextlib import ExitStack, suppress
 from typing import Any
 
+from velocity._core.errors import QueryError
 from velocity.py.api.database import VelocityDB
 from velocity.py.cli.common.console import print_notice
 from velocity.py.cli.common.database import collection_of, open_database
@@ -27,6 +27,7 @@ from velocity.py.cli.data.selection import (
 from velocity.py.cluster.offline import offline_admin
 from velocity.py.formats.json_arguments import load_object
 from velocity.py.records.change_event import ChangeEvent
+from velocity.py.records.resume_token import since_of, token_of
 
 IDLE = 0.25  # seconds without a change after which the output is checked for a reader
 
@@ -59,14 +60,12 @@ def add_commands(commands: Any) -> None:
 
 
 def _position(text: str) -> int | ChangeEvent:
-    parts = re.fullmatch(r"([0-9]{1,19})(?::([0-9]{1,9}))?", text)
-    if parts is None or int(parts[1]) >= 2**63:
+    try:
+        return since_of(text if ":" in text else f"{text}:end")
+    except QueryError:
         raise argparse.ArgumentTypeError(
             f"must be a sequence number or a 'resume' value such as 12:0, got {text!r:.80}"
-        )
-    if parts[2] is None:
-        return int(parts[1])
-    return ChangeEvent("update", "", None, 0, int(parts[1]), int(parts[2]))  # only these two count
+        ) from None
 
 
 def run_watch(options: argparse.Namespace) -> int:
@@ -105,7 +104,7 @@ def _described(event: ChangeEvent) -> dict[str, Any]:
         "id": event.id,
         "version": event.version,
         "sequence": event.sequence,
-        "resume": f"{event.sequence}:{event.position}",
+        "resume": token_of((event.sequence, event.position)),
         "fields": None if event.document is None else event.document.fields,
     }
 
