@@ -2,7 +2,7 @@
 #include "base/xxh3.h"
 
 #if defined(__SSE2__)
-#include <emmintrin.h>
+#include <immintrin.h>
 #elif defined(__ARM_NEON)
 #include <arm_neon.h>
 #endif
@@ -107,29 +107,31 @@ VEL_INLINE void accumulate(lanes acc[4], const uint8_t *stripe, const uint8_t *s
     }
 }
 
-VEL_INLINE void accumulate_stripes(lanes acc[4], const uint8_t *in, size_t stripes,
-                                   const uint8_t *secret) {
+static inline void accumulate_stripes(lanes acc[4], const uint8_t *in, size_t stripes,
+                                      const uint8_t *secret) {
     for (size_t n = 0; n < stripes; n++) accumulate(acc, in + n * STRIPE_SIZE, secret + n * 8);
 }
 
-static __attribute__((noinline)) uint64_t hash_long(const uint8_t *in, size_t size, uint64_t seed) {
+typedef void (*accumulator)(lanes acc[4], const uint8_t *in, size_t stripes, const uint8_t *secret);
+
+VEL_INLINE uint64_t hash_stripes(const uint8_t *in, size_t size, uint64_t seed, accumulator add) {
     uint8_t secret[SECRET_SIZE] __attribute__((aligned(64)));
     for (size_t i = 0; i < SECRET_SIZE; i += 16) {
-        store_u64(secret + i, load_u64(SECRET + i) + seed);
-        store_u64(secret + i + 8, load_u64(SECRET + i + 8) - seed);
+        lanes seeded = lanes_load(SECRET + i) + (lanes){seed, -seed};
+        memcpy(secret + i, &seeded, sizeof seeded);
     }
     lanes acc[4] = {{PRIME32_3, PRIME64_1}, {PRIME64_2, PRIME64_3},
                     {PRIME64_4, PRIME32_2}, {PRIME64_5, PRIME32_1}};
     const uint8_t *p = in, *end = in + size;
     /* The last block, even a full one, is left to the last round. */
     for (; (size_t)(end - p) > BLOCK_SIZE; p += BLOCK_SIZE) {
-        accumulate_stripes(acc, p, BLOCK_STRIPES, secret);
+        add(acc, p, BLOCK_STRIPES, secret);
         for (int i = 0; i < 4; i++) {
             acc[i] ^= acc[i] >> 47 ^ lanes_load(secret + SECRET_SIZE - STRIPE_SIZE + 16 * i);
             acc[i] *= PRIME32_1;
         }
     }
-    accumulate_stripes(acc, p, (size_t)(end - p - 1) / STRIPE_SIZE, secret);
+    add(acc, p, (size_t)(end - p - 1) / STRIPE_SIZE, secret);
     accumulate(acc, end - STRIPE_SIZE, secret + SECRET_SIZE - 71);
 
     uint64_t result = size * PRIME64_1;
@@ -138,6 +140,45 @@ static __attribute__((noinline)) uint64_t hash_long(const uint8_t *in, size_t si
                                      acc[i][1] ^ load_u64(secret + 19 + 16 * i));
     }
     return xxh3_avalanche(result);
+}
+
+/* With clang, __builtin_cpu_supports needs a runtime library that not every toolchain links. */
+#if defined(__x86_64__) && !defined(__clang__)
+#define AVX2 __attribute__((target("avx2")))
+#define AVX2_SIZE_MIN 512u  /* bytes; shorter inputs gain little */
+
+typedef uint64_t wide_lanes __attribute__((vector_size(32), aligned(1), may_alias));
+
+VEL_INLINE AVX2 wide_lanes half_stripe(const uint8_t *in, const uint8_t *secret) {
+    wide_lanes data = *(const wide_lanes *)in, x = data ^ *(const wide_lanes *)secret;
+    wide_lanes swapped = {data[1], data[0], data[3], data[2]};
+    return swapped + (wide_lanes)_mm256_mul_epu32((__m256i)x, (__m256i)(x >> 32));
+}
+
+static inline AVX2 void accumulate_stripes_avx2(lanes acc[4], const uint8_t *in, size_t stripes,
+                                                const uint8_t *secret) {
+    wide_lanes low = {0}, high = {0};
+    for (size_t n = 0; n < stripes; n++) {
+        low += half_stripe(in + n * STRIPE_SIZE, secret + n * 8);
+        high += half_stripe(in + n * STRIPE_SIZE + 32, secret + n * 8 + 32);
+    }
+    acc[0] += (lanes){low[0], low[1]};
+    acc[1] += (lanes){low[2], low[3]};
+    acc[2] += (lanes){high[0], high[1]};
+    acc[3] += (lanes){high[2], high[3]};
+}
+
+static AVX2 uint64_t hash_long_avx2(const uint8_t *in, size_t size, uint64_t seed) {
+    return hash_stripes(in, size, seed, accumulate_stripes_avx2);
+}
+#endif
+
+static __attribute__((noinline)) uint64_t hash_long(const uint8_t *in, size_t size, uint64_t seed) {
+#ifdef AVX2
+    if (size >= AVX2_SIZE_MIN && __builtin_cpu_supports("avx2"))
+        return hash_long_avx2(in, size, seed);
+#endif
+    return hash_stripes(in, size, seed, accumulate_stripes);
 }
 
 uint64_t xxh3_64_other(const void *data, size_t size, uint64_t seed) {
