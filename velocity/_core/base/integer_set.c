@@ -8,6 +8,7 @@
 #define ARRAY_MIN 8u
 #define ARRAY_MAX 1024u  /* members; half the size of a bitmap */
 #define SLOTS_MIN 8u
+#define PREFETCH_GROUP 16u
 
 typedef struct integer_chunk {
     uint64_t key;                /* see key_of; 0: the slot is free */
@@ -85,6 +86,24 @@ vel_status integer_set_add(integer_set *s, uint64_t n) {
     c->count++;
     s->count++;
     return VEL_OK;
+}
+
+VEL_INLINE void prefetch(const integer_set *s, uint64_t n) {
+    const chunk *c = slot_of(s, key_of(n));
+    size_t at = is_bitmap(c) ? offset_of(n) / 8u : c->count * sizeof *c->array;
+    __builtin_prefetch((const void *)((uintptr_t)c->array + at), 1);
+}
+
+vel_status integer_set_add_all(integer_set *s, const vel_buffer *integers) {
+    const uint64_t *all = (const uint64_t *)(const void *)integers->data;
+    size_t count = integers->size / sizeof *all;
+    vel_status status = VEL_OK;
+    for (size_t from = 0, to; from < count && !status; from = to) {
+        to = count - from < PREFETCH_GROUP ? count : from + PREFETCH_GROUP;
+        for (size_t i = from; i < to && s->slots; i++) prefetch(s, all[i]);
+        for (size_t i = from; i < to && !status; i++) status = integer_set_add(s, all[i]);
+    }
+    return status;
 }
 
 /* The chunk of a member, or NULL. For an array, *at receives the member's position. */

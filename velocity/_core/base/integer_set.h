@@ -23,6 +23,8 @@ void integer_set_free(integer_set *s);
 bool integer_set_has(const integer_set *s, uint64_t n);
 /* Requires: `n` is not a member. Returns VEL_OK or VEL_E_NOMEM. */
 vel_status integer_set_add(integer_set *s, uint64_t n);
+/* integer_set_add for each uint64_t in a buffer. Their CPU cache misses overlap. */
+vel_status integer_set_add_all(integer_set *s, const vel_buffer *integers);
 /* Returns whether `n` was a member. Fastest in the order of integer_set_read. */
 bool integer_set_remove(integer_set *s, uint64_t n);
 /* Append the members of the next chunk to *out, as ascending uint64_t. A pass reads the chunks in

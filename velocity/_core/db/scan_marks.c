@@ -50,10 +50,8 @@ void marks_record(scan_marks *m) {
 }
 
 vel_status marks_add(scan_marks *m, const vel_buffer *addresses) {
-    vel_status status = VEL_OK;
     leaf_lock(&m->lock);
-    for (size_t at = 0; at < addresses->size && !status; at += sizeof(uint64_t))
-        status = integer_set_add(&m->addresses, load_u64(addresses->data + at));
+    vel_status status = integer_set_add_all(&m->addresses, addresses);
     for (size_t at = 0; at < m->moves.size; at += 2 * sizeof(uint64_t))
         move_mark(m, load_u64(m->moves.data + at), load_u64(m->moves.data + at + 8));
     m->moves.size = 0;

@@ -128,7 +128,8 @@ static vel_status payload_check(const segment_op *op, const char **why) {
     if (status) return status;
     if (vel_align8(used) != op->payload_size)
         return reject(why, "the operation is larger than its contents");
-    if (!all_zero(op->payload + used, op->payload + op->payload_size))
+    uint64_t padding = ~(UINT64_MAX >> 8 * (op->payload_size - used));  /* of the last word */
+    if (load_u64(op->payload + op->payload_size - 8) & padding)
         return reject(why, "the operation's padding is not zero");
     return VEL_OK;
 }

@@ -70,32 +70,34 @@ static vel_status step_in_table_order(step *s) {
     return status;
 }
 
-static vel_status mark(step *s, uint64_t header) {
+/* A keydir_visit callback. */
+static vel_status list_address(void *context, uint64_t tag, uint64_t pointer) {
+    return buffer_append(context, &(uint64_t){pointer & BLOCK_ADDRESS}, sizeof pointer);
+}
+
+static vel_status mark(step *s, const vel_buffer *addresses) {
     vel_walk *walk = s->walk;
     if (!walk->marks && !(walk->marks = marks_open(s->e, s->c, true))) return VEL_E_NOMEM;
-    return integer_set_add(&walk->marks->addresses, header & BLOCK_ADDRESS);
+    return integer_set_add_all(&walk->marks->addresses, addresses);
 }
 
 /* Mark the next documents that are cold, and add the others to the step. */
 static vel_status mark_next(step *s, uint64_t end) {
     vel_walk *walk = s->walk;
-    vel_buffer listed = {0};
+    vel_buffer listed = {0}, cold = {0};
     uint64_t tag = walk_reached(walk);
     uint64_t count = LISTED_DOCUMENTS + pace_catch_up(&walk->pace, s->c->documents, PACE_GAIN);
     vel_status status = log_scan_list(s->e, s->c, &tag, end, count, &listed, s->error);
     const radix_item *items = (const radix_item *)(const void *)listed.data;
     for (size_t i = 0; i < listed.size / sizeof *items && !status; i++)
         status = items[i].value & BLOCK_COLD
-                     ? mark(s, items[i].value)
+                     ? list_address(&cold, items[i].key, items[i].value)
                      : buffer_append(&s->slots, &items[i].value, sizeof items[i].value);
+    if (!status && cold.size) status = mark(s, &cold);
     walk->cursor = tag << 32;
+    buffer_free(&cold);
     buffer_free(&listed);
     return status;
-}
-
-/* A keydir_visit callback. */
-static vel_status list_address(void *context, uint64_t tag, uint64_t pointer) {
-    return buffer_append(context, &(uint64_t){pointer & BLOCK_ADDRESS}, sizeof pointer);
 }
 
 /* Mark the next documents without commit_lock. Returns VEL_BUSY if that is not possible. Requires:

@@ -24,6 +24,7 @@ static const char *record_check(const uint8_t *r, size_t size) {
     if ((flags & RECORD_EXPIRY) && record_expiry(r) == 0) return "the record's expiry is 0";
     const char *why = version_check(r, flags);
     if (why) return why;
+    if (ascii_valid(record_id(r), id_size)) return NULL;
     return utf8_valid(record_id(r), id_size) ? NULL : "the id is not valid UTF-8";
 }
 
