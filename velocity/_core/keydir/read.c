@@ -406,7 +406,9 @@ static bool preload_group(vel_engine *e, const vel_write *writes, size_t count,
 }
 
 void engine_preload(vel_engine *e, const vel_write *writes, size_t count) {
-    vel_buffer unused = {0};
+    uint64_t stack[READ_STACK_WORDS];
+    vel_buffer unused;
+    buffer_borrow(&unused, (uint8_t *)stack, sizeof stack);
     bool all = count < PRELOAD_SAMPLE_MIN;
     for (size_t i = 0; i < count && !all; i += PRELOAD_SAMPLE * GROUP_SIZE)
         all = preload_group(e, writes + i, count - i, &unused);

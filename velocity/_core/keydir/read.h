@@ -8,6 +8,8 @@
 #include "db/block.h"
 #include "db/write.h"
 
+#define READ_STACK_WORDS 512u  /* a stack buffer in which most cold records fit */
+
 /* Copy the current record of an id into `buffer`, which has `capacity` bytes. Returns VEL_OK with
  * *size; VEL_NOT_FOUND if the document is absent or expired; VEL_E_TOO_LARGE with the required
  * *size; or VEL_BUSY if a disk read is needed, in which case call engine_read_cold without the GIL.

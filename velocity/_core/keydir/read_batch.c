@@ -80,7 +80,9 @@ static vel_status read_records(batch *b, vel_error *error) {
             continue;
         }
         order[count++] = (radix_item){header & BLOCK_ADDRESS, i};
-        sizes = (read_sizes){count, sizes.bytes + block_bytes(header)};
+        sizes.count++;
+        sizes.bytes += block_bytes(header);
+        if (sizes.largest < block_bytes(header)) sizes.largest = block_bytes(header);
     }
     radix_sort(order, spare, count);
     for (size_t i = 0; i < count; i++) addresses[i] = order[i].key;

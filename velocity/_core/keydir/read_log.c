@@ -27,7 +27,7 @@ vel_status engine_read_address(vel_engine *e, uint64_t header, vel_buffer *out, 
     size_t max_size = block_bytes(header), got, size = 0;
     vel_status status = buffer_reserve(out, max_size);
     uint8_t *to = out->data + out->size;
-    if (!status) status = segment_read_op(s, address, to, max_size, &got, &offset, error);
+    if (!status) status = segment_read_op(s, address, true, to, max_size, &got, &offset, error);
     if (status) return status;
     if (got >= OP_HEADER_SIZE) size = load_u32(to);
     status = logged_put_check(s, offset, to, size, size && size <= got, error);

@@ -27,14 +27,24 @@ static void find_segment(reader *r, const vel_log *log) {
                                                               : UINT64_MAX;
 }
 
-/* The bytes to read: through the last of the closely spaced operations, whose size is a guess. In a
- * SEGMENT_SPARSE they reach further, because addresses also count the address gaps. */
-static uint64_t window_size(const reader *r) {
-    uint64_t mean = read_sizes_mean(r->sizes), first = *r->next, last = first;
-    if (mean > WINDOW_MAX) mean = 0;
+static uint64_t expected_size(const reader *r) {
+    uint64_t mean = read_sizes_mean(r->sizes);
+    return mean > WINDOW_MAX ? 0 : mean;
+}
+
+/* The address of the last of the next closely spaced operations. */
+static uint64_t window_last(const reader *r) {
+    uint64_t mean = expected_size(r), first = *r->next, last = first;
     for (const uint64_t *a = r->next + 1; a < r->end && *a < r->segment_end; last = *a++)
         if ((*a - last) * 8 > mean + GAP_MAX || (*a - first) * 8 > WINDOW_MAX) break;
-    uint64_t size = (last - first) * 8 + mean + mean / 2 + OP_SIZE_MIN;
+    return last;
+}
+
+/* The bytes to read: through the operation at `last`, whose size may be a guess. In a
+ * SEGMENT_SPARSE they reach further, because addresses also count the address gaps. */
+static uint64_t window_size(const reader *r, uint64_t last) {
+    uint64_t guess = expected_size(r) * 3 / 2 + OP_SIZE_MIN, largest = r->sizes->largest;
+    uint64_t size = (last - *r->next) * 8 + (largest && largest < guess ? largest : guess);
     return size < r->needed ? r->needed : size;
 }
 
@@ -51,8 +61,8 @@ VEL_INLINE bool skip_operations(const reader *r, uint64_t *at, uint64_t *here) {
     return *here == *r->next;
 }
 
-/* Visit the next addresses as long as the window has their operations. */
-static vel_status visit_window(reader *r) {
+/* Visit the next addresses as long as the window has their operations, or only a `single` one. */
+static vel_status visit_window(reader *r, bool single) {
     const bool sparse = r->segment->kind == SEGMENT_SPARSE;
     const uint64_t first = *r->next;
     vel_status status = VEL_OK;
@@ -73,18 +83,20 @@ static vel_status visit_window(reader *r) {
         r->sizes->bytes += size;
         uint64_t header = block_header_make(*r->next++, record_size(record), record_expiry(record));
         status = r->visit(r->context, record, header | BLOCK_COLD);
+        if (single) break;
     }
     return status;
 }
 
 static vel_status read_window(reader *r) {
-    const uint64_t *first = r->next, size = window_size(r);
+    const uint64_t *first = r->next, last = window_last(r), size = window_size(r, last);
+    const bool single = last == *first;
     r->window.size = 0;
     vel_status status = buffer_reserve(&r->window, size);
     if (!status)
-        status = segment_read_op(r->segment, *first, r->window.data, size, &r->window.size,
+        status = segment_read_op(r->segment, *first, single, r->window.data, size, &r->window.size,
                                  &r->offset, r->error);
-    if (!status) status = visit_window(r);
+    if (!status) status = visit_window(r, single);
     if (status || r->next > first || r->needed > size) return status;
     return logged_put_check(r->segment, r->offset, r->window.data, 0, false, r->error);
 }
@@ -94,6 +106,8 @@ vel_status read_sorted(vel_engine *e, const uint64_t *addresses, size_t count, r
     if (!count) return VEL_OK;
     reader r = {.next = addresses, .end = addresses + count, .sizes = sizes, .visit = visit,
                 .context = context, .error = error};
+    uint64_t stack[READ_STACK_WORDS];
+    buffer_borrow(&r.window, (uint8_t *)stack, sizeof stack);
     vel_status status = VEL_OK;
     while (!status && r.next < r.end) {
         find_segment(&r, &e->log);

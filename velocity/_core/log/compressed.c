@@ -157,7 +157,14 @@ vel_status compressed_open(int fd, const char *path, uint64_t file_size, uint32_
     return status;
 }
 
-/* Verify and decompress block i, which has `size` bytes in the file. */
+/* Whether the blocks [from, to) are all stored uncompressed. */
+static bool are_stored(const vel_compressed *x, uint32_t from, uint32_t to) {
+    uint64_t end = to < x->count ? block_from(to) : x->size;
+    return x->blocks[to].at - x->blocks[from].at == end - block_from(from);
+}
+
+/* Verify and decompress block i, which has `size` bytes in the file. A stored block may already be
+ * at `to`. */
 static vel_status decompress(const vel_compressed *x, uint32_t i, const uint8_t *compressed,
                              size_t size, uint8_t *to, size_t needed,
                              const char *path, vel_error *error) {
@@ -165,10 +172,15 @@ static vel_status decompress(const vel_compressed *x, uint32_t i, const uint8_t 
     uint32_t at = x->blocks[i].at;
     if (block_checksum(compressed, size, x->salt, at) != x->blocks[i].checksum)
         return corrupt(path, at, "block checksum mismatch", error);
+    if (to == compressed) return VEL_OK;
     if (size == plain) memcpy(to, compressed, plain);
     else if (!lz_decompress_prefix(compressed, size, to, plain, needed))
         return corrupt(path, at, "a block cannot be decompressed", error);
     return VEL_OK;
+}
+
+VEL_INLINE uint32_t block_at(uint64_t offset) {
+    return (uint32_t)((offset - SEGMENT_HEADER_SIZE) / COMPRESSED_BLOCK);
 }
 
 /* Read [offset, offset + size) from the blocks [from, to), using one read into the buffer
@@ -213,8 +225,8 @@ vel_status compressed_read(const vel_compressed *x, int fd, const char *path, ui
     }
     if (status || !size) return status;
     uint8_t on_stack[READ_ON_STACK * COMPRESSED_BLOCK], *file = on_stack;
-    uint32_t first = (uint32_t)((offset - SEGMENT_HEADER_SIZE) / COMPRESSED_BLOCK);
-    uint32_t end = (uint32_t)((offset + size - 1 - SEGMENT_HEADER_SIZE) / COMPRESSED_BLOCK) + 1;
+    uint32_t first = block_at(offset);
+    uint32_t end = block_at(offset + size - 1) + 1;
     if (end - first > READ_ON_STACK && !(file = malloc(READ_AT_ONCE * COMPRESSED_BLOCK)))
         return VEL_E_NOMEM;
     for (uint32_t i = first; i < end && !status; i += READ_AT_ONCE) {
@@ -234,6 +246,8 @@ static uint32_t block_of(const vel_compressed *x, uint64_t address) {
     uint32_t low = 0;
     for (uint32_t count = x->count; count > 1;) {
         uint32_t half = count / 2;
+        __builtin_prefetch(&x->blocks[low + half / 2]);
+        __builtin_prefetch(&x->blocks[low + half + half / 2]);
         if (x->blocks[low + half].address <= address) low += half;
         count -= half;
     }
@@ -258,39 +272,97 @@ static uint64_t find_op(const compressed_block *b, const uint8_t *plain, uint64_
     return here == address && at >= from && at < end ? at : 0;
 }
 
-vel_status compressed_read_op(vel_compressed *x, int fd, const char *path, uint64_t address,
-                              uint8_t *to, size_t size, size_t *got, uint64_t *offset,
-                              vel_error *error) {
+/* Read at least the first `needed` bytes of block i. */
+static vel_status read_block(const vel_compressed *x, int fd, const char *path, uint32_t i,
+                             uint8_t plain[COMPRESSED_BLOCK], size_t needed, vel_error *error) {
+    uint8_t compressed[COMPRESSED_BLOCK], *file = are_stored(x, i, i + 1) ? plain : compressed;
+    size_t size = x->blocks[i + 1].at - x->blocks[i].at;
+    vel_status status = read_exactly(fd, path, x->blocks[i].at, file, size, error);
+    return status ? status : decompress(x, i, file, size, plain, needed, path, error);
+}
+
+/* The offset of an address if no gap precedes it in its block, and otherwise an upper bound. */
+VEL_INLINE uint64_t offset_without_gaps(const compressed_block *b, uint64_t address) {
+    return (b->op + (address - b->address)) * 8;
+}
+
+/* compressed_read_from, up to the end of block i, in which the operation starts. */
+static vel_status read_first_block(vel_compressed *x, int fd, const char *path, uint32_t i,
+                                   uint64_t address, uint8_t *to, size_t size, size_t *got,
+                                   uint64_t *offset, vel_error *error) {
     bool uses_cache = !atomic_exchange_acq_rel(&x->taken, true);
     uint8_t own[COMPRESSED_BLOCK], *plain = uses_cache ? x->plain : own;
-    uint32_t i = block_of(x, address);
     uint64_t from = block_from(i), end = from + block_size(x->size, i);
-    size_t here = 0, more = 0;
     vel_status status = VEL_OK;
     bool again = uses_cache && x->cached_block == i + 1;
-    /* Addresses grow at least as fast as offsets, which bounds where the operation ends. The rest
-     * of the block is decompressed only when it is read again. */
-    uint64_t bound = ((uint64_t)x->blocks[i].op + (address - x->blocks[i].address)) * 8 + size;
+    /* The rest of the block is decompressed only when it is read again. */
+    uint64_t bound = offset_without_gaps(&x->blocks[i], address) + size;
     if (!again && address >= x->blocks[i].address && size >= OP_SIZE_MIN && from < bound &&
-        bound < end)
+        bound < end && !are_stored(x, i, i + 1))
         end = bound;
     if (!again || x->cached_size != end - from)
-        status = compressed_read(x, fd, path, from, plain, end - from, got, error);
+        status = read_block(x, fd, path, i, plain, end - from, error);
     if (uses_cache) {
         x->cached_block = status ? 0 : i + 1;
         x->cached_size = (uint32_t)(end - from);
     }
     if (!status && (*offset = find_op(&x->blocks[i], plain, from, end, address))) {
-        here = end - *offset < size ? end - *offset : size;
-        memcpy(to, plain + (*offset - from), here);
+        *got = end - *offset < size ? end - *offset : size;
+        memcpy(to, plain + (*offset - from), *got);
     }
     if (uses_cache) atomic_set_release(&x->taken, false);
+    if (status || *offset) return status;
+    return corrupt(path, x->blocks[i].at, "an operation is missing", error);
+}
+
+vel_status compressed_read_from(vel_compressed *x, int fd, const char *path, uint64_t address,
+                                uint8_t *to, size_t size, size_t *got, uint64_t *offset,
+                                vel_error *error) {
+    size_t first = 0;
+    uint32_t i = block_of(x, address);
+    vel_status status = read_first_block(x, fd, path, i, address, to, size, &first, offset, error);
     if (status) return status;
-    if (!*offset) return corrupt(path, x->blocks[i].at, "an operation is missing", error);
-    if (here < size)
-        status = compressed_read(x, fd, path, end, to + here, size - here, &more, error);
-    *got = here + more;
+    status = compressed_read(x, fd, path, *offset + first, to + first, size - first, got, error);
+    *got += first;
     return status;
+}
+
+/* The offset of the operation at an address, which starts in block i, if the block table determines
+ * it. Otherwise 0. */
+static uint64_t listed_offset(const vel_compressed *x, uint32_t i, uint64_t address) {
+    const compressed_block *b = &x->blocks[i], *next = b + 1;
+    bool has_gaps = next->address - b->address != next->op - b->op;
+    if (address < b->address || (has_gaps && address != b->address)) return 0;
+    uint64_t offset = offset_without_gaps(b, address);
+    return offset - block_from(i) < block_size(x->size, i) ? offset : 0;
+}
+
+/* Read bytes that the caller verifies. Stored blocks are then not read whole for their checksums.
+ * Requires: the range is within the blocks, and not empty. */
+static vel_status read_unverified(const vel_compressed *x, int fd, const char *path,
+                                  uint64_t offset, uint8_t *to, size_t size, vel_error *error) {
+    uint32_t i = block_at(offset);
+    if (!are_stored(x, i, block_at(offset + size - 1) + 1))
+        return compressed_read(x, fd, path, offset, to, size, &size, error);
+    return read_exactly(fd, path, x->blocks[i].at + (offset - block_from(i)), to, size, error);
+}
+
+vel_status compressed_read_op(vel_compressed *x, int fd, const char *path, uint64_t address,
+                              uint8_t *to, size_t size, size_t *got, uint64_t *offset,
+                              vel_error *error) {
+    uint32_t i = block_of(x, address);
+    *got = 0;
+    *offset = are_stored(x, i, i + 1) ? listed_offset(x, i, address) : 0;
+    /* A search needs the block's checksum: a corrupt gap could lead to another intact operation. */
+    vel_status status =
+        *offset ? VEL_OK : read_first_block(x, fd, path, i, address, to, size, got, offset, error);
+    if (status) return status;
+    uint64_t from = *offset + *got, end = (uint64_t)x->blocks[i + 1].op * 8;
+    if (end > *offset + size) end = *offset + size;
+    if (end > x->size) end = x->size;
+    if (from >= end) return VEL_OK;
+    *got = end - *offset;
+    return read_unverified(x, fd, path, from, to + (from - *offset), end - from, error);
 }
 
 /* --- salvaging -------------------------------------------------------------------------------- */

@@ -64,6 +64,11 @@ vel_status compressed_read(const vel_compressed *x, int fd, const char *path, ui
                            uint8_t *to, size_t size, size_t *got, vel_error *error);
 /* Like compressed_read, starting at the operation with a given address in a SEGMENT_SPARSE. Sets
  * *offset to the operation's offset in the segment. */
+vel_status compressed_read_from(vel_compressed *x, int fd, const char *path, uint64_t address,
+                                uint8_t *to, size_t size, size_t *got, uint64_t *offset,
+                                vel_error *error);
+/* Like compressed_read_from, but it may stop after the first operation, and the caller must verify
+ * that operation's checksum. */
 vel_status compressed_read_op(vel_compressed *x, int fd, const char *path, uint64_t address,
                               uint8_t *to, size_t size, size_t *got, uint64_t *offset,
                               vel_error *error);

@@ -167,16 +167,19 @@ vel_status segment_read(vel_segment *s, uint64_t offset, void *to, size_t size, 
     return status;
 }
 
-vel_status segment_read_op(vel_segment *s, uint64_t address, void *to, size_t size, size_t *got,
-                           uint64_t *offset, vel_error *error) {
+vel_status segment_read_op(vel_segment *s, uint64_t address, bool single, void *to, size_t size,
+                           size_t *got, uint64_t *offset, vel_error *error) {
     if (s->kind != SEGMENT_SPARSE) {
         *offset = (address - s->first) * 8;
         return segment_read(s, *offset, to, size, got, error);
     }
     vel_status status = segment_hold(s, error);
     if (status) return status;
-    status =
-        compressed_read_op(s->compressed, s->fd, s->path, address, to, size, got, offset, error);
+    vel_compressed *x = s->compressed;
+    if (single)
+        status = compressed_read_op(x, s->fd, s->path, address, to, size, got, offset, error);
+    else
+        status = compressed_read_from(x, s->fd, s->path, address, to, size, got, offset, error);
     segment_release(s);
     return status;
 }

@@ -85,8 +85,9 @@ void segment_release(vel_segment *s);
 /* Like file_read, at an uncompressed offset of a segment. Corruption is VEL_E_CORRUPT. */
 vel_status segment_read(vel_segment *s, uint64_t offset, void *to, size_t size, size_t *got,
                         vel_error *error);
-/* Like segment_read, for the operation at an address. Sets *offset to its offset in the segment. */
-vel_status segment_read_op(vel_segment *s, uint64_t address, void *to, size_t size, size_t *got,
-                           uint64_t *offset, vel_error *error);
+/* Like segment_read, from the operation at an address. Sets *offset to its offset in the segment.
+ * With `single`, it may stop after that operation, whose checksum the caller must verify. */
+vel_status segment_read_op(vel_segment *s, uint64_t address, bool single, void *to, size_t size,
+                           size_t *got, uint64_t *offset, vel_error *error);
 
 #endif
