@@ -66,7 +66,7 @@ pykey_init()
 
 DEF SHARED_MIN = 64 << 10      # bytes: from this size, a document keeps its read buffer
 DEF HELD_MIN = 512 << 10       # bytes: from this size, a record is referenced and not copied
-DEF BODY_STACK_BYTES = 1024           # stack buffer for one encoded body
+DEF BODY_STACK_BYTES = 2048           # stack buffer for one encoded body
 DEF ARENA_STACK_BYTES = 16384         # stack buffer for the records of one block
 # Documents per shared block of records; any one keeps the block alive.
 DEF READ_TOGETHER = 32

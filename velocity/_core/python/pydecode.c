@@ -132,8 +132,6 @@ static PyObject *decode_sized(decoder *d, const uint8_t *p, const uint8_t *next)
         return PyBytes_FromStringAndSize((const char *)p + 2, next - p - 2);
     case TAG_BYTES32:
         return PyBytes_FromStringAndSize((const char *)p + 5, next - p - 5);
-    case TAG_ASCII8:
-        return decode_ascii(p + 2, (size_t)(next - p - 2));
     case TAG_ASCII32:
         return decode_ascii(p + 5, (size_t)(next - p - 5));
     case TAG_UTF8_8:
@@ -189,6 +187,7 @@ static PyObject *decode_other(decoder *d, const uint8_t *p, const uint8_t *next)
 VEL_INLINE PyObject *decode_known(decoder *d, const uint8_t *p, const uint8_t *next) {
     if (*p >= TAG_FIXINT) return PyLong_FromLong((long)*p - FIXINT_ZERO);
     if (*p >= TAG_SHORT) return decode_ascii(p + 1, (size_t)(next - p - 1));
+    if (*p == TAG_ASCII8) return decode_ascii(p + 2, (size_t)(next - p - 2));
     return decode_other(d, p, next);
 }
 

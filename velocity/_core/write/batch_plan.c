@@ -504,7 +504,7 @@ static void prefetch_records(const vel_engine *e, const vel_write *writes, size_
         vel_ref ref = table_probe_next(&probe, &position);
         if (ref) __builtin_prefetch(slab_at(&e->slab, ref));
         else table_prefetch_counts(&c->table, writes[i].hash);
-        if (ref && c->indexes) __builtin_prefetch(slab_at(&e->slab, ref) + 64);
+        if (ref) __builtin_prefetch(slab_at(&e->slab, ref) + 64);  /* the id may extend that far */
     }
 }
 /* Prefetch slots two groups ahead and records one group ahead, so that they arrive in time. */

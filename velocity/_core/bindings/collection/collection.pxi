@@ -38,7 +38,7 @@ cdef class _Held:
 cdef vel_status read_blocks(vel_engine *e, vel_collection *c, vel_key *keys, size_t count,
                             call_mode mode, bint scans, vel_buffer *blocks,
                             vel_error *error) noexcept nogil:
-    """Read records into exactly sized blocks of READ_TOGETHER records each."""
+    """Read records into blocks of READ_TOGETHER each. A block to be shared is exactly sized."""
     cdef uint8_t stack[ARENA_STACK_BYTES]
     cdef vel_buffer arena
     cdef vel_status status = VEL_OK
@@ -52,7 +52,10 @@ cdef vel_status read_blocks(vel_engine *e, vel_collection *c, vel_key *keys, siz
         else:
             status = engine_read_many(e, c, keys + i, step, mode, &arena, &counts, error)
         buffer_free(&blocks[i // READ_TOGETHER])  # left by an attempt that hit a cold record
-        if not status:
+        if not status and arena.size > SHARED_MAX:
+            blocks[i // READ_TOGETHER] = arena
+            buffer_borrow(&arena, stack, sizeof(stack))
+        elif not status:
             status = buffer_copy(&blocks[i // READ_TOGETHER], arena.data, arena.size)
         if status:
             break
@@ -242,7 +245,7 @@ cdef class CollectionBase:
 
     @cython.final
     cdef object _read(self, object id, object default):
-        cdef uint8_t buffer[1024]
+        cdef uint8_t buffer[BODY_STACK_BYTES]
         cdef Py_ssize_t id_size
         cdef const uint8_t *bytes = <const uint8_t *>id_bytes(id, &id_size)
         cdef uint64_t hash = engine_hash(self.e, bytes, id_size)
@@ -306,13 +309,14 @@ cdef class CollectionBase:
     @cython.final
     cdef object _read_slow(self, object id, object default, uint64_t hash):
         """Read a large or cold record without the GIL or, if inline, from the page cache."""
+        cdef uint8_t stack[BODY_STACK_BYTES]
         cdef vel_buffer record
         cdef vel_error error
         cdef vel_status status
         cdef Py_ssize_t id_size
         cdef const uint8_t *bytes = <const uint8_t *>id_bytes(id, &id_size)
         self._check()
-        memset(&record, 0, sizeof(record))
+        buffer_borrow(&record, stack, sizeof(stack))
         if self._declines_waits():
             status = engine_read_nowait(self.e, self.c, hash, bytes, id_size, &record)
         else:
