@@ -223,14 +223,15 @@ static bool is_result(const vel_buffer *reply, uint32_t request, uint32_t leases
 
 static bool renew_remotely(vel_renewer *r, renewal_target *t) {
     uint8_t stack[FRAME_HEAD + RESULT_HEAD_SIZE + LIST_SLACK + RENEWALS_MAX];
-    vel_spin spin = {0};
+    exchange_state state = {0};
     vel_buffer call = {0}, reply;
     if (++t->request < FIRST_REQUEST) t->request = FIRST_REQUEST;
     buffer_borrow(&reply, stack, sizeof stack);
     bool is_done = write_call(r, t, &call) && call.size <= FRAME_PAYLOAD_MAX &&
                    frame_exchange(t->socket, t->request, FRAME_CALL, call.data, call.size,
-                                  t->timeout_ms, &spin, &reply) &&
+                                  t->timeout_ms, &state, &reply) &&
                    is_result(&reply, t->request, r->batch_size);
+    exchange_unblock(&state, t->socket.fd);
     if (is_done) renewer_finish(r, reply.data + reply.size - r->batch_size);
     buffer_free(&call);
     buffer_free(&reply);

@@ -16,6 +16,8 @@ bool spin_until(vel_spin *spin, int64_t ns, bool (*has_arrived)(void *context), 
         spin->skips_left--;
         return false;
     }
+    /* The other side may have run on this CPU, so this is no evidence that spinning helps. */
+    if (has_arrived(context)) return true;
     int64_t end = clock_monotonic_ns() + ns;
     do {
         if (has_arrived(context)) {

@@ -1,6 +1,7 @@
 """One connection of a client, with one request in flight at a time.
 
-Every request has an id, and only a reply with that id is accepted.
+Every request has an id, and only a reply with that id is accepted. The core may leave the socket in
+blocking mode, so any I/O in Python begins with `state.unblock`.
 """
 
 from __future__ import annotations
@@ -117,6 +118,7 @@ class Connection(FramedSocket):
 
     def write(self, frames: bytes | memoryview) -> None:
         """Send for as long as the server is alive. If this raises, not everything was sent."""
+        self.state.unblock(self.native)
         rest = memoryview(frames)
         while rest:
             try:
@@ -170,6 +172,7 @@ class Connection(FramedSocket):
         Without one, closes the connection and raises RequestFailed.
         """
         try:
+            self.state.unblock(self.native)
             if not sent and (mailbox := self._mailbox_for(kind, payload)):
                 sent = True
                 return self._request_by_mailbox(mailbox, payload)

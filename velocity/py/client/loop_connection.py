@@ -23,6 +23,7 @@ class LoopConnection(Pipeline):
 
     def __init__(self, connection: Connection, sharing: Sharing, loop: AbstractEventLoop) -> None:
         super().__init__(connection, sharing, loop)
+        connection.state.unblock(connection.native)
         self._readiness = connection.readiness
         self._unsent = b""  # the rest of the frames in flight
         self._is_shut_down = False

@@ -4,8 +4,11 @@ cdef extern from "serve/exchange.h" nogil:
     ctypedef struct client_socket:
         int fd
         vel_tls *tls
+    ctypedef struct exchange_state:
+        bint blocking
     bint frame_exchange(client_socket to, uint32_t request, uint8_t kind, const uint8_t *payload,
-                        size_t size, int ms, vel_spin *spin, vel_buffer *reply)
+                        size_t size, int ms, exchange_state *state, vel_buffer *reply)
+    void exchange_unblock(exchange_state *state, int fd)
     bint socket_has_input(int fd)
 
 cdef extern from "serve/transaction_request.h" nogil:
@@ -22,7 +25,7 @@ DEF FIRST_REQUEST = 3  # lower ids are reserved; see docs/internals/wire-protoco
 cdef class ConnectionState:
     """The core's part of a client's connection, which has one request in flight at a time."""
 
-    cdef vel_spin spin
+    cdef exchange_state exchanges
     cdef readonly uint32_t request  # id of the latest request
 
     cpdef uint32_t next_request(self) noexcept:
@@ -31,6 +34,13 @@ cdef class ConnectionState:
         if self.request < FIRST_REQUEST:
             self.request = FIRST_REQUEST
         return self.request
+
+    def unblock(self, tuple native):
+        """Return the socket to non-blocking mode after `exchange`, so that Python can use it."""
+        cdef client_socket socket
+        if self.exchanges.blocking:
+            unpack_socket(native, &socket)
+            exchange_unblock(&self.exchanges, socket.fd)
 
 
 cdef int unpack_socket(tuple native, client_socket *out) except -1:
@@ -76,7 +86,7 @@ def exchange(connection not None, FastPathCall call not None):
     unpack_socket(native, &to)
     buffer_borrow(&reply, stack, sizeof(stack))
     with nogil:
-        sent = frame_exchange(to, id, call.kind, payload, size, ms, &state.spin, &reply)
+        sent = frame_exchange(to, id, call.kind, payload, size, ms, &state.exchanges, &reply)
         gil_request()
     gil_acquired()
     if not sent:
