@@ -50,16 +50,17 @@ def section_names(path: Path) -> list[str]:
     return [name for name in names if name not in COMMON]
 
 
-def check_update(path: Path, names: list[str], machine: str) -> None:
-    """Raise ValueError if a block is missing, or if the page would mix two machines."""
+def check_update(path: Path, names: list[str]) -> None:
+    """Raise ValueError if a block is missing."""
     for name in (*COMMON, *names):
         read_block(path, name)
+
+
+def other_hardware(path: Path, machine: str) -> bool:
+    """Return whether the page names other hardware than the description *machine*."""
     # The first line describes the hardware. The software may change between runs.
     recorded, current = (text.partition("\n")[0] for text in (read_block(path, MACHINE), machine))
-    if recorded and recorded != current and set(section_names(path)) - set(names):
-        raise ValueError(
-            f"{path} was measured on another machine. Omit --only to update all of its sections"
-        )
+    return bool(recorded) and recorded != current
 
 
 def chart_path(path: Path, name: str) -> Path:
@@ -91,9 +92,11 @@ def add_versions(path: Path, peers: list[str]) -> None:
         write_block(path, VERSIONS, f"Peers: {', '.join(sorted(by_name.values(), key=str.lower))}.")
 
 
-def write_section(path: Path, name: str, section: Section) -> None:
+def write_section(path: Path, name: str, section: Section, machine: str) -> None:
+    """Update a section, and name its machine if that is not the page's."""
     check_rounds(section.tables)
-    write_block(path, name, section.tables)
+    note = f"\n\nMeasured on:\n\n{machine}" if other_hardware(path, machine) else ""
+    write_block(path, name, section.tables + note)
     add_versions(path, section.peers)
     write_block(path, WINS, list_wins(path.read_text(encoding="utf-8")))
     if section.chart:

@@ -15,6 +15,7 @@ import sys
 import tempfile
 import time
 import traceback
+from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
@@ -46,7 +47,8 @@ def make_parser() -> argparse.ArgumentParser:
         "--documents",
         type=int,
         default=500_000,
-        help="number of documents in each store (default: %(default)s)",
+        help="number of documents, from which each section derives its sizes "
+        "(default: %(default)s)",
     )
     add(
         "--load",
@@ -126,7 +128,7 @@ def parse(arguments: list[str] | None) -> argparse.Namespace:
     try:
         options.only = selected_sections(options)
         if options.write:
-            page.check_update(options.write, options.only, options.machine)
+            page.check_update(options.write, options.only)
         if options.summary:
             check_summary(options)
     except (OSError, ValueError) as error:
@@ -162,7 +164,7 @@ def publish(name: str, section: Section, options: argparse.Namespace) -> None:
     for text in filter(None, [section.tables, section.details, peers]):
         print(f"\n{text}", flush=True)
     if options.write:
-        page.write_section(options.write, name, section)
+        page.write_section(options.write, name, section, options.machine)
     if options.summary and name in SUMMARIZED:
         page.write_block(options.summary, name, section.summary)
 
@@ -178,7 +180,7 @@ def run_sections(options: argparse.Namespace) -> list[str]:
             section = SECTIONS[name](options)
             samples[name] = section.samples
             if options.json:
-                options.json.write_text(json.dumps(samples))
+                options.json.write_text(json.dumps(samples, default=asdict))
             publish(name, section, options)
         except SkippedError as error:
             progress(f"{name}: skipped: {error}")
@@ -199,7 +201,8 @@ def main(arguments: list[str] | None = None) -> int:
     if options.write:
         if set(options.only) == set(page.section_names(options.write)):
             page.clear(options.write)
-        page.write_block(options.write, page.MACHINE, options.machine)
+        if not page.other_hardware(options.write, options.machine):
+            page.write_block(options.write, page.MACHINE, options.machine)
     if failed := run_sections(options):
         progress(f"some sections failed. Repeat them with --only {','.join(failed)}")
     return 1 if failed else 0

@@ -13,9 +13,10 @@ from bench.colonyos import table as colonyos_table
 from bench.harness.command import progress, temporary_directory
 from bench.harness.machine import package_versions
 from bench.harness.section import Section, SkippedError
-from bench.peers import table as peers_table
-from bench.peers.compare import compare
-from bench.peers.registry import peer_versions, variants_of
+from bench.harness.timing import IDLE_BLOCKS
+from bench.peers import durability, sustained, ycsb
+from bench.peers.compare import Schedule
+from bench.peers.registry import peer_versions, tuned_variants, variants_of
 from bench.queries import claims, filters
 from bench.queries import measure as queries_workload
 from bench.queries import table as queries_table
@@ -24,13 +25,13 @@ from bench.workloads.cluster import clusters, mongodb, scheduler
 from bench.workloads.cluster.nodes import etcd_version
 from bench.workloads.cold import growth, reads, waits
 from bench.workloads.columns import columns
-from bench.workloads.documents import embedded, latency, ratios, threads, ycsb
+from bench.workloads.documents import embedded, latency, ratios, threads
 from bench.workloads.everyday import calls, disk, pipelines, realistic
 from bench.workloads.frameworks import measure as frameworks
 from bench.workloads.frameworks.catalog import PACKAGES as FRAMEWORK_PACKAGES
 from bench.workloads.processes import read_only, served
 from bench.workloads.queues import measure as queue_workload
-from bench.workloads.storage import backups, commits, footprint, opening, restart, space
+from bench.workloads.storage import backups, commits, footprint, opening, restart, space, startup
 
 
 def postgres_versions() -> list[str]:
@@ -38,16 +39,40 @@ def postgres_versions() -> list[str]:
     return [server, *package_versions("psycopg")]
 
 
-def peers(options: argparse.Namespace) -> Section:
-    count, rounds, block_s = options.documents, options.rounds, options.block_ms / 500
-    outcomes = compare(variants_of(options.stores), count, rounds, block_s, options.dir, progress)
+def schedule_of(options: argparse.Namespace) -> Schedule:
+    return Schedule(options.rounds, IDLE_BLOCKS * options.block_ms / 1e3, options.dir)
+
+
+def ycsb_workloads(options: argparse.Namespace) -> Section:
+    variants, dataset = tuned_variants(options.stores), ycsb.records(options.documents // 5)
+    comparison = ycsb.measure(variants, dataset, schedule_of(options))
     return Section(
-        {key: asdict(outcome) for key, outcome in outcomes.items()},
-        peers_table.latency_table(outcomes, count, rounds),
-        details=peers_table.details_table(outcomes, count),
+        comparison,
+        ycsb.ycsb_table(comparison, dataset, options.rounds),
+        peers=peer_versions(variants) + package_versions("msgspec"),
+        chart=ycsb.chart(comparison),
+        summary=ycsb.summary(dataset),
+    )
+
+
+def sustained_writes(options: argparse.Namespace) -> Section:
+    variants = tuned_variants(options.stores)
+    comparison = sustained.measure(variants, options.documents, schedule_of(options))
+    return Section(
+        comparison,
+        sustained.writes_table(comparison, options.documents, options.rounds),
+        peers=peer_versions(variants) + package_versions("msgspec"),
+        summary=sustained.summary(comparison),
+    )
+
+
+def peers(options: argparse.Namespace) -> Section:
+    count = options.documents * 2 // 5
+    classes = durability.measure(variants_of(options.stores), count, schedule_of(options))
+    return Section(
+        classes,
+        durability.durability_table(classes, count, options.rounds),
         peers=peer_versions(options.stores) + package_versions("msgspec"),
-        chart=peers_table.chart(outcomes),
-        summary=peers_table.summary(outcomes, count),
     )
 
 
@@ -60,15 +85,6 @@ def dict_ratios(options: argparse.Namespace) -> Section:
         details=ratios.details_table(results),
         peers=package_versions("msgspec"),
     )
-
-
-def ycsb_workloads(options: argparse.Namespace) -> Section:
-    rounds, block_s = options.rounds, options.block_ms / 100
-    outcomes = ycsb.measure(
-        variants_of(options.stores), options.documents, rounds, block_s, options.dir, progress
-    )
-    samples = {key: asdict(outcome) for key, outcome in outcomes.items()}
-    return Section(samples, ycsb.tables(outcomes), peers=peer_versions(options.stores))
 
 
 def queries(options: argparse.Namespace) -> Section:
@@ -250,8 +266,13 @@ def space_usage(options: argparse.Namespace) -> Section:
 
 
 def base_footprint(options: argparse.Namespace) -> Section:
-    results = footprint.measure(options.rounds, options.dir)
+    results = footprint.measure(options.dir)
     return Section(results, footprint.footprint_table(results))
+
+
+def startup_time(options: argparse.Namespace) -> Section:
+    times = startup.measure(options.rounds, options.dir)
+    return Section(times, startup.startup_table(times, options.rounds), peers=peer_versions(times))
 
 
 def opening_time(options: argparse.Namespace) -> Section:
@@ -316,11 +337,12 @@ def colonyos_server(options: argparse.Namespace) -> Section:
     return Section(vars(results), http.server_tables(results), peers=peers)
 
 
-SUMMARIZED = ("peers", "filters", "cold")  # the sections that have a table for the README
+SUMMARIZED = ("ycsb", "writes", "filters", "cold")  # the sections that have a block in the README
 SECTIONS: dict[str, Callable[[argparse.Namespace], Section]] = {
+    "ycsb": ycsb_workloads,
+    "writes": sustained_writes,
     "peers": peers,
     "ratios": dict_ratios,
-    "ycsb": ycsb_workloads,
     "queries": queries,
     "filters": filtered_calls,
     "calls": everyday_calls,
@@ -345,6 +367,7 @@ SECTIONS: dict[str, Callable[[argparse.Namespace], Section]] = {
     "latency": tail_latency,
     "space": space_usage,
     "footprint": base_footprint,
+    "startup": startup_time,
     "opening": opening_time,
     "restart": restart_with_indexes,
     "cache": cache_libraries,

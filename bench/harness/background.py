@@ -32,6 +32,10 @@ class Background:
                 break
         return now
 
+    def wait(self) -> None:
+        """Wait for the work in progress."""
+        self._when_idle()
+
     def total_ns(self) -> int:
         """Wait for the work in progress, and return the CPU time so far."""
         return max(0, self._when_idle() - self._start)

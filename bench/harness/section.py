@@ -15,7 +15,7 @@ class Section:
     """A section's measurements and their presentation.
 
     Attributes:
-        samples: The measurements, in a form that JSON can encode.
+        samples: The measurements, as dataclasses or in a form that JSON can encode.
         tables: Markdown that is printed, and written to the page.
         details: Further Markdown that is only printed.
         peers: The names and versions of the software that VelocityDB is compared with.

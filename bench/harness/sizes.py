@@ -1,6 +1,5 @@
 """Measures private memory and disk usage."""
 
-import os
 from pathlib import Path
 
 
@@ -18,15 +17,6 @@ def _anonymous(status: dict[str, str]) -> int:
 def private_bytes() -> int:
     """Return this process's anonymous memory, without the mapped files that the kernel can drop."""
     return _anonymous(_status(Path("/proc/self/status")))
-
-
-def private_bytes_with_children() -> int:
-    """Return the anonymous memory of this process and its children, such as a Redis server."""
-    own = os.getpid()
-    statuses = map(_status, Path("/proc").glob("[0-9]*/status"))
-    return private_bytes() + sum(
-        _anonymous(status) for status in statuses if int(status.get("PPid", 0)) == own
-    )
 
 
 def disk_bytes(directory: Path) -> int:

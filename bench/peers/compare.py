@@ -1,144 +1,117 @@
-"""Compares the stores of each durability class. All are loaded, and one runs at a time.
+"""Gives several stores the same work. All are loaded, and one runs at a time.
 
-A round runs one block on each store, so all stores see the same conditions. The operations run one
-after another, so that background work is charged to the operation that caused it.
+A round runs an equal part of a workload on each store, so all stores see the same conditions. The
+workloads run one after another, so that background work is charged to the one that caused it.
 """
 
 import json
-import os
+import math
+import select
 import subprocess
 import sys
-import tempfile
-from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass, field
+from collections.abc import Sequence
+from contextlib import ExitStack, closing
+from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any
 
-from bench.harness.command import ROOT, Progress
-from bench.harness.timing import IDLE_BLOCKS, Block, Samples, percentile, samples_of
-from bench.peers.interface import DURABILITY, Variant
+from bench.harness.command import ROOT, progress, temporary_directory
+from bench.harness.costs import Comparison, Costs, peak_disk_bytes, write_back
+from bench.peers.datasets import Dataset
+from bench.peers.mix import LOAD, Workload
 
-# The relative length of each operation's blocks. Writes must last long enough for checkpoints.
-OPERATIONS = {"get": 1, "put": 3, "batch": 3, "new": 1, "delete": 1}
-WARM_UP_BLOCKS = 50  # of reads, so that caches are filled before timing starts
+
+@dataclass(frozen=True)
+class Schedule:
+    """How a comparison runs."""
+
+    rounds: int
+    idle_s: float  # background work counts as finished after a pause of this length
+    parent: Path | None  # of the temporary directory
 
 
 class Process:
     """Starts and controls a worker.py process."""
 
-    def __init__(self, variant: str, directory: Path) -> None:
+    def __init__(self, variant: str, directory: Path, dataset: Dataset) -> None:
         directory.mkdir()
-        self.variant = variant
-        self.process = subprocess.Popen(
-            [sys.executable, "-m", "bench.peers.worker", variant, str(directory)],
+        self.variant, self.directory = variant, directory
+        arguments = variant, str(directory), json.dumps(asdict(dataset))
+        self._process = subprocess.Popen(
+            [sys.executable, "-m", "bench.peers.worker", *arguments],
             cwd=ROOT,
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             text=True,
         )
 
-    def request(self, do: str, **arguments: Any) -> Any:
-        self.process.stdin.write(json.dumps({"do": do, **arguments}) + "\n")
-        self.process.stdin.flush()
-        answer = self.process.stdout.readline()
-        if not answer:
-            raise RuntimeError(f"{self.variant}: {do} exited with status {self.process.wait()}")
+    def send(self, do: str, **arguments: Any) -> None:
+        print(json.dumps({"do": do, **arguments}), file=self._process.stdin, flush=True)
+
+    def replies_within(self, seconds: float) -> bool:
+        readable, _, _ = select.select([self._process.stdout], [], [], seconds)
+        return bool(readable)
+
+    def receive(self) -> Any:
+        if not (answer := self._process.stdout.readline()):
+            raise RuntimeError(f"{self.variant} exited with status {self._process.wait()}")
         return json.loads(answer)
 
-    def __enter__(self) -> "Process":
-        return self
-
-    def __exit__(self, *exception: object) -> None:
-        self.process.stdin.close()
-        self.process.wait()
-        self.process.stdout.close()
+    def close(self) -> None:
+        self._process.communicate()
 
 
 def request_all(processes: dict[str, Process], do: str, **arguments: Any) -> dict[str, Any]:
-    """Make a request that is not timed, in several processes at once."""
-    with ThreadPoolExecutor(os.cpu_count()) as threads:
-        replies = threads.map(lambda each: each.request(do, **arguments), processes.values())
-        return dict(zip(processes, replies))
+    """Make a request that is not timed, in all processes at once."""
+    for process in processes.values():
+        process.send(do, **arguments)
+    return {store: process.receive() for store, process in processes.items()}
 
 
-@dataclass
-class Outcome:
-    """The measurements of one variant. Times are nanoseconds per document."""
-
-    loaded: dict[str, Any] = field(default_factory=dict)
-    samples: dict[str, Samples] = field(default_factory=dict)  # by operation
-    latencies: dict[str, list[int]] = field(default_factory=lambda: {"get": [], "put": []})
-
-    def p99(self, operation: str) -> int:
-        return percentile(self.latencies[operation], 0.99)
+def warm_up(processes: dict[str, Process], workload: Workload, calls: int) -> None:
+    request_all(processes, "warm_up", workload=asdict(workload), calls=calls)
 
 
-@contextmanager
-def loaded(
-    variants: dict[str, Variant],
-    durability: str,
-    count: int,
-    parent: Path | None,
-    progress: Progress,
-) -> Iterator[dict[str, tuple[Process, dict[str, Any]]]]:
-    """Start and load the variants of a class. Yield each one's process and loading statistics."""
-    with ExitStack() as stack:
-        folder = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=parent))).absolute()
-        processes = {
-            key: stack.enter_context(Process(key, folder / str(number)))
-            for number, (key, variant) in enumerate(variants.items())
-            if variant.durability == durability
-        }
-        progress(f"loading the stores of the class {durability}")
-        sizes = request_all(processes, "load", count=count)
-        yield {key: (process, sizes[key]) for key, process in processes.items()}
-        for process in processes.values():
-            process.request("stop")
-
-
-def each_class(
-    variants: dict[str, Variant], count: int, parent: Path | None, progress: Progress
-) -> Iterator[tuple[str, dict[str, tuple[Process, dict[str, Any]]]]]:
-    """Yield each durability class with its loaded processes, by variant."""
-    for durability in DURABILITY:
-        with loaded(variants, durability, count, parent, progress) as stores:
-            yield durability, stores
-
-
-def measure_operation(
-    processes: dict[str, Process], operation: str, rounds: int, block_s: float
-) -> dict[str, Samples]:
-    blocks: dict[str, list[Block]] = {key: [] for key in processes}
-    request_all(processes, "start_background", idle_s=IDLE_BLOCKS * block_s)
-    for key, process in rounds * list(processes.items()):
-        reply = process.request("block", case=operation, seconds=OPERATIONS[operation] * block_s)
-        blocks[key].append(Block(*reply))
+def measure(
+    processes: dict[str, Process], workload: Workload, calls: int, schedule: Schedule
+) -> dict[str, Costs]:
+    """Return the costs of all rounds, each of which makes *calls* calls."""
+    peaks = dict.fromkeys(processes, 0)
+    for process in processes.values():
+        write_back(process.directory)
+    request_all(processes, "begin", idle_s=schedule.idle_s)
+    for _ in range(schedule.rounds):
+        request_all(processes, "prepare", workload=asdict(workload), calls=calls)
+        for store, process in processes.items():
+            process.send("run")
+            peak = peak_disk_bytes(process.directory, process.replies_within)
+            peaks[store] = max(peaks[store], peak)
+            process.receive()
     return {
-        key: samples_of(blocks[key], total / sum(each.documents for each in blocks[key]))
-        for key, total in request_all(processes, "background_ns").items()
+        store: Costs(**costs | {"peak_disk_bytes": peaks[store]})
+        for store, costs in request_all(processes, "end").items()
     }
 
 
 def compare(
-    variants: dict[str, Variant],
-    count: int,
-    rounds: int,
-    block_s: float,
-    parent: Path | None,
-    progress: Progress,
-) -> dict[str, Outcome]:
-    outcomes = {}
-    for durability, stores in each_class(variants, count, parent, progress):
-        outcomes |= {key: Outcome(sizes) for key, (_, sizes) in stores.items()}
-        processes = {key: process for key, (process, _) in stores.items()}
-        request_all(processes, "block", case="get", seconds=WARM_UP_BLOCKS * block_s)
-        for operation in OPERATIONS:
-            progress(f"peers, {durability}: {operation}")
-            for key, samples in measure_operation(processes, operation, rounds, block_s).items():
-                outcomes[key].samples[operation] = samples
-        for key, process in rounds * list(processes.items()):
-            for operation, nanoseconds in process.request("latency").items():
-                outcomes[key].latencies[operation] += nanoseconds
-    return outcomes
+    variants: dict[str, str], dataset: Dataset, workloads: Sequence[Workload], schedule: Schedule
+) -> Comparison:
+    """Run the workloads on new stores. Loading them is measured if the first workload is LOAD.
+
+    *variants* has the registry's key for the name of each store in the result.
+    """
+    comparison = {}
+    with temporary_directory(schedule.parent) as folder, ExitStack() as stack:
+        processes = {
+            store: stack.enter_context(closing(Process(key, folder / str(number), dataset)))
+            for number, (store, key) in enumerate(variants.items())
+        }
+        if LOAD not in workloads:
+            warm_up(processes, LOAD, math.ceil(dataset.count / LOAD.batch))
+        for workload in workloads:
+            progress(f"{dataset.count:,} documents: {workload.title}")
+            calls = math.ceil(workload.passes * dataset.count / workload.batch / schedule.rounds)
+            if workload != LOAD:
+                warm_up(processes, workload, calls)
+            comparison[workload.title] = measure(processes, workload, calls, schedule)
+    return comparison

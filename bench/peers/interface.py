@@ -70,6 +70,14 @@ class PackedPeer:
 
 
 @dataclass(frozen=True)
+class Tuning:
+    """The settings that depend on the documents."""
+
+    cache_mb: int = CACHE_MB
+    large_documents: bool = False  # 1 kB or more
+
+
+@dataclass(frozen=True)
 class Variant:
     """A store with its settings. Open it on an empty directory, or on one that it has filled."""
 
@@ -79,6 +87,8 @@ class Variant:
     open: Callable[[Path], Peer]
     # False if the data does not survive closing.
     persistent: bool = True
+    # Only the variants that run YCSB and the sustained writes have this.
+    open_tuned: Callable[[Path, Tuning], Ordered] | None = None
 
     @property
     def label(self) -> str:

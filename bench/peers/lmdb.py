@@ -34,6 +34,13 @@ class Lmdb(PackedPeer):
         with self.begin(write=True) as transaction:
             transaction.cursor().putmulti([(id.encode(), pack(fields)) for id, fields in pairs])
 
+    def update(self, id: str, changes: Fields) -> None:
+        key = id.encode()
+        with self.begin(write=True, buffers=True) as transaction:
+            fields = unpack(transaction.get(key))
+            fields.update(changes)
+            transaction.put(key, pack(fields))
+
     def delete(self, id: str) -> None:
         with self.begin(write=True) as transaction:
             transaction.delete(id.encode())
@@ -52,6 +59,12 @@ class Lmdb(PackedPeer):
 
 
 VARIANTS = [
-    Variant("LMDB", "os", "sync=False", lambda directory: Lmdb(directory, sync=False)),
+    Variant(
+        "LMDB",
+        "os",
+        "sync=False",
+        lambda directory: Lmdb(directory, sync=False),
+        open_tuned=lambda directory, _: Lmdb(directory, sync=False),
+    ),
     Variant("LMDB", "fsync", "sync=True", lambda directory: Lmdb(directory, sync=True)),
 ]

@@ -1,154 +1,120 @@
-"""The six mixes of YCSB's core workloads, run against one store."""
+"""Builds the calls of a workload. They are seeded, so every store gets the same ones."""
 
 import random
-import time
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, Literal
 
-from bench.harness.data import SEED, age_of, document, document_id
-from bench.harness.timing import WrongAnswerError, collector_off
+from bench.harness.data import SEED, Fields
+from bench.harness.rounds import verify
+from bench.harness.rows import BATCH
 from bench.harness.zipf import Latest, Scrambled
+from bench.peers.datasets import YCSB_FIELDS, Dataset, ycsb_value
 from bench.peers.interface import Peer
 
 SCAN_MAX = 100  # documents; the lengths are uniform from 1
-# Operations are built in chunks, and each chunk is timed. The chunk size doubles until a chunk
-# takes CHUNK_NS, so that slow operations do not make a block overrun.
-CHUNK_NS, CHUNK_MAX = 5_000_000, 1_000
-LATENCIES_MAX = 10_000  # per block
+VERIFIED = 97  # one in this many documents is compared with what was written
+
+Call = tuple[Callable[..., object], tuple[Any, ...]]  # a function and its arguments
 
 
 @dataclass(frozen=True)
 class Workload:
+    """A mix of calls.
+
+    Attributes:
+        title: The label of its rows.
+        shares: The percentage of each kind of call, by the name of its method in `Mix`.
+        passes: The number of operations in all rounds, divided by the number of documents.
+        requests: How the documents are chosen.
+        batch: The operations in each call.
+    """
+
     title: str
-    shares: dict[str, int]  # percent
-    latest: bool = False
+    shares: dict[str, int]
+    passes: float
+    requests: Literal["uniform", "zipf", "latest"] = "uniform"
+    batch: int = 1
 
 
-WORKLOADS = {
-    "A": Workload("50 read, 50 update", {"read": 50, "update": 50}),
-    "B": Workload("95 read, 5 update", {"read": 95, "update": 5}),
-    "C": Workload("read only", {"read": 100}),
-    "D": Workload("95 read latest, 5 insert", {"read": 95, "insert": 5}, latest=True),
-    "E": Workload("95 short scan, 5 insert", {"scan": 95, "insert": 5}),
-    "F": Workload("50 read, 50 read-modify-write", {"read": 50, "modify": 50}),
-}
-
-# A function and its argument.
-Operation = tuple[Callable[[Any], int], Any]
+LOAD = Workload("Load", {"insert_many": 100}, passes=1, batch=BATCH)
 
 
 class Mix:
-    """Builds and runs operations on *peer*, which holds the documents below *count*."""
+    """Builds calls for a store that is empty at first. They must all run, in order."""
 
-    def __init__(self, peer: Peer, count: int) -> None:
-        self.peer = peer
-        self.count = count
-        self.random = random.Random(SEED)
-        self.scrambled = Scrambled(self.random)
-        self.latest: Latest | None = None
-        self.chunk = dict.fromkeys(WORKLOADS, 1)
-        self.builders = {
-            "read": self._read,
-            "update": self._update,
-            "insert": self._insert,
-            "scan": self._scan,
-            "modify": self._modify,
-        }
+    def __init__(self, peer: Peer, dataset: Dataset) -> None:
+        self._peer, self._dataset = peer, dataset
+        self._count = 0
+        self._random = random.Random(SEED)
+        self._choose: Callable[[int], int] = self._random.randrange
+        self._expected: dict[int, Fields] = {}
 
-    def _read(self, number: int) -> tuple[Operation, int]:
-        return (self.read, document_id(number)), age_of(number)
+    def take(self, workload: Workload, calls: int) -> list[Call]:
+        if workload.requests == "zipf":
+            # Inserts must not change which documents are popular.
+            scrambled = Scrambled(self._random)
+            self._choose = lambda _: scrambled.take(self._dataset.count)
+        elif workload.requests == "latest":
+            self._choose = Latest(self._count, self._random).take
+        else:
+            self._choose = self._random.randrange
+        builders = [getattr(self, kind) for kind in workload.shares]
+        weights = list(workload.shares.values())
+        return [build() for build in self._random.choices(builders, weights, k=calls)]
 
-    def _update(self, number: int) -> tuple[Operation, int]:
-        return (self.update, (document_id(number), {"priority": self.random.randrange(10)})), 1
+    def verify(self) -> None:
+        """Raise WrongAnswerError unless a sample of the documents is as the calls have left it."""
+        for number, fields in self._expected.items():
+            id = self._dataset.id(number)
+            verify(id, self._peer.read(id), fields)
 
-    def _insert(self, _: int) -> tuple[Operation, int]:
-        number, self.count = self.count, self.count + 1
-        return (self.insert, (document_id(number), document(number))), 1
+    def read(self) -> Call:
+        return self._peer.read, (self._dataset.id(self._existing()),)
 
-    def _scan(self, number: int) -> tuple[Operation, int]:
-        return (self.scan, (document_id(number), self.random.randint(1, SCAN_MAX))), age_of(number)
+    def scan(self) -> Call:
+        start = self._dataset.id(self._existing())
+        return self._peer.scan, (start, self._random.randint(1, SCAN_MAX))
 
-    def _modify(self, number: int) -> tuple[Operation, int]:
-        argument = document_id(number), self.random.randrange(10)
-        return (self.modify, argument), age_of(number)
+    def put(self) -> Call:
+        return self._peer.put, self._pair(self._existing())
 
-    # The timed operations. Every read builds a dict of all five fields.
+    def put_many(self) -> Call:
+        return self._peer.put_batch, ([self._pair(self._existing()) for _ in range(BATCH)],)
 
-    def read(self, id: str) -> int:
-        return self.peer.read(id)["age"]
+    def insert(self) -> Call:
+        return self._peer.put, self._pair(self._new())
 
-    def update(self, argument: tuple[str, Any]) -> int:
-        self.peer.update(*argument)
-        return 1
+    def insert_many(self) -> Call:
+        return self._peer.put_batch, ([self._pair(self._new()) for _ in range(BATCH)],)
 
-    def insert(self, argument: tuple[str, Any]) -> int:
-        self.peer.put(*argument)
-        return 1
+    def update(self) -> Call:
+        return self._peer.update, self._change(self._existing())
 
-    def scan(self, argument: tuple[str, int]) -> int:
-        return self.peer.scan(*argument)[0]["age"]
+    def modify(self) -> Call:
+        return self._read_and_rewrite, self._change(self._existing())
 
-    def modify(self, argument: tuple[str, int]) -> int:
-        """Read, modify and rewrite a document. As in YCSB, this is not atomic in any store."""
-        id, priority = argument
-        fields = self.peer.read(id)
-        fields["priority"] = priority
-        self.peer.put(id, fields)
-        return fields["age"]
+    def _read_and_rewrite(self, id: str, changes: Fields) -> None:
+        """As in YCSB, this is not atomic in any store."""
+        fields = self._peer.read(id)
+        fields.update(changes)
+        self._peer.put(id, fields)
 
-    def take(self, workload: Workload, amount: int) -> tuple[list[Operation], int]:
-        """Return the next operations, and the expected sum of their results."""
-        names = list(workload.shares)
-        kinds = self.random.choices(names, weights=list(workload.shares.values()), k=amount)
-        if workload.latest and self.latest is None:
-            self.latest = Latest(self.count, self.random)
-        chooser = self.latest if workload.latest else self.scrambled
-        operations, total = [], 0
-        for kind in kinds:
-            operation, expected = self.builders[kind](chooser.take(self.count))
-            operations.append(operation)
-            total += expected
-        return operations, total
+    def _existing(self) -> int:
+        return self._choose(self._count)
 
-    def run(self, name: str, seconds: float) -> dict[str, Any]:
-        """Run one block for throughput, then one that times each call for latency."""
-        with collector_off():
-            count, nanoseconds, _ = self._block(name, seconds, _run_chunk)
-            latencies = self._block(name, seconds, _time_each, LATENCIES_MAX)[2]
-        return {"operations": count, "nanoseconds": nanoseconds, "latencies": latencies}
+    def _new(self) -> int:
+        self._count += 1
+        return self._count - 1
 
-    def _block(
-        self, name: str, seconds: float, timed: Callable[..., int], limit: int | None = None
-    ) -> tuple[int, int, list[int]]:
-        count = spent = 0
-        latencies: list[int] = []
-        while spent < seconds * 1e9 and (limit is None or count < limit):
-            chunk = self.chunk[name]
-            operations, expected = self.take(WORKLOADS[name], chunk)
-            start = time.perf_counter_ns()
-            answer = timed(operations, latencies)
-            elapsed = time.perf_counter_ns() - start
-            if answer != expected:
-                raise WrongAnswerError(f"YCSB {name}: expected {expected}, got {answer}")
-            count += chunk
-            spent += elapsed
-            if elapsed < CHUNK_NS:
-                self.chunk[name] = min(2 * chunk, CHUNK_MAX)
-        return count, spent, latencies
+    def _pair(self, number: int) -> tuple[str, Fields]:
+        fields = self._dataset.fields(number, self._random)
+        if number % VERIFIED == 0:
+            self._expected[number] = dict(fields)
+        return self._dataset.id(number), fields
 
-
-def _run_chunk(operations: list[Operation], _: list[int]) -> int:
-    total = 0
-    for act, argument in operations:
-        total += act(argument)
-    return total
-
-
-def _time_each(operations: list[Operation], latencies: list[int]) -> int:
-    clock, total = time.perf_counter_ns, 0
-    for act, argument in operations:
-        start = clock()
-        total += act(argument)
-        latencies.append(clock() - start)
-    return total
+    def _change(self, number: int) -> tuple[str, Fields]:
+        changes = {self._random.choice(YCSB_FIELDS): ycsb_value(self._random)}
+        if number in self._expected:
+            self._expected[number].update(changes)
+        return self._dataset.id(number), changes

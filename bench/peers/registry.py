@@ -71,3 +71,8 @@ def peer_versions(names: Container[str]) -> list[str]:
 
 def variants_of(names: Container[str]) -> dict[str, Variant]:
     return {key: variant for key, variant in VARIANTS.items() if variant.name in names}
+
+
+def tuned_variants(names: Container[str]) -> dict[str, str]:
+    """Return the key of the variant with which each named store runs YCSB and sustained writes."""
+    return {variant.name: key for key, variant in variants_of(names).items() if variant.open_tuned}

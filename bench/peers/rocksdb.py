@@ -14,12 +14,12 @@ from rocksdict import (
 
 from bench.harness.data import Fields
 from bench.harness.packing import pack, unpack
-from bench.peers.interface import CACHE_MB, PackedPeer, Variant
+from bench.peers.interface import CACHE_MB, PackedPeer, Tuning, Variant
 
 
 class RocksDb(PackedPeer):
-    def __init__(self, directory: Path, log: bool, sync: bool) -> None:
-        self.database = Rdict(str(directory), self._options())
+    def __init__(self, directory: Path, log: bool, sync: bool, cache_mb: int = CACHE_MB) -> None:
+        self.database = Rdict(str(directory), self._options(cache_mb))
         write_options = WriteOptions()
         write_options.disable_wal = not log
         write_options.sync = sync
@@ -27,9 +27,9 @@ class RocksDb(PackedPeer):
         self.find, self.set = self.database.get, self.database.put
 
     @staticmethod
-    def _options() -> Options:
+    def _options(cache_mb: int) -> Options:
         options = Options(raw_mode=True)
-        options.optimize_for_point_lookup(CACHE_MB)  # block cache, Bloom filters, hash index
+        options.optimize_for_point_lookup(cache_mb)  # block cache, Bloom filters, hash index
         options.set_compression_type(DBCompressionType.none())
         return options
 
@@ -64,8 +64,12 @@ def _opener(log: bool, sync: bool) -> Callable[[Path], RocksDb]:
     return lambda directory: RocksDb(directory, log, sync)
 
 
+def _tuned(directory: Path, tuning: Tuning) -> RocksDb:
+    return RocksDb(directory, log=True, sync=False, cache_mb=tuning.cache_mb)
+
+
 VARIANTS = [
     Variant("RocksDB", "none", "disable_wal", _opener(log=False, sync=False), persistent=False),
-    Variant("RocksDB", "os", "sync=False", _opener(log=True, sync=False)),
+    Variant("RocksDB", "os", "sync=False", _opener(log=True, sync=False), open_tuned=_tuned),
     Variant("RocksDB", "fsync", "sync=True", _opener(log=True, sync=True)),
 ]

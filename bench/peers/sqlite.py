@@ -1,12 +1,14 @@
-"""SQLite through the standard library: msgpack bytes in a table that is clustered by id."""
+"""SQLite through the standard library: msgpack bytes by id."""
 
 import sqlite3
 from pathlib import Path
 
 from bench.harness.data import Fields
 from bench.harness.packing import pack, unpack
-from bench.peers.interface import CACHE_MB, PackedPeer, Variant
+from bench.peers.interface import CACHE_MB, PackedPeer, Tuning, Variant
 
+MAP_SIZE = 1 << 30
+STANDARD = Tuning()
 GET = "SELECT data FROM documents WHERE id = ?"
 PUT = "INSERT INTO documents VALUES (?, ?) ON CONFLICT (id) DO UPDATE SET data = excluded.data"
 DELETE = "DELETE FROM documents WHERE id = ?"
@@ -31,12 +33,15 @@ def connect(
 
 
 class Sqlite(PackedPeer):
-    def __init__(self, path: str, synchronous: str) -> None:
-        self.connection = connect(path, synchronous)
+    def __init__(self, path: str, synchronous: str, tuning: Tuning = STANDARD) -> None:
+        self.connection = connect(path, synchronous, tuning.cache_mb)
         self.execute = self.connection.cursor().execute
-        self.execute(
-            "CREATE TABLE IF NOT EXISTS documents (id TEXT PRIMARY KEY, data BLOB) WITHOUT ROWID"
-        )
+        create = "CREATE TABLE IF NOT EXISTS documents (id TEXT PRIMARY KEY, data BLOB)"
+        if tuning.large_documents:  # they would overflow the pages of a table clustered by id
+            self.execute(f"PRAGMA mmap_size = {MAP_SIZE}")
+            self.execute(create)
+        else:
+            self.execute(f"{create} WITHOUT ROWID")
 
     def get(self, id: str) -> Fields | None:
         row = self.execute(GET, (id,)).fetchone()
@@ -69,6 +74,12 @@ def _file(directory: Path) -> str:
 
 VARIANTS = [
     Variant("SQLite", "none", ":memory:", lambda _: Sqlite(":memory:", "OFF"), persistent=False),
-    Variant("SQLite", "os", "synchronous=OFF", lambda path: Sqlite(_file(path), "OFF")),
+    Variant(
+        "SQLite",
+        "os",
+        "synchronous=OFF",
+        lambda path: Sqlite(_file(path), "OFF"),
+        open_tuned=lambda path, tuning: Sqlite(_file(path), "OFF", tuning),
+    ),
     Variant("SQLite", "fsync", "synchronous=FULL", lambda path: Sqlite(_file(path), "FULL")),
 ]

@@ -1,17 +1,20 @@
 """VelocityDB in its storage modes."""
 
+from dataclasses import replace
 from pathlib import Path
 
 import velocity
 from bench.harness.data import Fields
 from bench.harness.tables import VELOCITY
-from bench.peers.interface import Variant
+from bench.peers.interface import Tuning, Variant
 
 
 class Velocity:
-    def __init__(self, directory: Path | None, mode: str, sync: bool = False) -> None:
+    def __init__(
+        self, directory: Path | None, mode: str, sync: bool = False, **settings: int
+    ) -> None:
         path = None if directory is None else str(directory)
-        self.database = velocity.open(path, storage_mode=mode, sync_writes=sync)
+        self.database = velocity.open(path, storage_mode=mode, sync_writes=sync, **settings)
         self.users = self.database.create_collection("users", if_not_exists=True)
         self.get = self.users.get
         self.put = self.users.put
@@ -40,6 +43,10 @@ def _variant(mode: str, durability: str, sync: bool = False) -> Variant:
     )
 
 
+def _tuned(directory: Path, tuning: Tuning) -> Velocity:
+    return Velocity(directory, "persistent", cache_size=tuning.cache_mb)
+
+
 VARIANTS = [
     Variant(
         VELOCITY,
@@ -49,7 +56,7 @@ VARIANTS = [
         persistent=False,
     ),
     # The first variant of a class is the reference for speedups.
-    _variant("persistent", "os"),
+    replace(_variant("persistent", "os"), open_tuned=_tuned),
     _variant("memory-first", "os"),
     _variant("persistent", "fsync", sync=True),
     _variant("memory-first", "fsync", sync=True),

@@ -3,13 +3,18 @@
 import threading
 import time
 from contextlib import closing
+from dataclasses import asdict
 from pathlib import Path
 
 import pytest
 
 from bench.harness.data import Uniform, document
 from bench.harness.timing import Case, measure
-from bench.peers.registry import UNAVAILABLE, VARIANTS
+from bench.peers import ycsb
+from bench.peers.compare import Schedule, compare
+from bench.peers.datasets import Dataset
+from bench.peers.mix import LOAD, Workload
+from bench.peers.registry import STORES, UNAVAILABLE, VARIANTS, tuned_variants
 from bench.peers.sqlite import connect
 from bench.peers.worker import Worker
 
@@ -48,11 +53,38 @@ def test_background_work_of_one_round_is_charged_to_its_store() -> None:
 
 @pytest.mark.skipif("Redis" in UNAVAILABLE, reason="requires Redis")
 def test_server_counts_as_background_work(tmp_path: Path) -> None:
-    worker = Worker("Redis/none/appendonly no", tmp_path)
+    worker = Worker("Redis/none/appendonly no", tmp_path, Dataset(100))
     with closing(worker.peer) as peer:
-        worker.start_background(0.001)
+        worker.begin(0.001)
+        worker.prepare(asdict(LOAD), 1)
+        worker.run()
         peer.call("EVAL", "for n = 1, 3e7 do end", 0)
-        assert worker.background_ns() > 10_000_000
+        assert worker.end()["background_ns"] > 10_000_000
+
+
+def test_every_store_ends_ycsb_with_the_same_documents(tmp_path: Path) -> None:
+    contents = []
+    for store, key in tuned_variants(STORES).items():
+        (tmp_path / store).mkdir()
+        worker = Worker(key, tmp_path / store, ycsb.records(200))
+        with closing(worker.peer) as peer:
+            worker.warm_up(asdict(LOAD), 2)
+            for workload in ycsb.WORKLOADS:
+                worker.warm_up(asdict(workload), 200)
+            contents.append(peer.scan("user", 1_000))
+    first, *others = contents
+    assert len(first) > 200
+    assert others and all(each == first for each in others)
+
+
+def test_costs_cover_the_same_work_in_every_store(tmp_path: Path) -> None:
+    dataset = Dataset(200, cache_mb=1, text_size=1_000)
+    workload = Workload("batches", {"put_many": 100}, passes=3, batch=100)
+    schedule = Schedule(rounds=2, idle_s=0.001, parent=tmp_path)
+    for costs in compare(tuned_variants(STORES), dataset, [workload], schedule)["batches"].values():
+        assert costs.operations == 600
+        assert 0 < costs.tail_ns < costs.wall_ns
+        assert costs.peak_disk_bytes > 200_000
 
 
 @pytest.mark.parametrize("variant", VARIANTS)

@@ -60,14 +60,15 @@ def test_section_without_a_block_is_rejected_before_measuring(path, capsys):
     assert path.read_text() == before
 
 
-def test_another_machine_requires_a_complete_run(path, capsys):
+def test_section_from_another_machine_names_it(path):
     page.write_block(path, page.MACHINE, "- Hardware: another machine.")
-    with pytest.raises(SystemExit):
-        write(path, "--only", "filters")
-    assert "Omit --only" in capsys.readouterr().err
+    write(path, "--only", "filters")
+    assert page.read_block(path, page.MACHINE) == "- Hardware: another machine."
+    assert "Measured on:\n\n- Hardware: " in page.read_block(path, "filters")
     write(path)
     assert "another machine" not in path.read_text()
     assert write(path, "--only", "filters") == 0
+    assert "Measured on" not in path.read_text()
 
 
 def test_fewer_than_five_rounds_are_rejected_before_measuring(path, capsys):
@@ -81,7 +82,7 @@ def test_each_table_must_state_five_rounds(path, caption):
     figures = table(["Call", "µs"], [["get", "1"]])
     text = "\n\n".join(["**Times** (5 rounds)", figures, caption, figures])
     with pytest.raises(ValueError, match="at least 5 rounds"):
-        page.write_section(path, "filters", Section({}, text))
+        page.write_section(path, "filters", Section({}, text), machine="")
     assert page.read_block(path, "filters") == "old"
 
 
@@ -97,7 +98,7 @@ def test_failed_section_keeps_no_old_figures_and_can_be_repeated(path, capsys):
 
 def test_each_peer_is_listed_once(path):
     for peers in [], ["SQLite 3.40", "lmdb not installed"], ["lmdb 3.0", "SQLite 3.40"]:
-        page.write_section(path, "filters", Section({}, "", peers=peers))
+        page.write_section(path, "filters", Section({}, "", peers=peers), machine="")
     assert page.read_block(path, page.VERSIONS) == "Peers: lmdb 3.0, SQLite 3.40."
 
 

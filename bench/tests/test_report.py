@@ -21,11 +21,19 @@ SMALL = ["--documents", "1000", "--block-ms", "0.5"]
 README = "\n".join(["before", *chain(*map(page.marks, report.SUMMARIZED)), "after"])
 PUBLISHED = page.section_names(ROOT / "docs/operations/benchmarks.md")
 
+COSTS = "| ops/s | Caller's CPU | Total CPU | p99.9 | Bytes written | Peak disk, MB |"
 # Text that each section must print, in addition to its variants.
 EXPECTED = {
-    "peers": ["| With fsync | VelocityDB `persistent, sync_writes` |", "| `put` p99 |"],
+    "peers": ["| With fsync | VelocityDB `persistent, sync_writes` |"],
     "ratios": ["| `get`, uniform |", "| `delete` |", "| `memory-first` | `persistent` |"],
-    "ycsb": ["| A | B | C | D | E | F |"],
+    "ycsb": [COSTS, *(f"| {letter}: " for letter in "ABCDEF"), "|  | SQLite |"],
+    "writes": [
+        COSTS,
+        "| `put_many(100)`, small | VelocityDB |",
+        "| `put`, 1 kB, beyond the cache |",
+        "| `put`, 10 kB |",
+        "| Load, 10 kB",
+    ],
     "queries": [
         "| `find_one`, unique field | `get` by id |",
         "| Query | VelocityDB | SQLite |",
@@ -77,7 +85,13 @@ EXPECTED = {
     "embedded": ["| `find`, 1.7% match |", "| Call | VelocityDB | Python loop |"],
     "commits": ["| `persistent`, 64 threads |", "| Bare loop, preallocated |"],
     "threads": ["| `get_many(100)`, one field each | memory-first |"],
-    "served": ["| TLS: VelocityDB |", "| `get`, busy owner, p99 |", "8 client processes"],
+    "served": [
+        "| TLS: VelocityDB |",
+        "| `get`, busy owner, p99 |",
+        "8 client processes",
+        COSTS,
+        "| `put_many(100)`, TCP | VelocityDB |",
+    ],
     "read-only": ["| `get`, uniform | owner |", "a write is visible after"],
     "cluster": [
         "| VelocityDB, client |",
@@ -105,10 +119,8 @@ EXPECTED = {
     "backups": ["| Backup under write load |", "of its throughput"],
     "latency": ["while loading 2,000 documents", "| Compactions |"],
     "space": ["| 90% deleted | hybrid |", "| VelocityDB `memory-only` |"],
-    "footprint": [
-        "| Import, open, `get`, `find_one` and close, ",
-        "| Empty database, closed | persistent |",
-    ],
+    "footprint": ["| Empty database, closed | persistent |"],
+    "startup": ["| Import | ", "| Import, open, `get`, `find_one` and close |"],
     "opening": ["After `kill -9`"],
     "restart": ["| Bytes, compacted |", "| Open after a kill, ms |", "| `memory-first` | SQLite |"],
     "cache": ["| Misses, Zipf 0.99 |", "| VelocityDB |"],
@@ -118,11 +130,10 @@ EXPECTED = {
 # test_peers.py covers every store. A few are enough here, where each variant needs a process.
 STORES = ["VelocityDB", "SQLite", *(["Redis"] if "Redis" not in UNAVAILABLE else [])]
 VARIANTS_IN = {
-    "peers": lambda variant: True,
-    "ycsb": lambda variant: True,
+    "peers": lambda variant: variant.durability != "os",
     "opening": lambda variant: variant.persistent and variant.durability != "fsync",
 }
-CHARTS = {"peers", "queries", "served"}
+CHARTS = {"ycsb", "queries", "served"}
 
 
 # test_colonyos_server.py covers the section that needs a running server.
@@ -148,20 +159,22 @@ def test_section_is_printed_and_written(tmp_path, capsys, monkeypatch, section):
     for variant in variants_of(STORES).values():
         if VARIANTS_IN.get(section, lambda _: False)(variant):
             assert f"| {variant.label} |" in (written or printed)
-    assert page.chart_path(path, section).exists() == (section in CHARTS)
+    assert page.chart_path(path, section).exists() == (section in CHARTS & set(PUBLISHED))
     assert json.loads(samples.read_text())[section]
 
 
-def test_summary_names_the_storage_mode_of_each_row(tmp_path):
+def test_summary_compares_each_sustained_write(tmp_path):
     readme = tmp_path / "README.md"
     readme.write_text(README)
     files = ["--dir", str(tmp_path), "--summary", str(readme)]
-    assert report.main([*SMALL, "--only", "peers", "--stores", "VelocityDB", "SQLite", *files]) == 0
+    assert (
+        report.main([*SMALL, "--only", "writes", "--stores", "VelocityDB", "SQLite", *files]) == 0
+    )
     lines = readme.read_text().splitlines()
     assert (lines[0], lines[-1]) == ("before", "after")
     head, _, *rows = [line[2:-2].split(" | ") for line in lines if line[:1] == "|"]
-    assert head == ["Operation", "Storage mode", "VelocityDB", "SQLite"]
-    assert [row[1] for row in rows] == [*3 * ["`persistent`, no fsync"], "`persistent`, with fsync"]
+    assert head == ["Sustained writes", "VelocityDB", "SQLite"]
+    assert len(rows) == 6
     assert all("×" in theirs and "×" not in ours for *_, ours, theirs in rows)
 
 
@@ -177,7 +190,7 @@ def test_summary_repeats_rows_of_the_page(tmp_path, capsys):
 @pytest.mark.parametrize(
     "arguments, message",
     [
-        (["--only", "ratios"], "--summary requires the section peers"),
+        (["--only", "ratios"], "--summary requires the section ycsb"),
         (["--stores", "SQLite"], "--summary requires the store VelocityDB"),
         (["--only", "pears"], "unknown section 'pears'"),
         (["--rounds", "1"], "require at least 5 rounds, got 1"),

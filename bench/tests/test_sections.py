@@ -20,7 +20,7 @@ ARGUMENTS = {
     commits: ["--rounds", "1", "--seconds", "0.01"],
     embedded: ["--count", "1000", "--rounds", "1"],
     read_only: ["--count", "1000", "--rounds", "1"],
-    footprint: ["--rounds", "1"],
+    footprint: [],
     frames: ["--count", "1000", "--rounds", "1"],
     growth: ["--count", "1000", "--rounds", "1"],
     reads: ["--count", "1000", "--rounds", "1"],

@@ -1,15 +1,16 @@
-"""The distributions of YCSB, and a small run of its workloads."""
+"""The distributions of YCSB, and the verification of its workloads."""
 
 import random
 from collections import Counter
+from contextlib import closing
 
 import pytest
 
 from bench.harness.timing import WrongAnswerError
 from bench.harness.zipf import SCRAMBLED_ZETA, Latest, Scrambled, fnv64
-from bench.peers.mix import Mix
+from bench.peers import ycsb
+from bench.peers.mix import LOAD, Mix
 from bench.peers.registry import VARIANTS
-from bench.workloads.documents import ycsb
 
 DRAWS = 50_000
 
@@ -39,23 +40,12 @@ def test_latest_distribution_favors_new_documents():
         assert 0 <= min(drawn) < count // 10
 
 
-class WrongStore:
-    """A store that returns a wrong age."""
-
-    def read(self, id):
-        return {"age": -1}
-
-
-def test_wrong_result_aborts_the_run():
-    with pytest.raises(WrongAnswerError, match="YCSB C"):
-        Mix(WrongStore(), 100).run("C", 0.001)
-
-
-def test_only_selected_workloads_and_stores_run(capsys):
-    sizes = ["--count", "1000", "--rounds", "1", "--block-ms", "0.2"]
-    ycsb.main([*sizes, "--workloads", "AE", "--stores", "VelocityDB", "dict of dicts"])
-    printed = capsys.readouterr().out
-    assert "| Store | A | E |" in printed
-    for variant in VARIANTS.values():
-        line = f"| {variant.label} |"
-        assert (line in printed) == (variant.name in ("VelocityDB", "dict of dicts"))
+def test_lost_updates_abort_the_run(tmp_path):
+    with closing(VARIANTS["VelocityDB/none/memory-only"].open(tmp_path)) as peer:
+        mix = Mix(peer, ycsb.records(100))
+        for call, arguments in mix.take(LOAD, 1):
+            call(*arguments)
+        mix.verify()
+        mix.take(ycsb.WORKLOADS[0], 1_000)
+        with pytest.raises(WrongAnswerError, match="user"):
+            mix.verify()

@@ -10,8 +10,8 @@ from bench.harness.baselines import PACKED, PLAIN, packed_documents, plain_docum
 from bench.harness.command import progress, temporary_directory
 from bench.harness.rows import Stores
 from bench.harness.tables import latency_cell, table
+from bench.peers.loading import load
 from bench.peers.velocitydb import Velocity
-from bench.peers.worker import load
 from bench.workloads.documents.reads import read_rows
 from bench.workloads.documents.writes import write_rows
 

@@ -26,7 +26,7 @@ from bench.harness.timing import collector_off
 from bench.workloads.cluster import mongodb
 from bench.workloads.everyday import stores
 from bench.workloads.everyday.orders import large_orders
-from bench.workloads.everyday.stores import GROUP, LOAD, PUT, SET, Pairs, Store
+from bench.workloads.everyday.stores import GROUP, LOAD, SET, Pairs, Store
 
 COUNT_MAX = 20_000
 CALLS = 200  # in a round
@@ -77,7 +77,7 @@ def measure_operation(title: str, opened: dict[str, Store], pairs: Pairs, rounds
             call, start = store.operations[title], cpu_ns(store)
             answers[name] = [call(*arguments) for arguments in calls]
             times[name].append((cpu_ns(store) - start) / divisor)
-        if title not in (LOAD, PUT, SET):
+        if title not in (LOAD, SET):
             for name, each in answers.items():
                 verify(f"{title}, {name}", [*map(sorted, each)], [*map(sorted, answers["SQLite"])])
     share = background.total_ns() / sum(divisor for _, divisor in planned)
@@ -120,7 +120,7 @@ def cache_table(results: Results) -> str:
     return (
         f"**{where} the cache, CPU time in µs per call** (`persistent`, {results.count:,} "
         f"documents of {results.json_bytes:,} bytes as JSON, {results.cache_mb} MB of cache, "
-        f"{len(results.times[PUT][VELOCITY])} rounds)\n\n"
+        f"{len(results.times[SET][VELOCITY])} rounds)\n\n"
         f"{table(['Operation', *names], rows)}"
     )
 

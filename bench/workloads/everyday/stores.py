@@ -18,7 +18,7 @@ from bench.harness.packing import pack, unpack
 from bench.peers.sqlite import connect
 
 INDEXES = ("customer", "state", "at", "total", "address.city")
-LOAD, GET, PUT, SET = "Load, per document", "`get`", "`put`", "Nested `$set`"
+LOAD, GET, SET = "Load, per document", "`get`", "Nested `$set`"
 FIND, PROJECT = "Find ten by index", "Find ten by index, two fields"
 TOP, GROUP = "Two conditions, sorted top ten", "Sum by city, per document"
 MONGOD_CACHE_MB = 256  # the smallest that it accepts
@@ -41,10 +41,6 @@ class Store:
 
     operations: dict[str, Callable[..., Any]]
     server_pid: int | None = None
-
-
-def revised(order: Fields) -> Fields:
-    return {**order, "revision": next(revisions)}
 
 
 def new_zip() -> dict[str, Any]:
@@ -73,7 +69,6 @@ def velocity_store(folder: Path, cache_mb: int) -> Iterator[Store]:
             {
                 LOAD: orders.put_many,
                 GET: lambda id, order: [orders[id].to_dict()["total"]],
-                PUT: lambda id, order: orders.put(id, revised(order)),
                 SET: lambda id, order: orders.update(id, new_zip()),
                 FIND: lambda id, order: find(of_customer(order)),
                 PROJECT: lambda id, order: find(of_customer(order), fields=FIELDS),
@@ -94,7 +89,7 @@ def sqlite_store(folder: Path, cache_mb: int) -> Iterator[Store]:
 
     def load(pairs: Pairs) -> None:
         db.execute("BEGIN")
-        db.executemany(put, [row(*pair) for pair in pairs])
+        db.executemany(insert, [row(*pair) for pair in pairs])
         db.execute("COMMIT")
 
     def totals(statement: str, *values: Any) -> list[int]:
@@ -108,10 +103,7 @@ def sqlite_store(folder: Path, cache_mb: int) -> Iterator[Store]:
     project = f"SELECT total, json_extract(data, '$.address.zip') FROM orders {by_customer}"
     top = "WHERE city = ? AND +state = 'new' ORDER BY at DESC LIMIT 10"
     group = "SELECT sum(total) FROM orders NOT INDEXED GROUP BY city"
-    put = (
-        "INSERT INTO orders VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7) ON CONFLICT (id) DO UPDATE"
-        " SET (customer, state, at, total, city, data) = (?2, ?3, ?4, ?5, ?6, ?7)"
-    )
+    insert = "INSERT INTO orders VALUES (?, ?, ?, ?, ?, ?, ?)"
     set_zip = "UPDATE orders SET data = json_set(data, '$.address.zip', ?) WHERE id = ?"
     with closing(connect(folder / "orders.sqlite", cache_mb=cache_mb)) as db:
         if cache_mb < MONGOD_CACHE_MB:  # reads miss the cache
@@ -126,7 +118,6 @@ def sqlite_store(folder: Path, cache_mb: int) -> Iterator[Store]:
             {
                 LOAD: load,
                 GET: lambda id, order: find("WHERE id = ?", id),
-                PUT: lambda id, order: db.execute(put, row(id, revised(order))),
                 SET: lambda id, order: db.execute(set_zip, (str(next(revisions)), id)),
                 FIND: lambda id, order: find(by_customer, order["customer"]),
                 PROJECT: lambda id, order: totals(project, order["customer"]),
@@ -151,7 +142,7 @@ def lmdb_store(folder: Path, cache_mb: int) -> Iterator[Store]:
             return [unpack(transaction.get(id.encode()))["total"]]
 
     with lmdb.open(str(folder), map_size=1 << 33, sync=False, writemap=True) as db:
-        yield Store({LOAD: load, GET: get, PUT: lambda id, order: load([(id, revised(order))])})
+        yield Store({LOAD: load, GET: get})
 
 
 @contextmanager
@@ -170,7 +161,6 @@ def mongodb_store(folder: Path, cache_mb: int) -> Iterator[Store]:
             {
                 LOAD: lambda pairs: orders.insert_many([{"_id": id, **o} for id, o in pairs]),
                 GET: lambda id, order: [orders.find_one({"_id": id})["total"]],
-                PUT: lambda id, order: orders.replace_one({"_id": id}, revised(order)),
                 SET: lambda id, order: orders.update_one({"_id": id}, new_zip()),
                 FIND: lambda id, order: totals(orders.find(of_customer(order))),
                 PROJECT: lambda id, order: totals(orders.find(of_customer(order), FIELDS)),

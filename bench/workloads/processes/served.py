@@ -2,12 +2,12 @@
 
     python -m bench.workloads.processes.served [--rounds N] [--seconds S] [--dir DIRECTORY]
 
-It measures the latency of one client, and the throughput of eight client processes. Reads return
+It measures the latency of one client, and the costs of eight client processes. Reads return
 dicts, and the documents to write are built in advance. The CPU time of a call includes the
 server's, which makes it the better measure on a busy machine.
 """
 
-import multiprocessing
+import math
 import socket
 import subprocess
 import sys
@@ -15,12 +15,12 @@ import time
 from collections.abc import Callable
 from contextlib import ExitStack
 from dataclasses import dataclass, field
-from multiprocessing.connection import Connection
 from pathlib import Path
 from statistics import median
 
 from bench.harness.charts import Chart
 from bench.harness.command import add_rounds, add_seconds, parser_for, progress, temporary_directory
+from bench.harness.costs import Comparison, costs_table
 from bench.harness.machine import cpu_ns
 from bench.harness.tables import (
     VELOCITY,
@@ -32,18 +32,21 @@ from bench.harness.tables import (
 )
 from bench.harness.timing import percentile
 from bench.peers.registry import UNAVAILABLE
+from bench.workloads.processes.clients import CLIENTS, Clients
 from bench.workloads.processes.servers import (
     COUNT,
     HOST,
     OPERATIONS,
+    STEP,
     TRANSPORTS,
     Endpoint,
     Servers,
     load,
 )
 
-CLIENTS = 8
-STEP = 7  # between the documents of consecutive calls
+PUT, PUT_MANY = WRITES = "put", "put_many(100)"
+# The calls of each concurrent client in a round, per second of a single client's block.
+SINGLE_CALLS, BATCH_CALLS = 20_000, 4_000
 ECHO = """
 import socket
 with socket.create_server(("127.0.0.1", 0)) as server:
@@ -65,6 +68,7 @@ class Results:
     cpu: Figures = field(default_factory=dict)  # ns of the client and the server
     busy_p99: Figures = field(default_factory=dict)  # ns, while the owner runs Python code
     throughput: Figures = field(default_factory=dict)  # calls per second
+    writes: Comparison = field(default_factory=dict)
     echo: float = 0  # ns
 
 
@@ -93,43 +97,17 @@ def echo_ns(seconds: float) -> float:
             return median(latencies(lambda _: (client.send(bytes(100)), client.recv(200)), seconds))
 
 
-def run_client(endpoints: list[Endpoint], pipe: Connection) -> None:
-    """For each task from the pipe, report the number of calls made in the task's time window."""
-    with ExitStack() as stack:
-        calls = {endpoint: endpoint.connect(stack) for endpoint in endpoints}
-        pipe.send("ready")
-        while task := pipe.recv():
-            endpoint, operation, start, end = task
-            call, made = calls[endpoint][operation], 0
-            time.sleep(max(0, start - time.monotonic()))
-            while not made or time.monotonic() < end:
-                call(made * STEP)
-                made += 1
-            pipe.send(made)
-
-
-class Clients:
-    """Client processes that make calls concurrently. *stack* stops them."""
-
-    def __init__(self, endpoints: list[Endpoint], stack: ExitStack) -> None:
-        context = multiprocessing.get_context("spawn")
-        self._pipes = []
-        for _ in range(CLIENTS):
-            pipe, child_end = context.Pipe()
-            process = context.Process(target=run_client, args=(endpoints, child_end))
-            process.start()
-            child_end.close()
-            stack.callback(process.join)
-            stack.callback(pipe.send, None)
-            self._pipes.append(pipe)
-        for pipe in self._pipes:
-            pipe.recv()
-
-    def throughput(self, endpoint: Endpoint, operation: str, seconds: float) -> float:
-        start = time.monotonic() + 0.02  # lets all clients start at the same time
-        for pipe in self._pipes:
-            pipe.send((endpoint, operation, start, start + seconds))
-        return sum(pipe.recv() for pipe in self._pipes) / (time.monotonic() - start)
+def measure_clients(clients: Clients, seconds: float, results: Results) -> None:
+    singles, batches = (math.ceil(seconds * each) for each in (SINGLE_CALLS, BATCH_CALLS))
+    clients.measure(PUT_MANY, batches, rounds=1)  # fills the logs, so that the servers compact
+    for operation in OPERATIONS:
+        calls = batches if "many" in operation else singles
+        for endpoint, costs in clients.measure(operation, calls, results.rounds).items():
+            if operation in WRITES:
+                stores = results.writes.setdefault(f"`{operation}`, {endpoint.transport}", {})
+                stores[endpoint.store] = costs
+            else:
+                record(results.throughput, operation, endpoint, costs.throughput)
 
 
 def measure(rounds: int, seconds: float, parent: Path | None) -> Results:
@@ -153,11 +131,7 @@ def measure(rounds: int, seconds: float, parent: Path | None) -> Results:
                 found = latencies(calls[endpoint]["get"], seconds)
                 record(results.busy_p99, "get", endpoint, percentile(found, 0.99))
         progress(f"served: {CLIENTS} clients")
-        clients = Clients(servers.endpoints, stack)
-        for operation in OPERATIONS:
-            for endpoint in interleaved:
-                rate = clients.throughput(endpoint, operation, seconds)
-                record(results.throughput, operation, endpoint, rate)
+        measure_clients(Clients(servers.endpoints, stack, idle_s=seconds / 2), seconds, results)
     results.echo = echo_ns(seconds)
     return results
 
@@ -191,6 +165,9 @@ def served_tables(results: Results) -> str:
             table(head_of(results), latency),
             f"**{CLIENTS} client processes, total calls per second** ({results.rounds} rounds)",
             table(head_of(results), rows_of(results.throughput, throughput_cell)),
+            f"**Writes of {CLIENTS} client processes, costs per call, times in µs** "
+            f"({results.rounds} rounds)",
+            costs_table(results.writes),
         ]
     )
 
@@ -214,7 +191,7 @@ def chart(results: Results) -> Chart:
 def main(arguments: list[str] | None = None) -> None:
     parser = parser_for(__spec__, __doc__, count=None)
     add_rounds(parser, 7)
-    add_seconds(parser, 0.5, "one store's block in a round")
+    add_seconds(parser, 0.1, "one store's block in a round")
     options = parser.parse_args(arguments)
     results = measure(options.rounds, options.seconds, options.dir)
     print(served_tables(results), details_table(results), sep="\n\n")

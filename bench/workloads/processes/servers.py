@@ -1,7 +1,8 @@
 """The servers of served.py, and their clients: VelocityDB and Redis, on three transports each.
 
-VelocityDB runs in memory-first mode. Redis holds msgpack bytes and has no persistence. Both use the
-same certificates for TLS, and both require a client certificate.
+VelocityDB runs in memory-first mode. Redis holds msgpack bytes, and has an append-only file. Both
+log each write before they reply, and sync in the background. Both use the same certificates for
+TLS, and require a client certificate.
 """
 
 import ssl
@@ -24,6 +25,7 @@ from bench.harness.timing import WrongAnswerError
 from velocity.py.cli.admin.certificates import make_certificates
 
 COUNT, BATCH = 10_000, 100  # documents
+STEP = 7  # between the documents of consecutive calls
 HOST = "127.0.0.1"
 START_S = 30
 # For IPC, VelocityDB uses share=True, and Redis a Unix socket.
@@ -69,6 +71,7 @@ class Endpoint:
     address: str
     certificates: tuple[str, ...]  # paths of the CA certificate, the certificate and its key
     pid: int  # of the server
+    directory: Path  # of its data
 
     def connect(self, stack: ExitStack) -> Calls:
         return (_velocity_calls if self.store == VELOCITY else _redis_calls)(self, stack)
@@ -142,24 +145,27 @@ class Servers:
         self.endpoints: list[Endpoint] = []
         self._start_owner(folder / "data")
         if with_redis:
-            self._start_redis(folder)
+            self._start_redis(folder / "redis")
 
     def _start(self, *command: str, **options: Any) -> subprocess.Popen[str]:
         process = self._stack.enter_context(subprocess.Popen(command, text=True, **options))
         self._stack.callback(process.terminate)
         return process
 
-    def _add_endpoints(self, store: str, addresses: list[str], pid: int) -> None:
+    def _add_endpoints(self, store: str, addresses: list[str], pid: int, directory: Path) -> None:
         for transport, address in zip(TRANSPORTS, addresses, strict=True):
-            self.endpoints.append(Endpoint(store, transport, address, self._certificates, pid))
+            self.endpoints.append(
+                Endpoint(store, transport, address, self._certificates, pid, directory)
+            )
 
     def _start_owner(self, directory: Path) -> None:
         command = (sys.executable, "-c", OWNER, str(directory), *self._certificates)
         self._owner = self._start(*command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         tcp, tls = (self._owner.stdout.readline().strip() for _ in range(2))
-        self._add_endpoints(VELOCITY, [str(directory), tcp, tls], self._owner.pid)
+        self._add_endpoints(VELOCITY, [str(directory), tcp, tls], self._owner.pid, directory)
 
     def _start_redis(self, folder: Path) -> None:
+        folder.mkdir()
         # A separate directory, because a socket path is limited to 107 bytes.
         socket = Path(self._stack.enter_context(tempfile.TemporaryDirectory()), "redis.sock")
         tcp, tls = map(str, free_ports(2))
@@ -168,6 +174,7 @@ class Servers:
             *("redis-server", "--save", "", "--dir", str(folder), "--unixsocket", str(socket)),
             *("--bind", HOST, "--port", tcp, "--tls-port", tls, "--tls-ca-cert-file", ca),
             *("--tls-cert-file", certificate, "--tls-key-file", key),
+            *("--appendonly", "yes", "--appendfsync", "everysec"),
             stdout=subprocess.DEVNULL,
         )
         deadline = time.monotonic() + START_S
@@ -175,7 +182,9 @@ class Servers:
             if server.poll() is not None or time.monotonic() > deadline:
                 raise RuntimeError("redis-server did not start. It must be built with TLS support")
             time.sleep(0.01)
-        self._add_endpoints("Redis", [str(socket), f"{HOST}:{tcp}", f"{HOST}:{tls}"], server.pid)
+        self._add_endpoints(
+            "Redis", [str(socket), f"{HOST}:{tcp}", f"{HOST}:{tls}"], server.pid, folder
+        )
 
     @contextmanager
     def busy_owner(self) -> Iterator[None]:

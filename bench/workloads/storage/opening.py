@@ -24,8 +24,8 @@ from bench.harness.data import document, document_id
 from bench.harness.tables import table
 from bench.harness.timing import WrongAnswerError
 from bench.peers.interface import Variant
+from bench.peers.loading import load
 from bench.peers.registry import VARIANTS
-from bench.peers.worker import load, same
 
 ENDS = ("close", "kill")
 
@@ -43,7 +43,7 @@ def open_again(variant: str, directory: Path, count: int) -> dict[str, float]:
     peer = VARIANTS[variant].open(directory)
     found = peer.get(document_id(count - 1))
     seconds = time.perf_counter() - start
-    if not same(found, document(count - 1)) or peer.count() != count:
+    if dict(found or {}) != document(count - 1) or peer.count() != count:
         raise WrongAnswerError(f"{variant}: some of the {count} documents were lost")
     peer.close()
     return {"seconds": seconds}

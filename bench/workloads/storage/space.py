@@ -22,8 +22,8 @@ from bench.harness.sizes import disk_bytes, private_bytes
 from bench.harness.tables import VELOCITY, table
 from bench.harness.timing import WrongAnswerError
 from bench.peers.dicts import DictOfDicts, DictOfPacked
+from bench.peers.loading import load
 from bench.peers.velocitydb import Velocity
-from bench.peers.worker import load
 
 MODES = ("memory-first", "hybrid", "persistent")
 BATCH = 1_000
