@@ -121,3 +121,33 @@ def test_merge_that_copies_leaves_preserves_keys_and_counts(persistent, seed):
             assert jobs.count({"n": {"$lt": limit}}) == sum(n < limit for n in expected.values())
         assert list(jobs) == [doc.id for doc in jobs.find(sort="n")] == sorted(expected)
         assert "indexes were rebuilt" not in db.health().checks["recovery"]
+
+
+@pytest.mark.parametrize("seed", [0], indirect=True)
+@pytest.mark.parametrize(
+    "hash_mask", [2**64 - 1, 0xFFF0 << 48 | 1], ids=["hashes", "collisions"], indirect=True
+)
+@pytest.mark.slow
+def test_keydir_runs_match_the_documents(hash_mask, persistent, seed):
+    """Keys cancel within a flush and across runs, and some collections are emptied or dropped."""
+    chance, expected = random.Random(seed), {name: {} for name in "abc"}
+    for session in range(16):
+        with persistent.open() as db:
+            for name, model in expected.items():
+                items = db.create_collection(name, if_not_exists=True)
+                assert {each.id: each["n"] for each in items.scan()} == model
+                ids = [str(n) for n in range(chance.choice([3, 3000]))]
+                written = chance.choices(ids, k=chance.choice([1, 100, 3000]))
+                ttl = chance.choice([None, 3600])
+                items.put_many(((id, {"n": session}) for id in written), ttl=ttl)
+                model.update(dict.fromkeys(written, session))
+                gone = chance.sample(sorted(model), len(model) // chance.choice([1, 3, 50, 50]))
+                items.delete_many(gone)
+                for id in gone:
+                    del model[id]
+            if session % 5 == 4:
+                db.drop_collection("b")
+                expected["b"].clear()
+            assert "rebuilt" not in db.health().checks["recovery"]
+        assert 0 < len(listed(persistent.path, MAPS)) < 8
+        assert not velocity.verify(persistent.path).errors

@@ -4,6 +4,7 @@
  * and the bytes after its checksum, with the root last except for the Bloom filter's pages. If odd:
  * RUNS without its checksum. The target adds the checksums, and writes the file.
  */
+#include "runs/fixed_keys.h"
 #include "runs/run_manifest.h"
 #include "fuzz.h"
 
@@ -91,6 +92,8 @@ static void read_run(FILE *file, const uint8_t *data, size_t size, bool below) {
             if ((status = run_pass_leaf(c, key, key_size, NULL)) == VEL_MISMATCH) status = VEL_OK;
             continue;
         }
+        if (step % 3 == 1 && leaf->size == FIXED_KEY_SIZE)
+            status = run_next_fixed(c, (fixed_key[8]){{0}}, &(size_t){8}, NULL);
         if (step % 3 != 2 || leaf->size == RUN_KEY_MAX) continue;
         memcpy(key, leaf->key, leaf->size);
         key[leaf->size] = data[0];

@@ -1,4 +1,5 @@
 /* merge.c: the run list, and merging of runs. See merge_iter.h. */
+#include "runs/fixed_keys.h"
 #include "runs/merge_iter.h"
 
 #define EAGER_MIN 4u          /* minimum number of runs in an eager merge */
@@ -142,8 +143,8 @@ void runs_reset_seeks(vel_runs *r) {
 
 /* --- merging ---------------------------------------------------------------------------------- */
 
-static vel_status merge(merge_iter *c, bool oldest, const merge_callbacks *callbacks, run_writer *w,
-                        vel_error *error) {
+static vel_status merge_trees(merge_iter *c, bool oldest, const merge_callbacks *callbacks,
+                              run_writer *w, vel_error *error) {
     uint32_t keyspace = 0, source = 0, in_a_row = 0, since_check = 0;
     bool live = false;
     vel_status status = merge_iter_seek(c, NULL, 0, NULL, error);
@@ -185,7 +186,9 @@ vel_status runs_merge(vel_runs *r, const vel_directory *in, const merge_pick *x,
         if (buffers) c.sources[i].run->readahead = &buffers[i];
     }
     if (!status) status = run_write_begin(in, info, keys, &w);
-    if (!status) status = merge(&c, !x->from, callbacks, w, error);
+    if (!status)
+        status = r->group == RUN_GROUP_KEYDIRS ? fixed_keys_merge(&c, !x->from, callbacks, w, error)
+                                               : merge_trees(&c, !x->from, callbacks, w, error);
     status = run_write_end(w, status, &run, error);
     merge_iter_close(&c);
     free(buffers);

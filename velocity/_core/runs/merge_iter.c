@@ -225,7 +225,7 @@ vel_status merge_iter_next(merge_iter *c, vel_error *error) {
 
 vel_status merge_iter_copy_leaf(merge_iter *c, bool inserts_only, run_writer *to,
                                 vel_error *error) {
-    if (c->matches[0] >= CODE_ENDED || to->filter_pages) return VEL_MISMATCH;
+    if (c->matches[0] >= CODE_ENDED) return VEL_MISMATCH;
     merge_source *s = &c->sources[merge_iter_winner(c)];
     if (!s->run || !run_begins_leaf(s->run)) return VEL_MISMATCH;
     uint8_t next_keyspace[KEYSPACE_ID_SIZE + RUN_SLACK] = {0};

@@ -214,11 +214,10 @@ typedef struct {
  * VEL_E_NOMEM. The caller calls run_write_end. */
 vel_status run_write_begin(const vel_directory *in, const run_info *info, uint64_t keys,
                            run_writer **out);
-/* Append a key. It must be greater than the previous key and have RUN_SLACK. */
+/* Append a tree's key. It must be greater than the previous key and have RUN_SLACK. */
 vel_status run_write(run_writer *w, const uint8_t *key, uint32_t size, bool inserted,
                      vel_error *error);
-/* Append all keys of the leaf that run_pass_leaf just passed. `first` is its first key. Requires:
- * the run has no filter. */
+/* Append all keys of the leaf that run_pass_leaf just passed. `first` is its first key. */
 vel_status run_write_leaf(run_writer *w, const run_cursor *from, const uint8_t *first,
                           uint32_t first_size, vel_error *error);
 /* Finish the run without syncing it, and free the writer, which may be NULL. `status` is the result

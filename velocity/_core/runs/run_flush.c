@@ -1,6 +1,7 @@
 /* run_flush.c: sorts a write buffer and writes it to runs. See run.h. */
 #include "base/radix.h"
 #include "base/xxh3.h"
+#include "runs/fixed_keys.h"
 #include "runs/run.h"
 
 #define PREFETCH_KEYS 16u   /* prefetch distance while writing */
@@ -15,24 +16,32 @@ VEL_INLINE bool are_equal(const uint8_t *a, const uint8_t *b) {
     return load_u32(b) == size && run_keys_share(a + 4, size, b + 4, size) == size;
 }
 
-typedef struct { size_t keydirs, deleted; } counts;  /* numbers of entries */
+/* The entries of a write buffer, by run group. */
+typedef struct {
+    radix_item *trees;  /* the keyspace and the address of each key, in chronological order */
+    fixed_key *keydirs;
+    size_t tree_count, keydir_count;
+    bool tree_deletes;
+} entries;
 
-/* Create an item for each entry: its keyspace and the address of its key. The group is moved to the
- * lowest bit, so that a small set of keyspaces differs in only one byte. */
-static counts collect_items(const vel_write_buffer *j, radix_item *item) {
-    counts totals = {0};
+/* `items` has capacity for all entries. It is filled from both ends. */
+static entries collect_items(const vel_write_buffer *j, radix_item *items) {
+    entries x = {.trees = items, .keydirs = items + j->count};
     for (const write_buffer_chunk *chunk = j->first; chunk; chunk = chunk->next) {
-        for (uint32_t at = 0; at < chunk->used; at += 5 + load_u32(chunk->bytes + at + 1)) {
-            const uint8_t *entry = chunk->bytes + at;
-            uint32_t keyspace = run_keyspace(entry + 5);
+        for (uint32_t at = 0; at < chunk->used; at += buffer_entry_size(chunk->bytes + at)) {
+            const uint8_t *entry = chunk->bytes + at, *key = buffer_entry_key(entry);
             __builtin_prefetch(entry + PREFETCH_BYTES);
-            *item++ =
-                (radix_item){keyspace << 1 | keyspace_group(keyspace), (uintptr_t)(entry + 1)};
-            totals.keydirs += keyspace_group(keyspace) == RUN_GROUP_KEYDIRS;
-            totals.deleted += !*entry;
+            if (keyspace_group(run_keyspace(key)) == RUN_GROUP_KEYDIRS) {
+                uint64_t pointer = __builtin_bswap64(load_u64(key + RUN_HEAD));
+                *--x.keydirs = fixed_key_make(run_key_head(key), pointer, *entry);
+            } else {
+                x.trees[x.tree_count++] = (radix_item){run_keyspace(key), (uintptr_t)(entry + 1)};
+                x.tree_deletes |= !*entry;
+            }
         }
     }
-    return totals;
+    x.keydir_count = j->count - x.tree_count;
+    return x;
 }
 
 /* Remove keys that were inserted and deleted soon afterwards, as most are in a queue workload. This
@@ -83,17 +92,15 @@ static vel_status write_sums(run_writer *w, const radix_item *items, size_t coun
     return status;
 }
 
-/* Sort and write the keyspaces of one run group. The items are ordered by keyspace. */
-static vel_status write_group(run_writer *w, radix_item *items, size_t count, radix_item *spare,
+/* Sort and write the keys of the trees. The items are ordered by keyspace. */
+static vel_status write_trees(run_writer *w, radix_item *items, size_t count, radix_item *spare,
                               vel_error *error) {
     vel_status status = VEL_OK;
     for (size_t from = 0, to; from < count && !status; from = to) {
         uint64_t keyspace = items[from].key;
         for (to = from + 1; to < count && items[to].key == keyspace;) to++;
-        if (keyspace % 2 != w->run->info.group) continue;
         radix_sort_strings(NULL, items + from, spare, to - from, KEYSPACE_ID_SIZE);
         status = write_sums(w, items + from, to - from, error);
-        for (size_t i = from; i < to; i++) items[i].key = keyspace;
     }
     return status;
 }
@@ -105,15 +112,19 @@ vel_status runs_flush(const vel_write_buffer *j, const vel_directory *in,
     vel_status status = buffer_reserve(&scratch, 2 * j->count * sizeof(radix_item));
     memset(out, 0, RUN_GROUPS * sizeof *out);
     if (status) return status;
-    radix_item *items = (radix_item *)(void *)scratch.data;
-    counts totals = collect_items(j, items);
-    size_t count = totals.deleted ? cancel_pairs(items, items + j->count, j->count) : j->count;
-    radix_sort(items, items + count, count);
+    radix_item *items = (radix_item *)(void *)scratch.data, *spare = items + j->count;
+    entries x = collect_items(j, items);
+    if (x.tree_deletes) x.tree_count = cancel_pairs(x.trees, spare, x.tree_count);
+    radix_sort(x.trees, spare, x.tree_count);
+    x.keydir_count = fixed_keys_sort(x.keydirs, spare, x.keydir_count);
     for (uint32_t group = 0; group < RUN_GROUPS && !status; group++) {
         run_writer *w;
-        size_t keys = group == RUN_GROUP_KEYDIRS ? totals.keydirs : j->count - totals.keydirs;
+        size_t keys = group == RUN_GROUP_KEYDIRS ? x.keydir_count : x.tree_count;
+        if (!keys) continue;
         status = run_write_begin(in, &infos[group], keys, &w);
-        if (!status) status = write_group(w, items, count, items + count, error);
+        if (!status)
+            status = group == RUN_GROUP_KEYDIRS ? run_write_fixed(w, x.keydirs, keys, error)
+                                                : write_trees(w, x.trees, keys, spare, error);
         status = run_write_end(w, status, &out[group], error);
     }
     for (uint32_t group = 0; group < RUN_GROUPS && status; group++) {

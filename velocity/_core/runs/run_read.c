@@ -2,6 +2,7 @@
 #include "base/bloom.h"
 #include "base/xxh3.h"
 #include "log/fileio.h"
+#include "runs/fixed_keys.h"
 #include "runs/run.h"
 
 static vel_status corrupt(const run_cursor *c, uint32_t page, const char *why, vel_error *error) {
@@ -277,6 +278,42 @@ static VEL_ONE_COPY vel_status next_leaf(run_cursor *c, vel_error *error) {
 vel_status run_next(run_cursor *c, vel_error *error) {
     vel_status status = node_next(c, c->nodes, error);
     return vel_unlikely(status == VEL_END) ? next_leaf(c, error) : status;
+}
+
+vel_status run_next_fixed(run_cursor *c, fixed_key *keys, size_t *count, vel_error *error) {
+    /* The bytes from FIXED_KEY_SIZE - n on are a mask for the first n bytes of a key. */
+    static const uint64_t masks[4] = {UINT64_MAX, UINT64_MAX, 0, 0};
+    run_node *leaf = c->nodes;
+    vel_status status = run_next(c, error);
+    if (status) return status;
+    if (leaf->size != FIXED_KEY_SIZE) return corrupt(c, leaf->number, "invalid key", error);
+    size_t last = leaf->left < *count ? leaf->left : *count - 1;
+    size_t at = leaf->at, used = load_u32(leaf->bytes + 12);
+    uint64_t first = load_u64(leaf->key), second = load_u64(leaf->key + 8);
+    bool deleted = leaf->deleted;
+    for (size_t i = 0;; i++) {
+        uint64_t pointer = __builtin_bswap64(second);
+        if (first == UINT64_MAX || pointer >> FIXED_POINTER_BITS)
+            return corrupt(c, leaf->number, "invalid key", error);
+        keys[i] = fixed_key_make(__builtin_bswap64(first), pointer, !deleted);
+        if (i == last) break;
+        size_t shared = leaf->bytes[at], rest = leaf->bytes[at + 1] / 2;
+        deleted = leaf->bytes[at + 1] & 1;
+        at += 2 + rest;
+        if (shared + rest != FIXED_KEY_SIZE || at > used)
+            return corrupt(c, leaf->number, "invalid key", error);
+        const uint8_t *mask = (const uint8_t *)masks + rest;
+        const uint8_t *key = leaf->bytes + at - FIXED_KEY_SIZE;
+        first = (first & load_u64(mask)) | (load_u64(key) & ~load_u64(mask));
+        second = (second & load_u64(mask + 8)) | (load_u64(key + 8) & ~load_u64(mask + 8));
+    }
+    store_u64(leaf->key, first);
+    store_u64(leaf->key + 8, second);
+    leaf->deleted = deleted;
+    leaf->at = (uint32_t)at;
+    leaf->left -= (uint32_t)last;
+    *count = last + 1;
+    return VEL_OK;
 }
 
 bool run_begins_leaf(const run_cursor *c) {

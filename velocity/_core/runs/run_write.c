@@ -3,14 +3,15 @@
 #include "base/xxh3.h"
 #include "log/fileio.h"
 #include "log/segment.h"
+#include "runs/fixed_keys.h"
 #include "runs/run.h"
 
 #include <fcntl.h>
 
-#define WRITE_BYTES (256u * RUN_PAGE_SIZE)  /* bytes per write call */
+#define WRITE_BYTES (64u * RUN_PAGE_SIZE)  /* bytes per write call; they stay in the CPU cache */
 /* Bytes between syncs. The checkpointer cannot take a checkpoint while it waits for a sync, so each
  * must be short. */
-#define SYNC_BYTES (16u * WRITE_BYTES)
+#define SYNC_BYTES (64u * WRITE_BYTES)
 #define FILTER_PAGE_KEYS 4096u  /* 8 bits per key: about one false positive in 30 */
 #define FILTER_PAGES_MAX (RUN_CACHED_PAGES / 3 * 2)  /* leaves cache space for smaller runs */
 #define FILTER_KEYS_MIN 256u    /* fewer keys fit in one leaf, which a cursor retains */
@@ -240,13 +241,70 @@ vel_status run_write(run_writer *w, const uint8_t *key, uint32_t size, bool inse
     uint32_t shared = run_keys_share(l->last, l->last_size, key, size);
     vel_assert(size <= RUN_KEY_MAX);
     w->run->info.entries++;
-    if (w->filter_pages) {
-        uint8_t *word = w->filter.data + 8 * run_filter_word(run_key_head(key), w->filter_pages);
-        store_u64(word, load_u64(word) | bloom_bits(run_key_head(key)));
-    }
     if (vel_unlikely(l->used + SIZES_MAX + size - shared > l->plain))
         return level_add(w, 0, &(run_entry){key, size, entry.deleted, 0, entry.sum}, error);
     entry_write(l, &entry, shared);
+    return VEL_OK;
+}
+
+static void filter_add(run_writer *w, const fixed_key *keys, size_t count) {
+    uint8_t *words = w->filter.data;
+    uint32_t pages = w->filter_pages;
+    for (size_t i = 0; pages && i < count; i++) {
+        uint8_t *word = words + 8 * run_filter_word(keys[i].key, pages);
+        store_u64(word, load_u64(word) | bloom_bits(keys[i].key));
+    }
+}
+
+/* entry_write for the first keys that differ from their predecessors and need no restart point or
+ * new page. Returns their number. Requires: the leaf has an entry. */
+static size_t entries_write_fixed(run_level *l, const fixed_key *keys, size_t count) {
+    uint64_t last_first = load_u64(l->last), last_second = load_u64(l->last + 8);
+    uint8_t *to = l->page + l->used, *end = l->page + l->plain - SIZES_MAX - FIXED_KEY_SIZE;
+    size_t done = 0, deletions = 0;
+    for (; done < count && to <= end; done++) {
+        uint64_t first = __builtin_bswap64(keys[done].key);
+        uint64_t second = __builtin_bswap64(fixed_key_pointer(keys[done]));
+        size_t deleted = !fixed_key_is_inserted(keys[done]), shared;
+        if (first != last_first) {
+            shared = (size_t)__builtin_ctzll(first ^ last_first) / 8;
+            store_u64(to + 2, first >> 8 * shared);
+            store_u64(to + 2 + 8 - shared, second);
+        } else if (second != last_second) {
+            shared = 8 + (size_t)__builtin_ctzll(second ^ last_second) / 8;
+            store_u64(to + 2, second >> 8 * (shared - 8));
+        } else {
+            break;
+        }
+        to[0] = (uint8_t)shared;
+        to[1] = (uint8_t)(2 * (FIXED_KEY_SIZE - shared) + deleted);
+        to += 2 + FIXED_KEY_SIZE - shared;
+        deletions += deleted;
+        last_first = first;
+        last_second = second;
+    }
+    store_u64(l->last, last_first);
+    store_u64(l->last + 8, last_second);
+    l->used = (uint32_t)(to - l->page);
+    l->count += (uint32_t)done;
+    l->sum += (int64_t)done - 2 * (int64_t)deletions;
+    return done;
+}
+
+vel_status run_write_fixed(run_writer *w, const fixed_key *keys, size_t count, vel_error *error) {
+    uint8_t key[FIXED_KEY_SIZE + RUN_SLACK] = {0};
+    filter_add(w, keys, count);
+    for (size_t i = 0; i < count; i++) {
+        store_u64(key, __builtin_bswap64(keys[i].key));
+        store_u64(key + RUN_HEAD, __builtin_bswap64(fixed_key_pointer(keys[i])));
+        if (!memcmp(key, w->levels->last, FIXED_KEY_SIZE)) return runs_corrupt(error);
+        bool inserted = fixed_key_is_inserted(keys[i]);
+        vel_status status = run_write(w, key, FIXED_KEY_SIZE, inserted, error);
+        if (status) return status;
+        size_t more = entries_write_fixed(w->levels, keys + i + 1, count - i - 1);
+        w->run->info.entries += more;
+        i += more;
+    }
     return VEL_OK;
 }
 
