@@ -73,7 +73,7 @@ def test_each_document_counts_once_and_is_cached_if_there_is_space(persistent, r
     assert counts[0] > 0 and sum(counts) < 400
 
 
-def test_a_scan_evicts_nothing_from_a_full_cache(persistent):
+def test_a_scan_in_log_order_evicts_nothing_from_a_full_cache(persistent):
     db = persistent.open(cache_size=1)
     users = db.create_collection("users")
     users.put_many((id, {"data": bytes(1000)}) for id in IDS[:3000])
@@ -83,3 +83,17 @@ def test_a_scan_evicts_nothing_from_a_full_cache(persistent):
         assert len(list(users.scan(limit=50))) == 50
         misses.append(db.stats().cache_misses - before)
     assert misses[0] == misses[1] > 0
+
+
+@pytest.mark.parametrize(("limit", "is_cached"), [(30, True), (300, False), (None, False)])
+def test_only_a_short_scan_caches_scattered_documents(persistent, limit, is_cached):
+    db = persistent.open(cache_size=1)
+    users = db.create_collection("users")
+    users.put_many((id, {"data": bytes(1000)}) for id in random.Random(0).sample(IDS, COUNT))
+    misses = []
+    for _ in range(3):
+        before = db.stats().cache_misses
+        assert [each.id for each in islice(users.scan(limit=limit), 30)] == IDS[:30]
+        misses.append(db.stats().cache_misses - before)
+    assert misses[0] > 20
+    assert misses[-1] < 5 if is_cached else misses[-1] > 20

@@ -9,7 +9,7 @@
 #define WRITTEN ((uint64_t)1 << 62)  /* replaced since it entered the queue */
 #define CREDIT ((uint64_t)1 << 59)  /* unit of 0 to 7 credits: rounds survived without a read */
 #define CREDIT_MAX (7 * CREDIT)
-#define HEADROOM_MAX ((uint64_t)4 << 10)  /* bytes that may be freed beyond the need */
+#define HEADROOM_MAX ((uint64_t)16 << 10)  /* bytes that may be freed beyond the need */
 #define SLOT_BYTES 16u      /* hash table bytes per record, at half load */
 #define GHOST_SET 32u       /* ghosts per set: one cache line */
 #define GHOST_MAIN 31u      /* index of the main queue's single ghost in a set */

@@ -213,7 +213,7 @@ static vel_status read_cold_group(hash_reader *r, index_read *reads, size_t *at,
         keys[i] = (vel_key){.hash = reads[*at + i].hash};
         single[i] = &keys[i];
     }
-    vel_status status = read_batch(r->e, r->c, single, &singles, true, r->arena, r->error);
+    vel_status status = read_batch(r->e, r->c, single, &singles, ADMIT_ALL, r->arena, r->error);
     for (size_t i = 0, next = 0; !status && i < count; i++, ++*at) {
         index_read *read = r->read = &reads[*at];
         read->count = keys[i].at != 0;

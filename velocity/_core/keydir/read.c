@@ -309,19 +309,20 @@ static bool scan_admits(vel_engine *e) {
 }
 
 /* Read the keys, and empty *cold. Requires: not pinned. */
-static vel_status read_cold_keys(vel_engine *e, vel_collection *c, cold_keys *cold, bool scans,
-                                 vel_buffer *arena, vel_error *error) {
-    vel_status status =
-        read_batch(e, c, cold->keys, &cold->count, !scans || scan_admits(e), arena, error);
+static vel_status read_cold_keys(vel_engine *e, vel_collection *c, cold_keys *cold,
+                                 read_admission admission, vel_buffer *arena, vel_error *error) {
+    bool all = admission == ADMIT_ALL;
+    if (!all && scan_admits(e)) admission = ADMIT_ALL;
+    vel_status status = read_batch(e, c, cold->keys, &cold->count, admission, arena, error);
     for (size_t i = 0; i < cold->count && !status; i++)
-        status = read_anywhere(e, c, cold->keys[i], !scans || scan_admits(e), arena, error);
+        status = read_anywhere(e, c, cold->keys[i], all || scan_admits(e), arena, error);
     cold->count = 0;
     return status;
 }
 
-static vel_status read_many(vel_engine *e, vel_collection *c, vel_key *keys, size_t count,
-                            call_mode mode, bool scans, vel_buffer *arena, read_counts *counts,
-                            vel_error *error) {
+vel_status engine_read_admitting(vel_engine *e, vel_collection *c, vel_key *keys, size_t count,
+                                 call_mode mode, read_admission admission, vel_buffer *arena,
+                                 read_counts *counts, vel_error *error) {
     bool attached = mode == MODE_ATTACHED;
     vel_status status = VEL_OK;
     cold_keys cold;
@@ -337,7 +338,7 @@ static vel_status read_many(vel_engine *e, vel_collection *c, vel_key *keys, siz
         if (attached) epoch_unpin(slot);
         else epoch_pin_give(slot);
         if (!status && cold.count && (i + n == count || cold.count + GROUP_SIZE > READ_BATCH_KEYS))
-            status = read_cold_keys(e, c, &cold, scans, arena, error);
+            status = read_cold_keys(e, c, &cold, admission, arena, error);
     }
     return status;
 }
@@ -345,13 +346,7 @@ static vel_status read_many(vel_engine *e, vel_collection *c, vel_key *keys, siz
 vel_status engine_read_many(vel_engine *e, vel_collection *c, vel_key *keys, size_t count,
                             call_mode mode, vel_buffer *arena, read_counts *counts,
                             vel_error *error) {
-    return read_many(e, c, keys, count, mode, false, arena, counts, error);
-}
-
-vel_status engine_read_scanned(vel_engine *e, vel_collection *c, vel_key *keys, size_t count,
-                               call_mode mode, vel_buffer *arena, read_counts *counts,
-                               vel_error *error) {
-    return read_many(e, c, keys, count, mode, true, arena, counts, error);
+    return engine_read_admitting(e, c, keys, count, mode, ADMIT_ALL, arena, counts, error);
 }
 
 /* --- preloading for writes -------------------------------------------------------------------- */

@@ -48,10 +48,16 @@ VEL_INLINE void engine_count_reads(vel_engine *e, const read_counts *counts) {
 vel_status engine_read_many(vel_engine *e, vel_collection *c, vel_key *keys, size_t count,
                             call_mode mode, vel_buffer *arena, read_counts *counts,
                             vel_error *error);
-/* engine_read_many for a scan, whose records are cached only while the cache has free space. */
-vel_status engine_read_scanned(vel_engine *e, vel_collection *c, vel_key *keys, size_t count,
-                               call_mode mode, vel_buffer *arena, read_counts *counts,
-                               vel_error *error);
+/* Which of the records that are read from disk may displace others from a full cache. */
+typedef enum {
+    ADMIT_NONE,
+    ADMIT_SCATTERED,  /* those far apart in the log; neighbors are cheaper to read again */
+    ADMIT_ALL
+} read_admission;
+/* engine_read_many, which uses ADMIT_ALL, with any admission. */
+vel_status engine_read_admitting(vel_engine *e, vel_collection *c, vel_key *keys, size_t count,
+                                 call_mode mode, read_admission admission, vel_buffer *arena,
+                                 read_counts *counts, vel_error *error);
 
 /* Read and verify the operation that a block's header points to, and append it to *out. *at
  * receives the offset of its record in *out. Requires: pinned, or commit_lock. */

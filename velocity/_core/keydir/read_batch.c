@@ -13,8 +13,11 @@ typedef struct {
     vel_key **keys;
     size_t count;
     vel_buffer *arena;
+    read_admission admission;
     uint64_t headers[READ_BATCH_KEYS];  /* of each key, as keydir_lookup_many returns them */
     const radix_item *next;             /* the address that is being read, and its key's index */
+    bool looked_up;                     /* some headers are not from the table */
+    bool scattered;                     /* most records needed a read of their own */
 } batch;
 
 /* The result of keydir_lookup_many, from the table. *missing: the table cannot provide it. */
@@ -38,6 +41,7 @@ static void find_headers(batch *b) {
     size_t positions[READ_BATCH_KEYS], count = 0;
     for (size_t i = 0; i < b->count; i++) {
         bool missing;
+        if (b->admission && b->e->options.bounded) cache_prefetch(&b->e->cache, b->keys[i]->hash);
         b->headers[i] = probe_table(b, b->keys[i]->hash, &missing);
         hashes[count] = b->keys[i]->hash;
         positions[count] = i;
@@ -48,6 +52,7 @@ static void find_headers(batch *b) {
         partitions_rebuilding(b->c) || !partitions_count_lookups(b->e, b->c, count))
         return;
     keydir_lookup_many(b->e, b->c, hashes, count, found);
+    b->looked_up = true;
     for (size_t i = 0; i < count; i++) b->headers[positions[i]] = found[i];
 }
 
@@ -89,6 +94,7 @@ static vel_status read_records(batch *b, vel_error *error) {
     b->next = order;
     vel_status status = read_sorted(b->e, addresses, count, &sizes, copy_if_match, b, error);
     b->next = NULL;
+    b->scattered = sizes.reads > (count + 1) / 2;
     return status;
 }
 
@@ -99,14 +105,15 @@ static void admit_records(const batch *b, uint64_t changes) {
         if (!key->at) continue;
         uint64_t pointer = b->headers[i] & BLOCK_LOG_POINTER;
         vel_buffer pointers = {.data = (uint8_t *)&pointer, .size = sizeof pointer};
-        partitions_offer(b->e, b->c, key->hash, &pointers, changes);
+        if (b->looked_up) partitions_offer(b->e, b->c, key->hash, &pointers, changes);
         engine_admit(b->e, b->c, key->hash, b->headers[i], b->arena->data + key->at - 1);
     }
 }
 
-vel_status read_batch(vel_engine *e, vel_collection *c, vel_key **keys, size_t *count, bool admits,
-                      vel_buffer *arena, vel_error *error) {
-    batch b = {.e = e, .c = c, .keys = keys, .count = *count, .arena = arena};
+vel_status read_batch(vel_engine *e, vel_collection *c, vel_key **keys, size_t *count,
+                      read_admission admission, vel_buffer *arena, vel_error *error) {
+    batch b = {.e = e, .c = c, .keys = keys, .count = *count, .arena = arena,
+               .admission = admission};
     epoch_slot *pin = epoch_pin_take();
     uint64_t changes = collection_changes(c), misses = 0;
     vel_status status = engine_readable(e, c);
@@ -116,7 +123,8 @@ vel_status read_batch(vel_engine *e, vel_collection *c, vel_key **keys, size_t *
     }
     epoch_pin_give(pin);
     if (status) return status;
-    if (admits) admit_records(&b, changes);
+    if (admission == ADMIT_ALL || (admission == ADMIT_SCATTERED && b.scattered))
+        admit_records(&b, changes);
     *count = 0;
     for (size_t i = 0; i < b.count; i++) {
         misses += keys[i]->at != 0;

@@ -92,6 +92,7 @@ static vel_status read_window(reader *r) {
     const uint64_t *first = r->next, last = window_last(r), size = window_size(r, last);
     const bool single = last == *first;
     r->window.size = 0;
+    r->sizes->reads++;
     vel_status status = buffer_reserve(&r->window, size);
     if (!status)
         status = segment_read_op(r->segment, *first, single, r->window.data, size, &r->window.size,

@@ -15,6 +15,7 @@ typedef vel_status (*logged_visit)(void *context, const uint8_t *record, uint64_
 /* The sizes of the records that were read, which predict those of the next. Zeroed: none. */
 typedef struct {
     uint64_t count, bytes;
+    uint64_t reads;    /* ranges of the log in which they were read */
     uint64_t largest;  /* an upper bound for the next operations; 0: unknown */
 } read_sizes;
 VEL_INLINE uint64_t read_sizes_mean(const read_sizes *s) {

@@ -36,7 +36,7 @@ cdef class _Held:
 
 
 cdef vel_status read_blocks(vel_engine *e, vel_collection *c, vel_key *keys, size_t count,
-                            call_mode mode, bint scans, vel_buffer *blocks,
+                            call_mode mode, read_admission admission, vel_buffer *blocks,
                             vel_error *error) noexcept nogil:
     """Read records into blocks of READ_TOGETHER each. A block to be shared is exactly sized."""
     cdef uint8_t stack[ARENA_STACK_BYTES]
@@ -47,10 +47,8 @@ cdef vel_status read_blocks(vel_engine *e, vel_collection *c, vel_key *keys, siz
     buffer_borrow(&arena, stack, sizeof(stack))
     for i in range(0, count, READ_TOGETHER):
         arena.size, step = 0, min(count - i, <size_t>READ_TOGETHER)
-        if scans:
-            status = engine_read_scanned(e, c, keys + i, step, mode, &arena, &counts, error)
-        else:
-            status = engine_read_many(e, c, keys + i, step, mode, &arena, &counts, error)
+        status = engine_read_admitting(e, c, keys + i, step, mode, admission, &arena, &counts,
+                                       error)
         buffer_free(&blocks[i // READ_TOGETHER])  # left by an attempt that hit a cold record
         if not status and arena.size > SHARED_MAX:
             blocks[i // READ_TOGETHER] = arena
@@ -405,13 +403,13 @@ cdef class CollectionBase:
         for i in range(count):
             keys[i].id = <const uint8_t *>id_bytes(ids[at + i], &id_size)
             keys[i].id_size = <uint32_t>id_size
-        return self._read_keys(keys, count, False, True, documents)
+        return self._read_keys(keys, count, ADMIT_ALL, False, True, documents)
 
     @cython.final
-    cdef bint _read_keys(self, vel_key *keys, size_t count, bint scans, bint wait,
-                         list documents) except -1:
-        """Append the documents of up to READ_AT_ONCE keys; a missing one is None. A scan omits it,
-        and evicts nothing. Without `wait`, read nothing and return False if the read would block.
+    cdef bint _read_keys(self, vel_key *keys, size_t count, read_admission admission,
+                         bint skip_missing, bint wait, list documents) except -1:
+        """Append the documents of up to READ_AT_ONCE keys; a missing one is None, unless skipped.
+        Without `wait`, read nothing and return False if the read would block.
         """
         cdef vel_buffer blocks[READ_BLOCKS]
         cdef vel_error error
@@ -421,7 +419,7 @@ cdef class CollectionBase:
         memset(blocks, 0, block_count * sizeof(blocks[0]))
         try:
             if count <= READ_ATTACHED_MAX:
-                status = read_blocks(self.e, self.c, keys, count, MODE_ATTACHED, scans, blocks,
+                status = read_blocks(self.e, self.c, keys, count, MODE_ATTACHED, admission, blocks,
                                      &error)
             if status == VEL_BUSY and not wait:
                 return False
@@ -430,7 +428,7 @@ cdef class CollectionBase:
                 with nogil:
                     status = engine_enter(self.e)
                     if not status:
-                        status = read_blocks(self.e, self.c, keys, count, MODE_BLOCKING, scans,
+                        status = read_blocks(self.e, self.c, keys, count, MODE_BLOCKING, admission,
                                              blocks, &error)
                         engine_leave(self.e)
                     gil_request()
@@ -440,7 +438,7 @@ cdef class CollectionBase:
                 raise_status(self.e, status, &error)
             for i in range(0, count, READ_TOGETHER):
                 self._add_documents(keys + i, min(count - i, <size_t>READ_TOGETHER),
-                                    &blocks[i // READ_TOGETHER], scans, documents)
+                                    &blocks[i // READ_TOGETHER], skip_missing, documents)
             return True
         finally:
             for i in range(block_count):

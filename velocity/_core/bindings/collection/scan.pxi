@@ -29,6 +29,7 @@ cdef class Scan:
     cdef size_t size           # size of the next slice
     cdef uint64_t left         # remaining limit
     cdef uint64_t passed       # ids without a document; slices grow with them despite a limit
+    cdef read_admission admission
 
     def __init__(self, CollectionBase collection not None, bytes low not None, bytes high,
                  bint reverse=False, limit=None, bint ids=False):
@@ -37,6 +38,7 @@ cdef class Scan:
         self.more, self.buffered = True, []
         self.left = UINT64_MAX if limit is None else limit
         self.size = SLICE_FIRST if limit is None else SLICE_MAX
+        self.admission = ADMIT_SCATTERED if self.left <= SLICE_MAX else ADMIT_NONE
 
     def __iter__(self):
         return self
@@ -181,7 +183,7 @@ cdef class Scan:
             else:
                 for i in range(count):
                     keys[i].id, keys[i].id_size = arena.data + found[i].at, found[i].size
-                if not c._read_keys(keys, count, True, wait, items):
+                if not c._read_keys(keys, count, self.admission, True, wait, items):
                     return False
             if self.buffered is not before:
                 return True  # another thread has read the slice
