@@ -140,15 +140,15 @@ def incomplete(mode: str) -> None:
 
 
 def watched(mode: str) -> None:
-    """A watch retains the log that it has not read."""
+    """A stream that is not read loses its history, rather than keeping the disk full."""
     size = SEGMENT // 5
     with velocity.open(DATA, storage_mode=mode) as db:
-        fill_queue(db, size)
+        jobs = fill_queue(db, size)
         fill_disk()
-        with db["jobs"].watch(), pytest.raises(velocity.StorageError):
-            drain(db, size)
-        db.compact()
-        assert drain(db, size) and not db.queue("jobs").counts()["ready"]
+        with db["jobs"].watch(since=0) as stream:
+            assert sorted(drain(db, size)) == list(range(jobs))
+            with pytest.raises(velocity.HistoryLostError):
+                stream.next(timeout=0)
 
 
 def exhausted(mode: str) -> None:

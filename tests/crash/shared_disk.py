@@ -133,17 +133,17 @@ def thinned(mode: str) -> None:
 
 
 def exhausted(mode: str) -> None:
-    """Deleting small documents takes more than the reserve, but dropping them remains possible."""
-    ids = [f"u{n:05}" for n in range(10_000)]
+    """The segment of one batch is too large to be rewritten, but dropping remains possible."""
+    ids, rng = [f"u{n:05}" for n in range(20_000)], random.Random(1)
     with velocity.open(DATA, storage_mode=mode) as db:
-        db.create_collection("users").put_many((id, {"id": id}) for id in ids)
+        db.create_collection("users").put_many((id, {"x": rng.randbytes(100)}) for id in ids)
     with velocity.open(DATA, storage_mode=mode) as db:
         with pytest.raises(StorageError) as refusal:
             while ids:
                 fill_disk()
                 db["users"].delete_many(ids[-50:])
                 del ids[-50:]
-        assert refusal.value.errno == errno.ENOSPC and len(ids) < 9500
+        assert refusal.value.errno == errno.ENOSPC and len(ids) < 19_500
     with velocity.open(DATA, storage_mode=mode) as db:
         assert sorted(db["users"]) == ids
         fill_disk()

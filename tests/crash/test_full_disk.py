@@ -17,6 +17,7 @@ from velocity._core import engine
 
 FULL = Path(__file__).with_name("full_disk.py")
 SHARED = Path(__file__).with_name("shared_disk.py")
+EMPTIED = Path(__file__).with_name("emptied_disk.py")
 QUEUE = Path(__file__).with_name("full_queue.py")
 
 
@@ -110,6 +111,16 @@ def test_a_file_system_that_another_program_fills(scenario, mode, tmp_path):
 )
 def test_a_queue_is_drained_on_a_full_file_system(scenario, system, mode, tmp_path):
     run_on_small_disk(system, tmp_path, QUEUE, scenario, mode)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("system", "mode", "size"),
+    [("tmpfs", "memory-first", 10), ("tmpfs", "persistent", 300), ("ext4", "hybrid", 2000)],
+)
+@pytest.mark.parametrize("scenario", ["expired", "compacted", "deleted", "cleared", "watched"])
+def test_a_full_file_system_can_be_emptied(scenario, system, mode, size, tmp_path):
+    run_on_small_disk(system, tmp_path, EMPTIED, scenario, mode, str(size))
 
 
 @pytest.mark.parametrize("change", ["removed", "sparse"])

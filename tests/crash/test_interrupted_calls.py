@@ -25,7 +25,9 @@ char *getenv(const char *);
         return ((long (*)(long, long, long, long))dlsym(RTLD_NEXT, #name))(a, b, c, d);    \
     }
 """
-CALLS = "ftruncate ftruncate64 fsync fdatasync rename renameat unlink mkdir chmod faccessat flock"
+CALLS = (
+    "ftruncate ftruncate64 fsync fdatasync msync rename renameat unlink mkdir chmod faccessat flock"
+)
 
 PROGRAM = """
 import os, velocity

@@ -9,6 +9,7 @@ import pytest
 
 from support.crash.files import flip, segments
 from support.faults import fault
+from support.idle import shifted_clock
 from support.waiting import eventually
 from velocity import CorruptionError, StorageError
 from velocity._core import engine
@@ -24,9 +25,11 @@ def segment_size_set():
 
 def compact_in_background(db):
     """Trigger a background pass, which is less thorough than compact()."""
-    before = db.stats().compactions
-    db.create_collection("garbage").put("expires", {"data": bytes(2 << 20)}, ttl=0.01)
-    eventually(lambda: db.stats().compactions > before)
+    garbage = db.create_collection("garbage")
+    for size in (2 << 20, 2 << 20, 0):
+        garbage.put("replaced", {"data": bytes(size)})
+    with shifted_clock(db) as clock:
+        eventually(lambda: clock.advance() or db.stats().garbage_bytes < 1_500_000)
 
 
 def test_retained_tombstones_count_towards_the_segment_size(segment_size_set, persistent):
@@ -36,18 +39,17 @@ def test_retained_tombstones_count_towards_the_segment_size(segment_size_set, pe
     with persistent.open() as db:
         users = db.create_collection("users")
         users.put("replaced", {"n": 1})  # stays in the log, and with it all later deletes
-        users.put_many((f"u{n}", {"data": bytes(100_000)}) for n in range(21))
+        users.put_many((f"u{n}", {"data": bytes(100_000)}) for n in range(60))
         users.put("replaced", {"n": 2})
     segment_size_set(SMALL)
-    db = persistent.open(flush_interval=3600)
+    db = persistent.open(flush_interval=3600, history_size=0)
     for n in range(300):
         id = f"{n}-{random.randbytes(500).hex()}"  # incompressible
-        db["users"].put(id, {"data": bytes(900)})
+        db["users"].put(id, {"data": bytes(20_000)})
         db["users"].delete(id)
-    count = len(segments(persistent.path))
     compact_in_background(db)
     _, *sizes = [path.stat().st_size for path in segments(persistent.path)]
-    assert len(sizes) < count - 1
+    assert len(sizes) < 50  # of 100
     assert sum(sizes) > 300_000
     assert max(sizes) < 1.1 * SMALL
 
@@ -80,7 +82,7 @@ def test_corrupt_segment_does_not_block_compaction_of_others(small_segments, per
     persistent.verified = False
     damaged = segments(persistent.path)[0]
     flip(damaged, 6000)
-    db = persistent.open(flush_interval=3600)
+    db = persistent.open(flush_interval=3600, history_size=0)
     db["users"].delete_many([f"u{n}" for n in range(30)])
     with pytest.raises(CorruptionError, match=damaged.name):
         db.compact()
@@ -110,7 +112,7 @@ def test_compacted_segment_is_never_larger_than_its_input(persistent):
 def test_files_of_many_short_sessions_are_merged(persistent):
     """Each session left a file that stays open, until the process ran out of file descriptors."""
     for n in range(140):
-        with persistent.open() as db:
+        with persistent.open(history_size=0) as db:
             db.create_collection("users", if_not_exists=True).put(f"u{n}", {"n": n})
     assert len(segments(persistent.path)) <= 130
     with persistent.open() as db:
@@ -128,7 +130,7 @@ def test_isolated_small_segments_do_not_trigger_compaction(segment_size_set, per
             users.put(f"small{n}", {"data": bytes(5_000)})
             users.put(f"large{n}", {"data": bytes(62_000)})
     assert len(segments(persistent.path)) > 40
-    db = persistent.open(flush_interval=0.001)
+    db = persistent.open(flush_interval=0.001, history_size=0)
     for n in range(20):
         db["users"].put("counter", {"n": n})
         db.flush()

@@ -263,8 +263,8 @@ static void maintain(scene *s) {
             engine_stats(e, &stats);
         }
         if (turn % 50 == 0 && e->directory) {
-            CHECK(engine_compact(e, turn % 100 ? COMPACT_WORTHWHILE : COMPACT_ALL, &reclaimed,
-                                 &error) == VEL_OK);
+            if (turn % 100) CHECK(!compaction_run(e, DEMAND_SPACE, &(pass_result){0}, &error));
+            else CHECK(engine_compact(e, &reclaimed, &error) == VEL_OK);
             come_and_go(e, turn / 50);
         }
         engine_leave(e);

@@ -12,9 +12,7 @@ ALL_REQUIRE = re.compile(
     r"Threads: (?:requires )?commit_lock(?!, unless| guards)|All functions require commit_lock"
 )
 # Only these types give access to the lock. Other functions are checked where they are called.
-CAN_CHECK_LOCK = (
-    r"(\w+)\((?:const )?(?:struct )?(?:vel_engine|vel_log|keydir_cursor|compaction_picker) \*"
-)
+CAN_CHECK_LOCK = r"(\w+)\((?:const )?(?:struct )?(?:vel_engine|vel_log|keydir_cursor) \*"
 
 
 def unwrapped(comment):
@@ -45,7 +43,7 @@ def test_functions_check_the_lock_that_they_require():
         "engine_undo",
         "plan_batch",
         "log_roll",
-        "compaction_pick",
+        "obsolete_add",
     } <= required
     for name in sorted(required):
         body = re.search(rf"^\w[\w *]*\b{name}\([^;{{}}]*\) {{\n(.*)", code, re.MULTILINE)

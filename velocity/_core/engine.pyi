@@ -77,6 +77,8 @@ class Engine:
         monotonic_stamps: bool = False,
         replica: bool = False,
         soft_limit: bool = False,
+        history_size: int = 0,
+        history_age: float = 0,
     ) -> None: ...
     def check_changeable(self) -> None:
         """Raise unless this thread may change the database through this handle."""

@@ -231,9 +231,9 @@ def test_watch_raises_when_the_ring_buffer_exceeds_max_memory():
 def test_merging_the_files_of_many_restarts_retains_recent_history(persistent, id):
     since = 0
     for n in range(70):
-        with persistent.open() as db:
+        with persistent.open(history_size=1000) as db:
             users = db.create_collection("users", if_not_exists=True)
-            eventually(lambda db=db: db.stats().segments <= 33)
+            eventually(lambda db=db: db.stats().segments <= 33 + 6)
             events = drain(users.watch(since=since))
             assert [event.document["n"] for event in events] == [n - 1][:n]
             since = events[-1] if events else 0
@@ -244,7 +244,7 @@ def test_merging_the_files_of_many_restarts_retains_recent_history(persistent, i
 def test_compacting_old_garbage_does_not_merge_the_newest_segments(persistent):
     with persistent.open() as db:
         db.create_collection("users").put("large", {"data": bytes(2 << 20)})
-    for n in range(32):
+    for n in range(40):
         with persistent.open() as db:
             db["users"].put(str(n), {})
     with persistent.open() as db:
@@ -253,7 +253,6 @@ def test_compacting_old_garbage_does_not_merge_the_newest_segments(persistent):
         since = db.stats().sequence
         db["users"].put("missed", {})
     holding.close()
-    with persistent.open() as db:
-        eventually(lambda: db.stats().compactions)
+    with persistent.open(history_size=1) as db:
+        eventually(lambda: db.stats().segments < 12)
         assert [event.id for event in drain(db["users"].watch(since=since))] == ["missed"]
-        assert db.stats().segments < 12

@@ -138,8 +138,8 @@ def test_deleted_documents_stay_deleted_after_compactions(durable):
 
 
 @pytest.mark.needs("large_writes", "no_outbox")
-def test_space_is_reclaimed_automatically(durable):
-    db = durable.open()
+def test_space_is_reclaimed_automatically(durable, small_segments):
+    db = durable.open(history_size=0)
     users = db.create_collection("users")
     users.put_many((f"u{n}", {"data": os.urandom(1000)}) for n in range(12_000))
     db.flush()

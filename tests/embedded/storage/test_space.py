@@ -10,9 +10,10 @@ from functools import partial
 import pytest
 
 import velocity
+from support.idle import shifted_clock
 from support.pauses import paused
 from support.threads import running
-from support.waiting import attempts, eventually, wait_until_set
+from support.waiting import attempts, wait_until_set
 
 pytestmark = pytest.mark.needs("directory", "unshared")
 
@@ -31,16 +32,18 @@ def disk(directory, pattern="*"):
 
 
 def wait_for_space(db, directory, usage, limit):
-    """Wait until usage() is within the limit. The failure shows the state of compaction."""
+    """Leave it idle until usage() is within the limit. A failure shows the files."""
 
     def state():
         files = {path.name: disk(directory, path.name) for path in sorted(directory.iterdir())}
         return f"{usage()} bytes exceed {limit:.0f}\n{files}\n{db.stats()}\n{db.health().checks}"
 
-    for _ in attempts(state):
-        if usage() <= limit:
-            return
-        time.sleep(0.01)
+    with shifted_clock(db) as clock:
+        for _ in attempts(state):
+            if usage() <= limit:
+                return
+            clock.advance()
+            time.sleep(0.05)
 
 
 def fields(n, revision):
@@ -50,7 +53,7 @@ def fields(n, revision):
 @pytest.mark.slow
 @pytest.mark.parametrize("order", ["in order", "at random"])
 def test_disk_usage_tracks_live_data(durable, order):
-    db = durable.open(flush_interval=0.01)
+    db = durable.open(flush_interval=0.01, history_size=0)
     users = db.create_collection("users")
     chance = random.Random(order)
     for revision in range(6):
@@ -76,8 +79,8 @@ def test_disk_usage_tracks_live_data(durable, order):
 
 
 @pytest.mark.slow
-def test_documents_that_are_deleted_during_a_pass_are_reclaimed(durable):
-    db = durable.open(flush_interval=0.01)
+def test_documents_that_are_deleted_during_a_pass_are_reclaimed(durable, small_segments):
+    db = durable.open(flush_interval=0.01, history_size=0)
     users = db.create_collection("users")
     users.put_many((f"u{n}", fields(n, 0)) for n in range(COUNT))
     with paused("compaction") as compacting:
@@ -140,8 +143,7 @@ def test_only_old_history_is_compressed_in_the_background(tmp_path):
                 blobs.put(str(n), {"text": text})
             db.flush()
             events = [stream.next(timeout=0).sequence for _ in range(300)]
-        blobs.put("last", {})
-        eventually(lambda: disk(tmp_path, "*.seg") < 285 * mebibyte)
+        wait_for_space(db, tmp_path, partial(disk, tmp_path, "*.seg"), 285 * mebibyte)
         with blobs.watch(since=events[-256]) as recent:
             assert recent.next(timeout=0).sequence == events[-255]
         with pytest.raises(velocity.HistoryLostError):

@@ -52,11 +52,13 @@ COUNTED(mkdirat)
 
 long flock(ARGUMENTS) { return ignores_flock ? 0 : REAL(flock); }
 
-long fdatasync(ARGUMENTS) {
+static void before_sync(void) {
     count();
     if (sync_delay) nanosleep(&(struct timespec){sync_delay / 1000, sync_delay % 1000 * 1000000}, 0);
-    return REAL(fdatasync);
 }
+
+long fdatasync(ARGUMENTS) { return before_sync(), REAL(fdatasync); }
+long msync(ARGUMENTS) { return before_sync(), REAL(msync); }
 
 long renameat(ARGUMENTS) {
     const char *from = (char *)b;

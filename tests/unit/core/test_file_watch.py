@@ -144,6 +144,7 @@ def test_only_the_sync_of_new_writes_passes_the_commit_point(tmp_path):
         db.compact()
         engine.file_watch(None)
         assert points == [("commit", 1)]
+        users.delete("a")
         with fault("compaction", errno.EIO), pytest.raises(StorageError, match="compact the log"):
             db.compact()
     with pytest.raises(ValueError, match="invalid point"):

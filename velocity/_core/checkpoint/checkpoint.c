@@ -9,6 +9,8 @@
 #include "keydir/partition.h"
 
 #define MANIFEST_WAIT ((int64_t)5000000000)  /* ns */
+#define FLUSH_MARGIN ((uint64_t)1 << 20)     /* bytes, for headers and concurrent writes */
+#define WAITING_BUFFERS 8u  /* on a full disk, the write buffer may grow to this many full ones */
 
 static uint64_t write_buffer_full = WRITE_BUFFER_FULL;
 
@@ -22,13 +24,20 @@ bool checkpoint_buffer_full(const vel_engine *e) {
            keyspaces_should_flush(&e->keyspaces);
 }
 
+/* Whether the last flush did not fit on the disk, and little has changed since. */
+static bool flush_is_postponed(const vel_engine *e) {
+    const vel_keyspaces *s = &e->keyspaces;
+    return atomic_get_relaxed(&s->write_buffer.bytes) < atomic_get_relaxed(&s->retry_bytes) &&
+           file_system_free(e->directory->fd) < atomic_get_relaxed(&s->retry_free);
+}
+
 bool checkpoint_is_due(const vel_engine *e) {
     const vel_keyspaces *s = &e->keyspaces;
     if (e->options.keeps_tables || atomic_get_acquire(&s->waiting)) return false;
     if (e->options.read_only) return checkpoint_buffer_full(e);
-    return checkpoint_buffer_full(e) ||
-           (atomic_get_relaxed(&s->stale) &&
-            (keyspaces_most_runs(s) || atomic_get_relaxed(&s->write_buffer.count)));
+    bool has_keys = keyspaces_most_runs(s) || atomic_get_relaxed(&s->write_buffer.count);
+    bool is_stale = atomic_get_relaxed(&s->stale) && has_keys;
+    return (is_stale || checkpoint_buffer_full(e)) && !flush_is_postponed(e);
 }
 
 /* --- flushing --------------------------------------------------------------------------------- */
@@ -59,6 +68,7 @@ typedef struct {
     immutable_buffer *read;      /* where the reader finds the buffer; NULL if not needed */
     uint32_t older[RUN_GROUPS];  /* runs that precede it: a writer may add newer ones first */
     vel_run *runs[RUN_GROUPS];
+    bool written;                /* flush_try_begin has written them */
     vel_status status;
     vel_error error;
 } flush;
@@ -86,13 +96,47 @@ static void flush_begin(vel_engine *e, flush *f) {
     atomic_set_relaxed(&j->count, 0);
     atomic_set_relaxed(&j->bytes, 0);
     j->published = 0;
+    atomic_set_relaxed(&s->retry_bytes, 0);
     pthread_mutex_unlock(&s->lock);
+}
+
+static bool flush_may_wait(const vel_engine *e) {
+    const vel_keyspaces *s = &e->keyspaces;
+    uint64_t full = s->buffer_limit < WRITE_BUFFER_FULL ? s->buffer_limit : WRITE_BUFFER_FULL;
+    return !e->options.read_only && !s->lost && !s->write_buffer.lost && s->write_buffer.count &&
+           s->write_buffer.bytes < WAITING_BUFFERS * full;
+}
+
+/* Like flush_begin. A failure after that makes the runs unusable, so if space is short, they are
+ * written first. Returns false if they do not fit, and leaves the write buffer for later. */
+static bool flush_try_begin(vel_engine *e, flush *f) {
+    engine_requires_lock(e);
+    vel_keyspaces *s = &e->keyspaces;
+    vel_run *runs[RUN_GROUPS] = {0};
+    vel_error error = {0};
+    uint64_t bytes = s->write_buffer.bytes, free = file_system_free(e->directory->fd);
+    bool postponed = flush_is_postponed(e), written = false;
+    write_buffer_publish(&s->write_buffer);
+    if (!postponed && flush_may_wait(e) && free < 2 * bytes + FLUSH_MARGIN) {
+        written = !write_runs(e, &s->write_buffer, runs, &error);
+        postponed = !written && file_error_is_disk_full(&error);
+        atomic_set_relaxed(&s->retry_bytes, 2 * bytes);
+        atomic_set_relaxed(&s->retry_free, free + free / 2 + LOG_PREALLOC_MIN);
+    }
+    if (postponed) {
+        atomic_set_relaxed(&s->stale, true);
+        return false;
+    }
+    flush_begin(e, f);
+    if ((f->written = written)) memcpy(f->runs, runs, sizeof runs);
+    return true;
 }
 
 /* Requires no lock. Sets the status VEL_BUSY if runs are no longer being written. */
 static void flush_write(vel_engine *e, flush *f) {
     error_begin(&f->error);
-    if (f->write_buffer.lost) f->status = VEL_E_NOMEM;
+    if (f->written) f->status = VEL_OK;
+    else if (f->write_buffer.lost) f->status = VEL_E_NOMEM;
     else if (atomic_get_relaxed(&e->keyspaces.lost)) f->status = VEL_BUSY;
     else if (f->write_buffer.count) f->status = write_runs(e, &f->write_buffer, f->runs, &f->error);
     if (!f->read) write_buffer_free(&f->write_buffer);
@@ -137,7 +181,11 @@ void checkpoint_relieve_stall(vel_engine *e) {
     if (e->keyspaces.write_buffer.bytes <= e->keyspaces.buffer_limit) return;
     atomic_set_relaxed(&e->keyspaces.stale, true);
     /* If merging is also far behind, let the write buffer exceed its limit. */
-    if (keyspaces_most_runs(&e->keyspaces) < RUNS_MAX / 2) checkpoint_flush(e);
+    flush f;
+    if (keyspaces_most_runs(&e->keyspaces) < RUNS_MAX / 2 && flush_try_begin(e, &f)) {
+        flush_write(e, &f);
+        flush_end(e, &f);
+    }
     background_wake_checkpointer(e);
 }
 
@@ -146,12 +194,18 @@ static void flush_private(vel_engine *e) {
     pthread_mutex_lock(&e->commit_lock);
     checkpoint_flush(e);
     pthread_mutex_unlock(&e->commit_lock);
-    for (uint32_t group = 0; group < RUN_GROUPS; group++)
-        runs_remove_obsolete(&e->keyspaces.runs[group], e->directory);
+    checkpoint_remove_obsolete(e);
 }
 
-/* Take a checkpoint, so that recovery after a crash has only a short log tail to replay. */
-static void flush_and_store(vel_engine *e) {
+/* Release checkpoint_await_manifest. */
+static void manifest_end(vel_engine *e) {
+    pthread_mutex_lock(&e->wake_lock);
+    atomic_set_release(&e->keyspaces.storing_manifest, false);
+    pthread_cond_broadcast(&e->space_wake);
+    pthread_mutex_unlock(&e->wake_lock);
+}
+
+void checkpoint_take(vel_engine *e) {
     checkpoint_snapshot m;
     vel_error error;
     flush f;
@@ -164,7 +218,11 @@ static void flush_and_store(vel_engine *e) {
         return;
     }
     pthread_mutex_lock(&e->commit_lock);
-    flush_begin(e, &f);
+    if (!flush_try_begin(e, &f)) {
+        pthread_mutex_unlock(&e->commit_lock);
+        manifest_end(e);
+        return;
+    }
     atomic_set_release(&e->keyspaces.storing_manifest, true);
     atomic_set_release(&e->keyspaces.stale, false);
     vel_status status = checkpoint_capture(e, &m);
@@ -180,10 +238,7 @@ static void flush_and_store(vel_engine *e) {
     if (!status) status = log_sync(&e->log, &e->commit_lock, m.seq, &error);
     /* On failure the old run manifest stays valid, with a longer log tail. */
     (void)checkpoint_store(e, &m, status, &error);
-    pthread_mutex_lock(&e->wake_lock);
-    atomic_set_release(&e->keyspaces.storing_manifest, false);
-    pthread_cond_broadcast(&e->space_wake);
-    pthread_mutex_unlock(&e->wake_lock);
+    manifest_end(e);
 }
 
 static bool manifest_is_stale(const vel_engine *e) {
@@ -202,139 +257,7 @@ void checkpoint_await_manifest(vel_engine *e) {
 }
 
 static void checkpoint_if_due(vel_engine *e) {
-    if (checkpoint_is_due(e)) flush_and_store(e);
-}
-
-/* --- merging ---------------------------------------------------------------------------------- */
-
-typedef struct {
-    vel_engine *e;
-    uint32_t busy[RUN_GROUPS];  /* runs before this index are being merged, or are older */
-    uint32_t *keyspaces;
-    size_t count;
-    bool closing;
-} merge_state;
-
-static int compare_numbers(const void *a, const void *b) {
-    const uint32_t *x = a, *y = b;
-    return (*x > *y) - (*x < *y);
-}
-
-/* List all keyspaces in use, in ascending order. */
-static vel_status list_keyspaces(merge_state *j) {
-    vel_engine *e = j->e;
-    vel_buffer found = {0};
-    vel_status status = VEL_OK;
-    pthread_mutex_lock(&e->commit_lock);
-    for (uint32_t i = 0; i < e->collection_count && !status; i++) {
-        const vel_collection *c = e->collections[i];
-        /* A dropped collection needs its keydir until it is cleared. */
-        if (!c->table.directory) continue;
-        uint32_t count = c->indexes ? c->indexes->count : 0;
-        if ((status = buffer_reserve(&found, (count + 2) * sizeof(uint32_t)))) break;
-        uint32_t *to = (uint32_t *)(void *)(found.data + found.size);
-        if (c->keydir) *to++ = c->keydir;
-        if (c->ids.write_buffer) *to++ = c->ids.keyspace;
-        for (uint32_t n = 0; n < count; n++) *to++ = c->indexes->at[n]->tree.keyspace;
-        found.size = (size_t)((uint8_t *)to - found.data);
-    }
-    if (!status && !(status = buffer_reserve(&found, sizeof(uint32_t)))) {
-        store_u32(found.data + found.size, e->keyspaces.expiries);
-        found.size += sizeof(uint32_t);
-    }
-    /* Include the keyspaces of indexes that are not created yet. */
-    const run_manifest *l = &e->keyspaces.manifest;
-    for (uint32_t i = 0; e->keyspaces.waiting && i < l->tree_count && !status; i++) {
-        if ((status = buffer_reserve(&found, sizeof(uint32_t)))) break;
-        store_u32(found.data + found.size, l->trees[i].keyspace);
-        found.size += sizeof(uint32_t);
-    }
-    pthread_mutex_unlock(&e->commit_lock);
-    j->keyspaces = (uint32_t *)(void *)found.data;
-    j->count = found.size / sizeof(uint32_t);
-    if (j->count) qsort(j->keyspaces, j->count, sizeof *j->keyspaces, compare_numbers);
-    return status;
-}
-
-static bool keyspace_exists(void *context, uint32_t keyspace) {
-    const merge_state *j = context;
-    return j->count && bsearch(&keyspace, j->keyspaces, j->count, sizeof keyspace, compare_numbers);
-}
-
-/* The number of keys that a group's runs would have without deleted keys. */
-static uint64_t count_live_keys(vel_engine *e, uint32_t group) {
-    pthread_mutex_lock(&e->commit_lock);
-    uint64_t keydirs = 0, trees = e->keyspaces.waiting ? UINT64_MAX / 2 : e->expiry.live;
-    for (uint32_t i = 0; i < e->alive_count; i++) {
-        const vel_collection *c = e->alive[i];
-        keydirs += c->documents;
-        if (c->ids.write_buffer) trees += c->documents;
-        for (uint32_t n = 0; c->indexes && n < c->indexes->count; n++)
-            trees += c->indexes->at[n]->tree.count;
-    }
-    pthread_mutex_unlock(&e->commit_lock);
-    return group == RUN_GROUP_KEYDIRS ? keydirs : trees;
-}
-
-static bool merge_any(vel_engine *e, const uint32_t busy[RUN_GROUPS], uint64_t pages_max);
-
-/* A long merge must not delay flushes, or merges of the runs that they produce. */
-static bool should_continue(void *context) {
-    merge_state *j = context;
-    if (j->closing) return true;
-    if (checkpoint_is_due(j->e)) {
-        flush_and_store(j->e);
-        merge_any(j->e, j->busy, UINT64_MAX);
-    }
-    return !atomic_get_relaxed(&j->e->closing);
-}
-
-static bool merge_group(vel_engine *e, uint32_t group, const uint32_t busy[RUN_GROUPS],
-                        uint64_t pages_max) {
-    vel_runs *runs = &e->keyspaces.runs[group];
-    merge_state j = {.e = e, .closing = atomic_get_relaxed(&e->closing)};
-    merge_pick pick;
-    vel_error error;
-    if (atomic_get_relaxed(&e->keyspaces.lost) || e->options.keeps_tables ||
-        !runs_pick_merge(runs, busy[group], count_live_keys(e, group), pages_max, &pick))
-        return false;
-    memcpy(j.busy, busy, sizeof j.busy);
-    j.busy[group] = pick.to;
-    error_begin(&error);
-    const run_info info = next_run(e, group);
-    const merge_callbacks callbacks = {keyspace_exists, should_continue, &j};
-    vel_status status = list_keyspaces(&j);
-    if (!status) status = runs_merge(runs, e->directory, &pick, &info, &callbacks, &error);
-    free(j.keyspaces);
-    if (!status || status == VEL_E_CLOSED) return !status;
-    runs_reset_seeks(runs);
-    /* A merge that only speeds up seeks is optional: the runs remain usable. */
-    if (pick.sought && file_error_is_disk_full(&error)) return false;
-    pthread_mutex_lock(&e->commit_lock);
-    mark_lost(e, &error);
-    pthread_mutex_unlock(&e->commit_lock);
-    return false;
-}
-
-static bool merge_any(vel_engine *e, const uint32_t busy[RUN_GROUPS], uint64_t pages_max) {
-    bool keydirs = merge_group(e, RUN_GROUP_KEYDIRS, busy, pages_max);
-    return merge_group(e, RUN_GROUP_TREES, busy, pages_max) || keydirs;
-}
-
-/* The runs that a read-only engine shares with the owner. Merging would copy them to memory. */
-static uint32_t count_shared_runs(vel_engine *e, vel_runs *r) {
-    uint32_t count = 0;
-    pthread_mutex_lock(&r->lock);
-    while (count < r->count && r->at[count]->info.id < e->keyspaces.manifest.next_run) count++;
-    pthread_mutex_unlock(&r->lock);
-    return count;
-}
-
-bool checkpoint_merge(vel_engine *e, uint64_t pages_max) {
-    uint32_t busy[RUN_GROUPS] = {0};
-    for (uint32_t group = 0; e->options.read_only && group < RUN_GROUPS; group++)
-        busy[group] = count_shared_runs(e, &e->keyspaces.runs[group]);
-    return merge_any(e, busy, pages_max);
+    if (checkpoint_is_due(e)) checkpoint_take(e);
 }
 
 /* --- faulting in ------------------------------------------------------------------------------ */
@@ -382,10 +305,11 @@ void checkpoint_run(vel_engine *e) {
     partitions_end(e);
     bool load_all = atomic_get_relaxed(&e->keyspaces.load_all_requested), merged = false;
     do {
-        if (merged || checkpoint_is_due(e)) flush_and_store(e);
+        if (merged || checkpoint_is_due(e)) checkpoint_take(e);
         if (load_all) fault_in_all(e);
         load_all = false;
         merged = !atomic_get_relaxed(&e->closing) && checkpoint_merge(e, UINT64_MAX);
-    } while (merged || (!atomic_get_relaxed(&e->closing) && checkpoint_buffer_full(e)));
+    } while (merged || (!atomic_get_relaxed(&e->closing) && checkpoint_buffer_full(e) &&
+                        !flush_is_postponed(e)));
     pack_keydirs(e);
 }

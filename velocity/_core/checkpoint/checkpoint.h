@@ -40,9 +40,15 @@ void checkpoint_relieve_stall(vel_engine *e);
 /* Flush the write buffer to runs. A failure is recorded, and the next open then finds no runs.
  * Requires: commit_lock. */
 void checkpoint_flush(vel_engine *e);
+/* Flush the write buffer and store the run manifest, so that recovery after a crash has only a
+ * short log tail to replay. Requires: checkpoint_lock. */
+void checkpoint_take(vel_engine *e);
 /* Merge some runs, if that is worthwhile and they have at most `pages_max` pages. Returns whether
  * it merged any. */
 bool checkpoint_merge(vel_engine *e, uint64_t pages_max);
+/* Remove the keys of deleted documents from the runs. Returns VEL_OK or VEL_E_*. Call from any
+ * thread, without a lock. */
+vel_status checkpoint_purge(vel_engine *e, vel_error *error);
 /* Do the checkpointer's work until none is left: flush, merge and store the run manifest. In the
  * modes that keep everything in memory, also fault in the unloaded ranges of all trees. */
 void checkpoint_run(vel_engine *e);
@@ -75,6 +81,8 @@ VEL_INLINE void checkpoint_hold_run(checkpoint_snapshot *m, vel_run *run) {
  * nothing is stored. */
 vel_status checkpoint_store(vel_engine *e, checkpoint_snapshot *m, vel_status status,
                             vel_error *error);
+/* Remove the files of the runs that were merged or dropped. */
+void checkpoint_remove_obsolete(vel_engine *e);
 /* Flush the rest of the write buffer and store the run manifest. */
 void checkpoint_close(vel_engine *e);
 

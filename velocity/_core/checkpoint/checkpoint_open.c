@@ -171,7 +171,6 @@ static vel_status adopt_keydirs(vel_engine *e) {
     vel_keyspaces *s = &e->keyspaces;
     const run_manifest *l = &s->manifest;
     vel_status status = VEL_OK;
-    uint64_t dropped = 0;
     s->next = l->next_keyspace;
     s->next_run = l->next_run;
     for (uint32_t i = 0; i < e->collection_count; i++) {  /* some may be newer than the runs */
@@ -183,7 +182,6 @@ static vel_status adopt_keydirs(vel_engine *e) {
         if (x->definition == TREE_EXPIRIES) {
             s->expiries = x->keyspace;
             e->expiry.live = x->count;
-            dropped = x->dropped_bytes;
         } else if (x->definition == TREE_KEYDIR) {
             vel_collection *c = catalog_by_id(e, x->collection);
             c->keydir = x->keyspace;
@@ -203,8 +201,6 @@ static vel_status adopt_keydirs(vel_engine *e) {
         to->tombstone_bytes = l->totals[i].tombstone_bytes;
         to->live_count = l->totals[i].live_count;
         to->max_stamp = l->totals[i].max_stamp;
-        uint64_t dead = to->put_bytes - to->live_bytes;  /* only the sum is known, and matters */
-        dropped -= to->dropped_bytes = dropped < dead ? dropped : dead;
     }
     atomic_set_relaxed(&e->has_cold, 1);
     return status;

@@ -29,8 +29,6 @@ static vel_status describe(vel_engine *e, vel_buffer *trees) {
     if (status) return status;
     *(run_manifest_tree *)(void *)trees->data =
         (run_manifest_tree){TREE_EXPIRIES, e->expiry.live, {0}, e->keyspaces.expiries, 0, 0, 0};
-    for (uint32_t i = 0; i < e->log.count; i++)
-        ((run_manifest_tree *)(void *)trees->data)->dropped_bytes += e->log.list[i]->dropped_bytes;
     trees->size = sizeof(run_manifest_tree);
     for (uint32_t i = 0; i < e->collection_count; i++) {
         const vel_collection *c = e->collections[i];
@@ -83,7 +81,7 @@ vel_status checkpoint_capture(vel_engine *e, checkpoint_snapshot *m) {
     return describe(e, &m->trees);
 }
 
-static void remove_obsolete_runs(vel_engine *e) {
+void checkpoint_remove_obsolete(vel_engine *e) {
     for (uint32_t group = 0; group < RUN_GROUPS; group++)
         runs_remove_obsolete(&e->keyspaces.runs[group], e->directory);
 }
@@ -120,7 +118,7 @@ vel_status checkpoint_store(vel_engine *e, checkpoint_snapshot *m, vel_status st
     m->l.trees = (const run_manifest_tree *)(const void *)m->trees.data;
     m->l.totals = (const run_manifest_segment *)(const void *)m->totals.data;
     if (!status) status = store(e, m, error);
-    if (!status) remove_obsolete_runs(e);
+    if (!status) checkpoint_remove_obsolete(e);
     for (uint32_t i = 0; i < m->count; i++) run_release(m->runs[i]);
     buffer_free(&m->trees);
     buffer_free(&m->totals);
@@ -146,5 +144,5 @@ void checkpoint_close(vel_engine *e) {
     for (uint32_t group = 0; group < RUN_GROUPS; group++)
         runs_drop(&s->runs[group], e->directory, UINT64_MAX);
     run_manifest_remove(e->directory);
-    remove_obsolete_runs(e);
+    checkpoint_remove_obsolete(e);
 }

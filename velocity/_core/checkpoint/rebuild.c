@@ -101,7 +101,6 @@ static vel_status rebuild_entry(recovery *r, vel_segment *s, const log_entry *x)
         if (x->stamp > r->e->stamps.last) r->e->stamps.last = x->stamp;
         if (entry_kind(x) == OP_PUT) s->put_bytes += class_size(size_class(x->size));
         else s->tombstone_bytes += x->size;
-        if (!c && entry_kind(x) == OP_PUT) s->dropped_bytes += class_size(size_class(x->size));
     }
     if (!c) return VEL_OK;  /* dropped */
     vel_status status = mark_seen(r, c, x, &fresh);

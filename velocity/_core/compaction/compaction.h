@@ -1,33 +1,26 @@
-/* compaction.h: rewrites log segments to reclaim the space of overwritten and deleted records,
- * and to compress the others.
+/* compaction.h: reclaims the space of overwritten and deleted records, and compresses the others.
+ * This module starts the passes (pass.h), and retries those that fail.
  *
- * Threads: one compaction pass runs at a time. Functions take the locks they need, unless noted.
+ * Threads: one pass runs at a time. Call without the GIL and without any lock.
  */
 #ifndef VEL_COMPACTION_H
 #define VEL_COMPACTION_H
 
-#include "db/engine.h"
+#include "compaction/pass.h"
 
-typedef enum {
-    COMPACT_SMALL,        /* merge small adjacent segments, except the newest ones */
-    COMPACT_WORTHWHILE,   /* also rewrite the segments with enough garbage */
-    COMPACT_ALL,          /* include the newest and any garbage, then continue as COMPACT_PLAIN */
-    COMPACT_PLAIN,        /* only compress the segments that no feed reader has yet to read */
-    COMPACT_OLD           /* likewise, but only one, and not the last CHANGES_HELD_MAX of the log */
-} compact_extent;
-/* Run a compaction pass. *reclaimed is set to the bytes reclaimed. Call without the GIL. */
-vel_status engine_compact(vel_engine *e, compact_extent extent, uint64_t *reclaimed,
-                          vel_error *error);
-bool compaction_is_worthwhile(vel_engine *e);  /* requires commit_lock */
-/* Whether a COMPACT_SMALL pass is due. Requires: commit_lock. */
-bool compaction_should_merge(vel_engine *e);
-/* Whether a COMPACT_OLD pass is due. Requires: commit_lock. */
-bool compaction_should_compress(vel_engine *e);
+/* Remove all garbage and all expired documents from the log and the runs, and compress the log.
+ * *reclaimed is set to the bytes by which the log has shrunk. */
+vel_status engine_compact(vel_engine *e, uint64_t *reclaimed, vel_error *error);
+/* Run a pass for `demand` (log/space_policy.h) and for that of the writers on a full disk. */
+vel_status compaction_run(vel_engine *e, unsigned demand, pass_result *result, vel_error *error);
+/* Set the throttle, and wake the compactor if a step is due. Returns whether to call it again
+ * later, even if nothing is written. */
+bool compaction_review(vel_engine *e);
 
-/* Call right after the engine is opened. Takes commit_lock. */
+/* Call right after the engine is opened. */
 void compaction_begin(vel_engine *e);
 /* Start a pass in the background if an earlier one failed and its backoff has elapsed. Schedules
- * another call (background_retry_later) while a retry is pending. Takes commit_lock. */
+ * another call (background_retry_later) while a retry is pending. */
 void compaction_retry(vel_engine *e);
 
 #endif

@@ -4,27 +4,57 @@
 #include "db/catalog.h"
 #include "db/wake.h"
 #include "keydir/partition.h"
+#include "write/throttle.h"
 
 #define BATCH_SIZE 256u  /* puts looked up per acquisition of commit_lock */
 
-vel_status liveness_add(liveness *l, const vel_collection *c, uint64_t hash, uint64_t address) {
-    radix_item item = {(uint64_t)c->id << 32 | table_tag(hash), l->addresses.size / sizeof address};
-    if (buffer_reserve(&l->addresses, sizeof address) ||
-        buffer_reserve(&l->unresolved, sizeof item))
-        return VEL_E_NOMEM;
-    epoch_slot *slot = epoch_pin_take();
-    uint64_t seq = partitions_seq(c);
-    if (!engine_find_address(l->e, c, hash, address)) {
-        if (partitions_probe_complete(c, hash, seq, table_has_tag(&c->table, hash))) {
-            address = 0;
-        } else {
-            memcpy(l->unresolved.data + l->unresolved.size, &item, sizeof item);
-            l->unresolved.size += sizeof item;
-        }
+typedef struct { const vel_collection *c; uint64_t hash; } lookup;
+
+/* Returns false if the put is dead. Requires: pinned, and space in both buffers. */
+static bool add_put(liveness *l, lookup x, uint64_t address) {
+    uint64_t seq = partitions_seq(x.c);
+    if (!engine_find_address(l->e, x.c, x.hash, address)) {
+        if (partitions_probe_complete(x.c, x.hash, seq, table_has_tag(&x.c->table, x.hash)))
+            return false;
+        radix_item item = {(uint64_t)x.c->id << 32 | table_tag(x.hash),
+                           l->addresses.size / sizeof address};
+        memcpy(l->unresolved.data + l->unresolved.size, &item, sizeof item);
+        l->unresolved.size += sizeof item;
     }
-    epoch_pin_give(slot);
     store_u64(l->addresses.data + l->addresses.size, address);
     l->addresses.size += sizeof address;
+    return true;
+}
+
+static lookup prefetch_slot(vel_engine *e, const segment_op *op) {
+    lookup x = {.c = op->kind == OP_PUT ? catalog_by_id(e, op->collection) : NULL};
+    if (!x.c) return x;
+    x.hash = engine_hash(e, record_id(op->payload), record_id_size(op->payload));
+    table_prefetch(&x.c->table, x.hash);
+    return x;
+}
+
+static void prefetch_block(const vel_engine *e, lookup x) {
+    table_probe probe;
+    uint32_t position;
+    table_probe_begin(&x.c->table, x.hash, &probe);
+    vel_ref ref = table_probe_next(&probe, &position);
+    if (ref) __builtin_prefetch(slab_at(&e->slab, ref));
+}
+
+/* A lookup has two CPU cache misses. Those of a group overlap. */
+vel_status liveness_add(liveness *l, const op_group *group, bool added[OP_GROUP_MAX]) {
+    lookup all[OP_GROUP_MAX];
+    if (buffer_reserve(&l->addresses, group->count * sizeof(uint64_t)) ||
+        buffer_reserve(&l->unresolved, group->count * sizeof(radix_item)))
+        return VEL_E_NOMEM;
+    epoch_slot *slot = epoch_pin_take();
+    for (uint32_t i = 0; i < group->count; i++) all[i] = prefetch_slot(l->e, &group->ops[i]);
+    for (uint32_t i = 0; i < group->count; i++)
+        if (all[i].c) prefetch_block(l->e, all[i]);
+    for (uint32_t i = 0; i < group->count; i++)
+        added[i] = all[i].c && add_put(l, all[i], group->addresses[i]);
+    epoch_pin_give(slot);
     return VEL_OK;
 }
 
@@ -76,6 +106,7 @@ vel_status liveness_resolve(liveness *l, vel_error *error) {
     if (!status && count) radix_sort(items, items + count, count);
     for (size_t at = 0; !status && at < count;) {
         if (at) background_yield();
+        throttle_note_progress(l->e);
         status = resolve_batch(l, items, count, &at, error);
     }
     return status;

@@ -9,6 +9,7 @@
 #define VEL_LIVENESS_H
 
 #include "db/engine.h"
+#include "log/segment_reader.h"
 
 typedef struct {
     vel_engine *e;
@@ -16,8 +17,9 @@ typedef struct {
     vel_buffer unresolved;    /* radix_item per unresolved put: collection and tag; its number */
 } liveness;
 
-/* Add the next put. Returns VEL_OK or VEL_E_NOMEM. */
-vel_status liveness_add(liveness *l, const vel_collection *c, uint64_t hash, uint64_t address);
+/* Add the puts of a group that the hash tables do not show to be dead, and flag them in `added`.
+ * Returns VEL_OK or VEL_E_NOMEM. */
+vel_status liveness_add(liveness *l, const op_group *group, bool added[OP_GROUP_MAX]);
 /* Determine the liveness of all added puts. Returns VEL_OK or VEL_E_*. */
 vel_status liveness_resolve(liveness *l, vel_error *error);
 VEL_INLINE bool liveness_is_live(const liveness *l, size_t number) {

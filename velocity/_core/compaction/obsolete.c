@@ -32,7 +32,7 @@ vel_status obsolete_add(vel_engine *e, uint32_t from, uint32_t to, vel_segment *
     return VEL_OK;
 }
 
-vel_status obsolete_remove(vel_engine *e, uint64_t *reclaimed, vel_error *error) {
+vel_status obsolete_remove(vel_engine *e, int64_t *reclaimed, vel_error *error) {
     checkpoint_await_manifest(e);
     log_end_deferral(&e->log, &e->commit_lock);
     vel_status status = catalog_sync_and_store(e, false, error);
@@ -45,7 +45,7 @@ vel_status obsolete_remove(vel_engine *e, uint64_t *reclaimed, vel_error *error)
     bool removes = e->log.obsolete;
     while (e->log.obsolete) {
         vel_segment *s = e->log.obsolete;
-        *reclaimed += s->allocated;
+        *reclaimed += (int64_t)s->allocated;
         pthread_mutex_lock(&e->commit_lock);
         e->log.obsolete = s->next_obsolete;
         e->log.obsolete_bytes -= s->allocated;
@@ -54,28 +54,6 @@ vel_status obsolete_remove(vel_engine *e, uint64_t *reclaimed, vel_error *error)
     }
     (void)directory_sync(e->directory, NULL);  /* likewise if a file reappears after a crash */
     log_fit_reserve(&e->log, &e->commit_lock);
-    if (removes) background_notify_pass(e, PASS_RECLAIMED);
+    if (removes) background_note_reclaimed(e);
     return VEL_OK;
-}
-
-vel_status obsolete_remove_dead(const compaction_picker *c, uint64_t *reclaimed,
-                                vel_error *error) {
-    vel_engine *e = c->e;
-    bool any = false;
-    pthread_mutex_lock(&e->commit_lock);
-    for (uint32_t i = 0; i < e->log.count; i++)
-        any |= e->log.list[i]->dead = compaction_is_dead(c, i);
-    pthread_mutex_unlock(&e->commit_lock);
-    if (!any) return VEL_OK;
-    /* The writes that made them dead must be durable, and no reader may have an address in them. */
-    vel_status status = log_sync_all(&e->log, &e->commit_lock, error);
-    if (status) return status;
-    epoch_wait();
-    pthread_mutex_lock(&e->commit_lock);
-    for (uint32_t i = e->log.count; !status && i-- > 0;)
-        if (e->log.list[i]->dead) status = obsolete_add(e, i, i + 1, NULL);
-    pthread_mutex_unlock(&e->commit_lock);
-    if (!status) return obsolete_remove(e, reclaimed, error);
-    log_end_deferral(&e->log, &e->commit_lock);  /* the next pass removes those that were added */
-    return status;
 }

@@ -5,7 +5,7 @@
 #ifndef VEL_OBSOLETE_H
 #define VEL_OBSOLETE_H
 
-#include "compaction/picker.h"
+#include "db/engine.h"
 
 /* Replace list[from, to) with `with`, which has all of their live records, or is NULL if there are
  * none. The next obsolete_remove deletes their files. Requires: commit_lock, and an epoch_wait
@@ -13,10 +13,6 @@
 vel_status obsolete_add(vel_engine *e, uint32_t from, uint32_t to, vel_segment *with);
 /* Store a manifest without the obsolete segments, and delete their files. Adds their size to
  * *reclaimed. Call without the GIL. */
-vel_status obsolete_remove(vel_engine *e, uint64_t *reclaimed, vel_error *error);
-/* Add and remove all segments that contain only garbage. This writes no output, so it frees space
- * on a full disk before any is needed. */
-vel_status obsolete_remove_dead(const compaction_picker *c, uint64_t *reclaimed,
-                                vel_error *error);
+vel_status obsolete_remove(vel_engine *e, int64_t *reclaimed, vel_error *error);
 
 #endif

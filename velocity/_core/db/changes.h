@@ -8,7 +8,8 @@
  * The history starts at the *floor*: every frame after this sequence number is in the log as
  * originally written. Compaction raises the floor. The floor is not stored: the history consists of
  * the log segments whose sequence numbers are contiguous up to the newest frame. Compaction
- * preserves the frames that readers have yet to read, up to CHANGES_HELD_MAX.
+ * preserves the newest frames (log/space_policy.h), and those that readers have yet to read, up to
+ * CHANGES_HELD_MAX.
  *
  * Memory-only mode has no log. While a reader exists, writers copy their records to a ring buffer
  * (changes_ring.c), which overwrites the oldest ones.
@@ -32,7 +33,6 @@
 #include "value/record.h"
 
 #define CHANGES_HELD_MAX ((uint64_t)256 << 20)  /* bytes of log retained for readers */
-#define CHANGES_FREE_MIN ((uint64_t)1 << 30)    /* with less disk space, a drop discards history */
 #define CHANGES_RING_MAX ((uint64_t)16 << 20)   /* ring size in bytes, including record headers */
 #define CHANGES_WINDOW ((uint64_t)64 << 10)     /* bytes read and returned at a time */
 #define CHANGES_BATCH 256u                      /* maximum changes returned at a time */

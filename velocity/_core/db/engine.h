@@ -18,12 +18,13 @@
  *     for a commit.
  *   - `manifest_lock` is held while the manifest is built and stored, so the newest version is
  *     stored last.
+ *   - `checkpoint_lock` is held while runs are merged and the run manifest is stored.
  *   - `defragment_lock` is held until the blocks that defragment_waiting has moved are free.
  *   - `prealloc_lock` (vel_log) is held while log files grow. A thread that holds commit_lock only
  *     tries it.
  *   - `watch_lock` guards the readers of the change feed, and their waits (changes.h).
  *   - A write lock (write_lock.h) is held across several calls, and makes other writers wait.
- *   Lock order: write locks, compaction_lock, catalog_lock, sync leadership,
+ *   Lock order: write locks, compaction_lock, catalog_lock, checkpoint_lock, sync leadership,
  *   manifest_lock, prealloc_lock, columns_lock (column_cache.h), defragment_lock, commit_lock, and
  *   then one of lookup_lock, wake_lock and watch_lock. Take no lock while pinned.
  *
@@ -69,6 +70,18 @@ typedef struct {
     struct index_undo *indexes;  /* owned; NULL if no index changed */
 } vel_undo;
 
+/* See write/throttle.h. */
+typedef struct {
+    uint32_t slowdown, sleepers;  /* atomic */
+    int64_t progress_at;          /* atomic: when compaction was last at work, in monotonic ns */
+    int64_t debt;                 /* ns; commit_lock */
+    uint64_t step_bytes;          /* decaying sums over the steps of compaction; commit_lock */
+    int64_t step_ns;
+} vel_throttle;
+
+/* The beginning of the period in which the log's traffic is measured, and the last one's result. */
+typedef struct { uint64_t traffic; int64_t since; bool idle; } vel_activity;
+
 struct vel_engine {
     /* Constant after engine_open. */
     vel_options options;
@@ -100,7 +113,7 @@ struct vel_engine {
     uint32_t catalog_waiters;  /* atomic: creates and drops that wait for catalog_lock */
     uint64_t busy;            /* atomic: active calls that close must wait for */
 
-    pthread_mutex_t defragment_lock;
+    pthread_mutex_t defragment_lock, checkpoint_lock;
 
     vel_write_locks write_locks;
 
@@ -128,6 +141,8 @@ struct vel_engine {
     vel_keyspaces keyspaces;  /* the trees' runs and write buffers */
     uint64_t expired_count, write_count;  /* since open */
 
+    vel_throttle throttle;
+    vel_activity activity;    /* commit_lock */
     vel_log log;
     manifest_tail manifest_tail;  /* append position in the manifest file; manifest_lock */
 
@@ -139,11 +154,12 @@ struct vel_engine {
     pthread_mutex_t wake_lock;          /* innermost; guards stop, *_requested and the conditions */
     pthread_cond_t flusher_wake, compactor_wake, preallocator_wake, checkpointer_wake, space_wake;
     bool stop, flush_requested, compaction_requested, preallocation_requested, checkpoint_requested;
-    bool compression_requested, merge_requested;
-    int64_t compression_next;           /* ns: no COMPACT_OLD pass before then; commit_lock */
+    unsigned space_demand;              /* for the next pass (log/space_policy.h); wake_lock */
+    bool compacts;                      /* atomic: background compaction may begin */
+    uint64_t compaction_round;          /* counts the rounds of all passes; compaction_lock */
+    int64_t compression_next;           /* ns: the end of its backoff; commit_lock */
     int64_t retry_at;                   /* ns: see background_retry_later; 0: none; wake_lock */
     uint64_t passes_begun, passes_ended, reclaim_count;  /* of compaction; wake_lock */
-    uint32_t space_waiters;             /* writers waiting for disk space; wake_lock */
     bool flusher_idle;                  /* the flusher is waiting to be woken; commit_lock */
     bool spare_requested;               /* the preallocator is to map a slab region; commit_lock */
 
@@ -159,9 +175,8 @@ struct vel_engine {
     vel_counter cache_hits, cache_misses;
     uint64_t compaction_count, compaction_reclaimed;
     int64_t compaction_delay, compaction_next;  /* ns; 0 unless the last pass failed; commit_lock */
-    uint64_t compaction_seq;      /* log.seq when the last pass began; commit_lock */
-    uint64_t jobs_refused_seq;    /* log.seq when no pass could make space for a job; atomic */
-    bool jobs_need_space;         /* the next pass must reclaim all garbage; commit_lock */
+    uint64_t space_requested_seq; /* log.seq when expiry last requested a pass; atomic */
+    uint64_t loan_refused_seq;    /* log.seq when no pass could repay the reserve; atomic */
     bool compaction_unfinished;         /* a failure left work for another pass; commit_lock */
     uint64_t torn_bytes;                /* bytes of torn tail truncated at open */
     char torn_text[VEL_WHAT_MAX];

@@ -65,6 +65,8 @@ typedef struct {
     uint64_t tail_reads;      /* reads needed to replay the write buffer's changes at open
                                * (keydir/keydir.h); read relaxed */
     uint64_t buffer_limit;    /* maximum bytes of the write buffer; UINT64_MAX: unlimited */
+    /* Atomic. A flush that did not fit is retried at this size of the buffer, or free space. */
+    uint64_t retry_bytes, retry_free;
     /* Set to the checkpoint_* functions of the same names (checkpoint/checkpoint.h). */
     void (*relieve_stall)(struct vel_engine *e);
     void (*evict)(struct vel_engine *e);

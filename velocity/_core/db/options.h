@@ -20,6 +20,8 @@ typedef struct {
     bool monotonic_stamps;    /* timestamps never rewind, because other nodes compare them */
     uint64_t cache_size, max_memory;  /* bytes; max_memory 0: unlimited */
     int64_t flush_interval;   /* ns */
+    uint64_t history_size;    /* the retention of change history: bytes */
+    int64_t history_age;      /* and ns */
 } vel_options;
 
 #endif

@@ -27,16 +27,16 @@ void background_wake_flusher(vel_engine *e) {
     wake(e, &e->flush_requested, &e->flusher_wake, NULL);
 }
 
-void background_wake_compactor(vel_engine *e) {
-    wake(e, &e->compaction_requested, &e->compactor_wake, &e->compactor_started);
+/* Requires wake_lock. */
+static void request_pass(vel_engine *e, unsigned demand) {
+    e->space_demand |= demand;
+    wake_locked(e, &e->compaction_requested, &e->compactor_wake, e->compactor_started);
 }
 
-void background_request_merge(vel_engine *e) {
-    wake(e, &e->merge_requested, &e->compactor_wake, &e->compactor_started);
-}
-
-void background_request_compression(vel_engine *e) {
-    wake(e, &e->compression_requested, &e->compactor_wake, &e->compactor_started);
+void background_request_pass(vel_engine *e, unsigned demand) {
+    leaf_lock(&e->wake_lock);
+    request_pass(e, demand);
+    pthread_mutex_unlock(&e->wake_lock);
 }
 
 void background_wake_preallocator(vel_engine *e) {
@@ -61,28 +61,36 @@ void background_unlock_filled(vel_engine *e) {
     if (requested) background_wake_preallocator(e);
 }
 
-bool background_wait_space(vel_engine *e, uint64_t *seen) {
+bool background_wait_space(vel_engine *e, unsigned demand, uint64_t *seen) {
     pthread_mutex_lock(&e->wake_lock);
     uint64_t pass = e->passes_begun + 1;  /* the first pass that sees the current garbage */
-    wake_locked(e, &e->compaction_requested, &e->compactor_wake, e->compactor_started);
-    e->space_waiters++;
+    if (e->reclaim_count == *seen) request_pass(e, demand);
     while (!e->stop && e->reclaim_count == *seen && e->passes_ended < pass)
         pthread_cond_wait(&e->space_wake, &e->wake_lock);
-    e->space_waiters--;
     bool reclaimed = e->reclaim_count != *seen;
     *seen = e->reclaim_count;
     pthread_mutex_unlock(&e->wake_lock);
     return reclaimed;
 }
 
-void background_notify_pass(vel_engine *e, pass_event event) {
+unsigned background_begin_pass(vel_engine *e) {
     leaf_lock(&e->wake_lock);
-    if (event == PASS_BEGINS) e->passes_begun++;
-    else if (event == PASS_ENDS) e->passes_ended++;
-    else e->reclaim_count++;
+    unsigned demand = e->space_demand;
+    e->space_demand = 0;
+    e->passes_begun++;
+    pthread_mutex_unlock(&e->wake_lock);
+    return demand;
+}
+
+static void count_progress(vel_engine *e, uint64_t *counter) {
+    leaf_lock(&e->wake_lock);
+    ++*counter;
     pthread_cond_broadcast(&e->space_wake);
     pthread_mutex_unlock(&e->wake_lock);
 }
+
+void background_note_reclaimed(vel_engine *e) { count_progress(e, &e->reclaim_count); }
+void background_end_pass(vel_engine *e) { count_progress(e, &e->passes_ended); }
 
 void changes_wake(vel_engine *e) {
     leaf_lock(&e->watch_lock);

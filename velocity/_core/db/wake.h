@@ -7,13 +7,11 @@
 
 #include "db/engine.h"
 
-/* Wake the flusher to sync the log or reap documents, the compactor when there is garbage, the
- * preallocator to preallocate, or the checkpointer to maintain the runs. Call from any thread,
- * holding any lock except wake_lock. */
+/* Wake the flusher to sync the log or reap documents, the compactor for a pass with a `demand`
+ * (log/space_policy.h) or none, the preallocator to preallocate, or the checkpointer to maintain
+ * the runs. Call from any thread, holding any lock except wake_lock. */
 void background_wake_flusher(vel_engine *e);
-void background_wake_compactor(vel_engine *e);
-void background_request_merge(vel_engine *e);  /* a COMPACT_SMALL pass */
-void background_request_compression(vel_engine *e);  /* wakes the compactor for COMPACT_OLD */
+void background_request_pass(vel_engine *e, unsigned demand);
 void background_wake_preallocator(vel_engine *e);
 void background_wake_checkpointer(vel_engine *e);
 /* Call after a failure that the health checks report. One second after the last call, the
@@ -36,10 +34,11 @@ void background_unlock_filled(vel_engine *e);
 /* Call when the disk is full, to wait until compaction has removed files. *seen is the value of
  * reclaim_count before the failed write, and receives the current value. Returns false if a
  * complete pass removed nothing. Requires: no lock is held. */
-bool background_wait_space(vel_engine *e, uint64_t *seen);
-/* Compaction reports when it starts a pass, ends one, or has removed files. */
-typedef enum { PASS_BEGINS, PASS_ENDS, PASS_RECLAIMED } pass_event;
-void background_notify_pass(vel_engine *e, pass_event event);
+bool background_wait_space(vel_engine *e, unsigned demand, uint64_t *seen);
+/* Compaction reports its progress to those writers. The first function returns their demand. */
+unsigned background_begin_pass(vel_engine *e);
+void background_note_reclaimed(vel_engine *e);
+void background_end_pass(vel_engine *e);
 
 /* Wake the threads that wait for changes. Requires: commit_lock is not held. */
 void changes_wake(vel_engine *e);

@@ -419,7 +419,6 @@ static void free_block(vel_engine *e, vel_collection *c, vel_ref ref) {
         uint64_t header = block_header(block);
         vel_segment *s = log_segment(&e->log, header & BLOCK_ADDRESS);
         s->live_bytes -= block_bytes(header);
-        s->dropped_bytes += block_bytes(header);
         s->live_count--;
         expires = header & BLOCK_EXPIRES;
     } else {
@@ -508,8 +507,6 @@ vel_status catalog_drop(vel_engine *e, const char *name, size_t name_size, vel_c
     pthread_mutex_unlock(&e->catalog_lock);
     engine_leave(e);
     if (!status) background_wake_flusher(e);  /* to release memory, and to consider compaction */
-    if (!status && e->directory && file_system_free(e->directory->fd) < CHANGES_FREE_MIN)
-        background_wake_compactor(e);
     return status;
 }
 

@@ -11,12 +11,14 @@
 #include "query/column_cache.h"
 #include "write/ids.h"
 #include "write/reap.h"
+#include "write/throttle.h"
 
 /* The longest wait for an expiry, in ns, because the wall clock may be adjusted. */
 #define REAP_CHECK_MAX ((int64_t)1000000000)
-#define TRIM_AFTER ((int64_t)1000000000)  /* ns without a write */
-#define THROTTLE_MAX ((int64_t)250000000)  /* ns */
-#define THROTTLE_FACTOR 8
+#define TRIM_AFTER ((int64_t)1000000000)    /* ns */
+#define REVIEW_AFTER ((int64_t)5000000000)  /* ns, while compaction has postponed work */
+#define PAUSE_MAX ((int64_t)250000000)      /* ns; see compactor_pause */
+#define PAUSE_FACTOR 8
 
 /* When the flusher must next reap, or INT64_MAX. In a deterministic engine the log does that. */
 static int64_t next_reap(const vel_engine *e) {
@@ -80,14 +82,8 @@ static bool flusher_work(vel_engine *e, uint64_t *stored) {
     epoch_collect(&e->limbo, &e->slab);
     slab_trim(&e->slab);
     ids_trim(e);
-    bool worthwhile = e->directory && compaction_is_worthwhile(e);
-    bool merges = e->directory && !worthwhile && compaction_should_merge(e);
-    bool compresses = e->directory && !worthwhile && !merges && compaction_should_compress(e);
     pthread_mutex_unlock(&e->commit_lock);
     buffers_trim();
-    if (worthwhile) background_wake_compactor(e);
-    if (merges) background_request_merge(e);
-    if (compresses) background_request_compression(e);
     if (checkpoint_is_due(e)) background_wake_checkpointer(e);
     return reap_failed;
 }
@@ -100,53 +96,38 @@ static void trim_columns(vel_engine *e, int64_t *checked_at) {
     *checked_at = now;
 }
 
-/* A small database with a high write rate would be rewritten constantly. The compactor therefore
- * pauses in proportion to `took`, the last pass's duration in ns, unless a full segment is
- * written. */
-static void compactor_throttle(vel_engine *e, int64_t took) {
+/* The active segment of a small database with a high write rate could be rewritten constantly. The
+ * compactor therefore pauses in proportion to `took`, that pass's duration in ns, unless a full
+ * segment is written. */
+static void compactor_pause(vel_engine *e, int64_t took) {
     uint64_t sealed = atomic_get_relaxed(&e->log.seal_count);
-    int64_t left = took < THROTTLE_MAX / THROTTLE_FACTOR ? THROTTLE_FACTOR * took : THROTTLE_MAX;
+    int64_t left = took < PAUSE_MAX / PAUSE_FACTOR ? PAUSE_FACTOR * took : PAUSE_MAX;
     int64_t end = clock_monotonic_ns() + left;
     pthread_mutex_lock(&e->wake_lock);
-    while (!e->stop && !e->space_waiters && atomic_get_relaxed(&e->log.seal_count) == sealed &&
+    while (!e->stop && !e->space_demand && !throttle_is_on(e) &&
+           atomic_get_relaxed(&e->log.seal_count) == sealed &&
            (left = end - clock_monotonic_ns()) > 0)
         cond_wait_ns(&e->compactor_wake, &e->wake_lock, left);
     pthread_mutex_unlock(&e->wake_lock);
-}
-
-/* Requires wake_lock. */
-static bool compactor_is_requested(const vel_engine *e) {
-    return e->compaction_requested || e->merge_requested || e->compression_requested;
 }
 
 static void *compactor_main(void *argument) {
     platform_name_thread("vel-compact");
     vel_engine *e = argument;
     vel_error error;
+    pass_result result;
     for (;;) {
         pthread_mutex_lock(&e->wake_lock);
-        while (!e->stop && !compactor_is_requested(e))
+        while (!e->stop && !e->compaction_requested)
             pthread_cond_wait(&e->compactor_wake, &e->wake_lock);
-        compact_extent extent = e->compaction_requested ? COMPACT_WORTHWHILE
-                                : e->merge_requested    ? COMPACT_SMALL
-                                                        : COMPACT_OLD;
-        e->compaction_requested = e->merge_requested = e->compression_requested = false;
+        e->compaction_requested = false;
         bool stop = e->stop;
         pthread_mutex_unlock(&e->wake_lock);
         if (stop) return NULL;
-        uint64_t reclaimed;
-        bool again;
-        do {
-            int64_t begun = clock_monotonic_ns();
-            /* The message of a failure is kept for the health checks. */
-            vel_status status = engine_compact(e, extent, &reclaimed, &error);
-            compactor_throttle(e, clock_monotonic_ns() - begun);
-            pthread_mutex_lock(&e->commit_lock);
-            again = !status && reclaimed && compaction_is_worthwhile(e) &&
-                    !atomic_get_relaxed(&e->closing);
-            pthread_mutex_unlock(&e->commit_lock);
-            extent = COMPACT_WORTHWHILE;
-        } while (again);
+        int64_t begun = clock_monotonic_ns();
+        (void)compaction_run(e, 0, &result, &error);  /* the health checks report a failure */
+        compaction_review(e);
+        if (result.rolled) compactor_pause(e, clock_monotonic_ns() - begun);
     }
 }
 
@@ -174,7 +155,9 @@ static void *checkpointer_main(void *argument) {
         bool stop = e->stop;
         pthread_mutex_unlock(&e->wake_lock);
         if (stop) return NULL;
+        pthread_mutex_lock(&e->checkpoint_lock);
         checkpoint_run(e);
+        pthread_mutex_unlock(&e->checkpoint_lock);
     }
 }
 
@@ -217,6 +200,7 @@ static void *preallocator_main(void *argument) {
         if (!preallocates) continue;
         preallocate_region(e);
         if (e->directory) log_preallocate(&e->log, &e->commit_lock);
+        compaction_review(e);  /* a fast writer gets far between two syncs */
     }
 }
 
@@ -224,7 +208,7 @@ static void *preallocator_main(void *argument) {
  * that fails to start is retried on its next request. Requires wake_lock. */
 static void start_requested(vel_engine *e) {
     if (e->stop) return;
-    if (compactor_is_requested(e) && !e->compactor_started) {
+    if (e->compaction_requested && !e->compactor_started) {
         e->compactor_started = !thread_start(&e->compactor, compactor_main, e);
         if (!e->compactor_started) {  /* release the writers that wait for a pass */
             e->passes_ended = ++e->passes_begun;
@@ -267,33 +251,44 @@ static bool flusher_wait(vel_engine *e, int64_t delay) {
     }
 }
 
+/* Trim the log at intervals. *checked_at is the time of the last check. Returns false unless it
+ * has found nothing left to trim. */
+static bool trim_log(vel_engine *e, int64_t *checked_at) {
+    int64_t now = clock_monotonic_ns();
+    if (!e->directory) return true;
+    if (now - *checked_at < TRIM_AFTER) return false;
+    *checked_at = now;
+    return log_trim(&e->log, &e->commit_lock);
+}
+
+/* How long the flusher sleeps if there is nothing to sync or reap, in ns; -1: until it is woken. */
+static int64_t upkeep_delay(const vel_engine *e, bool trimmed, bool postponed) {
+    if (!trimmed) return TRIM_AFTER;
+    if (postponed) return REVIEW_AFTER;
+    return atomic_get_relaxed(&e->column_memory) ? COLUMN_CACHE_IDLE : -1;
+}
+
 static void *flusher_main(void *argument) {
     platform_name_thread("vel-flush");
     vel_engine *e = argument;
-    bool reap_failed = false, trimmed = true;
+    bool reap_failed = false, trimmed = true, postponed = false;
     uint64_t stored = 0;
-    int64_t columns_checked_at = 0;
+    int64_t columns_checked_at = 0, log_checked_at = clock_monotonic_ns();
     for (;;) {
         trim_columns(e, &columns_checked_at);
         int64_t delay = flusher_delay(e, reap_failed);
-        int64_t wait = delay;
-        if (delay < 0 && (!trimmed || atomic_get_relaxed(&e->column_memory)))
-            wait = trimmed ? COLUMN_CACHE_IDLE : TRIM_AFTER;
+        int64_t wait = delay < 0 ? upkeep_delay(e, trimmed, postponed) : delay;
         pthread_mutex_lock(&e->wake_lock);
-        if (flusher_wait(e, wait) && delay < 0) {
-            pthread_mutex_unlock(&e->wake_lock);
-            if (!trimmed) log_trim(&e->log, &e->commit_lock);
-            buffers_trim();
-            trimmed = true;
-            continue;
-        }
-        trimmed = !e->directory;
+        bool has_work = !flusher_wait(e, wait) || delay >= 0;
         e->flush_requested = false;
-        if (delay < 0 && e->directory) wait_for_more_writes(e);
+        if (has_work && delay < 0 && e->directory) wait_for_more_writes(e);
         bool stop = e->stop;
         pthread_mutex_unlock(&e->wake_lock);
         if (stop) return NULL;
-        reap_failed = flusher_work(e, &stored);
+        if (has_work) reap_failed = flusher_work(e, &stored);
+        else buffers_trim();
+        trimmed = trim_log(e, &log_checked_at) && !(has_work && e->directory);
+        postponed = compaction_review(e);
     }
 }
 

@@ -2,8 +2,8 @@
  *
  * The flusher syncs the log every flush_interval, seals full segments, reaps expired documents,
  * reclaims retired blocks and releases memory that large documents left unused. The compactor
- * rewrites segments when they contain enough garbage. The preallocator preallocates memory and log
- * space for future writes; the flusher releases these after one second without a write. The
+ * follows the policy of log/space_policy.h. The preallocator preallocates memory and log
+ * space for future writes; the flusher releases these after a second with few writes. The
  * preallocator also retries operations that failed on a full or failing disk. The checkpointer
  * flushes the write buffer and merges runs (checkpoint.h). All four sleep without a timeout while
  * they have no work.

@@ -177,6 +177,7 @@ static vel_status open_once(const vel_options *options, char *refused, vel_engin
     mutex_begin(&e->catalog_lock);
     pthread_mutex_init(&e->lookup_lock, NULL);
     pthread_mutex_init(&e->compaction_lock, NULL);
+    pthread_mutex_init(&e->checkpoint_lock, NULL);
     pthread_mutex_init(&e->defragment_lock, NULL);
     pthread_mutex_init(&e->manifest_lock, NULL);
     pthread_mutex_init(&e->watch_lock, NULL);
@@ -289,6 +290,7 @@ void engine_free(vel_engine *e) {
     pthread_mutex_destroy(&e->catalog_lock);
     pthread_mutex_destroy(&e->lookup_lock);
     pthread_mutex_destroy(&e->compaction_lock);
+    pthread_mutex_destroy(&e->checkpoint_lock);
     pthread_mutex_destroy(&e->defragment_lock);
     pthread_mutex_destroy(&e->manifest_lock);
     pthread_mutex_destroy(&e->watch_lock);

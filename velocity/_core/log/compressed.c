@@ -45,40 +45,38 @@ static void index_operations(const uint8_t *segment, uint64_t size, uint64_t fir
     }
 }
 
-vel_status compressed_write(const uint8_t *segment, uint64_t size, uint64_t first, uint64_t salt,
-                            vel_buffer *out) {
-    uint64_t count = block_count(size);
-    size_t table_size = (count + 1) * sizeof(compressed_block), start = out->size;
-    compressed_block *table = calloc(1, table_size);
-    vel_status status = table ? buffer_reserve(out, SEGMENT_HEADER_SIZE) : VEL_E_NOMEM;
-    if (!status) {
-        memcpy(out->data + start, segment, SEGMENT_HEADER_SIZE);
-        out->size += SEGMENT_HEADER_SIZE;
+/* Move a block to `to`, which is not after it. Returns its new size. */
+static size_t compress_block(const uint8_t *from, size_t size, uint8_t *to) {
+    uint8_t block[2 * COMPRESSED_BLOCK];  /* more than lz_bound */
+    size_t compressed = lz_compress(from, size, block);
+    if (compressed < size) memcpy(to, block, size = compressed);
+    else memmove(to, from, size);
+    return size;
+}
+
+vel_status compressed_convert(vel_buffer *segment, uint64_t first, uint64_t salt, bool compress) {
+    uint64_t size = segment->size, count = block_count(size);
+    size_t table_size = (count + 1) * sizeof(compressed_block);
+    if (buffer_reserve(segment, table_size + COMPRESSED_FOOTER_SIZE)) return VEL_E_NOMEM;
+    uint8_t *data = segment->data;
+    compressed_block *table = memset(data + size, 0, table_size);
+    index_operations(data, size, first, table, count);
+    uint32_t at = SEGMENT_HEADER_SIZE;
+    for (uint32_t i = 0; i < count; i++) {
+        size_t stored = block_size(size, i);
+        if (compress) stored = compress_block(data + block_from(i), stored, data + at);
+        table[i].at = at;
+        table[i].checksum = block_checksum(data + at, stored, salt, at);
+        at += (uint32_t)stored;
     }
-    for (uint32_t i = 0; !status && i < count; i++) {
-        const uint8_t *from = segment + block_from(i);
-        size_t plain = block_size(size, i);
-        if ((status = buffer_reserve(out, lz_bound(COMPRESSED_BLOCK)))) break;
-        uint8_t *to = out->data + out->size;
-        size_t compressed = lz_compress(from, plain, to);
-        if (compressed >= plain) memcpy(to, from, compressed = plain);
-        table[i].at = (uint32_t)(out->size - start);
-        table[i].checksum = block_checksum(to, compressed, salt, table[i].at);
-        out->size += compressed;
-    }
-    if (!status) status = buffer_reserve(out, table_size + COMPRESSED_FOOTER_SIZE);
-    if (!status) {
-        table[count].at = (uint32_t)(out->size - start);
-        index_operations(segment, size, first, table, count);
-        uint8_t *to = out->data + out->size, *footer = to + table_size;
-        memcpy(to, table, table_size);
-        store_u64(footer, size);
-        store_u64(footer + 8, xxh3_64(table, table_size, salt));
-        store_u64(footer + 16, xxh3_64(footer, 16, salt));
-        out->size += table_size + COMPRESSED_FOOTER_SIZE;
-    }
-    free(table);
-    return status;
+    table[count].at = at;
+    memmove(data + at, table, table_size);
+    uint8_t *footer = data + at + table_size;
+    store_u64(footer, size);
+    store_u64(footer + 8, xxh3_64(data + at, table_size, salt));
+    store_u64(footer + 16, xxh3_64(footer, 16, salt));
+    segment->size = at + table_size + COMPRESSED_FOOTER_SIZE;
+    return VEL_OK;
 }
 
 /* --- reading ---------------------------------------------------------------------------------- */

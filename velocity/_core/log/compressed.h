@@ -1,12 +1,12 @@
 /* compressed.h: the file format of compressed segments (lz.h).
  *
- * Compaction compresses its output. Offsets, frames and operations are those of the uncompressed
+ * Compaction writes this format. Offsets, frames and operations are those of the uncompressed
  * segment, and readers (segment_file.h) use these logical offsets.
  *
  * File layout, in place of that of a plain segment:
  *   segment header, kind SEGMENT_SPARSE, uncompressed
  *   blocks: each holds COMPRESSED_BLOCK bytes of the segment (the last may hold fewer), starting
- *           after the header; stored uncompressed if compression saves nothing
+ *           after the header; a block of that size is stored uncompressed
  *   block table: one item for each block, and one for the end
  *     0  8  address of the first operation that starts in or after the block
  *     8  4  offset in the file     12  4  low 32 bits of XXH3-64 of the block in the file, seeded
@@ -48,10 +48,9 @@ typedef struct vel_compressed {
     compressed_block blocks[];  /* [count + 1] */
 } vel_compressed;
 
-/* Compress a complete SEGMENT_SPARSE with the log address `first`, and append the file's bytes to
- * *out. Returns VEL_OK or VEL_E_NOMEM. */
-vel_status compressed_write(const uint8_t *segment, uint64_t size, uint64_t first, uint64_t salt,
-                            vel_buffer *out);
+/* Replace a complete SEGMENT_SPARSE, which has the log address `first`, with the bytes of its file.
+ * Without `compress`, all blocks are stored. Returns VEL_OK or VEL_E_NOMEM. */
+vel_status compressed_convert(vel_buffer *segment, uint64_t first, uint64_t salt, bool compress);
 
 /* Read the block table of a file. The caller releases *out with free(). Returns VEL_OK,
  * VEL_E_CORRUPT, VEL_E_IO or VEL_E_NOMEM. */

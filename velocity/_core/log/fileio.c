@@ -168,6 +168,17 @@ vel_status file_sync_mapped(int fd, const char *path, uint8_t *map, uint64_t siz
     return file_sync(fd, path, error);
 }
 
+vel_status file_sync_prefix(int fd, const char *path, uint8_t *map, uint64_t size,
+                            vel_error *error) {
+    file_call call;
+    int e = call_begin(&call, FAULT_SYNC, path, NULL);
+    if (!e && RETRY_INTERRUPTED(platform_sync_mapping(fd, map, (size_t)size)) < 0) e = errno;
+    /* That skips a page of the file while a private one is mapped in its place. */
+    if (!e && mapped_ever_lost() && RETRY_INTERRUPTED(platform_sync_file(fd)) < 0) e = errno;
+    if (!call_end(&call, e)) return VEL_OK;
+    return file_fail(error, e, path, "sync the file to disk");
+}
+
 static int write_zeros(int fd, uint64_t offset, uint64_t size) {
     static const uint8_t zeros[16384];
     while (size) {

@@ -53,6 +53,9 @@ vel_status file_sync(int fd, const char *path, vel_error *error);
 /* Like file_sync, for a file whose first `size` bytes were written through a mapping. */
 vel_status file_sync_mapped(int fd, const char *path, uint8_t *map, uint64_t size,
                             vel_error *error);
+/* Likewise, but the file's bytes after the first `size` need not become durable. */
+vel_status file_sync_prefix(int fd, const char *path, uint8_t *map, uint64_t size,
+                            vel_error *error);
 /* Allocate blocks for [offset, offset + size), growing the file; they read as zeros. If the file
  * system does not support allocation (EOPNOTSUPP), zeros are written. Requires: the range contains
  * only zeros or is past the end of the file. On failure the file keeps its old size. */

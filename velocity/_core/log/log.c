@@ -72,7 +72,7 @@ static vel_log_map *map_new(vel_log *log, uint32_t count) {
 
 static void map_segment(vel_log *log, vel_log_map *map, uint32_t i) {
     map->items[i] = (log_item){log->list[i]->first, log->list[i]};
-    if (i && segment_kind_compressed(log->list[i - 1]->kind))
+    if (i && segment_is_compressed(log->list[i - 1]->kind, log->list[i - 1]->salt))
         log->compressed_end = log->list[i]->first;
 }
 
@@ -210,6 +210,8 @@ static vel_status unsealed_list(vel_log *log, pthread_mutex_t *commit_lock, vel_
     while (first && !log->list[first - 1]->sealed) first--;
     *count = log->count - first;
     *seq = log->seq;
+    log->appended_at_sync[0] = log->appended_at_sync[1];
+    log->appended_at_sync[1] = log->appended;
     *out = malloc((*count + 1) * sizeof **out);
     *tails = malloc((*count + 1) * sizeof **tails);
     if (!*out || !*tails)
@@ -279,7 +281,10 @@ static vel_status sync_unsealed(vel_log *log, pthread_mutex_t *commit_lock, vel_
         vel_segment *s = list[i];
         if (s->synced >= tails[i]) continue;
         created |= s->synced == 0;
-        status = file_sync_mapped(s->fd, s->path, s->map, tails[i], error);
+        /* Writing the preallocated zeros doubles the bytes written. It pays only if every write is
+         * synced, because the file system's metadata then changes once for many syncs. */
+        if (log->writers_wait) status = file_sync_mapped(s->fd, s->path, s->map, tails[i], error);
+        else status = file_sync_prefix(s->fd, s->path, s->map, tails[i], error);
         if (!status) status = check_linked(s, error);
     }
     if (!status && count) status = manifest_check_exists(log->directory, error);
@@ -379,6 +384,7 @@ vel_status log_seal(vel_log *log, pthread_mutex_t *commit_lock, bool all, vel_er
         pthread_mutex_unlock(commit_lock);
         file_unmap(map, s->map_size);
         segment_share(s, &log->files);
+        log_fit_reserve(log, commit_lock);
     }
     sync_queue_leave(&log->syncs, &log->durable_seq, &log->failed);
     return status;

@@ -34,6 +34,8 @@
 
 #define LOG_ADDRESS_BITS 53
 #define LOG_READ_ONLY 2  /* the value of `failed` in a log that was opened read-only */
+#define LOG_PAGE ((uint64_t)4096)
+#define LOG_ALLOCATION_MIN ((uint64_t)16 << 10)  /* of a new segment; enough for a tiny database */
 #define LOG_PREALLOC_MIN ((uint64_t)64 << 10)  /* bytes */
 #define LOG_PREALLOC_MAX ((uint64_t)4 << 20)
 
@@ -95,8 +97,11 @@ typedef struct vel_log {
     vel_reserve reserve;
     /* Held while a file grows. A thread that holds commit_lock may only try-lock it. */
     pthread_mutex_t prealloc_lock;
-    bool frees_space;         /* the next frame only deletes, so may fill the disk; commit_lock */
-    bool changes_jobs;        /* it changes existing jobs (reserve.h); commit_lock */
+    reserve_use reserve_use;  /* of the next frame; commit_lock */
+    uint64_t disk_free;       /* bytes, when they were last measured; atomic */
+    /* The bytes of all frames since the open, and that count at the last call of log_trim, at the
+     * last one that found few writes, and at the last two syncs. commit_lock. */
+    uint64_t appended, appended_at_trim, appended_when_quiet, appended_at_sync[2];
     bool has_queue;           /* a collection has been a queue since the open; commit_lock */
     uint64_t bytes_before;    /* disk usage when the active segment was started; commit_lock */
     uint64_t prealloc_requested;  /* the active segment's `ready` at the last request for
@@ -170,11 +175,15 @@ void log_segment_drop(const vel_log *log, vel_segment *s);
 vel_status log_reserve(vel_log *log, uint64_t size, bool nonblock, uint8_t **to,
                        vel_error *error);
 /* The bytes to keep preallocated past the tail: none while the log is small, then an eighth of its
- * size, within LOG_PREALLOC_MIN and LOG_PREALLOC_MAX. Requires commit_lock. */
+ * size or as many as were written since it was quiet, whichever is less, within LOG_PREALLOC_MIN
+ * and LOG_PREALLOC_MAX. Requires commit_lock. */
 VEL_INLINE uint64_t log_prealloc_size(const vel_log *log) {
     log_requires_lock(log);
     uint64_t size = (log->bytes_before + log->active->tail) / 8;
-    if (size < LOG_PREALLOC_MIN) return size < LOG_PREALLOC_MIN / 4 ? 0 : LOG_PREALLOC_MIN;
+    uint64_t recent = log->appended - log->appended_when_quiet;
+    if (size < LOG_PREALLOC_MIN / 4) return 0;
+    if (size > recent) size = recent;
+    if (size < LOG_PREALLOC_MIN) return LOG_PREALLOC_MIN;
     return size < LOG_PREALLOC_MAX ? size : LOG_PREALLOC_MAX;
 }
 /* Reserve space for a frame of `size` bytes at *to, in preallocated mapped memory. Starts a new
@@ -205,6 +214,7 @@ VEL_INLINE vel_status log_check_stored(vel_log *log, vel_error *error) {
 VEL_INLINE void log_end(vel_log *log, uint64_t size) {
     log_requires_lock(log);
     log->active->tail += size;
+    log->appended += size;
     vel_assert(log->active->tail <= log->active->ready);
     log->active->last_seq = log->seq + 1;
     atomic_set_release(&log->seq, log->seq + 1);
@@ -228,8 +238,9 @@ VEL_INLINE bool log_needs_prealloc(vel_log *log) {
  * call. Errors are ignored; the append that needs the space reports them. Requires: commit_lock is
  * not held. */
 void log_preallocate(vel_log *log, pthread_mutex_t *commit_lock);
-/* Reclaim unused preallocated space. Requires: commit_lock is not held. */
-void log_trim(vel_log *log, pthread_mutex_t *commit_lock);
+/* If little was written since the last call, free the space that was preallocated for more, and
+ * return true. Requires: commit_lock is not held. */
+bool log_trim(vel_log *log, pthread_mutex_t *commit_lock);
 /* Resize the reserve for the log's current size. Requires: commit_lock is not held. */
 void log_fit_reserve(vel_log *log, pthread_mutex_t *commit_lock);
 /* Wait for a running log_preallocate to finish. Requires: commit_lock is not held. */
@@ -277,6 +288,17 @@ void log_set_read_only(vel_log *log);
 vel_status log_refuse(const vel_log *log, vel_error *error);
 /* The total size of the segment files, including obsolete ones. Requires commit_lock. */
 uint64_t log_disk_usage(const vel_log *log);
+/* Measure the free space of the file system, which the sizes below depend on. */
+VEL_INLINE void log_measure_free_space(vel_log *log) {
+    atomic_set_relaxed(&log->disk_free, file_system_free(log->directory->fd));
+}
+VEL_INLINE uint64_t log_free_space(const vel_log *log) {
+    return atomic_get_relaxed(&log->disk_free);
+}
+/* The sizes that the reserve provides for. Requires commit_lock. */
+reserve_segments log_reserve_segments(const vel_log *log);
+/* The largest output of compaction with several inputs. Requires commit_lock. */
+uint64_t log_output_size(const vel_log *log);
 /* The size at which a segment is full. Requires commit_lock. */
 uint64_t log_segment_size(const vel_log *log);
 /* Adjacent segments are merged if their total size is at most this. The limit is low until there

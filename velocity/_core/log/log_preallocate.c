@@ -8,12 +8,8 @@
 #include "log/manifest.h"
 #include "platform/entropy.h"
 
-#define SEGMENT_SIZE_MIN ((uint64_t)16 << 20)
-#define SEGMENTS_TARGET 256u             /* segment size grows to keep about this many segments */
-#define CHUNK_MIN ((uint64_t)16 << 10)   /* initial allocation; enough for a tiny database */
-#define CHUNK_MAX ((uint64_t)4 << 20)
 #define FILL_STEP ((uint64_t)256 << 10)
-#define PAGE ((uint64_t)4096)
+#define PAGE LOG_PAGE
 #define FILL_CHUNK_LARGE ((uint32_t)64 << 10)
 #define HEADROOM_MAX ((uint64_t)256 << 10)
 #define PROBE_MAX ((uint64_t)1 << 20)
@@ -25,45 +21,32 @@ static uint64_t random_u64(void) {
     return (uint64_t)clock_wall_ns() * 0x9E3779B97F4A7C15u ^ (uint64_t)getpid();
 }
 
-static uint64_t segment_size_min = SEGMENT_SIZE_MIN;  /* atomic */
-
-vel_status log_segment_size_set(uint64_t size_min) {
-    if (!size_min) size_min = SEGMENT_SIZE_MIN;
-    if (size_min < CHUNK_MIN || size_min > SEGMENT_SIZE_MAX) return VEL_E_INVALID;
-    atomic_set_relaxed(&segment_size_min, size_min);
-    return VEL_OK;
-}
-
-uint64_t log_merged_size(const vel_log *log) {
-    log_requires_lock(log);
-    uint64_t size = log->count > 2 * SEGMENTS_TARGET ? log_segment_size(log)
-                                                     : atomic_get_relaxed(&segment_size_min);
-    return size < SEGMENT_SIZE_MAX / 2 ? size : SEGMENT_SIZE_MAX / 2;
-}
-
-uint64_t log_segment_size(const vel_log *log) {
-    log_requires_lock(log);
-    uint64_t size = log_disk_usage(log) / SEGMENTS_TARGET;
-    uint64_t least = atomic_get_relaxed(&segment_size_min);
-    if (size < least) size = least;
-    return (size < SEGMENT_SIZE_MAX ? size : SEGMENT_SIZE_MAX) & ~(PAGE - 1);
-}
-
 /* --- appending -------------------------------------------------------------------------------- */
+
+/* The size of zero-filling writes. Linux caches one aligned write as one large page: it costs one
+ * fault, but a store to any part makes the next sync write all of it. So a chunk is a fraction of
+ * what a sync covers. Requires commit_lock. */
+static uint32_t fill_chunk(const vel_log *log) {
+    log_requires_lock(log);
+    uint64_t recent = log->appended - log->appended_at_sync[0];
+    uint32_t chunk = PAGE;
+    while (!log->writers_wait && chunk < FILL_CHUNK_LARGE && chunk < recent / 8) chunk *= 2;
+    return chunk;
+}
 
 /* Zero-fill the file up to `needed`, plus some more. The first store to a block that is only
  * allocated costs two page faults and a file system journal entry at the next sync (measured: 3.9
- * us per page, versus 1.8 us with zero-filling). Linux caches one aligned write as one large page:
- * it costs one fault, but a store to any part makes the next sync write all of it. So chunks are
- * small if every write is synced, and large otherwise. After an intervening sync each 4 KiB of a
- * chunk costs a fault again, so chunks above 64 KiB gain nothing. */
-static vel_status segment_zero_fill(vel_segment *s, uint64_t needed, vel_error *error) {
+ * us per page, versus 1.8 us with zero-filling). */
+static vel_status segment_zero_fill(vel_segment *s, uint64_t needed, uint32_t chunk,
+                                    vel_error *error) {
     static const uint8_t zeros[FILL_CHUNK_LARGE];
     uint64_t end = s->ready + FILL_STEP;
     if (end < needed) end = needed;
     if (end > s->allocated) end = s->allocated;
+    if (s->chunk < chunk) s->chunk = chunk;
     while (s->ready < end) {
-        uint64_t size = s->chunk - s->ready % s->chunk;
+        /* Every sync changes the first page. */
+        uint64_t size = s->ready ? chunk - s->ready % chunk : PAGE;
         if (size > end - s->ready) size = end - s->ready;
         vel_status status = file_write(s->fd, s->path, s->ready, zeros, size, error);
         /* On a nearly full disk it is enough that the needed part fits. */
@@ -98,8 +81,8 @@ static vel_status segment_allocate(vel_log *log, vel_segment *s, uint64_t end, u
 
 /* Create a segment file that may grow to map_size, with `target` bytes preallocated. It is
  * headerless, so it counts as unused until its header is written. */
-static vel_status segment_create(vel_log *log, uint64_t id, uint64_t map_size,
-                                 uint64_t target, uint64_t left, vel_segment **out,
+static vel_status segment_create(vel_log *log, uint64_t id, uint64_t map_size, uint64_t target,
+                                 uint64_t left, uint32_t chunk, vel_segment **out,
                                  vel_error *error) {
     vel_segment *s = calloc(1, sizeof *s);
     if (!s) return VEL_E_NOMEM;
@@ -108,7 +91,6 @@ static vel_status segment_create(vel_log *log, uint64_t id, uint64_t map_size,
     s->kind = SEGMENT_LOG;
     s->salt = random_u64();
     s->map_size = map_size;
-    s->chunk = log->writers_wait ? (uint32_t)PAGE : FILL_CHUNK_LARGE;
     s->tail = SEGMENT_HEADER_SIZE;
     segment_name(s->path, sizeof s->path, log->directory, s->id, "seg");
     /* In a directory that was emptied, the file would look like the remains of a database. */
@@ -116,9 +98,9 @@ static vel_status segment_create(vel_log *log, uint64_t id, uint64_t map_size,
     if (!status)
         status = file_open(log->directory, s->path, O_RDWR | O_CREAT | O_EXCL, &s->fd, error);
     if (!status) segment_opened(s);
-    uint64_t end = left && target < CHUNK_MIN ? CHUNK_MIN : target;
+    uint64_t end = left && target < LOG_ALLOCATION_MIN ? LOG_ALLOCATION_MIN : target;
     if (!status) status = segment_allocate(log, s, end, left, error);
-    if (!status) status = segment_zero_fill(s, target, error);
+    if (!status) status = segment_zero_fill(s, target, chunk, error);
     if (!status) status = file_map(s->fd, s->path, s->map_size, &s->map, error);
     if (!status) *out = s;
     else log_segment_drop(log, s);
@@ -136,14 +118,16 @@ static vel_status segment_begin(vel_log *log, uint64_t size, uint64_t left, vel_
         log->prealloc_id = 0;
     }
     if (!s) {
+        log_measure_free_space(log);
         uint64_t usual = log_segment_size(log);
         /* The id is consumed even on failure: the file may remain until recovery removes it. */
         uint64_t id = log->next_id++;
-        status = segment_create(log, id, usual > target ? usual : target, target, left, &s, error);
+        status = segment_create(log, id, usual > target ? usual : target, target, left,
+                                fill_chunk(log), &s, error);
         if (status) return status;
     }
     log->bytes_before = log_disk_usage(log);
-    if (log->has_queue) reserve_set_segment_size(&log->reserve, log_segment_size(log));
+    reserve_set_segments(&log->reserve, log_reserve_segments(log));
     s->base_seq = log->seq + 1;
     s->last_seq = log->seq;
     s->first = log->next_address;
@@ -169,17 +153,16 @@ static vel_status segment_begin(vel_log *log, uint64_t size, uint64_t left, vel_
 static vel_status segment_grow(vel_log *log, uint64_t size, uint64_t left, vel_error *error) {
     vel_segment *s = log->active;
     uint64_t needed = (s->tail + size + PAGE - 1) & ~(PAGE - 1);
-    if (needed <= s->allocated) return segment_zero_fill(s, needed, error);
-    uint64_t chunk = (s->allocated / 4 + PAGE - 1) & ~(PAGE - 1);
-    if (chunk < CHUNK_MIN) chunk = CHUNK_MIN;
-    uint64_t target = s->allocated + (chunk < CHUNK_MAX ? chunk : CHUNK_MAX);
+    if (needed <= s->allocated) return segment_zero_fill(s, needed, fill_chunk(log), error);
+    uint64_t step = log_prealloc_size(log) & ~(PAGE - 1);
+    uint64_t target = s->allocated + (step ? step : LOG_ALLOCATION_MIN);
     if (target < needed) target = needed;
     if (target > s->map_size) target = s->map_size;
     vel_status status = segment_allocate(log, s, target, headroom(log), error);
     /* On a nearly full disk, allocate only the minimum. */
     if (status && (target > needed || !left))
         status = segment_allocate(log, s, needed, left, error);
-    return status ? status : segment_zero_fill(s, needed, error);
+    return status ? status : segment_zero_fill(s, needed, fill_chunk(log), error);
 }
 
 /* Make space for a frame. One that `borrows` may fill the disk. Requires prealloc_lock. */
@@ -213,9 +196,9 @@ vel_status log_reserve(vel_log *log, uint64_t size, bool nonblock, uint8_t **to,
     bool begins = !s || s->tail + size > s->map_size;
     if (begins && must_seal_first(log)) return VEL_LOG_FULL;
     if (pthread_mutex_trylock(&log->prealloc_lock)) return VEL_LOG_FULL;
-    vel_status status = extend(log, size, begins, log->frees_space, error);
-    if (status == VEL_E_IO && log->changes_jobs && !log->frees_space &&
-        file_error_is_disk_full(error) && reserve_admit_jobs(&log->reserve, size))
+    vel_status status = extend(log, size, begins, false, error);
+    if (status == VEL_E_IO && log->reserve_use && file_error_is_disk_full(error) &&
+        reserve_admit(&log->reserve, log->reserve_use, size))
         status = extend(log, size, begins, true, error);
     pthread_mutex_unlock(&log->prealloc_lock);
     /* The disk accepts write calls, but mapped writes to the same pages keep failing. */
@@ -265,7 +248,7 @@ bool log_probe_space(vel_log *log, pthread_mutex_t *commit_lock) {
     uint64_t id = full ? log->next_id++ : 0, left = headroom(log);
     uint64_t size = log->refused_size < PROBE_MAX ? log->refused_size : PROBE_MAX;
     pthread_mutex_unlock(commit_lock);
-    if (full && !segment_create(log, id, size, size, left, &probe, NULL)) {
+    if (full && !segment_create(log, id, size, size, left, PAGE, &probe, NULL)) {
         log_segment_drop(log, probe);
         pthread_mutex_lock(commit_lock);
         log->full_text[0] = 0;
@@ -320,16 +303,17 @@ uint64_t log_take_id(vel_log *log, pthread_mutex_t *commit_lock) {
 
 /* Grow the active segment's file. `s` is a private copy of the segment, with the same
  * descriptor. */
-static bool preallocate_active(vel_log *log, vel_segment *s, uint64_t size, uint64_t left) {
+static bool preallocate_active(vel_log *log, vel_segment *s, uint64_t size, uint64_t left,
+                               uint32_t chunk) {
     uint64_t end = s->ready + size;
     if (end > s->map_size) end = s->map_size;
     end &= ~(PAGE - 1);
     if (end > s->allocated && segment_allocate(log, s, end, left, NULL)) return false;
-    return s->ready >= end || !segment_zero_fill(s, end, NULL);
+    return s->ready >= end || !segment_zero_fill(s, end, chunk, NULL);
 }
 
 static void preallocate_next(vel_log *log, pthread_mutex_t *commit_lock, uint64_t size,
-                             uint64_t left) {
+                             uint64_t left, uint32_t chunk) {
     vel_segment *next = NULL;
     pthread_mutex_lock(commit_lock);
     bool needed = !log->prealloc_id && log->active;
@@ -338,43 +322,23 @@ static void preallocate_next(vel_log *log, pthread_mutex_t *commit_lock, uint64_
     if (needed) log->prealloc_id = log->next_id++;
     pthread_mutex_unlock(commit_lock);
     if (!needed) return;
-    bool made = !segment_create(log, id, map_size, size & ~(PAGE - 1), left, &next, NULL);
+    bool made = !segment_create(log, id, map_size, size & ~(PAGE - 1), left, chunk, &next, NULL);
     pthread_mutex_lock(commit_lock);
     log->next = next;
     if (!made) log->prealloc_id = 0;
     pthread_mutex_unlock(commit_lock);
 }
 
-/* The uncompressed size of the live records, and the space that is allocated for further ones. */
-static uint64_t live_capacity(const vel_log *log) {
-    log_requires_lock(log);
-    uint64_t bytes = log->active ? log->active->allocated - log->active->tail : 0;
-    for (uint32_t i = 0; i < log->count; i++) {
-        const vel_segment *s = log->list[i];
-        bytes += s->live_bytes < s->tail ? s->live_bytes : s->tail;  /* the first is rounded up */
-    }
-    return bytes + (log->next ? log->next->allocated : 0);
-}
-
-void log_fit_reserve(vel_log *log, pthread_mutex_t *commit_lock) {
-    pthread_mutex_lock(commit_lock);
-    uint64_t bytes = log_disk_usage(log), live_bytes = live_capacity(log);
-    uint64_t segment_bytes = log->has_queue ? log_segment_size(log) : 0;
-    pthread_mutex_unlock(commit_lock);
-    reserve_set_segment_size(&log->reserve, segment_bytes);
-    reserve_fit(&log->reserve, bytes, live_bytes);
-}
-
-void log_trim(vel_log *log, pthread_mutex_t *commit_lock) {
-    if (fence_check(log->directory, NULL)) return;
-    log_drop_next(log, commit_lock);
+/* Truncate the active segment's file, if it has more space or larger pages than few writes need. */
+static void trim_active(vel_log *log, pthread_mutex_t *commit_lock) {
     pthread_mutex_lock(&log->prealloc_lock);
     pthread_mutex_lock(commit_lock);
     vel_segment *s = log->active;
-    uint64_t end = s ? ((s->tail + PAGE - 1) & ~(PAGE - 1)) + LOG_PREALLOC_MIN : 0;
-    bool trims = s && s->allocated > end;
+    uint64_t end = s ? (s->tail + PAGE - 1) & ~(PAGE - 1) : 0;
+    bool trims = s && (s->allocated > end + 2 * LOG_PREALLOC_MIN || s->chunk > 4 * PAGE);
     if (trims) {
         s->allocated = end;
+        s->chunk = 0;
         if (s->ready > end) s->ready = end;
         log->prealloc_requested = 0;
     }
@@ -385,12 +349,26 @@ void log_trim(vel_log *log, pthread_mutex_t *commit_lock) {
     if (trims) log_fit_reserve(log, commit_lock);
 }
 
+bool log_trim(vel_log *log, pthread_mutex_t *commit_lock) {
+    pthread_mutex_lock(commit_lock);
+    bool quiet = log->appended - log->appended_at_trim < LOG_PREALLOC_MIN;
+    bool drops_next = log->next && log->next->allocated > 2 * LOG_PREALLOC_MIN;
+    log->appended_at_trim = log->appended;
+    if (quiet) log->appended_when_quiet = log->appended_at_sync[0] = log->appended;
+    pthread_mutex_unlock(commit_lock);
+    if (!quiet || fence_check(log->directory, NULL)) return quiet;
+    if (drops_next) log_drop_next(log, commit_lock);
+    trim_active(log, commit_lock);
+    return true;
+}
+
 void log_preallocate(vel_log *log, pthread_mutex_t *commit_lock) {
     if (fence_check(log->directory, NULL)) return;
     pthread_mutex_lock(&log->prealloc_lock);
     pthread_mutex_lock(commit_lock);
     vel_segment *s = log->active, copy;
     uint64_t size = s ? log_prealloc_size(log) : 0, left = headroom(log);
+    uint32_t chunk = fill_chunk(log);
     if (s) {  /* do not copy `synced`, which belongs to the sync leader */
         copy = (vel_segment){.fd = s->fd, .map_size = s->map_size, .allocated = s->allocated,
                              .ready = s->ready, .chunk = s->chunk};
@@ -398,12 +376,15 @@ void log_preallocate(vel_log *log, pthread_mutex_t *commit_lock) {
     }
     pthread_mutex_unlock(commit_lock);
     /* prealloc_lock prevents other threads from sealing the segment or growing its file. */
-    if (size && !atomic_get_acquire(&log->failed) && preallocate_active(log, &copy, size, left)) {
+    if (size && !atomic_get_acquire(&log->failed) &&
+        preallocate_active(log, &copy, size, left, chunk)) {
         pthread_mutex_lock(commit_lock);
         s->allocated = copy.allocated;
         s->ready = copy.ready;
+        s->chunk = copy.chunk;
         pthread_mutex_unlock(commit_lock);
-        if (copy.map_size - copy.ready < PAGE) preallocate_next(log, commit_lock, size, left);
+        if (copy.map_size - copy.ready < PAGE)
+            preallocate_next(log, commit_lock, size, left, chunk);
     }
     pthread_mutex_unlock(&log->prealloc_lock);
 }

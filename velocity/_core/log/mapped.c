@@ -27,6 +27,10 @@ static struct sigaction previous;  /* the previous handler; nodes_mutex, read by
 static uintptr_t page_size;
 static volatile sig_atomic_t forwarding;
 
+static bool ever_lost;  /* atomic */
+
+bool mapped_ever_lost(void) { return atomic_get_seq(&ever_lost); }
+
 static mapped_node *node_find(const uint8_t *map) {
     mapped_node *node = atomic_get_acquire(&nodes);
     while (node && atomic_get_acquire(&node->map) != map) node = node->next;
@@ -43,6 +47,7 @@ static bool replace_page(uintptr_t at) {
         if (seqlock_validate(&node->reuse, seen) && map && at >= map && at - map < size) break;
     }
     if (!node) return false;
+    atomic_set_seq(&ever_lost, true);
     void *page = mmap((void *)(at & ~(page_size - 1)), page_size, PROT_READ | PROT_WRITE,
                       MAP_PRIVATE | MAP_ANONYMOUS | MAP_FIXED, -1, 0);
     if (page == MAP_FAILED) return false;

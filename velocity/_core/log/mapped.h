@@ -33,6 +33,8 @@ VEL_INLINE bool mapped_lost(const uint8_t *map) {
     __atomic_signal_fence(__ATOMIC_SEQ_CST);
     return vel_unlikely(atomic_get_relaxed(&mapped_losses)) && mapped_is_lost(map);
 }
+/* Whether a page of any mapping has been replaced, or is being replaced. */
+bool mapped_ever_lost(void);
 /* Clear the flag after the file has been remapped. */
 void mapped_restored(const uint8_t *map);
 

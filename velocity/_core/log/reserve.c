@@ -14,6 +14,7 @@
 #define MARGIN_DIVISOR 64u       /* see kept_from */
 
 static uint64_t smaller(uint64_t a, uint64_t b) { return a < b ? a : b; }
+static uint64_t larger(uint64_t a, uint64_t b) { return a > b ? a : b; }
 static uint64_t excess(uint64_t a, uint64_t b) { return a > b ? a - b : 0; }
 static uint64_t round_to_pages(uint64_t bytes) { return (bytes + PAGE - 1) & ~(PAGE - 1); }
 
@@ -37,12 +38,27 @@ static uint64_t least_size(const vel_reserve *r) {
     return open_bytes(r) + r->metadata_bytes + SHARE_MIN;
 }
 
+static uint64_t allowance(reserve_use use, uint64_t log_bytes) {
+    return ALLOWANCE_MIN + share(log_bytes) / (use == RESERVE_JOBS ? 2 : 4);
+}
+
+/* The output of a segment of that size, after the log has grown by `growth`. */
+static uint64_t output_size(const vel_reserve *r, uint64_t segment, uint64_t growth) {
+    return round_to_pages(smaller(r->live_bytes + growth, segment));
+}
+
+static uint64_t size_for_deletes(const vel_reserve *r, uint64_t segment, uint64_t growth) {
+    if (!segment) return 0;
+    return least_size(r) + output_size(r, segment, growth) +
+           allowance(RESERVE_DELETES, r->log_bytes + growth);
+}
+
 /* The size of a complete reserve, after the log has grown by `growth`. */
 static uint64_t full_size(const vel_reserve *r, uint64_t growth) {
     uint64_t size = least_size(r) + share(r->log_bytes + growth);
-    if (!r->segment_bytes) return size;
-    uint64_t rewritten = round_to_pages(smaller(r->live_bytes + growth, r->segment_bytes));
-    return size + rewritten + 2 * ALLOWANCE_MIN;  /* the completed jobs also leave tombstones */
+    if (r->segments.for_jobs)  /* the completed jobs also leave tombstones */
+        size += output_size(r, r->segments.for_jobs, growth) + 2 * ALLOWANCE_MIN;
+    return larger(size, size_for_deletes(r, r->segments.for_deletes, growth));
 }
 
 /* The bytes that a loan must leave. They include a margin, because another program can take the
@@ -78,12 +94,16 @@ static void fit(vel_reserve *r) {
     r->postponed = r->postponed && file_system_free(r->directory->fd) / 2 < full_size(r, 0);
     if (r->postponed) return;
     /* A database that has never stored a document has no reserve. */
-    if (r->log_bytes || file_exists(r->directory, RESERVE_NAME)) resize(r, full_size(r, 0));
+    if (!r->log_bytes && !file_exists(r->directory, RESERVE_NAME)) return;
+    uint64_t before = larger(r->held, r->fitted);
+    uint64_t kept = smaller(before, size_for_deletes(r, r->segments.largest, 0));
+    r->fitted = larger(full_size(r, 0), kept);
+    resize(r, r->fitted);
 }
 
 void reserve_fit(vel_reserve *r, uint64_t log_bytes, uint64_t live_bytes) {
     pthread_mutex_lock(&r->lock);
-    r->job_debt = excess(r->job_debt, excess(r->log_bytes, log_bytes));
+    r->debt = excess(r->debt, excess(r->log_bytes, log_bytes));
     r->log_bytes = log_bytes;
     r->live_bytes = live_bytes;
     r->postponed = log_bytes && !file_exists(r->directory, RESERVE_NAME);
@@ -91,9 +111,9 @@ void reserve_fit(vel_reserve *r, uint64_t log_bytes, uint64_t live_bytes) {
     pthread_mutex_unlock(&r->lock);
 }
 
-void reserve_set_segment_size(vel_reserve *r, uint64_t bytes) {
+void reserve_set_segments(vel_reserve *r, reserve_segments segments) {
     pthread_mutex_lock(&r->lock);
-    r->segment_bytes = bytes;
+    r->segments = segments;
     pthread_mutex_unlock(&r->lock);
 }
 
@@ -112,14 +132,25 @@ uint64_t reserve_shortfall(vel_reserve *r, uint64_t bytes) {
     return missing;
 }
 
-/* Half of the share extends the allowance, and the other half is left for deletes. */
-bool reserve_admit_jobs(vel_reserve *r, uint64_t bytes) {
+static bool fits(const vel_reserve *r, uint64_t bytes) {
+    return file_system_free(r->directory->fd) >= excess(least_size(r) + bytes, r->held);
+}
+
+/* Jobs leave half of the share for deletes. A batch of deletes that exceeds the allowance must
+ * leave enough for compaction, or nothing could repay it. */
+static bool may_borrow(const vel_reserve *r, reserve_use use, uint64_t size) {
+    uint64_t limit = allowance(use, r->log_bytes);
+    if (use == RESERVE_JOBS) return r->debt < limit && fits(r, size + share(r->log_bytes) / 2);
+    if (r->debt + size <= limit) return true;
+    return !r->debt && fits(r, size + output_size(r, r->segments.for_deletes, 0));
+}
+
+bool reserve_admit(vel_reserve *r, reserve_use use, uint64_t bytes) {
     pthread_mutex_lock(&r->lock);
-    uint64_t half = share(r->log_bytes) / 2, size = round_to_pages(bytes);
-    bool admits = r->job_debt < ALLOWANCE_MIN + half &&
-                  r->held + file_system_free(r->directory->fd) >= least_size(r) + half + size;
+    uint64_t size = round_to_pages(bytes);
+    bool admits = may_borrow(r, use, size);
     if (admits) {
-        r->job_debt += size;
+        r->debt += size;
         r->recent_debt += size;
     }
     pthread_mutex_unlock(&r->lock);
@@ -134,7 +165,7 @@ void reserve_begin_pass(vel_reserve *r) {
 
 void reserve_renew_allowance(vel_reserve *r) {
     pthread_mutex_lock(&r->lock);
-    r->job_debt = smaller(r->job_debt, r->recent_debt);
+    r->debt = smaller(r->debt, r->recent_debt);
     pthread_mutex_unlock(&r->lock);
 }
 

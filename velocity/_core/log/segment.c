@@ -150,14 +150,15 @@ vel_status op_read(const uint8_t *p, const uint8_t *end, uint64_t salt, segment_
     return payload_check(out, why);
 }
 
-void op_seal_sparse(uint8_t *to, uint8_t kind, uint32_t collection, uint32_t payload_size,
-                    uint32_t gap, uint64_t salt) {
-    uint32_t size = op_size(payload_size);
-    memset(to + OP_HEADER_SIZE + payload_size, 0, size - OP_HEADER_SIZE - payload_size);
-    store_u32(to, size);
-    store_u32(to + 8, collection);
-    store_u32(to + 12, kind | gap << 8);
-    store_u32(to + 4, op_checksum(to, size, salt));
+void op_write_skip(uint8_t *to, uint64_t gap) {
+    memset(to, 0, OP_SIZE_MIN);
+    store_u32(to, OP_SIZE_MIN);
+    to[12] = OP_SKIP;
+    store_u64(to + OP_HEADER_SIZE, gap);
+}
+
+void op_reseal(uint8_t *op, uint64_t salt) {
+    store_u32(op + 4, op_checksum(op, load_u32(op), salt));
 }
 
 /* ---- frames ---- */
@@ -171,15 +172,11 @@ static uint32_t length_get(const uint8_t *p) {
     return atomic_get_acquire((const shared_u32 *)p);
 }
 
-VEL_INLINE uint64_t checksum_begin(const uint8_t *frame, uint64_t salt) {
-    return xxh3_64(frame + 8, FRAME_HEADER_SIZE - 8, salt);
-}
-
 uint64_t frame_seal_begin(uint8_t *to, uint64_t seq, uint32_t count, uint32_t lag, uint64_t salt) {
     vel_assert((uintptr_t)to % 8 == 0);
     store_u64(to + 8, seq);
     store_u64(to + 16, count | (uint64_t)lag << 32);
-    return checksum_begin(to, salt);
+    return frame_checksum_begin(to, salt);
 }
 
 void frame_seal_end(uint8_t *to, uint32_t length, uint64_t checksum) {
@@ -223,7 +220,7 @@ vel_status frame_read(const uint8_t *data, uint64_t size, uint64_t at, uint64_t 
         return reject_at(out, at, why, "invalid frame length");
     if (length > size - at) return reject_at(out, at, why, "the frame is truncated");
     uint32_t count = load_u32(frame + 16), lag = load_u32(frame + 20);
-    uint64_t seq = load_u64(frame + 8), h = checksum_begin(frame, salt);
+    uint64_t seq = load_u64(frame + 8), h = frame_checksum_begin(frame, salt);
     const uint8_t *p = frame + FRAME_HEADER_SIZE, *end = frame + length;
     segment_op op;
     for (uint32_t i = 0; i < count; i++) {
@@ -252,7 +249,7 @@ static bool frame_plausible(const uint8_t *frame, uint64_t left, uint64_t salt, 
     uint32_t count = load_u32(frame + 16), lag = load_u32(frame + 20);
     if (lag == FRAME_LAG_MAX || lag > frame_seq || frame_seq - lag < seq) return false;
     if (count > (length - FRAME_HEADER_SIZE) / OP_SIZE_MIN) return false;
-    uint64_t h = checksum_begin(frame, salt);
+    uint64_t h = frame_checksum_begin(frame, salt);
     const uint8_t *p = frame + FRAME_HEADER_SIZE, *end = frame + length;
     for (uint32_t i = 0; i < count; i++) {
         if ((size_t)(end - p) < OP_SIZE_MIN) return false;

@@ -67,8 +67,14 @@ enum { SEGMENT_LOG = 1, SEGMENT_COMPACTED = 2, SEGMENT_COMPRESSED = 3, SEGMENT_S
 VEL_INLINE bool segment_kind_known(uint32_t kind) {
     return kind >= SEGMENT_LOG && kind <= SEGMENT_SPARSE;
 }
-/* Whether the file is compressed (compressed.h). */
+/* Whether the file consists of blocks (compressed.h). */
 VEL_INLINE bool segment_kind_compressed(uint32_t kind) { return kind >= SEGMENT_COMPRESSED; }
+/* These bits of the salt are 0 if compaction has not tried to compress the blocks. It is only a
+ * hint, which keeps incompressible data from being rewritten again and again. */
+#define SALT_COMPRESSED ((uint64_t)0xFFFF)
+VEL_INLINE bool segment_is_compressed(uint32_t kind, uint64_t salt) {
+    return segment_kind_compressed(kind) && salt & SALT_COMPRESSED;
+}
 enum { OP_PUT = 1, OP_DELETE = 2, OP_DEFINE = 3, OP_SKIP = 4 };
 #define OP_GAP_MAX (((uint32_t)1 << 24) - 1)
 
@@ -134,9 +140,11 @@ VEL_INLINE void op_seal(uint8_t *to, uint8_t kind, uint32_t collection, uint32_t
     memset(to + OP_HEADER_SIZE + payload_size, 0, vel_align8(payload_size) - payload_size);
     store_u64(to, op_seal_rest(to + 8, kind, collection, payload_size, salt));
 }
-/* Like op_seal, with an address gap, for a SEGMENT_SPARSE. */
-void op_seal_sparse(uint8_t *to, uint8_t kind, uint32_t collection, uint32_t payload_size,
-                    uint32_t gap, uint64_t salt);
+/* For a SEGMENT_SPARSE: set an operation's address gap, or write an OP_SKIP of OP_SIZE_MIN bytes.
+ * op_reseal then sets the checksum. */
+VEL_INLINE void op_set_gap(uint8_t *op, uint32_t gap) { store_u32(op + 12, op[12] | gap << 8); }
+void op_write_skip(uint8_t *to, uint64_t gap);
+void op_reseal(uint8_t *op, uint64_t salt);
 /* The number of log addresses that an operation occupies. */
 VEL_INLINE uint64_t op_extent(const segment_op *op) {
     return op->kind == OP_SKIP ? load_u64(op->payload) : op->size / 8;
@@ -162,6 +170,9 @@ VEL_INLINE uint32_t class_size(uint32_t class) {
     return class < 16 ? class * 8 : (8 + class % 8) << (class / 8 - 1) << 3;
 }
 
+VEL_INLINE uint64_t frame_checksum_begin(const uint8_t *frame, uint64_t salt) {
+    return xxh3_64(frame + 8, FRAME_HEADER_SIZE - 8, salt);
+}
 /* Seal a frame step by step. frame_seal_begin writes the header without its first eight bytes and
  * starts the checksum. frame_seal_add adds the first eight bytes of each sealed operation.
  * frame_seal_end stores the checksum and, last, the length. `to` is 8-aligned. */

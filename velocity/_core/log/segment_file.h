@@ -37,19 +37,18 @@ struct vel_segment {
     uint64_t allocated;       /* bytes allocated to the file */
     vel_compressed *compressed;  /* owned while the file is open; NULL: not compressed */
     uint64_t ready;           /* bytes initialized with zeros or frames; cheap to store to */
-    uint32_t chunk;           /* bytes per zero-filling write */
+    uint32_t chunk;           /* the largest zero-filling write beyond the tail, in bytes */
     uint64_t tail;            /* bytes in use; the size once sealed */
     uint64_t synced;          /* bytes known to be durable; owned by the sync leader */
     bool sealed;              /* truncated, durable and immutable */
     bool on_disk;             /* header and directory entry are synced: the manifest may list it */
-    bool dead;                /* marked for removal by compaction; catalog_lock */
     vel_segment *next_obsolete; /* link in the log's `obsolete` list; catalog_lock */
-    uint64_t corrupt;         /* compaction pass that found it corrupt; 0: none. commit_lock */
+    uint64_t visited;         /* the round of compaction that wrote or skipped it; commit_lock */
+    bool corrupt;             /* compaction could not read it; likewise */
     int64_t reread_at;        /* ns: when compaction retries after a read error; likewise */
     /* Bytes of all puts, of live puts (both rounded up by class_size), and of deletes.
      * commit_lock. */
     uint64_t put_bytes, live_bytes, tombstone_bytes;
-    uint64_t dropped_bytes;  /* dead puts that are known to belong to dropped collections */
     uint64_t live_count;
     int64_t max_stamp;        /* commit timestamp of its newest record */
     int64_t cleaned_stamp;    /* it has no dead record older than this timestamp; 0: unknown */

@@ -30,6 +30,10 @@ int platform_sync_file(int fd) { return fdatasync(fd); }
 int platform_sync_directory(int fd) { return fsync(fd); }
 int platform_flush_mapping(void *map, size_t size) { return 0; }
 
+/* This is fdatasync for a range (vfs_fsync_range in mm/msync.c). sync_file_range is no substitute:
+ * it neither writes metadata nor flushes the drive's cache. */
+int platform_sync_mapping(int fd, void *map, size_t size) { return msync(map, size, MS_SYNC); }
+
 int platform_allocate(int fd, uint64_t offset, uint64_t size, uint64_t old_size) {
     return fallocate(fd, 0, (off_t)offset, (off_t)size);
 }
@@ -116,6 +120,11 @@ int platform_sync_file(int fd) {
 int platform_sync_directory(int fd) { return platform_sync_file(fd); }
 
 int platform_flush_mapping(void *map, size_t size) { return size ? msync(map, size, MS_SYNC) : 0; }
+
+/* Only F_FULLFSYNC flushes the drive's cache, and it has no range. */
+int platform_sync_mapping(int fd, void *map, size_t size) {
+    return platform_flush_mapping(map, size) < 0 ? -1 : platform_sync_file(fd);
+}
 
 /* F_PREALLOCATE adds blocks after the allocated ones, and does not change the size. */
 int platform_allocate(int fd, uint64_t offset, uint64_t size, uint64_t old_size) {

@@ -17,6 +17,8 @@ int platform_sync_file(int fd);
 int platform_sync_directory(int fd);
 /* Make the next platform_sync_file cover the stores to a shared mapping. */
 int platform_flush_mapping(void *map, size_t size);
+/* Make the first `size` bytes of a file durable, which a shared mapping has at `map`. */
+int platform_sync_mapping(int fd, void *map, size_t size);
 /* Allocate blocks up to offset + size, and grow the file, which has `old_size` bytes. */
 int platform_allocate(int fd, uint64_t offset, uint64_t size, uint64_t old_size);
 /* Get the bytes that this user can still allocate, or UINT64_MAX if there is no known limit. */

@@ -116,11 +116,24 @@ static uint32_t first_lazy(const vel_runs *r, uint32_t busy, uint32_t to, uint64
     return to - first >= LAZY_MIN ? first : to;
 }
 
+static uint64_t count_entries(const vel_runs *r) {
+    uint64_t keys = 0;
+    for (uint32_t i = 0; i < r->count; i++) keys += r->at[i]->info.entries;
+    return keys;
+}
+
+merge_pick runs_pick_all(vel_runs *r, uint64_t *keys) {
+    pthread_mutex_lock(&r->lock);
+    merge_pick all = {.to = r->count, .first = r->count ? r->at[0]->info.id : 0};
+    *keys = count_entries(r);
+    pthread_mutex_unlock(&r->lock);
+    return all;
+}
+
 bool runs_pick_merge(vel_runs *r, uint32_t busy, uint64_t live_keys, uint64_t pages_max,
                      merge_pick *out) {
     pthread_mutex_lock(&r->lock);
-    uint64_t keys = 0;
-    for (uint32_t i = 0; i < r->count; i++) keys += r->at[i]->info.entries;
+    uint64_t keys = count_entries(r);
     bool mostly_deleted = !busy && r->count > 1 && keys / 2 > live_keys && keys > KEYS_DELETED_MIN;
     bool eager = mostly_deleted || r->group == RUN_GROUP_KEYDIRS || r->count - busy > EAGER_RUNS;
     bool all = mostly_deleted || r->count > RUNS_MAX / 2;
@@ -128,7 +141,7 @@ bool runs_pick_merge(vel_runs *r, uint32_t busy, uint64_t live_keys, uint64_t pa
                     .to = r->count};
     for (uint32_t to = r->count; x.from == x.to && to > busy; to--)
         x = (merge_pick){.from = first_lazy(r, busy, to, pages_max), .to = to};
-    if (x.from == x.to) x = (merge_pick){first_sought(r, busy, pages_max), r->count, 0, true};
+    if (x.from == x.to) x = (merge_pick){first_sought(r, busy, pages_max), r->count, 0};
     if (x.from < x.to) x.first = r->at[x.from]->info.id;
     *out = x;
     pthread_mutex_unlock(&r->lock);

@@ -43,15 +43,16 @@ void runs_drop(vel_runs *r, const vel_directory *in, uint64_t id);
 /* Remove the files of obsolete runs. Requires: the run manifest names none of them. */
 void runs_remove_obsolete(vel_runs *r, const vel_directory *in);
 
-/* The inputs of a merge: runs [from, to) of the list. `first` is the id of the first one. `sought`
- * is set if only the seek count triggered the merge. */
-typedef struct { uint32_t from, to; uint64_t first; bool sought; } merge_pick;
+/* The inputs of a merge: runs [from, to) of the list. `first` is the id of the first one. */
+typedef struct { uint32_t from, to; uint64_t first; } merge_pick;
 /* Pick adjacent runs to merge next, with at most pages_max pages in total. The policy keeps the
  * number of runs low while rewriting each key only a few times. It picks all runs if most of their
  * keys are deleted; `live_keys` is the number that remain. The first `busy` runs are excluded.
  * Returns false if there is nothing to merge. */
 bool runs_pick_merge(vel_runs *r, uint32_t busy, uint64_t live_keys, uint64_t pages_max,
                      merge_pick *out);
+/* Pick all runs, and set *keys to the number of their entries. */
+merge_pick runs_pick_all(vel_runs *r, uint64_t *keys);
 /* Reset the seek counts, so that past seeks trigger no merge. */
 void runs_reset_seeks(vel_runs *r);
 /* Callbacks of runs_merge: whether a keyspace still exists and, called periodically, whether to

@@ -36,7 +36,6 @@ typedef struct {
     union {
         uint64_t documents;   /* of an index: as in index_multikey_state, like the masks */
         int64_t next_expiry;  /* of a keydir: no document expires earlier; 0: unknown */
-        uint64_t dropped_bytes;  /* of the expiries: the sum of that field of all segments */
     };
     uint32_t keyspace, collection;
     uint32_t fields, ever;

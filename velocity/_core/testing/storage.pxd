@@ -166,3 +166,23 @@ cdef extern from "log/manifest.h" nogil:
                                      uint64_t checksum, uint64_t at, vel_buffer *out)
     void manifest_free(vel_manifest *m)
     void manifest_free_collection(manifest_collection *c)
+
+cdef extern from "log/space_policy.h" nogil:
+    ctypedef struct space_segment:
+        int form
+        uint64_t size, live, dead, tombstones
+        int64_t newest, cleaned
+        bint unread, skipped
+    ctypedef struct space_state:
+        const space_segment *segments
+        uint32_t count
+        uint64_t disk_used, disk_free, output_size, merged_size, history_size
+        int64_t history_age, now
+        bint idle
+        unsigned demand
+    ctypedef struct space_plan:
+        int action
+        uint32_t first, end, mergeable, slowdown
+        bint compress
+        int64_t clean_until
+    space_plan space_decide_c "space_decide"(const space_state *state)

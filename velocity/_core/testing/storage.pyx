@@ -460,6 +460,20 @@ def block_decompress(bytes data not None, size_t size):
     return bytes(out)
 
 
+# ---- the policy for disk space ----
+
+def space_decide(list segments not None, *, disk_used, disk_free, output_size, history_size,
+                 history_age, now, idle, demand):
+    """Return the plan for a log. It and the segments are dicts of the C structs' fields."""
+    cdef bytearray memory = bytearray(len(segments) * sizeof(space_segment))
+    cdef space_segment *array = <space_segment *><char *>memory
+    cdef space_state state = space_state(array, len(segments), disk_used, disk_free, output_size,
+                                         output_size, history_size, history_age, now, idle, demand)
+    for i in range(state.count):
+        array[i] = segments[i]
+    return space_decide_c(&state)
+
+
 # ---- manifest ----
 
 cdef int string_of(bytes data, uint8_t **out, uint32_t *size) except -1:

@@ -19,6 +19,7 @@
 #include "write/request_mark.h"
 #include "write/slots.h"
 #include "write/soft_limit.h"
+#include "write/throttle.h"
 #include "write/undo.h"
 
 #define CACHED_MAX 256u  /* operations; the plans of a larger batch exceed the CPU caches */
@@ -382,9 +383,11 @@ VEL_INLINE vel_status apply_locked(vel_engine *e, vel_write *writes, write_plan 
     if (!status) status = reserve(&b, count);
     if (vel_unlikely(headroom)) e->slab.overdraws = false;
     if (!status && e->directory) {
-        e->log.frees_space = only_deletes(&b, count);
-        e->log.changes_jobs = disk_full_admits_jobs(e, flags);
-        status = log_begin(&e->log, b.frame_size, (flags & APPLY_NONBLOCK) != 0, &frame, error);
+        bool nonblock = flags & APPLY_NONBLOCK;
+        e->log.reserve_use = disk_full_reserve_use(e, only_deletes(&b, count), flags);
+        status = log_begin(&e->log, b.frame_size, nonblock, &frame, error);
+        if (throttle_is_on(e) && !status && !(flags & APPLY_NO_WAIT))
+            status = throttle_charge(e, b.frame_size, nonblock, &outcome->delay);
         if (status) release(e, writes, plans, count, count);
     }
     if (!status) {
@@ -451,6 +454,7 @@ VEL_INLINE vel_status apply_chosen(vel_engine *e, vel_write *writes, size_t coun
                                    vel_choose choose, void *context, int64_t now, int flags,
                                    vel_outcome *outcome, vel_error *error) {
     outcome->seq = 0;
+    outcome->delay = 0;
     outcome->unmet = UNMET_NONE;
     outcome->failed = 0;
     write_plan few[STACK_PLANS], *plans = few;
@@ -477,8 +481,12 @@ VEL_INLINE vel_status apply_chosen(vel_engine *e, vel_write *writes, size_t coun
                 apply_locked(e, writes, plans, count, now, flags, retry.headroom, outcome, error);
             if (replaces) seqlock_end(&writes->collection->replacements);
         }
-        if (vel_unlikely(status)) retry.rebuilt = e->keyspaces.rebuilt_at != rebuilt_at;
+        if (vel_unlikely(status)) {
+            retry.rebuilt = e->keyspaces.rebuilt_at != rebuilt_at;
+            retry.disk.borrows = e->log.reserve_use != RESERVE_UNUSED;
+        }
         commit_end(e, outcome, next_expiry);
+        if (vel_unlikely(outcome->delay) && !status) throttle_sleep(e, outcome->delay);
         if (vel_likely(!status) || (status = prepare_retry(e, status, flags, &retry, error))) break;
     }
     if (plans != few) free(plans);

@@ -11,7 +11,7 @@
 enum {
     APPLY_NONBLOCK = 1,      /* return VEL_BUSY instead of waiting for a lock or the disk */
     APPLY_WANT_CURRENT = 2,
-    APPLY_NO_WAIT = 4,       /* fail at once on a full disk instead of waiting for compaction */
+    APPLY_NO_WAIT = 4,       /* never wait for compaction, so fail at once on a full disk */
     APPLY_SEQUENTIAL = 8,    /* deterministic engines: operation i happens at now + i */
     APPLY_HAS_GIL = 16,
     APPLY_HEADROOM = 32,     /* at max_memory, use half of the headroom (headroom.h) */
@@ -38,6 +38,7 @@ typedef enum {
 /* The result of a batch. */
 typedef struct {
     uint64_t seq;        /* sequence number of its frame; 0 if nothing was written */
+    int64_t delay;       /* ns by which the call was slowed down (throttle.h) */
     size_t failed;       /* index of the operation that caused VEL_MISMATCH or an error */
     vel_unmet unmet;     /* the reason for VEL_MISMATCH */
     /* With APPLY_WANT_CURRENT: on success the new record of the first operation's document,

@@ -10,12 +10,15 @@
 typedef struct {
     uint64_t reclaims_seen;  /* UINT64_MAX before the first failure */
     uint8_t futile_passes;   /* consecutive ones that have reclaimed nothing */
+    bool borrows;            /* the batch may use the reserve */
 } disk_full_state;
 
-/* Whether a batch may use the reserve's part for queues. Requires: commit_lock. */
-VEL_INLINE bool disk_full_admits_jobs(const vel_engine *e, int flags) {
+/* How a batch may use the reserve. Requires: commit_lock. */
+VEL_INLINE reserve_use disk_full_reserve_use(const vel_engine *e, bool only_deletes, int flags) {
     engine_requires_lock(e);
-    return flags & (APPLY_HEADROOM | APPLY_DRAINS) && e->log.has_queue;
+    if (only_deletes) return RESERVE_DELETES;
+    bool changes_jobs = flags & (APPLY_HEADROOM | APPLY_DRAINS) && e->log.has_queue;
+    return changes_jobs ? RESERVE_JOBS : RESERVE_UNUSED;
 }
 
 /* Call it when a batch fails with VEL_E_IO. Returns whether it may succeed now, because compaction

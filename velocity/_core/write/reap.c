@@ -8,8 +8,9 @@
 #include "keydir/read.h"
 #include "write/apply.h"
 
-/* A step looks for no further documents after either. */
+/* A step looks for no further documents after any of these. */
 #define STEP_BYTES ((uint64_t)1 << 20)
+#define STEP_ID_BYTES ((size_t)16 << 10)  /* so that its deletes fit in the smallest reserve */
 #define STEP_NS 2000000
 
 /* The entries that were taken from a collection's heap, and the deletes of their documents. */
@@ -109,7 +110,8 @@ static vel_status find_some(reaper *r, size_t *left) {
             r->entries[i] = r->entries[*left];
             r->entries[(*left)++] = entry;
         }
-        full = full || r->bytes > STEP_BYTES || (r->writes.size && clock_monotonic_ns() > end);
+        full = full || r->bytes > STEP_BYTES || r->ids.size > STEP_ID_BYTES ||
+               (r->writes.size && clock_monotonic_ns() > end);
     }
     return status;
 }

@@ -727,7 +727,8 @@ class VelocityDB:
         """Remove all garbage from the log, compress it, and return the number of bytes reclaimed.
 
         This discards the history for `watch(since=...)`, except for changes that an open stream has
-        yet to read. Compaction also runs automatically in the background.
+        yet to read. Other deleted documents are erased from the files. Compaction also runs
+        automatically in the background.
         """
         return self._backend.admin.compact()
 

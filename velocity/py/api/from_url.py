@@ -22,6 +22,7 @@ _OF_DIRECTORY: dict[str, type] = {
     **dict.fromkeys(["create", "read_only", "share", "sync_writes"], bool),
     **dict.fromkeys(["native_types", "tracing"], bool),
     **dict.fromkeys(["cache_size", "flush_interval", "lock_timeout", "max_memory"], float),
+    **dict.fromkeys(["history_age", "history_size"], float),
     **dict.fromkeys(["query_memory", "query_timeout", "slow_query", "timeout"], float),
     **dict.fromkeys(["default_consistency", "storage_mode"], str),
 }

@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from velocity.py.api.database import VelocityDB
-from velocity.py.config.settings import _BY_DIRECTORY, CACHE_SIZE, Config
+from velocity.py.config.settings import _BY_DIRECTORY, CACHE_SIZE, HISTORY_AGE, HISTORY_SIZE, Config
 from velocity.py.records.enums import Consistency, ModeName, StorageMode
 
 if TYPE_CHECKING:
@@ -41,6 +41,8 @@ def open(
     query_timeout: float | None = None,
     query_memory: int | str | None = None,
     native_types: bool = False,
+    history_size: int | str = HISTORY_SIZE,
+    history_age: float = HISTORY_AGE,
     **unknown: NoReturn,
 ) -> VelocityDB:
     """Open or create a database. Without `data_dir`, it is kept in memory.
@@ -70,6 +72,8 @@ def open(
         query_timeout: The default time limit of the queries of a server's clients, in seconds.
         query_memory: The memory for each sort, group table or result of a client's query.
         native_types: New collections store `Decimal`, `date` and naive `datetime` values as such.
+        history_size: The newest log that is retained for change streams, in bytes or as `"1GiB"`.
+        history_age: Seconds for which that history is retained.
         **unknown: Not accepted. Any other keyword raises `ConfigError`.
 
     Returns:

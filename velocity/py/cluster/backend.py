@@ -58,7 +58,7 @@ from velocity.py.wire.addresses import address_of
 
 REPLICA_SETTINGS = (
     "storage_mode", "cache_size", "max_memory", "default", "sync_writes", "flush_interval",
-    "timeout",
+    "timeout", "history_size", "history_age",
 )  # fmt: skip
 _CORRUPT_NODE = f"If the other nodes are intact, no restore or repair is needed. {REPLACE_NODE}"
 

@@ -33,6 +33,9 @@ _E = TypeVar("_E", bound=Enum)
 FLUSH_INTERVAL_MAX = 86_400.0  # seconds: a day
 REPLICAS_MAX = 99
 MEGABYTE = 1 << 20
+HISTORY_SIZE = 32 * MEGABYTE
+HISTORY_AGE = 86_400.0  # seconds
+HISTORY_AGE_MAX = 1e9  # larger ages are clamped
 # Seconds for which a client may cache a collection's handle by name. A drop waits that long.
 NAME_LEASE = 0.01
 MEGABYTES_MAX = 1 << 43  # more would overflow the core's byte counts
@@ -97,9 +100,9 @@ def _number(name: str, value: object, maximum: float, allowed: str) -> float:
     return value
 
 
-def _integer(name: str, value: object, maximum: int, allowed: str) -> int:
+def _integer(name: str, value: object, maximum: int, allowed: str, minimum: int = 1) -> int:
     value = plain(value)
-    if isinstance(value, bool) or not isinstance(value, int) or not 1 <= value <= maximum:
+    if isinstance(value, bool) or not isinstance(value, int) or not minimum <= value <= maximum:
         reject(name, value, allowed)
     return value
 
@@ -122,6 +125,12 @@ def _memory_limit(name: str, value: object) -> int | None:
     size = size_of(value) if isinstance(value, str) else None
     allowed = "a positive 64-bit integer (bytes), a string such as '2GiB', or None"
     return _integer(name, value if size is None else size, sys.maxsize, allowed)
+
+
+def _history_size(value: object) -> int:
+    size = size_of(value) if isinstance(value, str) else None
+    allowed = "a non-negative 64-bit integer (bytes) or a string such as '1GiB'"
+    return _integer("history_size", value if size is None else size, sys.maxsize, allowed, 0)
 
 
 def _query_timeout(value: object) -> float | None:
@@ -252,6 +261,9 @@ class Config:
         native_types: Give the collections and queues that this handle creates native `Decimal`,
             `date` and naive `datetime` values, unless the call specifies otherwise. It does not
             apply to a server's clients. Default: `False`.
+        history_size: How much of the newest log is retained for change streams to resume in, in
+            bytes or as a size string. Default: 32 MiB.
+        history_age: Seconds for which that history is retained. Default: 86,400.
         **unknown: Any other keyword raises `ConfigError`.
 
     Raises:
@@ -282,6 +294,8 @@ class Config:
     query_timeout: float | None
     query_memory: int | None
     native_types: bool
+    history_size: int
+    history_age: float
 
     def __init__(
         self,
@@ -310,6 +324,8 @@ class Config:
         query_timeout: float | None = None,
         query_memory: int | str | None = None,
         native_types: bool = False,
+        history_size: int | str = HISTORY_SIZE,
+        history_age: float = HISTORY_AGE,
         **unknown: NoReturn,
     ) -> None:
         if unknown:
@@ -361,6 +377,8 @@ class Config:
             "query_timeout": _query_timeout(query_timeout),
             "query_memory": _memory_limit("query_memory", query_memory),
             "native_types": flag_setting("native_types", native_types),
+            "history_size": _history_size(history_size),
+            "history_age": seconds_setting("history_age", history_age),
         }
         for name, value in settings.items():
             object.__setattr__(self, name, value)
@@ -454,4 +472,6 @@ class Config:
             "max_memory": self.max_memory or 0,
             "sync_writes": self.sync_writes,
             "flush_interval": self.flush_interval,
+            "history_size": self.history_size,
+            "history_age": min(self.history_age, HISTORY_AGE_MAX),
         }

@@ -87,6 +87,7 @@ def _config(db: VelocityDB, session: Session, with_limits: bool = False) -> dict
     del settings["access"], settings["native_types"]
     if not with_limits:  # the client's release lacks these settings
         del settings["query_timeout"], settings["query_memory"]
+        del settings["history_size"], settings["history_age"]
     if isinstance(cluster := settings["cluster"], ClusterConfig):
         sent = {each.name: getattr(cluster, each.name) for each in fields(cluster)}
         if not with_limits:  # 0.1.0 rejects any other field, and more than one join address

@@ -50,7 +50,8 @@ cdef class Engine:
     def __cinit__(self, data_dir=None, *, Engine of=None, bint read_only=False, bint create=True,
                   bint bounded=False, cache_size=0, max_memory=0, bint sync_writes=False,
                   double flush_interval=0.05, bint deterministic=False,
-                  bint monotonic_stamps=False, bint replica=False, bint soft_limit=False):
+                  bint monotonic_stamps=False, bint replica=False, bint soft_limit=False,
+                  history_size=0, double history_age=0):
         cdef vel_options options
         cdef vel_error error
         cdef vel_status status
@@ -73,6 +74,8 @@ cdef class Engine:
         options.cache_size = cache_size
         options.max_memory = max_memory
         options.flush_interval = <int64_t>(flush_interval * 1e9)
+        options.history_size = history_size
+        options.history_age = <int64_t>(history_age * 1e9)
         with nogil:
             reports_capture()
             if read_only:
@@ -376,7 +379,7 @@ cdef class Engine:
         cdef uint64_t reclaimed
         self._check(True)
         with nogil:
-            status = engine_compact(self.e, COMPACT_ALL, &reclaimed, &error)
+            status = engine_compact(self.e, &reclaimed, &error)
         if status:
             raise_status(self.e, status, &error)
         return reclaimed

@@ -1,0 +1,202 @@
+/* checkpoint_merge.c: merges runs. See checkpoint.h. */
+#include "checkpoint/checkpoint.h"
+#include "index/index.h"
+
+typedef struct {
+    vel_engine *e;
+    uint32_t busy[RUN_GROUPS];  /* runs before this index are being merged, or are older */
+    uint32_t *keyspaces;
+    size_t count;
+    bool closing;
+} merge_state;
+
+static int compare_numbers(const void *a, const void *b) {
+    const uint32_t *x = a, *y = b;
+    return (*x > *y) - (*x < *y);
+}
+
+/* List all keyspaces in use, in ascending order. */
+static vel_status list_keyspaces(merge_state *j) {
+    vel_engine *e = j->e;
+    vel_buffer found = {0};
+    vel_status status = VEL_OK;
+    pthread_mutex_lock(&e->commit_lock);
+    for (uint32_t i = 0; i < e->collection_count && !status; i++) {
+        const vel_collection *c = e->collections[i];
+        /* A dropped collection needs its keydir until it is cleared. */
+        if (!c->table.directory) continue;
+        uint32_t count = c->indexes ? c->indexes->count : 0;
+        if ((status = buffer_reserve(&found, (count + 2) * sizeof(uint32_t)))) break;
+        uint32_t *to = (uint32_t *)(void *)(found.data + found.size);
+        if (c->keydir) *to++ = c->keydir;
+        if (c->ids.write_buffer) *to++ = c->ids.keyspace;
+        for (uint32_t n = 0; n < count; n++) *to++ = c->indexes->at[n]->tree.keyspace;
+        found.size = (size_t)((uint8_t *)to - found.data);
+    }
+    if (!status && !(status = buffer_reserve(&found, sizeof(uint32_t)))) {
+        store_u32(found.data + found.size, e->keyspaces.expiries);
+        found.size += sizeof(uint32_t);
+    }
+    /* Include the keyspaces of indexes that are not created yet. */
+    const run_manifest *l = &e->keyspaces.manifest;
+    for (uint32_t i = 0; e->keyspaces.waiting && i < l->tree_count && !status; i++) {
+        if ((status = buffer_reserve(&found, sizeof(uint32_t)))) break;
+        store_u32(found.data + found.size, l->trees[i].keyspace);
+        found.size += sizeof(uint32_t);
+    }
+    pthread_mutex_unlock(&e->commit_lock);
+    j->keyspaces = (uint32_t *)(void *)found.data;
+    j->count = found.size / sizeof(uint32_t);
+    if (j->count) qsort(j->keyspaces, j->count, sizeof *j->keyspaces, compare_numbers);
+    return status;
+}
+
+static bool keyspace_exists(void *context, uint32_t keyspace) {
+    const merge_state *j = context;
+    return j->count && bsearch(&keyspace, j->keyspaces, j->count, sizeof keyspace, compare_numbers);
+}
+
+/* The number of keys that a group's runs would have without deleted keys. */
+static uint64_t count_live_keys(vel_engine *e, uint32_t group) {
+    pthread_mutex_lock(&e->commit_lock);
+    uint64_t keydirs = 0, trees = e->keyspaces.waiting ? UINT64_MAX / 2 : e->expiry.live;
+    for (uint32_t i = 0; i < e->alive_count; i++) {
+        const vel_collection *c = e->alive[i];
+        keydirs += c->documents;
+        if (c->ids.write_buffer) trees += c->documents;
+        for (uint32_t n = 0; c->indexes && n < c->indexes->count; n++)
+            trees += c->indexes->at[n]->tree.count;
+    }
+    pthread_mutex_unlock(&e->commit_lock);
+    return group == RUN_GROUP_KEYDIRS ? keydirs : trees;
+}
+
+static bool merge_any(vel_engine *e, const uint32_t busy[RUN_GROUPS], uint64_t pages_max);
+
+/* A long merge must not delay flushes, or merges of the runs that they produce. */
+static bool should_continue(void *context) {
+    merge_state *j = context;
+    if (j->closing) return true;
+    if (checkpoint_is_due(j->e)) {
+        checkpoint_take(j->e);
+        merge_any(j->e, j->busy, UINT64_MAX);
+    }
+    return !atomic_get_relaxed(&j->e->closing);
+}
+
+/* On a full disk the runs remain usable, as long as the list has space for more. */
+static vel_status merge_picked(vel_engine *e, uint32_t group, const uint32_t busy[RUN_GROUPS],
+                               const merge_pick *pick, vel_error *error) {
+    vel_runs *runs = &e->keyspaces.runs[group];
+    merge_state j = {.e = e, .closing = atomic_get_relaxed(&e->closing)};
+    memcpy(j.busy, busy, sizeof j.busy);
+    j.busy[group] = pick->to;
+    error_begin(error);
+    const run_info info = next_run(e, group);
+    const merge_callbacks callbacks = {keyspace_exists, should_continue, &j};
+    vel_status status = list_keyspaces(&j);
+    if (!status) status = runs_merge(runs, e->directory, pick, &info, &callbacks, error);
+    free(j.keyspaces);
+    if (!status || status == VEL_E_CLOSED) return status;
+    runs_reset_seeks(runs);
+    if (file_error_is_disk_full(error) && atomic_get_relaxed(&runs->count) <= RUNS_MAX / 2)
+        return status;
+    pthread_mutex_lock(&e->commit_lock);
+    mark_lost(e, error);
+    pthread_mutex_unlock(&e->commit_lock);
+    return status;
+}
+
+static bool merge_group(vel_engine *e, uint32_t group, const uint32_t busy[RUN_GROUPS],
+                        uint64_t pages_max) {
+    vel_runs *runs = &e->keyspaces.runs[group];
+    merge_pick pick;
+    vel_error error;
+    return !atomic_get_relaxed(&e->keyspaces.lost) && !e->options.keeps_tables &&
+           runs_pick_merge(runs, busy[group], count_live_keys(e, group), pages_max, &pick) &&
+           !merge_picked(e, group, busy, &pick, &error);
+}
+
+static bool merge_any(vel_engine *e, const uint32_t busy[RUN_GROUPS], uint64_t pages_max) {
+    bool keydirs = merge_group(e, RUN_GROUP_KEYDIRS, busy, pages_max);
+    return merge_group(e, RUN_GROUP_TREES, busy, pages_max) || keydirs;
+}
+
+/* The runs that a read-only engine shares with the owner. Merging would copy them to memory. */
+static uint32_t count_shared_runs(vel_engine *e, vel_runs *r) {
+    uint32_t count = 0;
+    pthread_mutex_lock(&r->lock);
+    while (count < r->count && r->at[count]->info.id < e->keyspaces.manifest.next_run) count++;
+    pthread_mutex_unlock(&r->lock);
+    return count;
+}
+
+bool checkpoint_merge(vel_engine *e, uint64_t pages_max) {
+    uint32_t busy[RUN_GROUPS] = {0};
+    for (uint32_t group = 0; e->options.read_only && group < RUN_GROUPS; group++)
+        busy[group] = count_shared_runs(e, &e->keyspaces.runs[group]);
+    return merge_any(e, busy, pages_max);
+}
+
+/* --- purging ---------------------------------------------------------------------------------- */
+
+/* Merge all runs of a group. A full disk is an error only if they have deleted keys. */
+static vel_status purge_group(vel_engine *e, uint32_t group, vel_error *error) {
+    const uint32_t busy[RUN_GROUPS] = {0};
+    uint64_t keys;
+    merge_pick pick = runs_pick_all(&e->keyspaces.runs[group], &keys);
+    if (!pick.to || atomic_get_relaxed(&e->keyspaces.lost)) return VEL_OK;
+    vel_status status = merge_picked(e, group, busy, &pick, error);
+    if (status == VEL_E_CLOSED && !atomic_get_relaxed(&e->closing)) return VEL_OK;  /* rebuilt */
+    if (status && file_error_is_disk_full(error) && keys <= count_live_keys(e, group))
+        return VEL_OK;
+    return status;
+}
+
+/* Unusable runs cannot be merged. Load what they hold from the documents, and remove them. */
+static vel_status purge_lost(vel_engine *e, vel_error *error) {
+    vel_keyspaces *s = &e->keyspaces;
+    pthread_mutex_lock(&e->commit_lock);
+    snprintf(error->what, sizeof error->what, "%s", s->text);
+    vel_status status = keyspaces_most_runs(s) ? checkpoint_rebuild(e, error) : VEL_OK;
+    pthread_mutex_unlock(&e->commit_lock);
+    if (!status) run_manifest_remove(e->directory);
+    return status;
+}
+
+static bool has_tree_deletes(const vel_write_buffer *j) {
+    for (const write_buffer_chunk *chunk = j->first; chunk; chunk = chunk->next) {
+        const uint8_t *entry = chunk->bytes, *end = entry + chunk->used;
+        for (; entry < end; entry += buffer_entry_size(entry))
+            if (!*entry && keyspace_group(run_keyspace(buffer_entry_key(entry))) == RUN_GROUP_TREES)
+                return true;
+    }
+    return false;
+}
+
+/* A merge can only remove the keys whose deletion has been flushed. */
+static vel_status flush_deletes(vel_engine *e, vel_error *error) {
+    vel_keyspaces *s = &e->keyspaces;
+    atomic_set_relaxed(&s->retry_bytes, 0);
+    checkpoint_take(e);
+    pthread_mutex_lock(&e->commit_lock);
+    bool remain = s->retry_bytes && has_tree_deletes(&s->write_buffer);
+    pthread_mutex_unlock(&e->commit_lock);
+    return remain ? file_fail(error, ENOSPC, e->directory->path, "write an index file") : VEL_OK;
+}
+
+vel_status checkpoint_purge(vel_engine *e, vel_error *error) {
+    if (atomic_get_acquire(&e->keyspaces.waiting)) return VEL_OK;
+    pthread_mutex_lock(&e->checkpoint_lock);
+    vel_status status = VEL_OK;
+    /* Without runs, the keys of a deleted document cancel out when they are flushed. */
+    if (keyspaces_most_runs(&e->keyspaces) && !(status = flush_deletes(e, error))) {
+        (void)purge_group(e, RUN_GROUP_KEYDIRS, error);  /* it has neither ids nor values */
+        status = purge_group(e, RUN_GROUP_TREES, error);
+        checkpoint_take(e);
+    }
+    if (atomic_get_relaxed(&e->keyspaces.lost)) status = purge_lost(e, error);
+    checkpoint_remove_obsolete(e);  /* even if that invalidates an old run manifest */
+    pthread_mutex_unlock(&e->checkpoint_lock);
+    return status;
+}

@@ -1,0 +1,210 @@
+/* pass.c: see pass.h.
+ *
+ * A step proceeds in this order:
+ *   1. Write and sync the output, if there is one.
+ *   2. Sync the log. The writes that made records dead must be durable before those records are
+ *      dropped, because a write that is rolled back needs its old record.
+ *   3. Wait for readers, which may have addresses of dead records.
+ *   4. Replace the inputs in the list, and store the manifest.
+ *   5. Wait for readers of the inputs, then delete their files.
+ * If this is interrupted, the inputs are left for the next pass.
+ */
+#include "compaction/pass.h"
+
+#include "compaction/obsolete.h"
+#include "compaction/rewrite.h"
+#include "compaction/survey.h"
+#include "log/faults.h"
+#include "write/throttle.h"
+
+#include <unistd.h>
+
+#define SECOND ((int64_t)1000000000)
+#define REREAD_DELAY (3 * SECOND)     /* after a read error; passes skip the segment */
+#define COMPRESS_DELAY (60 * SECOND)  /* after compression has failed */
+#define YIELD_POLL_US 100             /* interval of polling for catalog_waiters */
+#define YIELD_POLLS 100               /* polls before the pass resumes anyway */
+#define READER_POLL_US 10000          /* likewise, for feed readers that hold back a pass */
+#define READER_POLLS 10
+#define READER_POLLS_FULL 100
+#define ROUNDS_MAX 8
+
+typedef struct {
+    vel_engine *e;
+    survey_scope scope;
+    pass_result *result;
+    uint32_t reader_polls;
+    vel_error skipped;  /* the first error that this round has continued after */
+    vel_error *error;
+} pass;
+
+/* --- a step ----------------------------------------------------------------------------------- */
+
+/* The state at the beginning of a step. */
+typedef struct {
+    int64_t stamp;      /* the records that died up to this timestamp are known to be dead */
+    uint64_t rewinds;
+    uint64_t gain;      /* the bytes that the step counts as reclaiming, for the throttle */
+} step_start;
+
+static step_start step_begin(vel_engine *e, const space_plan *plan) {
+    pthread_mutex_lock(&e->commit_lock);
+    /* Timestamps may be ahead of the clock, and later rewind. */
+    step_start start = {.stamp = clock_wall_ns(), .rewinds = e->stamps.steps};
+    /* In a deterministic engine, the next batch may have the last timestamp again. */
+    int64_t passed = e->stamps.last - (e->options.deterministic && e->stamps.last);
+    if (start.stamp > passed) start.stamp = passed;
+    for (uint32_t i = plan->first; i < plan->end; i++) {
+        const vel_segment *s = e->log.list[i];
+        uint64_t garbage = s->put_bytes - s->live_bytes + s->tombstone_bytes;
+        start.gain += garbage > s->tail / 4 ? garbage : s->tail / 4;
+    }
+    pthread_mutex_unlock(&e->commit_lock);
+    return start;
+}
+
+/* Replace the plan's segments with `output`, which may be NULL, and is removed after a failure. */
+static vel_status replace(pass *p, const space_plan *plan, step_start start, vel_segment *output) {
+    vel_engine *e = p->e;
+    vel_status status = log_sync_all(&e->log, &e->commit_lock, p->error);
+    epoch_wait();
+    throttle_note_progress(e);
+    pthread_mutex_lock(&e->commit_lock);
+    if (output) {
+        output->cleaned_stamp = start.rewinds == e->stamps.steps ? start.stamp : 0;
+        output->visited = p->scope.round;
+    }
+    if (!status) status = obsolete_add(e, plan->first, plan->end, output);
+    pthread_mutex_unlock(&e->commit_lock);
+    if (status && output) log_segment_drop(&e->log, output);
+    if (status) return status;
+    if (output) {
+        p->result->reclaimed -= (int64_t)output->allocated;
+        segment_share(output, &e->log.files);
+    }
+    return obsolete_remove(e, &p->result->reclaimed, p->error);
+}
+
+/* After a failed rewrite, keep the round from trying the same again. Returns VEL_OK if it can
+ * continue. The database is healthy without compression, so that is only postponed. */
+static vel_status skip(pass *p, const space_plan *plan, vel_segment *invalid, vel_status status) {
+    vel_engine *e = p->e;
+    bool no_space = status == VEL_E_IO && file_error_is_disk_full(p->error);
+    bool optional = plan->action == SPACE_COMPRESS && !invalid && (no_space || !p->scope.demand);
+    if (status == VEL_E_CLOSED || !(invalid || no_space || optional)) return status;
+    if (!invalid && plan->end > plan->first + 1) {
+        p->scope.one_input = true;
+        return VEL_OK;
+    }
+    pthread_mutex_lock(&e->commit_lock);
+    (invalid ? invalid : e->log.list[plan->first])->visited = p->scope.round;
+    if (invalid) {
+        invalid->corrupt = true;
+        invalid->reread_at = status == VEL_E_IO ? clock_monotonic_ns() + REREAD_DELAY : 0;
+    }
+    if (optional) e->compression_next = clock_monotonic_ns() + COMPRESS_DELAY;
+    pthread_mutex_unlock(&e->commit_lock);
+    if (!optional && !p->skipped.status) p->skipped = *p->error;
+    return VEL_OK;
+}
+
+static vel_status roll(pass *p) {
+    pthread_mutex_lock(&p->e->commit_lock);
+    log_roll(&p->e->log);
+    pthread_mutex_unlock(&p->e->commit_lock);
+    p->result->rolled = true;
+    return log_seal(&p->e->log, &p->e->commit_lock, false, p->error);
+}
+
+static vel_status take_step(pass *p, const space_plan *plan) {
+    vel_engine *e = p->e;
+    if (atomic_get_relaxed(&e->closing)) return VEL_E_CLOSED;
+    if (plan->action == SPACE_ROLL) return roll(p);
+    int64_t began = clock_monotonic_ns();
+    throttle_note_progress(e);
+    vel_status status = log_seal(&e->log, &e->commit_lock, false, p->error);
+    if (!status && atomic_get_acquire(&e->log.failed)) status = log_refuse(&e->log, p->error);
+    int fault = status ? 0 : pause_point(PAUSE_COMPACTION, e->directory->path);
+    if (fault) status = file_fail(p->error, fault, e->directory->path, "compact the log");
+    if (status) return status;
+    step_start start = step_begin(e, plan);
+    rewrite_result made = {0};
+    /* Removing the inputs repays the reserve, unless they have no garbage and do not compress. */
+    bool borrows = plan->action == SPACE_REWRITE || p->scope.demand & DEMAND_SPACE;
+    if (plan->action != SPACE_REMOVE) status = rewrite_segments(e, plan, borrows, &made, p->error);
+    if (status) return skip(p, plan, made.invalid, status);
+    if ((status = replace(p, plan, start, made.output))) return status;
+    p->result->steps++;
+    if (plan->action != SPACE_COMPRESS)
+        throttle_note_step(e, start.gain, clock_monotonic_ns() - began);
+    return VEL_OK;
+}
+
+/* --- a round ---------------------------------------------------------------------------------- */
+
+/* Yield catalog_lock, so that other threads wait for one step rather than for the entire pass. */
+static void yield_catalog_lock(vel_engine *e) {
+    if (!atomic_get_relaxed(&e->catalog_waiters)) return;
+    pthread_mutex_unlock(&e->catalog_lock);
+    for (int i = 0; i < YIELD_POLLS && atomic_get_relaxed(&e->catalog_waiters); i++)
+        usleep(YIELD_POLL_US);
+    pthread_mutex_lock(&e->catalog_lock);
+}
+
+/* Take a step for the garbage that writers have added during a long pass. */
+static vel_status step_in_newer(pass *p) {
+    survey_scope newer = {.begin = p->scope.end, .round = p->scope.round,
+                          .one_input = p->scope.one_input};
+    survey_result found;
+    vel_status status = survey_log(p->e, &newer, &found);
+    return status || !found.plan.slowdown ? status : take_step(p, &found.plan);
+}
+
+/* Give feed readers time to catch up. Those that keep the disk full are then overtaken. Returns
+ * false if the pass is to end without their segments. */
+static bool wait_for_readers(pass *p) {
+    bool has_space = p->result->reclaimed > 0 && !reserve_shortfall(&p->e->log.reserve, 0);
+    bool is_full = p->scope.demand & DEMAND_SPACE && !has_space;
+    if (!is_full && (p->scope.demand != DEMAND_ALL || p->reader_polls >= READER_POLLS))
+        return false;
+    usleep(READER_POLL_US);
+    p->scope.overtakes = ++p->reader_polls >= READER_POLLS_FULL;
+    return true;
+}
+
+/* It ends, because it rewrites each segment of its scope at most once. */
+static vel_status run_round(pass *p) {
+    vel_status status = VEL_OK;
+    survey_result found;
+    p->scope.round = ++p->e->compaction_round;
+    p->skipped.status = VEL_OK;
+    while (!status && (p->scope.demand || !p->result->steps)) {
+        if ((status = survey_log(p->e, &p->scope, &found))) break;
+        if (found.plan.action) status = take_step(p, &found.plan);
+        else if (!found.held_back || !wait_for_readers(p)) break;
+        if (!status && p->scope.demand) status = step_in_newer(p);
+        yield_catalog_lock(p->e);
+    }
+    if (!status && p->skipped.status) *p->error = p->skipped;
+    return status ? status : p->skipped.status;
+}
+
+vel_status pass_run(vel_engine *e, unsigned demand, pass_result *result, vel_error *error) {
+    pass p = {.e = e, .scope.demand = demand, .result = result, .error = error};
+    /* Do this first, so that a persistent failure here does not roll the log on every attempt. */
+    vel_status status = e->log.obsolete ? obsolete_remove(e, &result->reclaimed, error) : VEL_OK;
+    /* Sealing frees the space that was preallocated at the end of a full segment. */
+    if (!status && demand) status = log_seal(&e->log, &e->commit_lock, false, error);
+    if (status) return status;
+    /* Readers that keep up with the writers never finish the active segment. */
+    if (demand == DEMAND_ALL && (status = roll(&p))) return status;
+    p.scope.end = atomic_get_relaxed(&e->log.next_address);
+    /* The skipped segments may fit in the space that later ones have freed. */
+    for (int round = 1;; round++) {
+        int64_t before = result->reclaimed;
+        status = run_round(&p);
+        bool no_space = status == VEL_E_IO && file_error_is_disk_full(error);
+        bool helped = result->reclaimed > before && !e->log.obsolete;
+        if (!demand || !no_space || !helped || round == ROUNDS_MAX) return status;
+    }
+}

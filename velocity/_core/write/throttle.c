@@ -1,0 +1,57 @@
+/* throttle.c: see throttle.h. */
+#include "write/throttle.h"
+
+#include <unistd.h>
+
+#define MS ((int64_t)1000000)
+#define DELAY_MIN (MS / 2)
+#define DELAY_MAX (1000 * MS)
+#define POLL (10 * MS)
+#define STALLED_AFTER (2000 * MS)
+/* The speed that is assumed before the first step. It also damps that of tiny steps. */
+#define PRIOR_BYTES ((uint64_t)4 << 20)
+#define PRIOR_NS (8 * MS)
+
+/* A cluster node's writes come from threads that also keep the cluster available. */
+void throttle_set(vel_engine *e, uint32_t slowdown) {
+    if (!e->options.deterministic) atomic_set_relaxed(&e->throttle.slowdown, slowdown);
+}
+
+void throttle_note_progress(vel_engine *e) {
+    atomic_set_relaxed(&e->throttle.progress_at, clock_monotonic_ns());
+}
+
+void throttle_note_step(vel_engine *e, uint64_t bytes, int64_t ns) {
+    vel_throttle *t = &e->throttle;
+    pthread_mutex_lock(&e->commit_lock);
+    t->step_bytes = t->step_bytes / 2 + bytes;
+    t->step_ns = t->step_ns / 2 + ns;
+    pthread_mutex_unlock(&e->commit_lock);
+}
+
+static bool waiting_helps(const vel_engine *e) {
+    return throttle_is_on(e) && !atomic_get_relaxed(&e->closing) &&
+           clock_monotonic_ns() - atomic_get_relaxed(&e->throttle.progress_at) < STALLED_AFTER;
+}
+
+vel_status throttle_charge(vel_engine *e, uint64_t size, bool nonblock, int64_t *delay) {
+    engine_requires_lock(e);
+    vel_throttle *t = &e->throttle;
+    double price = (double)(t->step_ns + PRIOR_NS) / (double)(t->step_bytes + PRIOR_BYTES);
+    double share = atomic_get_relaxed(&t->slowdown) / 100.;
+    int64_t debt = t->debt + (int64_t)((double)size * price * share);
+    bool pays = debt >= DELAY_MIN && waiting_helps(e);
+    if (pays && nonblock) return VEL_BUSY;
+    *delay = pays ? debt : 0;
+    t->debt = debt < DELAY_MIN ? debt : 0;
+    return VEL_OK;
+}
+
+void throttle_sleep(vel_engine *e, int64_t delay) {
+    /* Concurrent sleeps overlap, so each must be longer for the same total rate. */
+    delay *= atomic_add_relaxed(&e->throttle.sleepers, 1) + 1;
+    int64_t left, end = clock_monotonic_ns() + (delay < DELAY_MAX ? delay : DELAY_MAX);
+    while (waiting_helps(e) && (left = end - clock_monotonic_ns()) > 0)
+        usleep((useconds_t)((left < POLL ? left : POLL) / 1000));
+    atomic_add_relaxed(&e->throttle.sleepers, -1);
+}
