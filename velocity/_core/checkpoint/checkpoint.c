@@ -42,7 +42,7 @@ bool checkpoint_is_due(const vel_engine *e) {
 
 /* --- flushing --------------------------------------------------------------------------------- */
 
-static run_info next_run(vel_engine *e, uint32_t group) {
+run_info checkpoint_next_run(vel_engine *e, uint32_t group) {
     uint64_t id = atomic_add_relaxed(&e->keyspaces.next_run, 1);
     uint64_t salt = xxh3_64(e->uuid, sizeof e->uuid, id ^ (uint64_t)clock_wall_ns());
     return (run_info){.id = id, .salt = salt, .group = group};
@@ -51,12 +51,11 @@ static run_info next_run(vel_engine *e, uint32_t group) {
 static vel_status write_runs(vel_engine *e, const vel_write_buffer *j, vel_run *out[RUN_GROUPS],
                              vel_error *error) {
     run_info infos[RUN_GROUPS];
-    for (uint32_t group = 0; group < RUN_GROUPS; group++) infos[group] = next_run(e, group);
+    for (uint32_t group = 0; group < RUN_GROUPS; group++) infos[group] = checkpoint_next_run(e, group);
     return runs_flush(j, e->directory, infos, out, error);
 }
 
-/* Mark the runs as unusable: the next open must rebuild the trees from the documents. */
-static void mark_lost(vel_engine *e, const vel_error *error) {
+void checkpoint_mark_lost(vel_engine *e, const vel_error *error) {
     engine_requires_lock(e);
     atomic_set_relaxed(&e->keyspaces.lost, true);
     snprintf(e->keyspaces.text, sizeof e->keyspaces.text, "%.300s", error->what);
@@ -146,7 +145,7 @@ static void flush_write(vel_engine *e, flush *f) {
 static void flush_end(vel_engine *e, flush *f) {
     engine_requires_lock(e);
     immutable_buffer flushed = {0};
-    if (f->status < 0) mark_lost(e, &f->error);
+    if (f->status < 0) checkpoint_mark_lost(e, &f->error);
     pthread_mutex_lock(&e->keyspaces.lock);
     for (uint32_t group = 0; group < RUN_GROUPS; group++)
         if (f->runs[group])

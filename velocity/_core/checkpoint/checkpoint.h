@@ -40,6 +40,11 @@ void checkpoint_relieve_stall(vel_engine *e);
 /* Flush the write buffer to runs. A failure is recorded, and the next open then finds no runs.
  * Requires: commit_lock. */
 void checkpoint_flush(vel_engine *e);
+/* Assign the id and the salt of a new run. */
+run_info checkpoint_next_run(vel_engine *e, uint32_t group);
+/* Mark the runs as unusable: the next open must rebuild the trees from the documents. Requires:
+ * commit_lock. */
+void checkpoint_mark_lost(vel_engine *e, const vel_error *error);
 /* Flush the write buffer and store the run manifest, so that recovery after a crash has only a
  * short log tail to replay. Requires: checkpoint_lock. */
 void checkpoint_take(vel_engine *e);

@@ -92,7 +92,7 @@ static vel_status merge_picked(vel_engine *e, uint32_t group, const uint32_t bus
     memcpy(j.busy, busy, sizeof j.busy);
     j.busy[group] = pick->to;
     error_begin(error);
-    const run_info info = next_run(e, group);
+    const run_info info = checkpoint_next_run(e, group);
     const merge_callbacks callbacks = {keyspace_exists, should_continue, &j};
     vel_status status = list_keyspaces(&j);
     if (!status) status = runs_merge(runs, e->directory, pick, &info, &callbacks, error);
@@ -102,7 +102,7 @@ static vel_status merge_picked(vel_engine *e, uint32_t group, const uint32_t bus
     if (file_error_is_disk_full(error) && atomic_get_relaxed(&runs->count) <= RUNS_MAX / 2)
         return status;
     pthread_mutex_lock(&e->commit_lock);
-    mark_lost(e, error);
+    checkpoint_mark_lost(e, error);
     pthread_mutex_unlock(&e->commit_lock);
     return status;
 }
