@@ -26,8 +26,8 @@ def segment_size_set():
 def compact_in_background(db):
     """Trigger a background pass, which is less thorough than compact()."""
     garbage = db.create_collection("garbage")
-    for size in (2 << 20, 2 << 20, 0):
-        garbage.put("replaced", {"data": bytes(size)})
+    for _ in range(200):
+        garbage.put("replaced", {"data": bytes(10_000)})
     with shifted_clock(db) as clock:
         eventually(lambda: clock.advance() or db.stats().garbage_bytes < 1_500_000)
 

@@ -80,6 +80,14 @@ bool compaction_review(vel_engine *e) {
     return found.postponed;
 }
 
+void compaction_free_buffer(vel_engine *e) {
+    pthread_mutex_lock(&e->compaction_lock);
+    bool is_pooled = e->compaction_buffer.capacity >= BUFFER_LARGE;
+    buffer_free(&e->compaction_buffer);
+    pthread_mutex_unlock(&e->compaction_lock);
+    if (is_pooled) background_wake_flusher(e);  /* which trims the pool */
+}
+
 /* Sessions that are too short to finish a pass can leave very many files; merge them right away. */
 void compaction_begin(vel_engine *e) {
     survey_result found;
@@ -89,6 +97,7 @@ void compaction_begin(vel_engine *e) {
     /* A failure is recorded for the health check. */
     while (!survey_log(e, &(survey_scope){0}, &found) && found.plan.mergeable > MERGES_AT_OPEN)
         if (compaction_run(e, 0, &result, &error) || !result.steps) break;
+    compaction_free_buffer(e);
     atomic_set_release(&e->compacts, true);
     if (compaction_review(e)) background_wake_flusher(e);
 }
@@ -143,6 +152,7 @@ vel_status engine_compact(vel_engine *e, uint64_t *reclaimed, vel_error *error) 
     reap_all(e, error);
     status = compaction_run(e, DEMAND_ALL, &result, error);
     *reclaimed = (uint64_t)result.reclaimed;
+    compaction_free_buffer(e);
     if (!status) status = checkpoint_purge(e, error);
     engine_leave(e);
     return status;

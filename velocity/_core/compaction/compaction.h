@@ -16,6 +16,8 @@ vel_status compaction_run(vel_engine *e, unsigned demand, pass_result *result, v
 /* Set the throttle, and wake the compactor if a step is due. Returns whether to call it again
  * later, even if nothing is written. */
 bool compaction_review(vel_engine *e);
+/* Free the buffer that passes keep, because faulting it in costs as much as filling it. */
+void compaction_free_buffer(vel_engine *e);
 
 /* Call right after the engine is opened. */
 void compaction_begin(vel_engine *e);

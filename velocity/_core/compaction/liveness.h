@@ -20,6 +20,11 @@ typedef struct {
 /* Add the puts of a group that the hash tables do not show to be dead, and flag them in `added`.
  * Returns VEL_OK or VEL_E_NOMEM. */
 vel_status liveness_add(liveness *l, const op_group *group, bool added[OP_GROUP_MAX]);
+/* If all added puts are known to be live, forget them and return true. */
+VEL_INLINE bool liveness_forget_resolved(liveness *l) {
+    if (!l->unresolved.size) l->addresses.size = 0;
+    return !l->unresolved.size;
+}
 /* Determine the liveness of all added puts. Returns VEL_OK or VEL_E_*. */
 vel_status liveness_resolve(liveness *l, vel_error *error);
 VEL_INLINE bool liveness_is_live(const liveness *l, size_t number) {

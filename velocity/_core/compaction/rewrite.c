@@ -18,8 +18,8 @@ typedef struct {
     const space_plan *plan;
     vel_segment *out;
     vel_buffer bytes;   /* the output */
-    uint32_t ops;       /* its sealed operations */
     uint64_t next;      /* the address after its last operation */
+    struct { uint64_t size, next; uint32_t ops; } sealed;  /* the part that is final */
     vel_error *error;
 } rewrite;
 
@@ -60,10 +60,10 @@ static vel_status append_group(rewrite *w, const op_group *group, liveness *puts
     return status;
 }
 
-/* Remove the dead puts from `offset` on, where the next address was `next`. This works in place:
- * a new OP_SKIP follows a removed operation, which is at least as large. */
-static void remove_dead(rewrite *w, const liveness *puts, uint64_t offset, uint64_t next) {
-    uint64_t end = w->bytes.size;
+/* Remove the dead puts after the sealed part. This works in place: a new OP_SKIP follows a removed
+ * operation, which is at least as large. */
+static void remove_dead(rewrite *w, const liveness *puts) {
+    uint64_t offset = w->sealed.size, next = w->sealed.next, end = w->bytes.size;
     size_t number = 0;
     w->bytes.size = offset;
     w->next = next;
@@ -75,12 +75,15 @@ static void remove_dead(rewrite *w, const liveness *puts, uint64_t offset, uint6
     }
 }
 
-static void seal_operations(rewrite *w, uint64_t offset) {
+static void seal_operations(rewrite *w) {
     vel_segment *s = w->out;
+    uint64_t offset = w->sealed.size;
+    w->sealed.size = w->bytes.size;
+    w->sealed.next = w->next;
     for (segment_op op; offset < w->bytes.size; offset += op.size) {
         op_reseal(w->bytes.data + offset, s->salt);
         op_view(w->bytes.data + offset, &op);
-        w->ops++;
+        w->sealed.ops++;
         if (op.kind == OP_SKIP) continue;
         if (op.kind == OP_PUT) s->put_bytes += class_size(size_class(op.size));
         else s->tombstone_bytes += op.size;
@@ -92,15 +95,15 @@ static vel_status copy_input(rewrite *w, vel_segment *input) {
     segment_reader reader = segment_reader_of(input);
     liveness puts = {.e = w->e};
     op_group group;
-    uint64_t offset = w->bytes.size, next = w->next;
     vel_status status = VEL_OK;
     while (!status && !(status = segment_reader_next(&reader, &group, w->error))) {
         throttle_note_progress(w->e);
         status = atomic_get_relaxed(&w->e->closing) ? VEL_E_CLOSED : append_group(w, &group, &puts);
+        if (liveness_forget_resolved(&puts)) seal_operations(w);  /* while they are cached */
     }
     if (status == VEL_END) status = liveness_resolve(&puts, w->error);
-    if (!status && puts.unresolved.size) remove_dead(w, &puts, offset, next);
-    if (!status) seal_operations(w, offset);
+    if (!status) remove_dead(w, &puts);
+    if (!status) seal_operations(w);
     if (reader.seq) w->out->last_seq = reader.seq;
     liveness_free(&puts);
     segment_reader_close(&reader);
@@ -113,11 +116,11 @@ static vel_status output_begin(rewrite *w) {
     s->fd = -1;
     s->kind = SEGMENT_SPARSE;
     s->base_seq = first->base_seq;
-    s->first = w->next = first->first;
+    s->first = w->next = w->sealed.next = first->first;
     vel_status status = random_bytes(&s->salt, sizeof s->salt, w->error);
     s->salt = w->plan->compress ? s->salt | 1 : s->salt & ~SALT_COMPRESSED;
     if (!status) status = buffer_reserve(&w->bytes, OPS_BEGIN);
-    if (!status) w->bytes.size = OPS_BEGIN;
+    if (!status) w->bytes.size = w->sealed.size = OPS_BEGIN;
     return status;
 }
 
@@ -132,7 +135,7 @@ static vel_status output_end(rewrite *w) {
     segment_header_write(w->bytes.data, &h);
     s->tail = s->synced = w->bytes.size;
     frame_seal(w->bytes.data + SEGMENT_HEADER_SIZE, (uint32_t)(s->tail - SEGMENT_HEADER_SIZE),
-               s->last_seq, w->ops, 0, s->salt);
+               s->last_seq, w->sealed.ops, 0, s->salt);
     vel_status status = compressed_convert(&w->bytes, s->first, s->salt, w->plan->compress);
     s->allocated = w->bytes.size;
     return status;
@@ -170,16 +173,18 @@ vel_status rewrite_segments(vel_engine *e, const space_plan *plan, bool borrows,
     rewrite w = {.e = e, .plan = plan, .out = calloc(1, sizeof *w.out), .error = error};
     *result = (rewrite_result){0};
     if (!w.out) return VEL_E_NOMEM;
+    w.bytes = e->compaction_buffer;
+    w.bytes.size = 0;
     vel_status status = output_begin(&w);
     for (uint32_t i = plan->first; !status && i < plan->end; i++) {
         vel_segment *input = input_at(e, i);
         status = copy_input(&w, input);
         if (status == VEL_E_IO || status == VEL_E_CORRUPT) result->invalid = input;
     }
-    if (!status && w.ops) status = output_end(&w);
-    if (!status && w.ops) status = output_store(&w, borrows);
-    if (!status && w.ops) result->output = w.out;
+    if (!status && w.sealed.ops) status = output_end(&w);
+    if (!status && w.sealed.ops) status = output_store(&w, borrows);
+    if (!status && w.sealed.ops) result->output = w.out;
     else log_segment_drop(&e->log, w.out);
-    buffer_free(&w.bytes);
+    e->compaction_buffer = w.bytes;
     return status;
 }

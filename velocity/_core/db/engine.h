@@ -157,6 +157,7 @@ struct vel_engine {
     unsigned space_demand;              /* for the next pass (log/space_policy.h); wake_lock */
     bool compacts;                      /* atomic: background compaction may begin */
     uint64_t compaction_round;          /* counts the rounds of all passes; compaction_lock */
+    vel_buffer compaction_buffer;       /* for outputs, kept between steps; compaction_lock */
     int64_t compression_next;           /* ns: the end of its backoff; commit_lock */
     int64_t retry_at;                   /* ns: see background_retry_later; 0: none; wake_lock */
     uint64_t passes_begun, passes_ended, reclaim_count;  /* of compaction; wake_lock */

@@ -17,6 +17,7 @@
 #define REAP_CHECK_MAX ((int64_t)1000000000)
 #define TRIM_AFTER ((int64_t)1000000000)    /* ns */
 #define REVIEW_AFTER ((int64_t)5000000000)  /* ns, while compaction has postponed work */
+#define BUFFER_IDLE ((int64_t)3000000000)   /* ns without a pass */
 #define PAUSE_MAX ((int64_t)250000000)      /* ns; see compactor_pause */
 #define PAUSE_FACTOR 8
 
@@ -111,6 +112,14 @@ static void compactor_pause(vel_engine *e, int64_t took) {
     pthread_mutex_unlock(&e->wake_lock);
 }
 
+/* Returns whether a pass is requested before the timeout or shutdown. Requires wake_lock. */
+static bool compactor_wait(vel_engine *e, int64_t timeout) {
+    int64_t left, end = clock_monotonic_ns() + timeout;
+    while (!e->stop && !e->compaction_requested && (left = end - clock_monotonic_ns()) > 0)
+        cond_wait_ns(&e->compactor_wake, &e->wake_lock, left);
+    return !e->stop && e->compaction_requested;
+}
+
 static void *compactor_main(void *argument) {
     platform_name_thread("vel-compact");
     vel_engine *e = argument;
@@ -118,6 +127,11 @@ static void *compactor_main(void *argument) {
     pass_result result;
     for (;;) {
         pthread_mutex_lock(&e->wake_lock);
+        if (!compactor_wait(e, BUFFER_IDLE)) {
+            pthread_mutex_unlock(&e->wake_lock);
+            compaction_free_buffer(e);
+            pthread_mutex_lock(&e->wake_lock);
+        }
         while (!e->stop && !e->compaction_requested)
             pthread_cond_wait(&e->compactor_wake, &e->wake_lock);
         e->compaction_requested = false;

@@ -9,6 +9,7 @@
 #include "platform/entropy.h"
 
 #define FILL_STEP ((uint64_t)256 << 10)
+#define FILL_PART ((uint64_t)1 << 20)
 #define PAGE LOG_PAGE
 #define FILL_CHUNK_LARGE ((uint32_t)64 << 10)
 #define HEADROOM_MAX ((uint64_t)256 << 10)
@@ -301,28 +302,41 @@ uint64_t log_take_id(vel_log *log, pthread_mutex_t *commit_lock) {
     return next_remove(log, commit_lock, 1);
 }
 
-/* Grow the active segment's file. `s` is a private copy of the segment, with the same
- * descriptor. */
-static bool preallocate_active(vel_log *log, vel_segment *s, uint64_t size, uint64_t left,
-                               uint32_t chunk) {
-    uint64_t end = s->ready + size;
-    if (end > s->map_size) end = s->map_size;
+/* The bytes to add, with the results of `headroom` and `fill_chunk`. */
+typedef struct { uint64_t size, left; uint32_t chunk; } preallocation;
+
+/* Grow the file of the active segment `s` through a private copy, which has the same descriptor.
+ * Writers get the space in parts, so that they rarely run out and wait for all of it. */
+static bool preallocate_active(vel_log *log, pthread_mutex_t *commit_lock, vel_segment *s,
+                               vel_segment *copy, preallocation p) {
+    uint64_t end = copy->ready + p.size;
+    if (end > copy->map_size) end = copy->map_size;
     end &= ~(PAGE - 1);
-    if (end > s->allocated && segment_allocate(log, s, end, left, NULL)) return false;
-    return s->ready >= end || !segment_zero_fill(s, end, chunk, NULL);
+    if (end > copy->allocated && segment_allocate(log, copy, end, p.left, NULL)) return false;
+    while (copy->ready < end) {
+        uint64_t part = end - copy->ready < FILL_PART ? end : copy->ready + FILL_PART;
+        if (segment_zero_fill(copy, part, p.chunk, NULL)) return false;
+        pthread_mutex_lock(commit_lock);
+        s->allocated = copy->allocated;
+        s->ready = copy->ready;
+        s->chunk = copy->chunk;
+        if (s->ready < end) log->prealloc_requested = s->ready;
+        pthread_mutex_unlock(commit_lock);
+    }
+    return true;
 }
 
-static void preallocate_next(vel_log *log, pthread_mutex_t *commit_lock, uint64_t size,
-                             uint64_t left, uint32_t chunk) {
+static void preallocate_next(vel_log *log, pthread_mutex_t *commit_lock, preallocation p) {
     vel_segment *next = NULL;
     pthread_mutex_lock(commit_lock);
     bool needed = !log->prealloc_id && log->active;
     uint64_t id = log->next_id, map_size = log_segment_size(log);
-    if (size > map_size) size = map_size;
+    uint64_t size = p.size < map_size ? p.size : map_size;
+    if (size > 2 * FILL_PART) size = 2 * FILL_PART;
     if (needed) log->prealloc_id = log->next_id++;
     pthread_mutex_unlock(commit_lock);
     if (!needed) return;
-    bool made = !segment_create(log, id, map_size, size & ~(PAGE - 1), left, chunk, &next, NULL);
+    bool made = !segment_create(log, id, map_size, size & ~(PAGE - 1), p.left, p.chunk, &next, NULL);
     pthread_mutex_lock(commit_lock);
     log->next = next;
     if (!made) log->prealloc_id = 0;
@@ -367,8 +381,7 @@ void log_preallocate(vel_log *log, pthread_mutex_t *commit_lock) {
     pthread_mutex_lock(&log->prealloc_lock);
     pthread_mutex_lock(commit_lock);
     vel_segment *s = log->active, copy;
-    uint64_t size = s ? log_prealloc_size(log) : 0, left = headroom(log);
-    uint32_t chunk = fill_chunk(log);
+    preallocation p = {s ? log_prealloc_size(log) : 0, headroom(log), fill_chunk(log)};
     if (s) {  /* do not copy `synced`, which belongs to the sync leader */
         copy = (vel_segment){.fd = s->fd, .map_size = s->map_size, .allocated = s->allocated,
                              .ready = s->ready, .chunk = s->chunk};
@@ -376,15 +389,8 @@ void log_preallocate(vel_log *log, pthread_mutex_t *commit_lock) {
     }
     pthread_mutex_unlock(commit_lock);
     /* prealloc_lock prevents other threads from sealing the segment or growing its file. */
-    if (size && !atomic_get_acquire(&log->failed) &&
-        preallocate_active(log, &copy, size, left, chunk)) {
-        pthread_mutex_lock(commit_lock);
-        s->allocated = copy.allocated;
-        s->ready = copy.ready;
-        s->chunk = copy.chunk;
-        pthread_mutex_unlock(commit_lock);
-        if (copy.map_size - copy.ready < PAGE)
-            preallocate_next(log, commit_lock, size, left, chunk);
-    }
+    bool grown = p.size && !atomic_get_acquire(&log->failed) &&
+                 preallocate_active(log, commit_lock, s, &copy, p);
+    if (grown && copy.map_size - copy.ready < PAGE) preallocate_next(log, commit_lock, p);
     pthread_mutex_unlock(&log->prealloc_lock);
 }

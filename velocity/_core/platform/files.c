@@ -31,8 +31,15 @@ int platform_sync_directory(int fd) { return fsync(fd); }
 int platform_flush_mapping(void *map, size_t size) { return 0; }
 
 /* This is fdatasync for a range (vfs_fsync_range in mm/msync.c). sync_file_range is no substitute:
- * it neither writes metadata nor flushes the drive's cache. */
-int platform_sync_mapping(int fd, void *map, size_t size) { return msync(map, size, MS_SYNC); }
+ * it neither writes metadata nor flushes the drive's cache.
+ *
+ * Writeback write-protects the pages one by one, each time interrupting the writer's CPU. Unmapping
+ * them first does that once. The pages of a shared mapping stay in the page cache, and dirty. */
+int platform_sync_mapping(int fd, void *map, size_t size) {
+    const size_t large_page = 64 << 10;
+    (void)madvise(map, size & ~(large_page - 1), MADV_DONTNEED);
+    return msync(map, size, MS_SYNC);
+}
 
 int platform_allocate(int fd, uint64_t offset, uint64_t size, uint64_t old_size) {
     return fallocate(fd, 0, (off_t)offset, (off_t)size);
