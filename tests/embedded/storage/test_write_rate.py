@@ -58,6 +58,16 @@ def test_writers_are_slowed_down_to_the_speed_of_compaction(pages, threads):
         assert max(peaks) < 260 * MIB
 
 
+def test_a_writer_that_is_faster_than_the_disk_is_slowed_down(tmp_path):
+    engine.file_watch(lambda *_: time.sleep(0.02), "sync")
+    try:
+        with velocity.open(tmp_path, history_size=0) as db:
+            db.create_collection("pages")
+            assert overwrite(db, 800) < 400 * MIB
+    finally:
+        engine.file_watch(None)
+
+
 def test_writers_do_not_wait_for_a_compactor_that_hangs(pages):
     with paused("compaction") as compacting:
         assert overwrite(pages, 400) > 400 * MIB

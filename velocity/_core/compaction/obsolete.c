@@ -4,6 +4,7 @@
 #include "checkpoint/checkpoint.h"
 #include "db/wake.h"
 #include "ddl/catalog_change.h"
+#include "write/throttle.h"
 
 vel_status obsolete_add(vel_engine *e, uint32_t from, uint32_t to, vel_segment *with) {
     engine_requires_lock(e);
@@ -33,9 +34,11 @@ vel_status obsolete_add(vel_engine *e, uint32_t from, uint32_t to, vel_segment *
 }
 
 vel_status obsolete_remove(vel_engine *e, int64_t *reclaimed, vel_error *error) {
+    throttle_await_syncs(e, true);
     checkpoint_await_manifest(e);
     log_end_deferral(&e->log, &e->commit_lock);
     vel_status status = catalog_sync_and_store(e, false, error);
+    throttle_await_syncs(e, false);
     if (status) return status;
     pthread_mutex_lock(&e->commit_lock);
     vel_log_map *maps = log_take_old_maps(&e->log);

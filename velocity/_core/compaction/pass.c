@@ -45,6 +45,7 @@ typedef struct {
     int64_t stamp;      /* the records that died up to this timestamp are known to be dead */
     uint64_t rewinds;
     uint64_t gain;      /* the bytes that the step counts as reclaiming, for the throttle */
+    bool sealed;        /* all inputs are */
 } step_start;
 
 static step_start step_begin(vel_engine *e, const space_plan *plan) {
@@ -57,6 +58,7 @@ static step_start step_begin(vel_engine *e, const space_plan *plan) {
     for (uint32_t i = plan->first; i < plan->end; i++) {
         const vel_segment *s = e->log.list[i];
         uint64_t garbage = s->put_bytes - s->live_bytes + s->tombstone_bytes;
+        start.sealed = s->sealed;
         start.gain += garbage > s->tail / 4 ? garbage : s->tail / 4;
     }
     pthread_mutex_unlock(&e->commit_lock);
@@ -66,9 +68,10 @@ static step_start step_begin(vel_engine *e, const space_plan *plan) {
 /* Replace the plan's segments with `output`, which may be NULL, and is removed after a failure. */
 static vel_status replace(pass *p, const space_plan *plan, step_start start, vel_segment *output) {
     vel_engine *e = p->e;
+    throttle_await_syncs(e, true);
     vel_status status = log_sync_all(&e->log, &e->commit_lock, p->error);
+    throttle_await_syncs(e, false);
     epoch_wait();
-    throttle_note_progress(e);
     pthread_mutex_lock(&e->commit_lock);
     if (output) {
         output->cleaned_stamp = start.rewinds == e->stamps.steps ? start.stamp : 0;
@@ -116,28 +119,32 @@ static vel_status roll(pass *p) {
     return log_seal(&p->e->log, &p->e->commit_lock, false, p->error);
 }
 
-static vel_status take_step(pass *p, const space_plan *plan) {
+static vel_status compact_inputs(pass *p, const space_plan *plan, step_start start) {
     vel_engine *e = p->e;
-    if (atomic_get_relaxed(&e->closing)) return VEL_E_CLOSED;
-    if (plan->action == SPACE_ROLL) return roll(p);
-    int64_t began = clock_monotonic_ns();
-    throttle_note_progress(e);
-    vel_status status = log_seal(&e->log, &e->commit_lock, false, p->error);
+    throttle_await_syncs(e, true);
+    vel_status status = start.sealed ? VEL_OK : log_seal(&e->log, &e->commit_lock, false, p->error);
+    throttle_await_syncs(e, false);
     if (!status && atomic_get_acquire(&e->log.failed)) status = log_refuse(&e->log, p->error);
     int fault = status ? 0 : pause_point(PAUSE_COMPACTION, e->directory->path);
     if (fault) status = file_fail(p->error, fault, e->directory->path, "compact the log");
     if (status) return status;
-    step_start start = step_begin(e, plan);
     rewrite_result made = {0};
     /* Removing the inputs repays the reserve, unless they have no garbage and do not compress. */
     bool borrows = plan->action == SPACE_REWRITE || p->scope.demand & DEMAND_SPACE;
     if (plan->action != SPACE_REMOVE) status = rewrite_segments(e, plan, borrows, &made, p->error);
     if (status) return skip(p, plan, made.invalid, status);
-    if ((status = replace(p, plan, start, made.output))) return status;
-    p->result->steps++;
-    if (plan->action != SPACE_COMPRESS)
-        throttle_note_step(e, start.gain, clock_monotonic_ns() - began);
-    return VEL_OK;
+    if (!(status = replace(p, plan, start, made.output))) p->result->steps++;
+    return status;
+}
+
+static vel_status take_step(pass *p, const space_plan *plan) {
+    if (atomic_get_relaxed(&p->e->closing)) return VEL_E_CLOSED;
+    if (plan->action == SPACE_ROLL) return roll(p);
+    step_start start = step_begin(p->e, plan);
+    throttle_begin_step(p->e);
+    vel_status status = compact_inputs(p, plan, start);
+    throttle_end_step(p->e, plan->action == SPACE_COMPRESS ? 0 : start.gain);
+    return status;
 }
 
 /* --- a round ---------------------------------------------------------------------------------- */

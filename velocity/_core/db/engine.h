@@ -74,6 +74,8 @@ typedef struct {
 typedef struct {
     uint32_t slowdown, sleepers;  /* atomic */
     int64_t progress_at;          /* atomic: when compaction was last at work, in monotonic ns */
+    int64_t step_began;           /* atomic: likewise; 0 between steps */
+    bool awaits_syncs;            /* atomic: the step depends on syncs of the log */
     int64_t debt;                 /* ns; commit_lock */
     uint64_t step_bytes;          /* decaying sums over the steps of compaction; commit_lock */
     int64_t step_ns;

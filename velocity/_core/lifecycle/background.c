@@ -199,11 +199,14 @@ static bool preallocator_wait(vel_engine *e) {
     }
 }
 
+static void start_requested(vel_engine *e);
+
 static void *preallocator_main(void *argument) {
     platform_name_thread("vel-preallocate");
     vel_engine *e = argument;
     for (;;) {
         pthread_mutex_lock(&e->wake_lock);
+        start_requested(e);  /* the flusher may be in a long sync */
         bool retries = preallocator_wait(e), preallocates = e->preallocation_requested;
         bool stop = e->stop;
         if (retries) e->retry_at = 0;
@@ -335,7 +338,7 @@ vel_status background_start(vel_engine *e, vel_error *error) {
 void background_stop(vel_engine *e) {
     if (!e->threads_started) return;
     stop_threads(e);
-    pthread_join(e->flusher, NULL);  /* only the flusher starts the other threads */
+    pthread_join(e->flusher, NULL);
     if (e->compactor_started) pthread_join(e->compactor, NULL);
     if (e->preallocator_started) pthread_join(e->preallocator, NULL);
     if (e->checkpointer_started) pthread_join(e->checkpointer, NULL);

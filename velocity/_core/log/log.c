@@ -286,6 +286,7 @@ static vel_status sync_unsealed(vel_log *log, pthread_mutex_t *commit_lock, vel_
         if (log->writers_wait) status = file_sync_mapped(s->fd, s->path, s->map, tails[i], error);
         else status = file_sync_prefix(s->fd, s->path, s->map, tails[i], error);
         if (!status) status = check_linked(s, error);
+        atomic_set_relaxed(&log->synced_at, clock_monotonic_ns());
     }
     if (!status && count) status = manifest_check_exists(log->directory, error);
     /* After the sync, so that any successor reads these frames. It also explains a failure. */
@@ -357,10 +358,11 @@ void log_retry_listing(vel_log *log, pthread_mutex_t *commit_lock) {
 vel_status log_seal(vel_log *log, pthread_mutex_t *commit_lock, bool all, vel_error *error) {
     vel_status status = VEL_OK;
     sync_queue_enter(&log->syncs, UINT64_MAX, &log->durable_seq, &log->failed);
+    uint64_t end = atomic_get_relaxed(&log->next_address);  /* writers may outrun the disk */
     for (;;) {
         vel_segment *s = NULL;
         pthread_mutex_lock(commit_lock);
-        for (uint32_t i = 0; i < log->count && !s; i++)
+        for (uint32_t i = 0; i < log->count && log->list[i]->first < end && !s; i++)
             if (!log->list[i]->sealed && (all || log->list[i] != log->active)) s = log->list[i];
         if (s == log->active) log->active = NULL;
         pthread_mutex_unlock(commit_lock);
@@ -375,15 +377,16 @@ vel_status log_seal(vel_log *log, pthread_mutex_t *commit_lock, bool all, vel_er
             record_sync_result(log, commit_lock, status, error);
             break;
         }
+        segment_share(s, &log->files);
         pthread_mutex_lock(commit_lock);
         uint8_t *map = s->map;
+        uint64_t map_size = s->map_size;
         s->map = NULL;
         if (truncated) s->allocated = s->tail;
         s->sealed = true;
         atomic_add_relaxed(&log->seal_count, 1);
         pthread_mutex_unlock(commit_lock);
-        file_unmap(map, s->map_size);
-        segment_share(s, &log->files);
+        file_unmap(map, map_size);  /* compaction may have freed the segment by now */
         log_fit_reserve(log, commit_lock);
     }
     sync_queue_leave(&log->syncs, &log->durable_seq, &log->failed);

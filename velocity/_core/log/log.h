@@ -80,6 +80,7 @@ typedef struct vel_log {
     bool native_types;        /* files have the formats for native types; atomic, never cleared */
     uint64_t compressed_end;  /* compressed segments lie below this address; commit_lock */
     vel_sync_queue syncs;     /* selects the sync leader, which also seals */
+    int64_t synced_at;        /* atomic: when a segment was last synced, in monotonic ns */
     vel_histogram sync_times; /* sync latencies */
     /* Atomic. 1: the failed state, entered after an I/O error that may have lost acknowledged data;
      * the log is read-only until reopened. Or LOG_READ_ONLY. */

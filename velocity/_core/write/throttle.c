@@ -9,8 +9,8 @@
 #define POLL (10 * MS)
 #define STALLED_AFTER (2000 * MS)
 /* The speed that is assumed before the first step. It also damps that of tiny steps. */
-#define PRIOR_BYTES ((uint64_t)4 << 20)
-#define PRIOR_NS (8 * MS)
+#define PRIOR_BYTES ((uint64_t)16 << 20)
+#define PRIOR_NS (16 * MS)
 
 /* A cluster node's writes come from threads that also keep the cluster available. */
 void throttle_set(vel_engine *e, uint32_t slowdown) {
@@ -21,23 +21,45 @@ void throttle_note_progress(vel_engine *e) {
     atomic_set_relaxed(&e->throttle.progress_at, clock_monotonic_ns());
 }
 
-void throttle_note_step(vel_engine *e, uint64_t bytes, int64_t ns) {
+void throttle_await_syncs(vel_engine *e, bool awaits) {
+    throttle_note_progress(e);
+    atomic_set_relaxed(&e->throttle.awaits_syncs, awaits);
+}
+
+void throttle_begin_step(vel_engine *e) {
+    throttle_note_progress(e);
+    atomic_set_relaxed(&e->throttle.step_began, clock_monotonic_ns());
+}
+
+/* The running step counts too, since it takes the longer the more is written meanwhile. */
+static int64_t time_of_steps(const vel_throttle *t) {
+    int64_t began = atomic_get_relaxed(&t->step_began);
+    return t->step_ns + (began ? clock_monotonic_ns() - began : 0);
+}
+
+void throttle_end_step(vel_engine *e, uint64_t bytes) {
     vel_throttle *t = &e->throttle;
     pthread_mutex_lock(&e->commit_lock);
-    t->step_bytes = t->step_bytes / 2 + bytes;
-    t->step_ns = t->step_ns / 2 + ns;
+    if (bytes) {
+        t->step_bytes = (t->step_bytes + bytes) / 4 * 3;
+        t->step_ns = time_of_steps(t) / 4 * 3;
+    }
+    atomic_set_relaxed(&t->step_began, 0);
     pthread_mutex_unlock(&e->commit_lock);
 }
 
 static bool waiting_helps(const vel_engine *e) {
-    return throttle_is_on(e) && !atomic_get_relaxed(&e->closing) &&
-           clock_monotonic_ns() - atomic_get_relaxed(&e->throttle.progress_at) < STALLED_AFTER;
+    const vel_throttle *t = &e->throttle;
+    int64_t recent = clock_monotonic_ns() - STALLED_AFTER;
+    if (!throttle_is_on(e) || atomic_get_relaxed(&e->closing)) return false;
+    return atomic_get_relaxed(&t->progress_at) > recent ||
+           (atomic_get_relaxed(&t->awaits_syncs) && atomic_get_relaxed(&e->log.synced_at) > recent);
 }
 
 vel_status throttle_charge(vel_engine *e, uint64_t size, bool nonblock, int64_t *delay) {
     engine_requires_lock(e);
     vel_throttle *t = &e->throttle;
-    double price = (double)(t->step_ns + PRIOR_NS) / (double)(t->step_bytes + PRIOR_BYTES);
+    double price = (double)(time_of_steps(t) + PRIOR_NS) / (double)(t->step_bytes + PRIOR_BYTES);
     double share = atomic_get_relaxed(&t->slowdown) / 100.;
     int64_t debt = t->debt + (int64_t)((double)size * price * share);
     bool pays = debt >= DELAY_MIN && waiting_helps(e);

@@ -17,8 +17,11 @@ VEL_INLINE bool throttle_is_on(const vel_engine *e) {
 /* Set the `slowdown` of a space_plan. */
 void throttle_set(vel_engine *e, uint32_t slowdown);
 void throttle_note_progress(vel_engine *e);
-/* Record that compaction has reclaimed `bytes` in `ns`. */
-void throttle_note_step(vel_engine *e, uint64_t bytes, int64_t ns);
+/* Call before and after a step of compaction, which has reclaimed `bytes` unless that is 0. */
+void throttle_begin_step(vel_engine *e);
+void throttle_end_step(vel_engine *e, uint64_t bytes);
+/* While this is set, each synced segment of the log counts as progress. */
+void throttle_await_syncs(vel_engine *e, bool awaits);
 
 /* Charge a frame of `size` bytes, and set *delay to the ns that its writer owes. Returns VEL_OK, or
  * with `nonblock` VEL_BUSY instead of a delay. Requires: commit_lock. */
