@@ -51,7 +51,8 @@ run_info checkpoint_next_run(vel_engine *e, uint32_t group) {
 static vel_status write_runs(vel_engine *e, const vel_write_buffer *j, vel_run *out[RUN_GROUPS],
                              vel_error *error) {
     run_info infos[RUN_GROUPS];
-    for (uint32_t group = 0; group < RUN_GROUPS; group++) infos[group] = checkpoint_next_run(e, group);
+    for (uint32_t group = 0; group < RUN_GROUPS; group++)
+        infos[group] = checkpoint_next_run(e, group);
     return runs_flush(j, e->directory, infos, out, error);
 }
 

@@ -38,7 +38,8 @@ static void record_pass(vel_engine *e, uint64_t reclaimed, vel_status status,
     e->compaction_next = clock_monotonic_ns() + e->compaction_delay;
     e->compaction_unfinished = status && status != VEL_E_CLOSED;
     if (e->compaction_unfinished) background_retry_later(e);
-    if (e->compaction_unfinished) snprintf(text, size, "%.250s", error->what);
+    if (e->compaction_unfinished && !(corrupt && status == VEL_E_CORRUPT))
+        snprintf(text, size, "%.250s", error->what);
     else if (corrupt && corrupt->reread_at)
         snprintf(text, size, "cannot read %.200s", corrupt->path);
     else if (corrupt) snprintf(text, size, "corrupt log data in %.200s", corrupt->path);

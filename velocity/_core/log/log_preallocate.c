@@ -336,7 +336,8 @@ static void preallocate_next(vel_log *log, pthread_mutex_t *commit_lock, preallo
     if (needed) log->prealloc_id = log->next_id++;
     pthread_mutex_unlock(commit_lock);
     if (!needed) return;
-    bool made = !segment_create(log, id, map_size, size & ~(PAGE - 1), p.left, p.chunk, &next, NULL);
+    size &= ~(PAGE - 1);
+    bool made = !segment_create(log, id, map_size, size, p.left, p.chunk, &next, NULL);
     pthread_mutex_lock(commit_lock);
     log->next = next;
     if (!made) log->prealloc_id = 0;
