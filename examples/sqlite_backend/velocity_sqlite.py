@@ -18,7 +18,14 @@ from typing import Any
 from urllib.parse import unquote_to_bytes
 
 from velocity import ConfigError, StorageError, UnavailableError
-from velocity.backend import CatalogEntry, Change, ConnectOptions, Record, StorageBackend
+from velocity.backend import (
+    CatalogEntry,
+    Change,
+    ConnectOptions,
+    Record,
+    StorageAdmin,
+    StorageBackend,
+)
 
 PAGE_RECORDS = 256
 PAGE_BYTES = 4 << 20  # a page ends after this much data
@@ -45,6 +52,19 @@ CREATE TRIGGER IF NOT EXISTS velocity_deleted AFTER DELETE ON velocity_records
 ENTRIES = "SELECT name, number, level, metadata, change_count FROM velocity_collections"
 
 
+class SQLiteAdmin(StorageAdmin):
+    def __init__(self, backend: SQLiteBackend) -> None:
+        super().__init__(backend)
+        self.backend = weakref.proxy(backend)
+
+    def compact(self) -> int:
+        """Also erase deleted rows, which remain in free pages and in the write-ahead log."""
+        freed = super().compact()
+        self.backend.query("VACUUM")
+        self.backend.query("PRAGMA wal_checkpoint(TRUNCATE)")
+        return freed
+
+
 class SQLiteBackend(StorageBackend):
     """Threads share one connection."""
 
@@ -52,6 +72,7 @@ class SQLiteBackend(StorageBackend):
 
     def __init__(self, url: str, options: ConnectOptions) -> None:
         super().__init__(options)
+        self.admin = SQLiteAdmin(self)
         self.path = _path_of(url)
         self.lock = threading.RLock()
         self.connection: sqlite3.Connection | None = None

@@ -208,3 +208,11 @@ def test_it_uses_only_public_names():
     assert {name for name in modules if "velocity" in name} == {"velocity", "velocity.backend"}
     attributes = {node.attr for node in nodes if isinstance(node, ast.Attribute)}
     assert [name for name in attributes if re.match("_[^_]", name)] == []
+
+
+def test_compact_erases_a_deleted_document(db, tmp_path):
+    users = db.create_collection("users")
+    users.put("secret id", {"note": "secret value"})
+    users.delete("secret id")
+    db.compact()
+    assert not any(b"secret" in path.read_bytes() for path in tmp_path.iterdir())

@@ -180,8 +180,15 @@ def without_sync_wait(call: Callable[[], T], is_inline: bool, /) -> T:
     """Make a call whose writes return before they are durable, even with sync_writes.
 
     Until its first write, an inline call raises WouldBlock instead of waiting for a lock or for a
-    read by id, so it can be repeated in another thread. From then on it waits.
+    read by id, so it can be repeated in another thread. From then on it waits, but is
+    `unthrottled`.
     """
+
+def unthrottled(call: Callable[..., T], /, *args: Any) -> T:
+    """Make a call whose writes are not slowed down while compaction is behind."""
+
+def take_unpaid_delay(engine: Engine) -> float:
+    """Return the seconds that unthrottled writes were spared since the last call, at most 1."""
 
 def sync_progress(engine: Engine) -> tuple[int, int]:
     """Return the sequence numbers of the newest durable write and of the newest write."""
@@ -799,6 +806,7 @@ class ChangeReader(Iterator[Any]):
         An interrupt loses no change. Raises HistoryLostError if the next change is not retained.
         """
     def wait(self, sequence: int, seconds: float) -> bool: ...
+    def weaken(self) -> None: ...
     def stop(self) -> None: ...
 
 @final

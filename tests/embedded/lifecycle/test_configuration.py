@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pickle
+
 import pytest
 
 import velocity
@@ -51,6 +53,13 @@ WRONG = [
     ({"flush_interval": float("nan")}, ["flush_interval", "nan"]),
     ({"flush_interval": float("inf")}, ["flush_interval", "inf"]),
     ({"flush_interval": "1s"}, ["flush_interval", "1s"]),
+    ({"history_size": -1}, ["history_size", "-1"]),
+    ({"history_size": 1 << 64}, ["history_size"]),
+    ({"history_size": "1 box"}, ["history_size", "1 box"]),
+    ({"history_size": True}, ["history_size", "True"]),
+    ({"history_age": -1}, ["history_age", "-1"]),
+    ({"history_age": float("nan")}, ["history_age", "nan"]),
+    ({"history_age": "1d"}, ["history_age", "1d"]),
     ({"replication_factor": 0}, ["replication_factor", "0"]),
     ({"replication_factor": 2.5}, ["replication_factor", "2.5"]),
     ({"quorum_size": 0}, ["quorum_size", "0"]),
@@ -141,3 +150,27 @@ def test_assigning_an_unknown_attribute_raises():
     config = Config(data_dir="d")
     with pytest.raises(AttributeError):
         config.colour = "red"
+
+
+@pytest.mark.parametrize(("text", "size"), [("0", 0), ("4096", 4096), ("1GiB", 1 << 30)])
+def test_history_settings_in_a_url(tmp_path, text, size):
+    with velocity.from_url(f"velocity://{tmp_path}?history_size={text}&history_age=1.5") as db:
+        assert (db.config.history_size, db.config.history_age) == (size, 1.5)
+
+
+def test_history_settings_in_the_file_of_a_server(tmp_path):
+    path = tmp_path / "server.toml"
+    path.write_text('history_size = "1GiB"\nhistory_age = inf\n')
+    with VelocityDB(Config.from_file(path, data_dir=tmp_path / "d")) as db:
+        with velocity.connect(*velocity.serve(db, "127.0.0.1:0").addresses) as client:
+            assert (client.config.history_size, client.config.history_age) == (
+                1 << 30,
+                float("inf"),
+            )
+
+
+def test_a_pickle_without_history_settings_gets_the_defaults(tmp_path):
+    old = Config(tmp_path)
+    del vars(old)["history_size"], vars(old)["history_age"]
+    with VelocityDB(pickle.loads(pickle.dumps(old))) as db:
+        assert db.config == Config(tmp_path)

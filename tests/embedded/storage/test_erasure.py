@@ -4,31 +4,25 @@ from __future__ import annotations
 
 import errno
 import random
+import sys
+from subprocess import PIPE
 
 import pytest
 
 import velocity
+from support.compaction import ID, INDEXED, PLAIN, traces
 from support.faults import fault
 from support.idle import shifted_clock
+from support.processes.programs import Program
 from support.waiting import eventually
 from velocity._core import engine
 
-ID, INDEXED, PLAIN = SECRETS = ("Zq7vXw41pLm9", "Yh3nRt82kBd5", "Wc5jGs96fNa2")
 REMOVALS = {
     "delete": lambda db, clock: db["users"].delete(ID),
     "clear": lambda db, clock: db["users"].clear(),
     "drop": lambda db, clock: db.drop_collection("users"),
     "expiry": lambda db, clock: clock.advance(7200),
 }
-
-
-def traces(directory):
-    return {
-        (secret, path.suffix)
-        for path in directory.iterdir()
-        for secret in SECRETS
-        if secret.encode() in path.read_bytes()
-    }
 
 
 def load(directory, mode):
@@ -70,3 +64,73 @@ def test_compact_erases_it_from_index_files_that_cannot_be_updated(tmp_path, req
         assert not traces(tmp_path)
         assert users.find_one({"mail": mail}).id == "u1-1" and len(list(users.scan())) == 2999
     assert velocity.verify(tmp_path).ok
+
+
+def searched(db):
+    pytest.importorskip("tantivy")
+    schema = velocity.Schema().add_field("note", "string", fulltext=True)
+    users = db.create_collection("users", schema)
+    users.put_many({ID: {"note": PLAIN}, "ada": {"note": "kept"}})
+    assert users.search(PLAIN)
+    return users
+
+
+@pytest.mark.parametrize("reopens", [False, True])
+def test_compact_erases_it_from_a_full_text_index(tmp_path, reopens):
+    db = velocity.open(tmp_path)
+    searched(db).delete(ID)
+    assert traces(tmp_path / "search")
+    if reopens:
+        db.close()
+        db = velocity.open(tmp_path)
+    with db:
+        db.compact()
+        assert not traces(tmp_path)
+        db["users"].put("bob", {"note": "kept"})
+        assert len(db["users"].search("kept")) == 2
+
+
+def test_an_unused_full_text_index_retains_no_history_beyond_its_age(tmp_path, small_segments):
+    with velocity.open(tmp_path, history_age=3600) as db, shifted_clock(db) as clock:
+        users = searched(db)
+        for _ in range(300):
+            users.put("ada", {"note": "new " * 10_000})
+        clock.advance(7200)
+        eventually(lambda: db.stats().disk_usage < 6_000_000)
+        assert users.search("new")
+
+
+def test_compact_erases_finished_jobs(tmp_path):
+    with velocity.open(tmp_path) as db:
+        queue = db.queue("jobs")
+        queue.put_many([{"note": PLAIN}] * 300)
+        assert traces(tmp_path)
+        for _ in range(300):
+            queue.claim().done()
+        db.compact()
+        assert not traces(tmp_path)
+
+
+OTHER_PROCESS = """
+import sys, velocity
+with velocity.open(sys.argv[1], **{sys.argv[2]: True}) as db:
+    for word in sys.stdin:
+        db.refresh()
+        print([db["users"][hit.document.id].id for hit in db["users"].search(word)], flush=True)
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("role", ["read_only", "share"])
+def test_compact_erases_what_another_process_has_read(tmp_path, role):
+    with velocity.open(tmp_path, share=True) as db:
+        users = searched(db)
+        command = [sys.executable, "-c", OTHER_PROCESS, str(tmp_path), role]
+        with Program(command, stdin=PIPE, stdout=PIPE, text=True) as other:
+            print(PLAIN, file=other.stdin, flush=True)
+            assert ID in other.stdout.readline()
+            users.delete(ID)
+            db.compact()
+            assert not traces(tmp_path)
+            print("kept", file=other.stdin, flush=True)
+            assert other.stdout.readline() == "['ada']\n"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import errno
 import random
 import time
@@ -12,14 +13,18 @@ from pathlib import Path
 import pytest
 
 import velocity
+import velocity.aio
+from support.compaction import slow_compaction
 from support.faults import fault
 from support.pauses import paused
-from support.waiting import eventually, wait_until_set
+from support.waiting import DEADLINE, attempts, eventually, run_async, wait_until_set
 from velocity._core import engine
+from velocity.py.embedded.backend import engine_of
 
 pytestmark = pytest.mark.slow
 
 MIB, COUNT, PAGE = 1 << 20, 400, {"text": bytes(1 << 16)}  # 25 MiB of documents
+SMALL = {"text": bytes(15_000)}  # an event loop may write it
 
 
 @pytest.fixture
@@ -29,15 +34,6 @@ def pages(tmp_path):
         db.create_collection("pages").put_many((str(n), PAGE) for n in range(COUNT))
         yield db
     engine.segment_size_set(0)
-
-
-@contextmanager
-def slow_compaction():
-    engine.file_watch(lambda *_: time.sleep(0.001), "read")
-    try:
-        yield
-    finally:
-        engine.file_watch(None)
 
 
 def overwrite(db, mebibytes):
@@ -79,6 +75,62 @@ def test_writers_do_not_wait_for_a_compactor_that_fails(pages):
     with fault("compaction", errno.EIO):
         assert overwrite(pages, 400) > 400 * MIB
     eventually(lambda: pages.stats().disk_usage < 80 * MIB)
+
+
+@contextmanager
+def throttled(db):
+    """Keep compaction at work, but so far behind that each write of a page owes a long delay."""
+    with slow_compaction(0.02):
+        for _ in attempts():
+            for _ in range(16):
+                engine.unthrottled(overwrite, db, 1)
+            engine.take_unpaid_delay(engine_of(db))
+            engine.unthrottled(db["pages"].put, "0", SMALL)
+            if engine.take_unpaid_delay(engine_of(db)) > 0.005:
+                break
+            time.sleep(0.1)  # limits the size of the log
+        yield
+
+
+def test_a_server_answers_while_a_client_is_slowed_down(pages):
+    address = velocity.serve(pages, "127.0.0.1:0").addresses[0]
+    with velocity.connect(address) as db, ThreadPoolExecutor(1) as pool, throttled(pages):
+        remote = db["pages"]
+        for n, _ in enumerate(attempts()):
+            write = pool.submit(remote.put, f"new{n}", SMALL)
+            eventually(lambda n=n: f"new{n}" in pages["pages"], every=0)  # the delay follows
+            for _ in range(20):
+                remote.get("missing")
+            if not write.done():
+                break
+        write.result(DEADLINE)
+
+
+def test_an_event_loop_runs_while_a_task_is_slowed_down(pages, tmp_path):
+    async def main():
+        async with velocity.aio.open(tmp_path, history_size=0, flush_interval=3600) as db:
+            collection = await db.collection("pages")
+            for n in range(10):
+                write = asyncio.ensure_future(collection.put(f"new{n}", SMALL))
+                await asyncio.sleep(0)
+                assert not write.done()
+                await write
+
+    with throttled(pages):
+        run_async(main())
+
+
+def test_an_inline_call_of_the_colonyos_server_never_sleeps(pages):
+    def write_twice():
+        other.put("first", {})
+        pages["pages"].put("0", PAGE)
+
+    with velocity.open() as memory, throttled(pages):
+        other = memory.create_collection("other")
+        engine.without_sync_wait(write_twice, True)
+        assert engine.take_unpaid_delay(engine_of(pages))
+        with pytest.raises(engine.WouldBlock):
+            engine.without_sync_wait(lambda: pages["pages"].put("0", PAGE), True)
 
 
 def bytes_written():

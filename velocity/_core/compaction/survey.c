@@ -49,12 +49,14 @@ static space_state describe(vel_engine *e, const survey_scope *scope, space_segm
         .now = now, .idle = update_idle(e, now), .demand = scope->demand};
 }
 
-static void add_readers(const vel_engine *e, space_segment *segments) {
-    uint64_t held = changes_held(e), unread = changes_unread(e);
+static void add_readers(const vel_engine *e, const space_state *state, bool with_weak,
+                        space_segment *segments) {
+    uint64_t held = changes_held(e, with_weak), unread = changes_unread(e, with_weak);
     for (uint32_t i = 0; i < e->log.count; i++) {
         if (e->log.list[i]->kind != SEGMENT_LOG) continue;
+        if (with_weak && segments[i].newest <= state->now - state->history_age) continue;
         segments[i].skipped |= e->log.list[i]->last_seq > held;
-        segments[i].unread = e->log.list[i]->last_seq > unread;
+        segments[i].unread |= e->log.list[i]->last_seq > unread;
     }
 }
 
@@ -65,7 +67,8 @@ static survey_result decide(vel_engine *e, const survey_scope *scope, space_segm
     survey_result result = {.plan = space_decide(&state)};
     result.postponed = result.plan.action || space_decide(&later).action;
     if (!result.plan.action || scope->overtakes) return result;
-    add_readers(e, segments);  /* only now, because it makes system calls */
+    add_readers(e, &state, false, segments);  /* only now, because it makes system calls */
+    if (!(scope->demand & DEMAND_ALL)) add_readers(e, &state, true, segments);
     bool reclaims = result.plan.action != SPACE_COMPRESS;
     result.plan = space_decide(&state);
     result.held_back = reclaims && !result.plan.action;

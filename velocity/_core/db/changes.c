@@ -126,13 +126,14 @@ vel_status changes_wait(vel_changes *r, uint64_t seq, int64_t ns) {
 }
 
 /* The lowest position of a reader or a pin that is at least `reach`; UINT64_MAX: none. */
-static uint64_t lowest_position(const vel_engine *e, uint64_t reach) {
+static uint64_t lowest_position(const vel_engine *e, uint64_t reach, bool with_weak) {
     engine_requires_lock(e);
     uint64_t held = e->options.read_only ? UINT64_MAX : pins_lowest(e->directory, reach);
     pthread_mutex_t *lock = (pthread_mutex_t *)&e->watch_lock;
     leaf_lock(lock);
     for (const vel_changes *r = e->changes; r; r = r->next) {
         if (atomic_get_relaxed(&r->stopped)) continue;  /* it will read nothing more */
+        if (!with_weak && atomic_get_relaxed(&r->weak)) continue;
         uint64_t seq = atomic_get_acquire(&r->seq);
         if (seq >= reach && seq < held) held = seq;
     }
@@ -140,7 +141,7 @@ static uint64_t lowest_position(const vel_engine *e, uint64_t reach) {
     return held;
 }
 
-uint64_t changes_held(const vel_engine *e) {
+uint64_t changes_held(const vel_engine *e, bool with_weak) {
     engine_requires_lock(e);
     const vel_log *log = &e->log;
     uint64_t bytes = 0, reach = log->seq;
@@ -148,12 +149,12 @@ uint64_t changes_held(const vel_engine *e) {
         if ((bytes += log->list[i]->tail) > CHANGES_HELD_MAX) break;
         reach = log->list[i]->base_seq - 1;
     }
-    return lowest_position(e, reach);
+    return lowest_position(e, reach, with_weak);
 }
 
-uint64_t changes_unread(const vel_engine *e) {
+uint64_t changes_unread(const vel_engine *e, bool with_weak) {
     engine_requires_lock(e);
-    return lowest_position(e, 0);
+    return lowest_position(e, 0, with_weak);
 }
 
 /* --- reading the log -------------------------------------------------------------------------- */

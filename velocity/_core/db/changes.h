@@ -51,6 +51,7 @@ typedef struct vel_changes {
     uint64_t next_frame;          /* log only: end offset of frame seq + 1, once started */
     uint32_t left;                /* unread operations of frame seq + 1; 0: not started */
     uint32_t stopped;             /* atomic */
+    uint32_t weak;                /* atomic: see changes_weaken */
     vel_buffer window;
 } vel_changes;
 
@@ -93,6 +94,8 @@ vel_status changes_wait(vel_changes *r, uint64_t seq, int64_t ns);
 /* Interrupt the current wait and all later ones, and stop retaining log history. Call from any
  * thread. */
 void changes_stop(vel_changes *r);
+/* Let the history that the reader retains yield to compact() and to history_age. */
+VEL_INLINE void changes_weaken(vel_changes *r) { atomic_set_relaxed(&r->weak, 1); }
 /* Never waits for a commit, because any thread may drop the last reference to a change stream.
  * Requires: no active call on the reader. Call without the GIL. */
 void changes_close(vel_changes *r);
@@ -101,9 +104,9 @@ void changes_trim(vel_engine *e);
 
 /* The sequence number after which frames are retained for readers, including those in other
  * processes (log/pins.h); UINT64_MAX if there are none. Requires commit_lock and a directory. */
-uint64_t changes_held(const vel_engine *e);
+uint64_t changes_held(const vel_engine *e, bool with_weak);
 /* Like changes_held, including the readers that lag by more than CHANGES_HELD_MAX. */
-uint64_t changes_unread(const vel_engine *e);
+uint64_t changes_unread(const vel_engine *e, bool with_weak);
 
 /* changes_ring.c; all require commit_lock. */
 vel_status ring_open(vel_change_ring *r, vel_engine *e);

@@ -77,6 +77,7 @@ typedef struct {
     int64_t step_began;           /* atomic: likewise; 0 between steps */
     bool awaits_syncs;            /* atomic: the step depends on syncs of the log */
     int64_t debt;                 /* ns; commit_lock */
+    int64_t unpaid;               /* atomic: ns */
     uint64_t step_bytes;          /* decaying sums over the steps of compaction; commit_lock */
     int64_t step_ns;
 } vel_throttle;

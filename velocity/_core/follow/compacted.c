@@ -88,7 +88,7 @@ static void transfer_counts(const segment_edit *x) {
 /* Whether a feed reader still needs a segment that is to be removed. Requires commit_lock. */
 static bool has_feed_reader(vel_engine *e, const segment_edit *x) {
     engine_requires_lock(e);
-    uint64_t held = changes_held(e);
+    uint64_t held = changes_held(e, false);
     for (uint32_t i = 0; i < x->removed_count; i++)
         if (x->removed[i]->kind == SEGMENT_LOG && x->removed[i]->last_seq > held) return true;
     return false;

@@ -12,9 +12,19 @@
 #define PRIOR_BYTES ((uint64_t)16 << 20)
 #define PRIOR_NS (16 * MS)
 
-/* A cluster node's writes come from threads that also keep the cluster available. */
+static __thread int exemptions;
+
+void throttle_begin_exemption(void) { exemptions++; }
+
+void throttle_end_exemption(void) { exemptions--; }
+
+int64_t throttle_take_unpaid(vel_engine *e) {
+    int64_t unpaid = atomic_exchange_acq_rel(&e->throttle.unpaid, 0);
+    return unpaid < DELAY_MAX ? unpaid : DELAY_MAX;
+}
+
 void throttle_set(vel_engine *e, uint32_t slowdown) {
-    if (!e->options.deterministic) atomic_set_relaxed(&e->throttle.slowdown, slowdown);
+    atomic_set_relaxed(&e->throttle.slowdown, slowdown);
 }
 
 void throttle_note_progress(vel_engine *e) {
@@ -63,6 +73,10 @@ vel_status throttle_charge(vel_engine *e, uint64_t size, bool nonblock, int64_t 
     double share = atomic_get_relaxed(&t->slowdown) / 100.;
     int64_t debt = t->debt + (int64_t)((double)size * price * share);
     bool pays = debt >= DELAY_MIN && waiting_helps(e);
+    if (pays && exemptions) {
+        atomic_add_relaxed(&t->unpaid, debt);
+        pays = false;
+    }
     if (pays && nonblock) return VEL_BUSY;
     *delay = pays ? debt : 0;
     t->debt = debt < DELAY_MIN ? debt : 0;

@@ -29,4 +29,10 @@ vel_status throttle_charge(vel_engine *e, uint64_t size, bool nonblock, int64_t 
 /* Pay a delay. Requires: no lock is held. */
 void throttle_sleep(vel_engine *e, int64_t delay);
 
+/* Between these calls, which nest, this thread's writes leave their delays unpaid. */
+void throttle_begin_exemption(void);
+void throttle_end_exemption(void);
+/* Return the ns that were left unpaid since the last call, up to the longest delay. */
+int64_t throttle_take_unpaid(vel_engine *e);
+
 #endif

@@ -49,7 +49,8 @@ class NodeAdmin(EmbeddedAdmin):
         self._reading(super().flush)
 
     def compact(self) -> int:
-        return self._reading(super().compact)
+        freed = self._node.erase_log(self._config.timeout)
+        return freed + self._reading(super().compact)
 
     def refresh(self, timeout: float) -> None:
         self._reading(super().refresh, timeout)

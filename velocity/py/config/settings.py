@@ -294,8 +294,8 @@ class Config:
     query_timeout: float | None
     query_memory: int | None
     native_types: bool
-    history_size: int
-    history_age: float
+    history_size: int = HISTORY_SIZE  # the pickles of older releases lack these two
+    history_age: float = HISTORY_AGE
 
     def __init__(
         self,

@@ -56,7 +56,13 @@ class EmbeddedAdmin(Monitoring, Admin):
             engine.flush()
 
     def compact(self) -> int:
-        return sum(engine.compact() for engine in self.engines())
+        from velocity.py.embedded.search.index import purge_indexes
+
+        freed = 0
+        for engine in self.engines():
+            freed += engine.compact()
+            purge_indexes(engine)
+        return freed
 
     def refresh(self, timeout: float) -> None:
         for engine in self.engines():

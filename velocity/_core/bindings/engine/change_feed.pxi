@@ -4,6 +4,7 @@ from collections import deque
 
 cdef extern from "db/changes.h" nogil:
     void changes_pass(vel_changes *r)
+    void changes_weaken(vel_changes *r)
     vel_status changes_open(vel_changes *r, vel_engine *e, vel_collection *c, uint64_t since,
                             uint32_t position, call_mode mode, uint64_t *floor, uint64_t *newest)
 
@@ -184,6 +185,10 @@ cdef class ChangeReader:
         if status == VEL_E_CLOSED:
             raise database_closed()
         return status != VEL_BUSY
+
+    def weaken(self):
+        """Let the history that this reader retains yield to compact() and to history_age."""
+        changes_weaken(&self.r)
 
     def stop(self):
         """End the current and all future waits, and discard the pending changes."""

@@ -22,6 +22,8 @@ def without_sync_wait(call, bint is_inline, /):
     try:
         return call()
     finally:
+        if is_inline and not is_repeatable:
+            throttle_end_exemption()
         declines_commit_wait = is_repeatable = defers_sync = False
 
 
@@ -33,6 +35,7 @@ cdef inline void after_write(vel_status status) noexcept:
     global declines_commit_wait, is_repeatable
     if is_repeatable and status == VEL_OK:
         declines_commit_wait = is_repeatable = False
+        throttle_begin_exemption()  # the call can no longer leave its event loop
 
 
 def sync_progress(Engine engine not None):

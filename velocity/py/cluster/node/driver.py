@@ -13,6 +13,7 @@ from collections import deque
 from collections.abc import Callable
 from typing import Any
 
+from velocity._core.engine import unthrottled
 from velocity._core.limits import is_limited, unlimited
 from velocity._core.waiting import Wait, steady_clock
 from velocity.py.cluster.raft.consensus import Consensus
@@ -96,7 +97,7 @@ class Driver(ABC):
                 continue
             try:
                 with self._apply_lock:
-                    applier.run_next()
+                    unthrottled(applier.run_next)
             except Exception as error:
                 self._on_error(error)
             if self._has_calls():  # they are proposed only between two tasks
@@ -117,7 +118,7 @@ class Driver(ABC):
             try:
                 was_idle, last_tick = self._idle, self._last_tick
                 for _ in range(STEPS_MAX):
-                    self._step()
+                    unthrottled(self._step)
                     if not self._work_pending:
                         break
                 if was_idle or last_tick != self._last_tick:

@@ -14,11 +14,11 @@ from contextlib import suppress
 from functools import partial
 from typing import Any
 
-from velocity._core.errors import DatabaseClosedError, StorageError
+from velocity._core.errors import DatabaseClosedError, StorageError, UnavailableError
 from velocity._core.loggers import logger
 from velocity._core.waiting import steady_clock
 from velocity.py.cluster.node.node import Node
-from velocity.py.cluster.node.proposals import ProposalQueue
+from velocity.py.cluster.node.proposals import EXPIRE, ProposalQueue
 from velocity.py.cluster.node.readers import ReadQueue
 from velocity.py.cluster.raft.log import RaftLog
 from velocity.py.embedded.backend import engine_of
@@ -26,7 +26,7 @@ from velocity.py.records.position import Position
 from velocity.py.runtime.files import DISK_FULL
 from velocity.py.runtime.threads import no_op
 
-HANDOVER_POLL = 0.005  # seconds
+HANDOVER_POLL = DISCARD_POLL = 0.005  # seconds
 # Seconds between two checks for space. The interval doubles if the disk fills again within RELAPSE
 # seconds, as it does when a snapshot is larger than the free space.
 SPACE_POLL, SPACE_POLL_MAX, RELAPSE = 0.5, 8.0, 60.0
@@ -94,6 +94,46 @@ class ManagedNode(Node):
 
     def describe_outage(self) -> str:
         return self.describe_stall() or super().describe_outage()
+
+    # --- compact() ---
+
+    def erase_log(self, timeout: float) -> int:
+        """Erase the entries that were committed before this call, and return the bytes freed.
+
+        If the cluster is unavailable, they remain and a warning is logged.
+        """
+        deadline, done = steady_clock() + timeout, threading.Event()
+        try:
+            self.read_barrier(timeout)
+            index = self.replica.applied[0]
+            self.write(EXPIRE, timeout)  # the entry that remains, for the cluster's clock
+        except UnavailableError as error:
+            logger.warning("compact() has kept the Raft log: %s", error)
+            return 0
+        while not done.is_set() and steady_clock() < deadline:
+            self._check_running()
+            self._enqueue(self._discard_entries, index, done)
+            done.wait(DISCARD_POLL)
+        if not done.is_set():
+            logger.warning("compact() has kept the Raft log: a node is still catching up")
+        return self._log_store.reclaim()
+
+    def _discard_entries(self, index: int, done: threading.Event) -> None:
+        consensus = self._consensus
+        if consensus.log.first_index >= index:
+            self._log_store.sync()
+            consensus.snapshots.release_unused()
+            done.set()
+        elif not consensus.compaction.target and not self._is_sending(index):
+            consensus.compaction.start(max(0, consensus.last_applied - index))
+
+    def _is_sending(self, index: int) -> bool:
+        """Whether a connected follower lacks this entry, and would then need a snapshot."""
+        return self._consensus.is_leader and any(
+            self._consensus.match_index(name) < index
+            for name in self.members.all
+            if name != self.name and not self.transport.error_for(name)
+        )
 
     # --- closing ---
 

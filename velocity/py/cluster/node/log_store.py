@@ -59,7 +59,13 @@ class EngineLogStore:
         Raises ConfigError if it belongs to another node, or to one that has left its cluster.
         """
         self._db = VelocityDB(
-            Config(path, storage_mode=StorageMode.PERSISTENT, sync_writes=True, cache_size=CACHE_MB)
+            Config(
+                path,
+                storage_mode=StorageMode.PERSISTENT,
+                sync_writes=True,
+                cache_size=CACHE_MB,
+                history_size=0,
+            )
         )
         self._pending: list[tuple[Any, ...]] = []  # unsynced operations, for Engine.apply
         self._size = 0  # bytes of the pending entries
@@ -87,6 +93,10 @@ class EngineLogStore:
 
     def close(self) -> None:
         self._db.close()
+
+    def reclaim(self) -> int:
+        """Erase the entries whose removal is synced, and return the bytes freed. Thread-safe."""
+        return self._db.compact()
 
     def read(self, name: str, default: Any) -> Any:
         """Return a field that `save` has stored."""

@@ -13,6 +13,7 @@ import time
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
+from velocity._core.engine import take_unpaid_delay, unthrottled
 from velocity._core.errors import (
     ConfigError,
     DatabaseClosedError,
@@ -196,7 +197,7 @@ class Node(Driver):
         with self._drive_lock:
             try:
                 if self._stopped is None:
-                    self._admit(hello)
+                    unthrottled(self._admit, hello)
             except PeerRejectedError:
                 raise
             except ConfigError as error:
@@ -598,6 +599,8 @@ class Node(Driver):
 
     def _on_applied(self, batch: CallBatch, replies: list[Reply]) -> None:
         if self._consensus.divergence.trusted:  # otherwise the calls fail as `unknown`
+            if delay := take_unpaid_delay(self.replica.engine):
+                self.writes.slow_down(batch, delay)
             self.writes.on_applied(batch, replies)
 
     def _on_error(self, error: Exception) -> None:

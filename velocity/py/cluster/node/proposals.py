@@ -15,7 +15,7 @@ from collections import deque
 from collections.abc import Callable, Sequence
 
 from velocity._core.errors import VelocityError
-from velocity._core.waiting import PendingRequest, take_calls
+from velocity._core.waiting import PendingRequest, steady_clock, take_calls
 from velocity.py.api.methods import METHODS
 from velocity.py.cluster.node.pauses import Pauses
 from velocity.py.cluster.node.replies import ClientRequest, Replies
@@ -31,6 +31,7 @@ RETRY_INTERVAL = 0.5  # seconds until an entry is proposed again
 LATE_SHARE = 1 / 32  # of that interval, if the entry has reached its deadline
 BATCH_BYTES = 1 << 20  # limit on the calls in one entry, unless a single call is larger
 IN_FLIGHT_MAX = 2  # entries of this node that are proposed but not yet applied
+DELAY_MIN, DELAY_MAX = 0.01, 1.0  # seconds; the driver cannot time a shorter delay
 # Removes the expired documents, as every entry does in the end.
 EXPIRE = encoded({"method": METHODS["expire"].wire, "args": []})
 
@@ -86,6 +87,7 @@ class ProposalQueue:
         self._fenced: set[int] = set()  # the connections that they have named
         self._replies = Replies(self.wake_if_due)
         self.waiters = self._replies.waiters
+        self._debt = self._delayed_until = 0.0  # see `slow_down`
         self._pauses = Pauses()
         self.exempt = self._pauses.exempt
 
@@ -149,7 +151,8 @@ class ProposalQueue:
         if self._pauses.held:
             with self._lock:
                 self.waiting.extendleft(reversed(self._pauses.release()))
-        if self.waiting and _reaches_leader(consensus):  # queued calls can still be withdrawn
+        # Queued calls can still be withdrawn.
+        if self.waiting and _reaches_leader(consensus) and steady_clock() >= self._delayed_until:
             with self._lock:
                 while self.is_due():
                     self._make_batch()
@@ -212,6 +215,16 @@ class ProposalQueue:
             return
         self._number += 1
         self._in_flight[self._number] = _Proposal(calls)
+
+    def slow_down(self, batch: CallBatch, seconds: float) -> None:
+        """Delay the next proposals if this node's `batch` has got ahead of compaction."""
+        if batch.session != self._session:
+            return
+        self._debt += seconds
+        now = steady_clock()
+        if self._debt >= DELAY_MIN:
+            until = max(now, self._delayed_until) + self._debt
+            self._debt, self._delayed_until = 0.0, min(until, now + DELAY_MAX)
 
     def on_applied(self, batch: CallBatch, replies: list[Reply]) -> None:
         if Pause in map(type, replies):

@@ -47,6 +47,11 @@ class SnapshotTransfer:
         self.needed: dict[str, int] = {}
         self._rebuilding: dict[str, int] = {}  # by follower, the index that its snapshot must reach
 
+    def release_unused(self) -> None:
+        """Delete the files that an interrupted transfer has left, unless one is in progress."""
+        if not (self.outgoing or self.needed or self.installing) and self.incoming[0] is None:
+            self.c.machine.release_snapshot()
+
     # --- on the leader ---
 
     def retained_indexes(self) -> list[int]:

@@ -144,6 +144,12 @@ class IndexFiles:
                 shutil.rmtree(entry, ignore_errors=True)
 
 
+def indexed_collections(data_dir: str) -> set[int]:
+    """Return the numbers of the collections that have an index directory."""
+    numbers = map(_number_of, _entries(Path(data_dir, "search")))
+    return {number for number in numbers if number is not None}
+
+
 def checked_state(path: Path, fields: list[str]) -> tuple[int, Sums]:
     """Validate an index against STATE, and return its last indexed sequence and checksums.
 

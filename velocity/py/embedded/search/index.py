@@ -10,6 +10,7 @@ from __future__ import annotations
 import errno
 import os
 from collections.abc import Callable, Iterable, Mapping
+from contextlib import suppress
 from typing import Any
 
 from velocity._core.document import Document
@@ -24,7 +25,7 @@ from velocity._core.errors import (
 from velocity._core.foreign import plain
 from velocity._core.interrupts import reraise_interrupt
 from velocity.py.embedded.metadata import read_metadata
-from velocity.py.embedded.search.files import IndexFiles, field_texts
+from velocity.py.embedded.search.files import IndexFiles, field_texts, indexed_collections
 from velocity.py.embedded.search.follower import LinkedFiles
 from velocity.py.embedded.search.highlight import highlight
 from velocity.py.embedded.search.query import HighlightTerms, QueryBuilder, chosen_fields
@@ -71,6 +72,7 @@ class SearchIndex:
         self._writer: Any = None
         self._reader: ChangeReader | None = None
         self._searching = False
+        self._closed = False  # the files may then belong to a successor
         self._dirty = False  # there are uncommitted changes
         self._deletes = 0  # since the last commit
         self._durable = False  # STATE may record the committed sequence
@@ -85,11 +87,7 @@ class SearchIndex:
         with self._lock:
             if self._searching:  # reentered from a signal handler or finalizer
                 return SearchIndex(self._collection, self.fields, None).search(text, fields, limit)
-            try:
-                self._searching = True
-                found = self._search_or_rebuild(query, limit)
-            finally:
-                self._searching = False
+            found = self._run(query, limit)
         return [
             SearchHit(document, score, self._highlights(document, builder.terms))
             for document, score in found
@@ -98,6 +96,7 @@ class SearchIndex:
     def close(self) -> None:
         """Write STATE and close the files."""
         with self._lock:
+            self._closed = True
             reader, writer = self._reader, self._writer
             self._index = self._writer = self._reader = self._linked = None
             self._leave_files_if_replaced()
@@ -107,7 +106,25 @@ class SearchIndex:
             if self._durable:
                 self._files.store(self.fields, self._sequence)
 
+    def purge(self) -> None:
+        """Replace the files, which keep the ids and words of deleted documents."""
+        with self._lock:
+            self._leave_files_if_replaced()
+            if self._files is None or self._searching or self._closed:
+                return
+            self._index = self._writer = self._reader = None
+            self._files.remove()
+            with suppress(VelocityError):  # the next search repeats it, and reports the error
+                self._run(self._tantivy.Query.empty_query(), 0)
+
     # --- the following methods require the lock ---
+
+    def _run(self, query: Any, limit: int) -> list[tuple[Document, float]]:
+        try:
+            self._searching = True
+            return self._search_or_rebuild(query, limit)
+        finally:
+            self._searching = False
 
     def _search_or_rebuild(self, query: Any, limit: int) -> list[tuple[Document, float]]:
         """Search. If the index files are corrupt, rebuild the index and search again."""
@@ -171,12 +188,17 @@ class SearchIndex:
 
     def _update(self) -> None:
         """Index the writes since the last update."""
-        if self._reader is None:
+        was_open = self._reader is not None
+        if not was_open:
             self._open()
         try:
             self._follow(self._commit)
         except HistoryLostError:
-            self._build()
+            if was_open and self._linked:  # the owner may have a newer index
+                self._index = self._writer = self._reader = None
+                self._update()
+            else:
+                self._build()
             return
         if self._dirty:
             self._commit()
@@ -202,6 +224,7 @@ class SearchIndex:
         except HistoryLostError:
             self._build()
             return
+        reader.weaken()
         self._start(str(files.path))
         self._reader, self._sequence, self._durable = reader, sequence, self._files is not None
 
@@ -239,6 +262,7 @@ class SearchIndex:
                 if number % FEED_INTERVAL == FEED_INTERVAL - 1:
                     self._follow(self._apply_deletes)
             self._follow(self._apply_deletes)
+            reader.weaken()  # the next search may never come
             self._commit()
         except BaseException:
             self._reader = None  # the index is incomplete
@@ -359,6 +383,19 @@ def drop_index(engine: Any, number: int) -> None:
             index.close()
     if engine.data_dir is not None:
         IndexFiles(engine.directory, number).remove()
+
+
+def purge_indexes(engine: Any) -> None:
+    """Rebuild the open indexes on disk, and remove the others."""
+    engine = engine.root
+    if engine.data_dir is None or is_replaced(engine):
+        return
+    with engine.searches_lock:
+        indexes = dict(engine.searches)
+        for number in indexed_collections(engine.directory) - indexes.keys():
+            IndexFiles(engine.directory, number).remove()
+    for index in indexes.values():
+        index.purge()
 
 
 def _tantivy() -> Any:
