@@ -27,6 +27,7 @@ from velocity.py.runtime.files import DISK_FULL
 from velocity.py.runtime.threads import no_op
 
 HANDOVER_POLL = DISCARD_POLL = 0.005  # seconds
+MAJORITY_WAIT = 5.0  # seconds until compact() continues without the cluster
 # Seconds between two checks for space. The interval doubles if the disk fills again within RELAPSE
 # seconds, as it does when a snapshot is larger than the free space.
 SPACE_POLL, SPACE_POLL_MAX, RELAPSE = 0.5, 8.0, 60.0
@@ -104,7 +105,7 @@ class ManagedNode(Node):
         """
         deadline, done = steady_clock() + timeout, threading.Event()
         try:
-            self.read_barrier(timeout)
+            self.read_barrier(min(timeout / 2, MAJORITY_WAIT))
             index = self.replica.applied[0]
             self.write(EXPIRE, timeout)  # the entry that remains, for the cluster's clock
         except UnavailableError as error:
