@@ -151,6 +151,17 @@ def exhausted(mode: str) -> None:
         eventually(lambda: not list(DATA.glob("*.seg")))
 
 
+def oversized(mode: str) -> None:
+    """A batch that can never fit is no reason to discard the history."""
+    with velocity.open(DATA, storage_mode=mode) as db:
+        users = db.create_collection("users")
+        for _ in range(300):
+            users.put("a", fields("a"))
+        with pytest.raises(StorageError, match="No space left"):
+            users.put_many((id, {"x": bytes(10_000)}) for id in IDS)
+        assert users.watch(since=0).next(timeout=0).document.version == 1
+
+
 if __name__ == "__main__":
     scenario, mode = sys.argv[1:]
     globals()[scenario](mode)

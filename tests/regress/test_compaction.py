@@ -9,7 +9,6 @@ import pytest
 
 from support.crash.files import flip, segments
 from support.faults import fault
-from support.idle import shifted_clock
 from support.waiting import eventually
 from velocity import CorruptionError, StorageError
 from velocity._core import engine
@@ -28,8 +27,7 @@ def compact_in_background(db):
     garbage = db.create_collection("garbage")
     for _ in range(200):
         garbage.put("replaced", {"data": bytes(10_000)})
-    with shifted_clock(db) as clock:
-        eventually(lambda: clock.advance() or db.stats().garbage_bytes < 1_500_000)
+    eventually(lambda: db.stats().garbage_bytes < 1_500_000)
 
 
 def test_retained_tombstones_count_towards_the_segment_size(segment_size_set, persistent):

@@ -134,3 +134,19 @@ def test_compact_erases_what_another_process_has_read(tmp_path, role):
             assert not traces(tmp_path)
             print("kept", file=other.stdin, flush=True)
             assert other.stdout.readline() == "['ada']\n"
+
+
+def test_compact_erases_a_delete_from_the_future_despite_a_writer(tmp_path, small_segments):
+    load(tmp_path, "persistent")
+    with velocity.open(tmp_path) as db:
+        users, ids = db["users"], (f"u0-{n}" for n in range(1000))
+        with shifted_clock(db) as clock:
+            clock.advance(600)
+            users.delete(ID)
+        users.put(next(ids), {})
+        engine.file_watch(lambda *_: users.put(next(ids), {}), "compaction")
+        try:
+            db.compact()
+        finally:
+            engine.file_watch(None)
+    assert not traces(tmp_path)

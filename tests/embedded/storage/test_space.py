@@ -13,7 +13,8 @@ import velocity
 from support.idle import shifted_clock
 from support.pauses import paused
 from support.threads import running
-from support.waiting import attempts, wait_until_set
+from support.waiting import attempts, eventually, wait_until_set
+from velocity._core import engine
 
 pytestmark = pytest.mark.needs("directory", "unshared")
 
@@ -89,6 +90,19 @@ def test_documents_that_are_deleted_during_a_pass_are_reclaimed(durable, small_s
         users.delete_many([f"u{n}" for n in range(COUNT) if n % 10])
     limit = 1.6 * db.stats().live_bytes + 65_536
     wait_for_space(db, durable.path, partial(disk, durable.path), limit)
+
+
+def test_the_time_before_an_open_counts_as_idle(tmp_path):
+    with velocity.open(tmp_path) as db:
+        users = db.create_collection("users")
+        users.put_many((str(n % 400), {"x": bytes(10_000)}) for n in range(600))
+    engine.clock_shift(2 * 86_400)
+    try:
+        with velocity.open(tmp_path) as db:
+            eventually(lambda: db.stats().disk_usage < 1 << 20)
+            assert db.stats().uptime < 30  # after which it would be idle anyway
+    finally:
+        engine.clock_shift(0)
 
 
 def test_compact_compresses_a_log_without_garbage(durable, small_segments):

@@ -311,5 +311,6 @@ void checkpoint_run(vel_engine *e) {
         merged = !atomic_get_relaxed(&e->closing) && checkpoint_merge(e, UINT64_MAX);
     } while (merged || (!atomic_get_relaxed(&e->closing) && checkpoint_buffer_full(e) &&
                         !flush_is_postponed(e)));
+    checkpoint_remove_if_emptied(e);
     pack_keydirs(e);
 }

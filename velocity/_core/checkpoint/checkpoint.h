@@ -51,6 +51,12 @@ void checkpoint_take(vel_engine *e);
 /* Merge some runs, if that is worthwhile and they have at most `pages_max` pages. Returns whether
  * it merged any. */
 bool checkpoint_merge(vel_engine *e, uint64_t pages_max);
+/* Wait up to five seconds for a merge, which temporarily takes disk space. Requires: commit_lock
+ * is not held. */
+void checkpoint_await_merge(vel_engine *e);
+/* Remove unusable runs once nearly all of their documents are deleted. Requires:
+ * checkpoint_lock. */
+void checkpoint_remove_if_emptied(vel_engine *e);
 /* Remove the keys of deleted documents from the runs. Returns VEL_OK or VEL_E_*. Call from any
  * thread, without a lock. */
 vel_status checkpoint_purge(vel_engine *e, vel_error *error);

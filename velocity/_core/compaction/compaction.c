@@ -119,6 +119,7 @@ vel_status compaction_run(vel_engine *e, unsigned demand, pass_result *result, v
     else status = manifest_check_exists(e->directory, error);
     if (!status) status = pass_run(e, demand, result, error);
     if (result->reclaimed < 0) result->reclaimed = 0;
+    if (demand & DEMAND_SPACE && !result->reclaimed) checkpoint_await_merge(e);
     bool counts = demand || is_retry || status || result->steps;
     if (counts) record_pass(e, (uint64_t)result->reclaimed, status, error);
     if (demand & DEMAND_ALL) reserve_renew_allowance(&e->log.reserve);

@@ -200,12 +200,15 @@ vel_status pass_run(vel_engine *e, unsigned demand, pass_result *result, vel_err
     pass p = {.e = e, .scope.demand = demand, .result = result, .error = error};
     /* Do this first, so that a persistent failure here does not roll the log on every attempt. */
     vel_status status = e->log.obsolete ? obsolete_remove(e, &result->reclaimed, error) : VEL_OK;
-    /* Sealing frees the space that was preallocated at the end of a full segment. */
-    if (!status && demand) status = log_seal(&e->log, &e->commit_lock, false, error);
     if (status) return status;
-    /* Readers that keep up with the writers never finish the active segment. */
-    if (demand == DEMAND_ALL && (status = roll(&p))) return status;
-    p.scope.end = atomic_get_relaxed(&e->log.next_address);
+    pthread_mutex_lock(&e->commit_lock);
+    /* Readers that keep up with the writers would never finish the active segment. */
+    if (demand == DEMAND_ALL) log_roll(&e->log);
+    if (!e->log.active) p.scope.first_output = e->log.next_id;
+    p.scope.end = e->log.next_address;
+    pthread_mutex_unlock(&e->commit_lock);
+    /* Sealing frees the space that was preallocated at the end of a segment. */
+    if (demand && (status = log_seal(&e->log, &e->commit_lock, false, error))) return status;
     /* The skipped segments may fit in the space that later ones have freed. */
     for (int round = 1;; round++) {
         int64_t before = result->reclaimed;

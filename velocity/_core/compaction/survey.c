@@ -10,7 +10,8 @@
 static bool update_idle(vel_engine *e, int64_t now) {
     vel_activity *a = &e->activity;
     uint64_t traffic = e->log.appended + MISS_BYTES * counter_sum(&e->cache_misses);
-    bool busy = traffic - a->traffic > IDLE_BYTES || !a->since || now < a->since;
+    if (!a->since) a->since = e->stamps.last ? e->stamps.last : now;  /* at open */
+    bool busy = traffic - a->traffic > IDLE_BYTES || now < a->since;
     if (busy || now - a->since >= IDLE_PERIOD) *a = (vel_activity){traffic, now, !busy};
     return a->idle;
 }
@@ -33,10 +34,12 @@ static space_state describe(vel_engine *e, const survey_scope *scope, space_segm
     const vel_log *log = &e->log;
     for (uint32_t i = 0; i < log->count; i++) {
         const vel_segment *s = log->list[i];
+        bool is_clean = scope->first_output && s->kind != SEGMENT_LOG &&
+                        s->id >= scope->first_output;
         segments[i] = (space_segment){
             .form = form_of(log, s), .size = s->tail, .live = s->live_bytes,
             .dead = s->put_bytes - s->live_bytes, .tombstones = s->tombstone_bytes,
-            .newest = s->max_stamp, .cleaned = s->cleaned_stamp,
+            .newest = s->max_stamp, .cleaned = is_clean ? INT64_MAX : s->cleaned_stamp,
             .skipped = is_skipped(e, scope, s)};
     }
     int64_t now = clock_wall_ns();

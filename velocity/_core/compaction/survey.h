@@ -13,6 +13,9 @@ typedef struct {
     unsigned demand;
     uint64_t begin, end;    /* their log addresses; an end of 0 is no limit */
     uint64_t round;         /* unless it is 0, those that this round has visited are skipped */
+    /* Unless it is 0, the outputs from this id on were written after all tombstones before `end`,
+     * whatever the timestamps of those are. */
+    uint64_t first_output;
     bool one_input;         /* the disk has no space for the output of several segments */
     bool overtakes;         /* feed readers retain nothing */
 } survey_scope;

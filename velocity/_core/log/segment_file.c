@@ -8,7 +8,7 @@
 
 #define LIMIT_DIVISOR 8u  /* the cache uses 1/8 of the process's limit on open files */
 #define OPEN_MIN 4u
-#define OPEN_MAX 128u
+#define OPEN_MAX 256u
 #define RESERVED_FILES 24u  /* descriptors left for other uses by open_files_raise_limit */
 
 static uint64_t files_allowed(void) {
@@ -42,8 +42,17 @@ void open_files_raise_limit(vel_open_files *f) {
 static void close_file(vel_segment *s) {
     if (s->fd >= 0) file_close(s->fd);
     s->fd = -1;
-    free(s->compressed);
-    s->compressed = NULL;
+}
+
+/* Reading a block table costs many times as much as opening its file. So as many tables stay in
+ * memory as would with the largest limit on open files. Requires: f->lock. */
+static void keep_or_free_table(vel_open_files *f, vel_segment *s) {
+    if (s->compressed && f->limit + f->kept_tables < OPEN_MAX) {
+        f->kept_tables++;
+    } else {
+        free(s->compressed);
+        s->compressed = NULL;
+    }
 }
 
 /* Close one file that has no readers, preferring one not read recently. Requires: f->lock. */
@@ -62,6 +71,7 @@ static bool close_one(vel_open_files *f) {
         }
         f->open[f->next] = f->open[--f->count];
         close_file(s);
+        keep_or_free_table(f, s);
         return true;
     }
     return false;
@@ -89,10 +99,12 @@ void segment_free(vel_segment *s) {
         pthread_mutex_lock(&f->lock);
         for (uint32_t i = f->count; i-- > 0;)
             if (f->open[i] == s) f->open[i] = f->open[--f->count];
+        if (s->fd < 0 && s->compressed) f->kept_tables--;
         pthread_mutex_unlock(&f->lock);
     }
     if (s->map) file_unmap(s->map, s->map_size);
     close_file(s);
+    free(s->compressed);
     free(s);
 }
 
@@ -120,7 +132,8 @@ static vel_status open_file(vel_segment *s, vel_error *error) {
                     h.salt != s->salt || h.kind != s->kind))
         status = vel_fail(error, VEL_E_CORRUPT, 0, s->path, 0,
                           "the file was corrupted or replaced while the database was open");
-    if (!status && segment_kind_compressed(s->kind))
+    if (!status && s->compressed) f->kept_tables--;
+    else if (!status && segment_kind_compressed(s->kind))
         status = compressed_open(s->fd, s->path, size, s->kind, s->salt, &s->compressed, error);
     if (status) close_file(s);
     return status;

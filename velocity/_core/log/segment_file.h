@@ -25,6 +25,7 @@ typedef struct {
     uint32_t count, capacity;
     uint32_t limit;           /* exceeded only while files are being read */
     uint32_t next;            /* clock hand for eviction */
+    uint32_t kept_tables;     /* closed files that still have their `compressed` */
 } vel_open_files;
 
 struct vel_segment {
@@ -35,7 +36,7 @@ struct vel_segment {
     uint8_t *map;             /* NULL once it is sealed */
     uint64_t map_size;        /* also the maximum size of the segment */
     uint64_t allocated;       /* bytes allocated to the file */
-    vel_compressed *compressed;  /* owned while the file is open; NULL: not compressed */
+    vel_compressed *compressed;  /* owned; NULL: not compressed, or the file is closed */
     uint64_t ready;           /* bytes initialized with zeros or frames; cheap to store to */
     uint32_t chunk;           /* the largest zero-filling write beyond the tail, in bytes */
     uint64_t tail;            /* bytes in use; the size once sealed */

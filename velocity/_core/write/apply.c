@@ -483,6 +483,7 @@ VEL_INLINE vel_status apply_chosen(vel_engine *e, vel_write *writes, size_t coun
         }
         if (vel_unlikely(status)) {
             retry.rebuilt = e->keyspaces.rebuilt_at != rebuilt_at;
+            retry.disk.size = e->log.refused_size;
             retry.disk.borrows = e->log.reserve_use != RESERVE_UNUSED;
         }
         commit_end(e, outcome, next_expiry);

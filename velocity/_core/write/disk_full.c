@@ -10,6 +10,17 @@ static unsigned demand_of(const disk_full_state *state) {
     return state->borrows ? DEMAND_SPACE | DEMAND_ALL : DEMAND_SPACE;
 }
 
+/* Whether a pass might make space for the refused frame. It would also discard the history. */
+static bool could_fit(const vel_log *log, uint64_t size, uint64_t free) {
+    uint64_t most = log_segment_size(log) + log->obsolete_bytes;
+    for (uint32_t i = 0; i < log->count; i++) {
+        const vel_segment *s = log->list[i];
+        bool has_garbage = s->put_bytes > s->live_bytes || s->tombstone_bytes;
+        most += has_garbage || s->kind != SEGMENT_LOG ? s->allocated : s->allocated - s->tail;
+    }
+    return size <= most || size - most <= free;
+}
+
 /* Even a pass that removes no file is worth a retry, since it seals segments. */
 static bool wait_for_space(vel_engine *e, disk_full_state *state) {
     if (state->futile_passes >= (state->borrows ? FUTILE_PASSES_MAX : 1)) return false;
@@ -27,12 +38,14 @@ bool disk_full_retry(vel_engine *e, int flags, disk_full_state *state, const vel
             background_request_pass(e, demand_of(state));
         return false;
     }
+    uint64_t free = file_system_free(e->directory->fd);
     pthread_mutex_lock(&e->commit_lock);
+    bool is_hopeless = !state->borrows && !could_fit(&e->log, state->size, free);
     bool failed = e->compaction_delay && clock_monotonic_ns() < e->compaction_next;
     pthread_mutex_unlock(&e->commit_lock);
     /* The writes since the last refusal may have emptied a segment. */
     if (state->borrows && seq != atomic_get_relaxed(&e->loan_refused_seq)) failed = false;
-    if (failed || !wait_for_space(e, state)) {
+    if (failed || is_hopeless || !wait_for_space(e, state)) {
         if (state->borrows) atomic_set_relaxed(&e->loan_refused_seq, seq);
         return false;
     }

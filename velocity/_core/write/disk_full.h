@@ -10,6 +10,7 @@
 typedef struct {
     uint64_t reclaims_seen;  /* UINT64_MAX before the first failure */
     uint8_t futile_passes;   /* consecutive ones that have reclaimed nothing */
+    uint64_t size;           /* of the refused frame */
     bool borrows;            /* the batch may use the reserve */
 } disk_full_state;
 
