@@ -134,7 +134,8 @@ def thinned(mode: str) -> None:
 
 def exhausted(mode: str) -> None:
     """The segment of one batch is too large to be rewritten, but dropping remains possible."""
-    ids, rng = [f"u{n:05}" for n in range(20_000)], random.Random(1)
+    rng = random.Random(1)
+    ids = sorted(rng.randbytes(24).hex() for _ in range(20_000))
     with velocity.open(DATA, storage_mode=mode) as db:
         db.create_collection("users").put_many((id, {"x": rng.randbytes(100)}) for id in ids)
     with velocity.open(DATA, storage_mode=mode) as db:
@@ -144,7 +145,7 @@ def exhausted(mode: str) -> None:
                 db["users"].delete_many(ids[-50:])
                 del ids[-50:]
         assert refusal.value.errno == errno.ENOSPC and len(ids) < 19_500
-    with velocity.open(DATA, storage_mode=mode) as db:
+    with velocity.open(DATA, storage_mode=mode, history_size=0) as db:
         assert sorted(db["users"]) == ids
         fill_disk()
         db.drop_collection("users")

@@ -118,8 +118,9 @@ static bool flush_try_begin(vel_engine *e, flush *f) {
     bool postponed = flush_is_postponed(e), written = false;
     write_buffer_publish(&s->write_buffer);
     if (!postponed && flush_may_wait(e) && free < 2 * bytes + FLUSH_MARGIN) {
-        written = !write_runs(e, &s->write_buffer, runs, &error);
-        postponed = !written && file_error_is_disk_full(&error);
+        bool is_reserved = reserve_shortfall(&e->log.reserve, 0) > 0;  /* that comes first */
+        written = !is_reserved && !write_runs(e, &s->write_buffer, runs, &error);
+        postponed = is_reserved || (!written && file_error_is_disk_full(&error));
         atomic_set_relaxed(&s->retry_bytes, 2 * bytes);
         atomic_set_relaxed(&s->retry_free, free + free / 2 + LOG_PREALLOC_MIN);
     }
@@ -169,10 +170,18 @@ void checkpoint_flush(vel_engine *e) {
     flush_end(e, &f);
 }
 
+void checkpoint_try_flush(vel_engine *e) {
+    engine_requires_lock(e);
+    flush f;
+    if (!flush_try_begin(e, &f)) return;
+    flush_write(e, &f);
+    flush_end(e, &f);
+}
+
 void checkpoint_flush_if_full(vel_engine *e) {
     engine_requires_lock(e);
     uint32_t runs = keyspaces_most_runs(&e->keyspaces);
-    if (e->keyspaces.write_buffer.bytes >= write_buffer_full << runs / 8) checkpoint_flush(e);
+    if (e->keyspaces.write_buffer.bytes >= write_buffer_full << runs / 8) checkpoint_try_flush(e);
 }
 
 void checkpoint_relieve_stall(vel_engine *e) {
@@ -181,11 +190,7 @@ void checkpoint_relieve_stall(vel_engine *e) {
     if (e->keyspaces.write_buffer.bytes <= e->keyspaces.buffer_limit) return;
     atomic_set_relaxed(&e->keyspaces.stale, true);
     /* If merging is also far behind, let the write buffer exceed its limit. */
-    flush f;
-    if (keyspaces_most_runs(&e->keyspaces) < RUNS_MAX / 2 && flush_try_begin(e, &f)) {
-        flush_write(e, &f);
-        flush_end(e, &f);
-    }
+    if (keyspaces_most_runs(&e->keyspaces) < RUNS_MAX / 2) checkpoint_try_flush(e);
     background_wake_checkpointer(e);
 }
 
@@ -311,6 +316,5 @@ void checkpoint_run(vel_engine *e) {
         merged = !atomic_get_relaxed(&e->closing) && checkpoint_merge(e, UINT64_MAX);
     } while (merged || (!atomic_get_relaxed(&e->closing) && checkpoint_buffer_full(e) &&
                         !flush_is_postponed(e)));
-    checkpoint_remove_if_emptied(e);
     pack_keydirs(e);
 }

@@ -40,6 +40,8 @@ void checkpoint_relieve_stall(vel_engine *e);
 /* Flush the write buffer to runs. A failure is recorded, and the next open then finds no runs.
  * Requires: commit_lock. */
 void checkpoint_flush(vel_engine *e);
+/* Likewise, but on a full disk the write buffer is left for later, up to a limit. */
+void checkpoint_try_flush(vel_engine *e);
 /* Assign the id and the salt of a new run. */
 run_info checkpoint_next_run(vel_engine *e, uint32_t group);
 /* Mark the runs as unusable: the next open must rebuild the trees from the documents. Requires:
@@ -51,15 +53,10 @@ void checkpoint_take(vel_engine *e);
 /* Merge some runs, if that is worthwhile and they have at most `pages_max` pages. Returns whether
  * it merged any. */
 bool checkpoint_merge(vel_engine *e, uint64_t pages_max);
-/* Wait up to five seconds for a merge, which temporarily takes disk space. Requires: commit_lock
- * is not held. */
-void checkpoint_await_merge(vel_engine *e);
-/* Remove unusable runs once nearly all of their documents are deleted. Requires:
- * checkpoint_lock. */
-void checkpoint_remove_if_emptied(vel_engine *e);
-/* Remove the keys of deleted documents from the runs. Returns VEL_OK or VEL_E_*. Call from any
- * thread, without a lock. */
-vel_status checkpoint_purge(vel_engine *e, vel_error *error);
+/* Merge all runs of a group. Returns VEL_OK or VEL_E_*. Requires: checkpoint_lock. */
+vel_status checkpoint_merge_all(vel_engine *e, uint32_t group, vel_error *error);
+/* The number of keys that the runs would have without deleted keys. Takes commit_lock. */
+uint64_t checkpoint_live_keys(vel_engine *e);
 /* Do the checkpointer's work until none is left: flush, merge and store the run manifest. In the
  * modes that keep everything in memory, also fault in the unloaded ranges of all trees. */
 void checkpoint_run(vel_engine *e);

@@ -1,12 +1,6 @@
 /* checkpoint_merge.c: merges runs. See checkpoint.h. */
-#include "base/report.h"
 #include "checkpoint/checkpoint.h"
 #include "index/index.h"
-
-#include <unistd.h>
-
-#define MERGE_POLL_US 1000
-#define MERGE_POLLS 5000
 
 typedef struct {
     vel_engine *e;
@@ -144,72 +138,15 @@ bool checkpoint_merge(vel_engine *e, uint64_t pages_max) {
     return merge_any(e, busy, pages_max);
 }
 
-void checkpoint_await_merge(vel_engine *e) {
-    for (int i = 0; i < MERGE_POLLS; i++, usleep(MERGE_POLL_US)) {
-        if (pthread_mutex_trylock(&e->checkpoint_lock)) continue;
-        pthread_mutex_unlock(&e->checkpoint_lock);
-        return;
-    }
-}
-
-/* --- purging ---------------------------------------------------------------------------------- */
-
-/* Merge all runs of a group. */
-static vel_status purge_group(vel_engine *e, uint32_t group, vel_error *error) {
+vel_status checkpoint_merge_all(vel_engine *e, uint32_t group, vel_error *error) {
     const uint32_t busy[RUN_GROUPS] = {0};
-    uint64_t keys;
-    merge_pick pick = runs_pick_all(&e->keyspaces.runs[group], &keys);
+    merge_pick pick = runs_pick_all(&e->keyspaces.runs[group]);
     if (!pick.to || atomic_get_relaxed(&e->keyspaces.lost)) return VEL_OK;
     vel_status status = merge_picked(e, group, busy, &pick, error);
     bool were_rebuilt = status == VEL_E_CLOSED && !atomic_get_relaxed(&e->closing);
     return were_rebuilt ? VEL_OK : status;
 }
 
-/* Unusable runs cannot be merged. Load what they hold from the documents, and remove them. */
-static vel_status purge_lost(vel_engine *e, vel_error *error) {
-    vel_keyspaces *s = &e->keyspaces;
-    pthread_mutex_lock(&e->commit_lock);
-    snprintf(error->what, sizeof error->what, "%s", s->text);
-    vel_status status = keyspaces_most_runs(s) ? checkpoint_rebuild(e, error) : VEL_OK;
-    pthread_mutex_unlock(&e->commit_lock);
-    if (!status) run_manifest_remove(e->directory);
-    return status;
-}
-
-void checkpoint_remove_if_emptied(vel_engine *e) {
-    uint64_t keys;
-    if (!atomic_get_relaxed(&e->keyspaces.lost) || e->options.read_only) return;
-    runs_pick_all(&e->keyspaces.runs[RUN_GROUP_KEYDIRS], &keys);
-    if (count_live_keys(e, RUN_GROUP_KEYDIRS) < keys / 8 && !purge_lost(e, &(vel_error){0}))
-        checkpoint_remove_obsolete(e);
-}
-
-/* A merge can only remove the keys whose deletion has been flushed. */
-static vel_status flush_deletes(vel_engine *e, vel_error *error) {
-    atomic_set_relaxed(&e->keyspaces.retry_bytes, 0);
-    checkpoint_take(e);
-    pthread_mutex_lock(&e->commit_lock);
-    bool postponed = atomic_get_relaxed(&e->keyspaces.retry_bytes);
-    pthread_mutex_unlock(&e->commit_lock);
-    return postponed ? file_fail(error, ENOSPC, e->directory->path, "write a run") : VEL_OK;
-}
-
-vel_status checkpoint_purge(vel_engine *e, vel_error *error) {
-    if (atomic_get_acquire(&e->keyspaces.waiting)) return VEL_OK;
-    pthread_mutex_lock(&e->checkpoint_lock);
-    vel_status status = VEL_OK;
-    /* Without runs, the keys of a deleted document cancel out when they are flushed. */
-    if (keyspaces_most_runs(&e->keyspaces) && !(status = flush_deletes(e, error))) {
-        (void)purge_group(e, RUN_GROUP_KEYDIRS, error);  /* it has neither ids nor values */
-        status = purge_group(e, RUN_GROUP_TREES, error);
-        checkpoint_take(e);
-    }
-    if (atomic_get_relaxed(&e->keyspaces.lost)) status = purge_lost(e, error);
-    checkpoint_remove_obsolete(e);  /* even if that invalidates an old run manifest */
-    pthread_mutex_unlock(&e->checkpoint_lock);
-    if (!status || !file_error_is_disk_full(error)) return status;
-    vel_report(REPORT_WARNING, e->directory->path,
-               "the disk has no space for a copy of the index files, so they may still have the "
-               "keys of deleted documents. Free disk space, then call compact() again");
-    return VEL_OK;
+uint64_t checkpoint_live_keys(vel_engine *e) {
+    return count_live_keys(e, RUN_GROUP_KEYDIRS) + count_live_keys(e, RUN_GROUP_TREES);
 }

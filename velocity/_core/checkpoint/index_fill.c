@@ -24,7 +24,7 @@ static vel_status insert_bulk(filler *f) {
     vel_status status = VEL_OK;
     for (uint32_t i = 0; i < f->c->indexes->count && !status; i++)
         status = bulk_load_insert(&f->of[i], f->c->indexes->at[i]);
-    if (checkpoint_buffer_full(f->e)) checkpoint_flush(f->e);
+    if (checkpoint_buffer_full(f->e)) checkpoint_try_flush(f->e);
     return status;
 }
 

@@ -2,7 +2,7 @@
 #include "compaction/compaction.h"
 
 #include "base/report.h"
-#include "checkpoint/checkpoint.h"
+#include "checkpoint/purge.h"
 #include "compaction/survey.h"
 #include "db/wake.h"
 #include "log/manifest.h"
@@ -119,7 +119,7 @@ vel_status compaction_run(vel_engine *e, unsigned demand, pass_result *result, v
     else status = manifest_check_exists(e->directory, error);
     if (!status) status = pass_run(e, demand, result, error);
     if (result->reclaimed < 0) result->reclaimed = 0;
-    if (demand & DEMAND_SPACE && !result->reclaimed) checkpoint_await_merge(e);
+    if (demand & DEMAND_SPACE && !result->reclaimed) purge_runs_for_space(e);
     bool counts = demand || is_retry || status || result->steps;
     if (counts) record_pass(e, (uint64_t)result->reclaimed, status, error);
     if (demand & DEMAND_ALL) reserve_renew_allowance(&e->log.reserve);
@@ -155,7 +155,7 @@ vel_status engine_compact(vel_engine *e, uint64_t *reclaimed, vel_error *error) 
     status = compaction_run(e, DEMAND_ALL, &result, error);
     *reclaimed = (uint64_t)result.reclaimed;
     compaction_free_buffer(e);
-    if (!status) status = checkpoint_purge(e, error);
+    if (!status) status = purge_runs(e, error);
     engine_leave(e);
     return status;
 }

@@ -3,6 +3,7 @@
 
 #include "base/thread.h"
 #include "checkpoint/checkpoint.h"
+#include "checkpoint/purge.h"
 #include "compaction/compaction.h"
 #include "db/wake.h"
 #include "ddl/catalog_change.h"
@@ -172,6 +173,7 @@ static void *checkpointer_main(void *argument) {
         pthread_mutex_lock(&e->checkpoint_lock);
         checkpoint_run(e);
         pthread_mutex_unlock(&e->checkpoint_lock);
+        purge_runs_for_space(e);
     }
 }
 

@@ -122,10 +122,21 @@ static uint64_t count_entries(const vel_runs *r) {
     return keys;
 }
 
-merge_pick runs_pick_all(vel_runs *r, uint64_t *keys) {
+runs_size runs_measure(vel_runs groups[RUN_GROUPS]) {
+    runs_size size = {0};
+    for (vel_runs *r = groups; r < groups + RUN_GROUPS; r++) {
+        pthread_mutex_lock(&r->lock);
+        size.keys += count_entries(r);
+        for (uint32_t i = 0; i < r->count; i++)
+            size.bytes += (uint64_t)r->at[i]->info.pages * RUN_PAGE_SIZE;
+        pthread_mutex_unlock(&r->lock);
+    }
+    return size;
+}
+
+merge_pick runs_pick_all(vel_runs *r) {
     pthread_mutex_lock(&r->lock);
     merge_pick all = {.to = r->count, .first = r->count ? r->at[0]->info.id : 0};
-    *keys = count_entries(r);
     pthread_mutex_unlock(&r->lock);
     return all;
 }

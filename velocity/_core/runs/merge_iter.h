@@ -51,8 +51,10 @@ typedef struct { uint32_t from, to; uint64_t first; } merge_pick;
  * Returns false if there is nothing to merge. */
 bool runs_pick_merge(vel_runs *r, uint32_t busy, uint64_t live_keys, uint64_t pages_max,
                      merge_pick *out);
-/* Pick all runs, and set *keys to the number of their entries. */
-merge_pick runs_pick_all(vel_runs *r, uint64_t *keys);
+merge_pick runs_pick_all(vel_runs *r);
+typedef struct { uint64_t keys, bytes; } runs_size;
+/* The total size of the runs of all groups. Deleted keys count. */
+runs_size runs_measure(vel_runs groups[RUN_GROUPS]);
 /* Reset the seek counts, so that past seeks trigger no merge. */
 void runs_reset_seeks(vel_runs *r);
 /* Callbacks of runs_merge: whether a keyspace still exists and, called periodically, whether to

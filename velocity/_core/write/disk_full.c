@@ -11,8 +11,10 @@ static unsigned demand_of(const disk_full_state *state) {
 }
 
 /* Whether a pass might make space for the refused frame. It would also discard the history. */
-static bool could_fit(const vel_log *log, uint64_t size, uint64_t free) {
+static bool could_fit(vel_engine *e, uint64_t size, uint64_t free) {
+    const vel_log *log = &e->log;
     uint64_t most = log_segment_size(log) + log->obsolete_bytes;
+    most += runs_measure(e->keyspaces.runs).bytes;
     for (uint32_t i = 0; i < log->count; i++) {
         const vel_segment *s = log->list[i];
         bool has_garbage = s->put_bytes > s->live_bytes || s->tombstone_bytes;
@@ -40,7 +42,7 @@ bool disk_full_retry(vel_engine *e, int flags, disk_full_state *state, const vel
     }
     uint64_t free = file_system_free(e->directory->fd);
     pthread_mutex_lock(&e->commit_lock);
-    bool is_hopeless = !state->borrows && !could_fit(&e->log, state->size, free);
+    bool is_hopeless = !state->borrows && !could_fit(e, state->size, free);
     bool failed = e->compaction_delay && clock_monotonic_ns() < e->compaction_next;
     pthread_mutex_unlock(&e->commit_lock);
     /* The writes since the last refusal may have emptied a segment. */
