@@ -17,6 +17,19 @@ static bool are_mostly_deleted(vel_engine *e) {
     return keys > KEYS_MIN && checkpoint_live_keys(e) < keys / 4;
 }
 
+/* Runs are left over if no run manifest was stored without them. The old one must go first. */
+static void remove_obsolete(vel_engine *e) {
+    uint32_t count = 0;
+    for (vel_runs *r = e->keyspaces.runs; r < e->keyspaces.runs + RUN_GROUPS; r++) {
+        pthread_mutex_lock(&r->lock);
+        count += r->obsolete_count;
+        pthread_mutex_unlock(&r->lock);
+    }
+    if (!count) return;
+    run_manifest_remove(e->directory);
+    checkpoint_remove_obsolete(e);
+}
+
 /* A merge can only remove the keys whose deletion has been flushed. */
 static vel_status flush_and_merge(vel_engine *e, vel_error *error) {
     atomic_set_relaxed(&e->keyspaces.retry_bytes, 0);
@@ -28,7 +41,7 @@ static vel_status flush_and_merge(vel_engine *e, vel_error *error) {
     (void)checkpoint_merge_all(e, RUN_GROUP_KEYDIRS, error);  /* it has neither ids nor values */
     vel_status status = checkpoint_merge_all(e, RUN_GROUP_TREES, error);
     checkpoint_take(e);
-    checkpoint_remove_obsolete(e);  /* even if that invalidates an old run manifest */
+    remove_obsolete(e);
     return status;
 }
 
@@ -40,8 +53,7 @@ static vel_status rebuild(vel_engine *e, vel_error *error) {
     vel_status status = checkpoint_rebuild(e, error);
     pthread_mutex_unlock(&e->commit_lock);
     if (status) return status;
-    run_manifest_remove(e->directory);
-    checkpoint_remove_obsolete(e);
+    remove_obsolete(e);
     return flush_and_merge(e, error);
 }
 
