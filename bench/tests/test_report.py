@@ -159,7 +159,7 @@ def test_section_is_printed_and_written(tmp_path, capsys, monkeypatch, section):
     for variant in variants_of(STORES).values():
         if VARIANTS_IN.get(section, lambda _: False)(variant):
             assert f"| {variant.label} |" in (written or printed)
-    assert page.chart_path(path, section).exists() == (section in CHARTS & set(PUBLISHED))
+    assert page.chart_path(path, section).exists() == (section in CHARTS)
     assert json.loads(samples.read_text())[section]
 
 
