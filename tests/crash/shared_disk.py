@@ -5,7 +5,6 @@ test_full_disk.py runs this script in a process that has the file system to itse
 
 from __future__ import annotations
 
-import errno
 import os
 import random
 import shutil
@@ -130,26 +129,6 @@ def thinned(mode: str) -> None:
         wait_for_space(db)
         check(db, IDS[::4])
     assert (DATA / "RESERVE").stat().st_size > 200_000
-
-
-def exhausted(mode: str) -> None:
-    """The segment of one batch is too large to be rewritten, but dropping remains possible."""
-    rng = random.Random(1)
-    ids = sorted(rng.randbytes(24).hex() for _ in range(20_000))
-    with velocity.open(DATA, storage_mode=mode) as db:
-        db.create_collection("users").put_many((id, {"x": rng.randbytes(100)}) for id in ids)
-    with velocity.open(DATA, storage_mode=mode) as db:
-        with pytest.raises(StorageError) as refusal:
-            while ids:
-                fill_disk()
-                db["users"].delete_many(ids[-50:])
-                del ids[-50:]
-        assert refusal.value.errno == errno.ENOSPC and len(ids) < 19_500
-    with velocity.open(DATA, storage_mode=mode, history_size=0) as db:
-        assert sorted(db["users"]) == ids
-        fill_disk()
-        db.drop_collection("users")
-        eventually(lambda: not list(DATA.glob("*.seg")))
 
 
 def oversized(mode: str) -> None:

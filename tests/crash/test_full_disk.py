@@ -18,6 +18,7 @@ from velocity._core import engine
 FULL = Path(__file__).with_name("full_disk.py")
 SHARED = Path(__file__).with_name("shared_disk.py")
 EMPTIED = Path(__file__).with_name("emptied_disk.py")
+LARGE = Path(__file__).with_name("large_segments.py")
 QUEUE = Path(__file__).with_name("full_queue.py")
 
 
@@ -94,7 +95,7 @@ def test_a_file_system_full_of_live_documents(system, mode, tmp_path):
 @pytest.mark.slow
 @pytest.mark.parametrize("mode", DURABLE)
 @pytest.mark.parametrize(
-    "scenario", ["reopened", "tiny", "served", "dropped", "thinned", "exhausted", "oversized"]
+    "scenario", ["reopened", "tiny", "served", "dropped", "thinned", "oversized"]
 )
 def test_a_file_system_that_another_program_fills(scenario, mode, tmp_path):
     run_on_small_disk("tmpfs", tmp_path, SHARED, scenario, mode)
@@ -121,6 +122,13 @@ def test_a_queue_is_drained_on_a_full_file_system(scenario, system, mode, tmp_pa
 @pytest.mark.parametrize("scenario", ["expired", "compacted", "deleted", "cleared", "watched"])
 def test_a_full_file_system_can_be_emptied(scenario, system, mode, size, tmp_path):
     run_on_small_disk(system, tmp_path, EMPTIED, scenario, mode, str(size))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("system", "mode"), [("tmpfs", "memory-first"), ("ext4", "persistent")])
+@pytest.mark.parametrize("scenario", ["deleted", "expired", "recovered", "followed", "dropped"])
+def test_segments_larger_than_the_reserve_can_be_emptied(scenario, system, mode, tmp_path):
+    run_on_small_disk(system, tmp_path, LARGE, scenario, mode)
 
 
 @pytest.mark.parametrize("change", ["removed", "sparse"])

@@ -189,6 +189,10 @@ def manifests(draw):
         }
     )
     clean = draw(st.integers(0, 1))
+    bitmap = st.fixed_dictionaries(
+        {"size": st.integers(1, 1 << 30), "stride": st.integers(32, 2**32 - 1), "bitmap": strings}
+    )
+    segment |= st.builds(lambda plain, more: plain | more, segment, bitmap)
     segments = draw(st.lists(segment, max_size=4))
     firsts = draw(st.sets(st.integers(0, 2**53), min_size=len(segments), max_size=len(segments)))
     return {

@@ -51,6 +51,8 @@ MANIFEST = {
             "kind": 2,
             "cleaned_stamp": 44,
             "first": 1,
+            "stride": 64,
+            "bitmap": b"\4\0\xff",
         },
         {
             "id": 8,
@@ -126,11 +128,13 @@ def python_payload(m, version=2):
             s["base_seq"],
             s["last_seq"],
             s["size"],
-            s["kind"],
+            s["kind"] + 256 * ("bitmap" in s),
             s["cleaned_stamp"],
         )
         if version > 1:
             out += struct.pack("<Q", s["first"])
+        if "bitmap" in s:
+            out += struct.pack("<I", s["stride"]) + string(s["bitmap"])
     return out
 
 
@@ -307,6 +311,8 @@ def test_errors_report_their_offset(data, offset, why):
         (changed(segment_id=9), "segment id out of range"),
         (changed(segment_kind=0), "unknown segment type"),
         (changed(segment_kind=5), "unknown segment type"),
+        (changed(segment_stride=0), "invalid live bitmap"),
+        (changed(segment_size=0), "invalid live bitmap"),
         (changed(segment_size=(1 << 30) + 1), "larger than 1 GiB"),
     ],
 )

@@ -36,6 +36,7 @@ typedef struct {
     salvage_lost lost;
     void *context;
     char path[VEL_PATH_MAX];     /* of the current segment */
+    const live_bitmap *bitmap;   /* likewise */
     vel_buffer data;
 } salvager;
 
@@ -245,11 +246,12 @@ static vel_status make_names(salvager *s, salvage_collection *c, const vel_recor
     return status;
 }
 
-static vel_status salvage_op(salvager *s, const segment_op *op) {
+static vel_status salvage_op(salvager *s, const segment_op *op, uint64_t at) {
     vel_record r;
     size_t where;
     const char *why;
     if (op->kind == OP_SKIP) return VEL_OK;
+    if (op->kind == OP_PUT && !live_bitmap_has(s->bitmap, at)) return VEL_OK;
     salvage_collection *c = find_collection(s, op->collection);
     if (!c) return VEL_E_NOMEM;
     if (op->kind == OP_DEFINE) return salvage_names(s, c, op->payload, op->payload_size);
@@ -315,14 +317,14 @@ static vel_status walk(salvager *s, const salvage_file *f) {
             uint64_t end = at + frame.length;
             for (at += FRAME_HEADER_SIZE; at < end && !status; at += op.size) {
                 op_view(data + at, &op);
-                status = salvage_op(s, &op);
+                status = salvage_op(s, &op, at);
             }
         } else if (!op_read(data + at, data + size, f->salt, &op, &why)) {
             /* An intact operation of a corrupt frame. A frame header holds no document. */
             if (corruption && at - corruption != FRAME_HEADER_SIZE)
                 report_lost_bytes(s, corruption, at);
             corruption = 0;
-            status = salvage_op(s, &op);
+            status = salvage_op(s, &op, at);
             at += op.size;
         } else {
             if (!corruption) corruption = at;
@@ -383,6 +385,8 @@ static vel_status salvage(salvager *s) {
     if (!status) status = add_listed(s);
     for (size_t i = 0; i < s->file_count && !status; i++) {
         const salvage_file *f = &s->files[i];
+        const manifest_segment *listed = find_listed(s, f->id);
+        s->bitmap = listed ? listed->bitmap : NULL;
         segment_name(s->path, sizeof s->path, &s->directory, f->id, "seg");
         status = load(s, f);
         if (!status) status = walk(s, f);

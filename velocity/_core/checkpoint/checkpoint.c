@@ -210,23 +210,23 @@ static void manifest_end(vel_engine *e) {
     pthread_mutex_unlock(&e->wake_lock);
 }
 
-void checkpoint_take(vel_engine *e) {
+bool checkpoint_take(vel_engine *e) {
     checkpoint_snapshot m;
     vel_error error;
     flush f;
     /* Unusable runs are never merged, but the write buffer must still be emptied. */
     if (keyspaces_most_runs(&e->keyspaces) >= RUNS_MAX - 1 &&
         !atomic_get_relaxed(&e->keyspaces.lost))
-        return;
+        return true;
     if (e->options.read_only) {
         flush_private(e);
-        return;
+        return true;
     }
     pthread_mutex_lock(&e->commit_lock);
     if (!flush_try_begin(e, &f)) {
         pthread_mutex_unlock(&e->commit_lock);
         manifest_end(e);
-        return;
+        return false;
     }
     atomic_set_release(&e->keyspaces.storing_manifest, true);
     atomic_set_release(&e->keyspaces.stale, false);
@@ -244,6 +244,7 @@ void checkpoint_take(vel_engine *e) {
     /* On failure the old run manifest stays valid, with a longer log tail. */
     (void)checkpoint_store(e, &m, status, &error);
     manifest_end(e);
+    return true;
 }
 
 static bool manifest_is_stale(const vel_engine *e) {

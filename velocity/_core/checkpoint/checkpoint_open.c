@@ -55,7 +55,7 @@ static bool find_position(const vel_engine *e, const run_manifest *l, uint32_t *
     *position = 0;
     for (uint32_t i = 0; i < e->log.count && l->segment; i++) {
         const vel_segment *s = e->log.list[i];
-        hash = run_manifest_hash(hash, s->id, s->salt);
+        hash = run_manifest_hash(hash, s->id, s->salt, s->bitmap);
         if (s->id != l->segment) continue;
         *position = i;
         return hash == l->segments && l->offset <= s->tail;
@@ -67,8 +67,9 @@ static bool find_position(const vel_engine *e, const run_manifest *l, uint32_t *
 static bool matches_manifest(const vel_manifest *m, const run_manifest *l) {
     uint64_t hash = 0;
     for (uint32_t i = 0; i < m->segment_count; i++) {
-        hash = run_manifest_hash(hash, m->segments[i].id, m->segments[i].salt);
-        if (m->segments[i].id == l->segment) return hash == l->segments;
+        const manifest_segment *s = &m->segments[i];
+        hash = run_manifest_hash(hash, s->id, s->salt, s->bitmap);
+        if (s->id == l->segment) return hash == l->segments;
     }
     return false;
 }

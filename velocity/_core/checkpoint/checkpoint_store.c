@@ -62,7 +62,7 @@ vel_status checkpoint_capture(vel_engine *e, checkpoint_snapshot *m) {
     for (uint32_t i = 0; i < e->log.count; i++) {
         const vel_segment *x = e->log.list[i];
         if (x->tail == SEGMENT_HEADER_SIZE) break;  /* a segment without frames may be removed */
-        m->l.segments = hash = run_manifest_hash(hash, x->id, x->salt);
+        m->l.segments = hash = run_manifest_hash(hash, x->id, x->salt, x->bitmap);
         m->l.segment = x->id;
         m->l.offset = x->tail;
         m->l.segment_count++;

@@ -33,11 +33,8 @@ static void remove_obsolete(vel_engine *e) {
 /* A merge can only remove the keys whose deletion has been flushed. */
 static vel_status flush_and_merge(vel_engine *e, vel_error *error) {
     atomic_set_relaxed(&e->keyspaces.retry_bytes, 0);
-    checkpoint_take(e);
-    pthread_mutex_lock(&e->commit_lock);
-    bool postponed = atomic_get_relaxed(&e->keyspaces.retry_bytes);
-    pthread_mutex_unlock(&e->commit_lock);
-    if (postponed) return file_fail(error, ENOSPC, e->directory->path, "write an index file");
+    if (!checkpoint_take(e))
+        return file_fail(error, ENOSPC, e->directory->path, "write an index file");
     (void)checkpoint_merge_all(e, RUN_GROUP_KEYDIRS, error);  /* it has neither ids nor values */
     vel_status status = checkpoint_merge_all(e, RUN_GROUP_TREES, error);
     checkpoint_take(e);

@@ -103,6 +103,7 @@ static vel_status rebuild_entry(recovery *r, vel_segment *s, const log_entry *x)
         else s->tombstone_bytes += x->size;
     }
     if (!c) return VEL_OK;  /* dropped */
+    if (entry_kind(x) == OP_PUT && !live_bitmap_has(s->bitmap, entry_offset(x))) return VEL_OK;
     vel_status status = mark_seen(r, c, x, &fresh);
     if (status || !fresh || entry_kind(x) != OP_PUT) return status;
     /* It stayed in the cache when its partition was evicted. */

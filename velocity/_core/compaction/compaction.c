@@ -35,7 +35,7 @@ static void record_pass(vel_engine *e, uint64_t reclaimed, vel_status status,
     int64_t delay = 2 * e->compaction_delay;
     if (delay < DELAY_MIN) delay = DELAY_MIN;
     e->compaction_delay = !failed ? 0 : delay < DELAY_MAX ? delay : DELAY_MAX;
-    e->compaction_next = clock_monotonic_ns() + e->compaction_delay;
+    e->compaction_next = failed ? clock_monotonic_ns() + e->compaction_delay : 0;
     e->compaction_unfinished = status && status != VEL_E_CLOSED;
     if (e->compaction_unfinished) background_retry_later(e);
     if (e->compaction_unfinished && !(corrupt && status == VEL_E_CORRUPT))
@@ -71,7 +71,7 @@ bool compaction_review(vel_engine *e) {
     survey_result found = {0};
     if (!e->directory || !atomic_get_acquire(&e->compacts)) return false;
     pthread_mutex_lock(&e->commit_lock);
-    bool backs_off = e->compaction_delay && clock_monotonic_ns() < e->compaction_next;
+    bool backs_off = clock_monotonic_ns() < e->compaction_next;
     bool is_failing = e->compaction_delay;
     pthread_mutex_unlock(&e->commit_lock);
     if (!backs_off && !atomic_get_relaxed(&e->log.failed))

@@ -7,10 +7,12 @@
  *   3. Wait for readers, which may have addresses of dead records.
  *   4. Replace the inputs in the list, and store the manifest.
  *   5. Wait for readers of the inputs, then delete their files.
- * If this is interrupted, the inputs are left for the next pass.
+ * If this is interrupted, the inputs are left for the next pass. If deletes wait for an output that
+ * does not fit on the disk, a live bitmap takes its place, and the input stays.
  */
 #include "compaction/pass.h"
 
+#include "compaction/mark.h"
 #include "compaction/obsolete.h"
 #include "compaction/rewrite.h"
 #include "compaction/survey.h"
@@ -65,6 +67,12 @@ static step_start step_begin(vel_engine *e, const space_plan *plan) {
     return start;
 }
 
+/* Requires commit_lock. */
+static int64_t cleaned_stamp(const vel_engine *e, step_start start) {
+    engine_requires_lock(e);
+    return start.rewinds == e->stamps.steps ? start.stamp : 0;
+}
+
 /* Replace the plan's segments with `output`, which may be NULL, and is removed after a failure. */
 static vel_status replace(pass *p, const space_plan *plan, step_start start, vel_segment *output) {
     vel_engine *e = p->e;
@@ -74,7 +82,7 @@ static vel_status replace(pass *p, const space_plan *plan, step_start start, vel
     epoch_wait();
     pthread_mutex_lock(&e->commit_lock);
     if (output) {
-        output->cleaned_stamp = start.rewinds == e->stamps.steps ? start.stamp : 0;
+        output->cleaned_stamp = cleaned_stamp(e, start);
         output->visited = p->scope.round;
     }
     if (!status) status = obsolete_add(e, plan->first, plan->end, output);
@@ -88,9 +96,33 @@ static vel_status replace(pass *p, const space_plan *plan, step_start start, vel
     return obsolete_remove(e, &p->result->reclaimed, p->error);
 }
 
+static vel_status store_bitmap(pass *p, vel_segment *s, live_bitmap *bitmap, step_start start) {
+    vel_engine *e = p->e;
+    vel_status status = log_sync_all(&e->log, &e->commit_lock, p->error);
+    if (status) return status;
+    pthread_mutex_lock(&e->commit_lock);
+    live_bitmap_assign(&s->bitmap, bitmap);
+    s->cleaned_stamp = cleaned_stamp(e, start);
+    atomic_set_relaxed(&e->keyspaces.stale, true);
+    pthread_mutex_unlock(&e->commit_lock);
+    return obsolete_remove(e, &p->result->reclaimed, p->error);
+}
+
+/* Make the tombstones of a segment's dead puts unnecessary, without rewriting it. */
+static vel_status clean_in_place(pass *p, vel_segment *s, step_start start) {
+    live_bitmap *bitmap = NULL;
+    vel_status status = mark_live_puts(p->e, s, &bitmap, p->error);
+    /* All bitmaps of a segment have the same size. */
+    if (!status && (s->bitmap || reserve_admit_metadata(&p->e->log.reserve, bitmap->size)))
+        status = store_bitmap(p, s, bitmap, start);
+    live_bitmap_release(bitmap);
+    return status;
+}
+
 /* After a failed rewrite, keep the round from trying the same again. Returns VEL_OK if it can
  * continue. The database is healthy without compression, so that is only postponed. */
-static vel_status skip(pass *p, const space_plan *plan, vel_segment *invalid, vel_status status) {
+static vel_status skip(pass *p, const space_plan *plan, step_start start, vel_segment *invalid,
+                       vel_status status) {
     vel_engine *e = p->e;
     bool no_space = status == VEL_E_IO && file_error_is_disk_full(p->error);
     bool optional = plan->action == SPACE_COMPRESS && !invalid && (no_space || !p->scope.demand);
@@ -100,7 +132,9 @@ static vel_status skip(pass *p, const space_plan *plan, vel_segment *invalid, ve
         return VEL_OK;
     }
     pthread_mutex_lock(&e->commit_lock);
-    (invalid ? invalid : e->log.list[plan->first])->visited = p->scope.round;
+    vel_segment *s = invalid ? invalid : e->log.list[plan->first];
+    bool has_dead_puts = s->put_bytes > s->live_bytes;
+    s->visited = p->scope.round;
     if (invalid) {
         invalid->corrupt = true;
         invalid->reread_at = status == VEL_E_IO ? clock_monotonic_ns() + REREAD_DELAY : 0;
@@ -108,7 +142,8 @@ static vel_status skip(pass *p, const space_plan *plan, vel_segment *invalid, ve
     if (optional) e->compression_next = clock_monotonic_ns() + COMPRESS_DELAY;
     pthread_mutex_unlock(&e->commit_lock);
     if (!optional && !p->skipped.status) p->skipped = *p->error;
-    return VEL_OK;
+    bool deletes_wait = p->scope.demand == (DEMAND_SPACE | DEMAND_ALL);
+    return deletes_wait && !invalid && has_dead_puts ? clean_in_place(p, s, start) : VEL_OK;
 }
 
 static vel_status roll(pass *p) {
@@ -132,7 +167,7 @@ static vel_status compact_inputs(pass *p, const space_plan *plan, step_start sta
     /* Removing the inputs repays the reserve, unless they have no garbage and do not compress. */
     bool borrows = plan->action == SPACE_REWRITE || p->scope.demand & DEMAND_SPACE;
     if (plan->action != SPACE_REMOVE) status = rewrite_segments(e, plan, borrows, &made, p->error);
-    if (status) return skip(p, plan, made.invalid, status);
+    if (status) return skip(p, plan, start, made.invalid, status);
     if (!(status = replace(p, plan, start, made.output))) p->result->steps++;
     return status;
 }

@@ -68,7 +68,7 @@ static survey_result decide(vel_engine *e, const survey_scope *scope, space_segm
     later.idle = true;
     later.history_age = 0;
     survey_result result = {.plan = space_decide(&state)};
-    result.postponed = result.plan.action || space_decide(&later).action;
+    if (!scope->round) result.postponed = result.plan.action || space_decide(&later).action;
     if (!result.plan.action || scope->overtakes) return result;
     add_readers(e, &state, false, segments);  /* only now, because it makes system calls */
     if (!(scope->demand & DEMAND_ALL)) add_readers(e, &state, true, segments);

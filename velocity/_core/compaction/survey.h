@@ -23,7 +23,7 @@ typedef struct {
 typedef struct {
     space_plan plan;
     bool held_back;         /* there is no action only because of feed readers */
-    bool postponed;         /* there may be one later, even if nothing is written */
+    bool postponed;         /* outside a round: there may be one later, even without writes */
 } survey_result;
 
 /* Returns VEL_OK or VEL_E_NOMEM. */

@@ -35,7 +35,7 @@ static void describe_segment(const vel_segment *s, int64_t cleaned_stamp, vel_ma
     m->segments[m->segment_count++] = (manifest_segment){
         .id = s->id, .salt = s->salt, .base_seq = s->base_seq, .last_seq = s->last_seq,
         .kind = s->kind, .size = s->sealed ? s->tail : 0, .cleaned_stamp = cleaned_stamp,
-        .first = s->first};
+        .first = s->first, .bitmap = live_bitmap_hold(s->bitmap)};
 }
 
 static int compare_addresses(const void *a, const void *b) {

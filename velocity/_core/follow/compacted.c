@@ -85,6 +85,15 @@ static void transfer_counts(const segment_edit *x) {
     }
 }
 
+/* They replace the tombstones of the removed segments. Requires commit_lock. */
+static void adopt_bitmaps(const segment_edit *x, const vel_manifest *m) {
+    for (uint32_t i = 0; i < m->segment_count; i++) {
+        const manifest_segment *listed = &m->segments[i];
+        vel_segment *s = listed->bitmap ? find_own(x->log, listed->id) : NULL;
+        if (s) live_bitmap_assign(&s->bitmap, listed->bitmap);
+    }
+}
+
 /* Whether a feed reader still needs a segment that is to be removed. Requires commit_lock. */
 static bool has_feed_reader(vel_engine *e, const segment_edit *x) {
     engine_requires_lock(e);
@@ -101,6 +110,7 @@ static vel_status install_edit(vel_follower *f, segment_edit *x) {
     vel_status status = has_feed_reader(e, x) ? VEL_BUSY : VEL_OK;
     if (!status) status = log_set_segments(x->log, x->after, x->after_count);
     if (!status) transfer_counts(x);
+    if (!status) adopt_bitmaps(x, &f->manifest);
     vel_log_map *maps = log_take_old_maps(x->log);
     pthread_mutex_unlock(&e->commit_lock);
     epoch_wait();

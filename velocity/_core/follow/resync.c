@@ -43,6 +43,7 @@ static vel_status copy_segment(vel_log *log, vel_segment *from, vel_segment **ou
     *s = *from;
     s->compressed = NULL;
     s->files = NULL;
+    s->bitmap = live_bitmap_hold(from->bitmap);
     s->live_bytes = s->live_count = 0;
     s->fd = file_duplicate(from->fd);
     segment_opened(s);
@@ -128,6 +129,7 @@ static vel_status install_segments(resync_state *x) {
         own->live_count = s->live_count;
         own->tombstone_bytes = s->tombstone_bytes;
         own->max_stamp = s->max_stamp;
+        live_bitmap_assign(&own->bitmap, s->bitmap);
     }
     return log_set_segments(&x->e->log, x->after, from->count);
 }

@@ -121,6 +121,7 @@ static vel_status open_segment(recovery *r, const manifest_segment *m, uint64_t 
     s->tail = s->sealed ? m->size : size < SEGMENT_SIZE_MAX ? size : SEGMENT_SIZE_MAX;
     s->synced = s->sealed ? s->tail : 0;
     s->cleaned_stamp = m ? m->cleaned_stamp : 0;
+    s->bitmap = m ? live_bitmap_hold(m->bitmap) : NULL;
     /* A compaction leftover is not part of the log, and may reflect a later state. */
     if ((m || h.kind == SEGMENT_LOG) && h.durable_seq > r->durable_seq)
         r->durable_seq = h.durable_seq;

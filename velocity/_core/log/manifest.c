@@ -6,6 +6,7 @@
 
 #define COLLECTION_SIZE_MIN 25u /* bytes of an encoded collection with empty strings */
 #define SEGMENT_ENTRY_SIZE 60u  /* bytes of an encoded segment */
+#define KIND_HAS_BITMAP 256u    /* a flag in its kind */
 #define ENTRY_HEADER_SIZE 16u
 #define HEADER_SIZE_1 24u       /* header size in format 1 */
 
@@ -41,6 +42,7 @@ static const char *segment_check(const vel_manifest *m, const manifest_segment *
     if (s->id >= m->next_segment_id) return "segment id out of range";
     if (!segment_kind_known(s->kind))
         return "unknown segment type (written by a newer version)";
+    if (s->bitmap && (!s->size || s->bitmap->stride < OP_SIZE_MIN)) return "invalid live bitmap";
     return s->size <= SEGMENT_SIZE_MAX ? NULL : "a segment is larger than 1 GiB";
 }
 
@@ -67,9 +69,12 @@ static uint64_t payload_measure(const vel_manifest *m) {
         if (collection_check(m, c)) return 0;
         size += collection_size(c);
     }
-    for (uint32_t i = 0; i < m->segment_count; i++)
-        if (segment_check(m, &m->segments[i])) return 0;
-    return size + (uint64_t)m->segment_count * SEGMENT_ENTRY_SIZE;
+    for (uint32_t i = 0; i < m->segment_count; i++) {
+        const manifest_segment *s = &m->segments[i];
+        if (segment_check(m, s)) return 0;
+        size += SEGMENT_ENTRY_SIZE + (s->bitmap ? 4 + 4 + (uint64_t)s->bitmap->size : 0);
+    }
+    return size;
 }
 
 static uint8_t *put_collection(uint8_t *p, const manifest_collection *c) {
@@ -102,9 +107,12 @@ static uint8_t *payload_write(const vel_manifest *m, uint8_t *p) {
         p = put_u64(p, s->base_seq);
         p = put_u64(p, s->last_seq);
         p = put_u64(p, s->size);
-        p = put_u32(p, s->kind);
+        p = put_u32(p, s->bitmap ? s->kind | KIND_HAS_BITMAP : s->kind);
         p = put_u64(p, (uint64_t)s->cleaned_stamp);
         p = put_u64(p, s->first);
+        if (!s->bitmap) continue;
+        p = put_u32(p, s->bitmap->stride);
+        p = put_string(p, s->bitmap->bits, s->bitmap->size);
     }
     return p;
 }
@@ -204,6 +212,16 @@ static void get_string(reader *r, uint8_t **out, uint32_t *size) {
     *size = n;
 }
 
+static live_bitmap *get_bitmap(reader *r) {
+    uint32_t stride = get_u32(r), size = get_u32(r);
+    const uint8_t *from = get_bytes(r, size);
+    if (!from) return NULL;
+    live_bitmap *bitmap = live_bitmap_new(stride, size);
+    if (bitmap) memcpy(bitmap->bits, from, size);
+    else reader_fail(r, VEL_E_NOMEM, "out of memory while reading the manifest");
+    return bitmap;
+}
+
 /* Allocate a zeroed array of `count` items. Each must take at least encoded_min of the remaining
  * bytes, so a forged count cannot cause an allocation out of proportion to the file. NULL for 0. */
 static void *get_list(reader *r, uint32_t count, size_t item_size, size_t encoded_min) {
@@ -258,6 +276,8 @@ static void read_segments(reader *r, vel_manifest *m, uint32_t format) {
         s->kind = get_u32(r);
         s->cleaned_stamp = (int64_t)get_u64(r);
         if (format > 1) s->first = get_u64(r);
+        if (s->kind & KIND_HAS_BITMAP) s->bitmap = get_bitmap(r);
+        s->kind &= ~KIND_HAS_BITMAP;
         const char *why = r->status ? NULL : segment_check(m, s);
         if (why) reader_fail(r, VEL_E_CORRUPT, why);
     }
@@ -444,6 +464,7 @@ vel_status manifest_decode(const uint8_t *data, size_t size, vel_manifest *out, 
 
 void manifest_free(vel_manifest *m) {
     for (uint32_t i = 0; i < m->collection_count; i++) manifest_free_collection(&m->collections[i]);
+    for (uint32_t i = 0; i < m->segment_count; i++) live_bitmap_release(m->segments[i].bitmap);
     free(m->collections);
     free(m->segments);
     memset(m, 0, sizeof *m);

@@ -29,6 +29,7 @@
 #include "base/base.h"
 #include "log/file_version.h"
 #include "log/fileio.h"
+#include "log/live_bitmap.h"
 
 #define MANIFEST_FORMAT 2
 #define MANIFEST_FORMAT_NATIVE 3
@@ -59,6 +60,8 @@ typedef struct {
     uint32_t kind;            /* SEGMENT_* */
     int64_t cleaned_stamp;    /* it has no dead record older than this timestamp; 0: unknown */
     uint64_t first;           /* address of its first byte; 0 in format 1 */
+    /* A reference, or NULL. It is stored as a flag in `kind`, its u32 stride, and a string. */
+    live_bitmap *bitmap;
 } manifest_segment;
 
 typedef struct {

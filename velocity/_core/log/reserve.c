@@ -157,6 +157,15 @@ bool reserve_admit(vel_reserve *r, reserve_use use, uint64_t bytes) {
     return admits;
 }
 
+bool reserve_admit_metadata(vel_reserve *r, uint64_t bytes) {
+    pthread_mutex_lock(&r->lock);
+    measure(r);
+    uint64_t needed = r->metadata_bytes + 2 * round_to_pages(bytes);
+    bool admits = file_system_free(r->directory->fd) >= excess(needed, r->held);
+    pthread_mutex_unlock(&r->lock);
+    return admits;
+}
+
 void reserve_begin_pass(vel_reserve *r) {
     pthread_mutex_lock(&r->lock);
     r->recent_debt = 0;

@@ -5,9 +5,9 @@
  * file takes back what is free afterwards. The file is never read or synced. Failing to resize it
  * is not an error, and recovery does not depend on it.
  *
- * Deletes borrow an allowance, and then wait for compaction to repay it. The rest must be enough to
- * rewrite a segment. Segments are therefore small on a small volume, and the file grows to the size
- * of one before the disk is full.
+ * Deletes borrow an allowance, and then wait for compaction to repay it. The rest is for rewriting
+ * a segment. Segments are therefore small on a small volume, and the file grows to the size of one
+ * before the disk is full. A segment that is larger nevertheless gets a live bitmap instead.
  *
  * A database with a queue has a further part, as large as the live records of one segment. A change
  * of a job logs a copy of it, and borrows for that. The original is then dead, so the rest is still
@@ -72,6 +72,8 @@ void reserve_grow(vel_reserve *r, uint64_t bytes);
 uint64_t reserve_shortfall(vel_reserve *r, uint64_t bytes);
 /* Whether a frame may borrow `bytes`. If so, they count against the allowance. */
 bool reserve_admit(vel_reserve *r, reserve_use use, uint64_t bytes);
+/* Whether the manifest can grow by `bytes`, and still be replaced afterwards. */
+bool reserve_admit_metadata(vel_reserve *r, uint64_t bytes);
 void reserve_begin_pass(vel_reserve *r);
 /* Call after a full compaction. It cancels the earlier debt, which no further pass would repay. */
 void reserve_renew_allowance(vel_reserve *r);

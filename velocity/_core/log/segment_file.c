@@ -104,6 +104,7 @@ void segment_free(vel_segment *s) {
     }
     if (s->map) file_unmap(s->map, s->map_size);
     close_file(s);
+    live_bitmap_release(s->bitmap);
     free(s->compressed);
     free(s);
 }

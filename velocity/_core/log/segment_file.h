@@ -15,6 +15,7 @@
 
 #include "log/compressed.h"
 #include "log/fileio.h"
+#include "log/live_bitmap.h"
 
 typedef struct vel_segment vel_segment;
 
@@ -53,6 +54,7 @@ struct vel_segment {
     uint64_t live_count;
     int64_t max_stamp;        /* commit timestamp of its newest record */
     int64_t cleaned_stamp;    /* it has no dead record older than this timestamp; 0: unknown */
+    live_bitmap *bitmap;      /* a reference, or NULL; commit_lock */
     uint32_t holds;           /* atomic reference count, | SEGMENT_OPEN while the file is open */
     uint32_t recently_read;   /* atomic: the reference bit for clock eviction */
     vel_open_files *files;    /* the cache that manages its file; NULL: the file stays open */

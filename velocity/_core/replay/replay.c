@@ -184,6 +184,7 @@ static vel_status replay_loaded(vel_engine *e, vel_segment *s, const uint8_t *da
             uint64_t address = op_address(s->kind, s->first, &op, &next);
             if (op.kind == OP_SKIP) continue;
             update_stats(e, s, &op);
+            if (op.kind == OP_PUT && !live_bitmap_has(s->bitmap, op.at)) continue;
             vel_status status = replay_operation(e, address, &op, error);
             if (status && status != VEL_NOT_FOUND) return status;  /* a dropped collection */
         }

@@ -21,6 +21,7 @@
 #define VEL_RUN_MANIFEST_H
 
 #include "base/xxh3.h"
+#include "log/live_bitmap.h"
 #include "runs/run.h"
 
 #define RUN_MANIFEST_FORMAT 3
@@ -53,9 +54,11 @@ typedef struct {
     int64_t max_stamp;
 } run_manifest_segment;
 
-/* Combine a segment with the hash of the preceding segments. The hash of no segments is 0. */
-VEL_INLINE uint64_t run_manifest_hash(uint64_t before, uint64_t id, uint64_t salt) {
-    const uint64_t both[2] = {id, salt};
+/* Combine a segment with the hash of the preceding segments. The hash of no segments is 0. A new
+ * bitmap changes it, because older runs would need the tombstones that the bitmap replaces. */
+VEL_INLINE uint64_t run_manifest_hash(uint64_t before, uint64_t id, uint64_t salt,
+                                      const live_bitmap *bitmap) {
+    const uint64_t both[2] = {id, live_bitmap_hash(bitmap, salt)};
     return xxh3_64(both, sizeof both, before);
 }
 

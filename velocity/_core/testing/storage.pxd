@@ -135,11 +135,16 @@ cdef extern from "log/manifest.h" nogil:
         uint8_t *metadata
         uint32_t metadata_size
         uint64_t documents
+    ctypedef struct live_bitmap:
+        uint32_t stride, size
+        uint8_t *bits
+    live_bitmap *live_bitmap_new(uint32_t stride, uint32_t size)
     ctypedef struct manifest_segment:
         uint64_t id, salt, base_seq, last_seq, size
         uint32_t kind
         int64_t cleaned_stamp
         uint64_t first
+        live_bitmap *bitmap
     ctypedef struct manifest_tail:
         pass
     ctypedef struct vel_manifest:

@@ -496,6 +496,14 @@ cdef int collection_of(dict d, manifest_collection *c) except -1:
     return 0
 
 
+cdef live_bitmap *bitmap_of(uint32_t stride, bytes bits) except NULL:
+    cdef live_bitmap *bitmap = live_bitmap_new(stride, len(bits))
+    if bitmap == NULL:
+        raise MemoryError()
+    memcpy(bitmap.bits, PyBytes_AS_STRING(bits), len(bits))
+    return bitmap
+
+
 cdef int manifest_of(dict d, vel_manifest *m) except -1:
     """Fill a zeroed manifest; the caller frees it, also after an exception."""
     cdef manifest_segment *s
@@ -522,6 +530,8 @@ cdef int manifest_of(dict d, vel_manifest *m) except -1:
         s.salt = item["salt"]
         s.size, s.kind, s.cleaned_stamp = item["size"], item["kind"], item["cleaned_stamp"]
         s.first = item["first"]
+        if "bitmap" in item:
+            s.bitmap = bitmap_of(item["stride"], item["bitmap"])
     return 0
 
 
@@ -543,6 +553,8 @@ cdef dict manifest_take(vel_manifest *m):
             segments.append({"id": s.id, "base_seq": s.base_seq, "last_seq": s.last_seq,
                              "salt": s.salt, "size": s.size, "kind": s.kind,
                              "cleaned_stamp": s.cleaned_stamp, "first": s.first})
+            if s.bitmap:
+                segments[i].update(stride=s.bitmap.stride, bitmap=s.bitmap.bits[:s.bitmap.size])
         return {
             "uuid": m.uuid[:16], "hash_seed": m.hash_seed, "next_segment_id": m.next_segment_id,
             "next_collection_id": m.next_collection_id, "clean": m.clean,

@@ -43,7 +43,7 @@ bool disk_full_retry(vel_engine *e, int flags, disk_full_state *state, const vel
     uint64_t free = file_system_free(e->directory->fd);
     pthread_mutex_lock(&e->commit_lock);
     bool is_hopeless = !state->borrows && !could_fit(e, state->size, free);
-    bool failed = e->compaction_delay && clock_monotonic_ns() < e->compaction_next;
+    bool failed = clock_monotonic_ns() < e->compaction_next;
     pthread_mutex_unlock(&e->commit_lock);
     /* The writes since the last refusal may have emptied a segment. */
     if (state->borrows && seq != atomic_get_relaxed(&e->loan_refused_seq)) failed = false;
