@@ -142,6 +142,18 @@ def oversized(mode: str) -> None:
         assert users.watch(since=0).next(timeout=0).document.version == 1
 
 
+def indexed(mode: str) -> None:
+    """The last free space goes to documents, not to the runs of their index."""
+    rng = random.Random(1)
+    with velocity.open(DATA, storage_mode=mode) as db:
+        users = db.create_collection("users")
+        users.create_index("x")
+        for first in range(0, 70_000, 100):  # 10 MB of log, and 7 MB of keys
+            users.put_many((f"u{first + n}", {"x": rng.randbytes(50).hex()}) for n in range(100))
+    with velocity.open(DATA, storage_mode=mode) as db:
+        assert db["users"].count({"x": {"$gte": ""}}) == 70_000
+
+
 if __name__ == "__main__":
     scenario, mode = sys.argv[1:]
     globals()[scenario](mode)

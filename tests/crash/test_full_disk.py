@@ -95,7 +95,7 @@ def test_a_file_system_full_of_live_documents(system, mode, tmp_path):
 @pytest.mark.slow
 @pytest.mark.parametrize("mode", DURABLE)
 @pytest.mark.parametrize(
-    "scenario", ["reopened", "tiny", "served", "dropped", "thinned", "oversized"]
+    "scenario", ["reopened", "tiny", "served", "dropped", "thinned", "oversized", "indexed"]
 )
 def test_a_file_system_that_another_program_fills(scenario, mode, tmp_path):
     run_on_small_disk("tmpfs", tmp_path, SHARED, scenario, mode)

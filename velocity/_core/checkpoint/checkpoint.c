@@ -100,27 +100,39 @@ static void flush_begin(vel_engine *e, flush *f) {
     pthread_mutex_unlock(&s->lock);
 }
 
+/* The size up to which the write buffer may grow while its flush is postponed. */
+static uint64_t waiting_limit(const vel_keyspaces *s) {
+    uint64_t full = s->buffer_limit < WRITE_BUFFER_FULL ? s->buffer_limit : WRITE_BUFFER_FULL;
+    return WAITING_BUFFERS * full;
+}
+
 static bool flush_may_wait(const vel_engine *e) {
     const vel_keyspaces *s = &e->keyspaces;
-    uint64_t full = s->buffer_limit < WRITE_BUFFER_FULL ? s->buffer_limit : WRITE_BUFFER_FULL;
     return !e->options.read_only && !s->lost && !s->write_buffer.lost && s->write_buffer.count &&
-           s->write_buffer.bytes < WAITING_BUFFERS * full;
+           s->write_buffer.bytes < waiting_limit(s);
+}
+
+/* Whether others need the free space more: the reserve, or documents, which cannot wait. */
+static bool flush_yields(vel_engine *e, uint64_t free, bool urgent) {
+    uint64_t bytes = e->keyspaces.write_buffer.bytes;
+    if (reserve_shortfall(&e->log.reserve, 0)) return true;
+    return !urgent && free < 2 * bytes && bytes < waiting_limit(&e->keyspaces) / 4;
 }
 
 /* Like flush_begin. A failure after that makes the runs unusable, so if space is short, they are
- * written first. Returns false if they do not fit, and leaves the write buffer for later. */
-static bool flush_try_begin(vel_engine *e, flush *f) {
+ * written first. Returns false if it leaves the write buffer for later. */
+static bool flush_try_begin(vel_engine *e, bool urgent, flush *f) {
     engine_requires_lock(e);
     vel_keyspaces *s = &e->keyspaces;
     vel_run *runs[RUN_GROUPS] = {0};
     vel_error error = {0};
     uint64_t bytes = s->write_buffer.bytes, free = file_system_free(e->directory->fd);
-    bool postponed = flush_is_postponed(e), written = false;
+    bool postponed = !urgent && flush_is_postponed(e), written = false;
     write_buffer_publish(&s->write_buffer);
     if (!postponed && flush_may_wait(e) && free < 2 * bytes + FLUSH_MARGIN) {
-        bool is_reserved = reserve_shortfall(&e->log.reserve, 0) > 0;  /* that comes first */
-        written = !is_reserved && !write_runs(e, &s->write_buffer, runs, &error);
-        postponed = is_reserved || (!written && file_error_is_disk_full(&error));
+        bool yields = flush_yields(e, free, urgent);
+        written = !yields && !write_runs(e, &s->write_buffer, runs, &error);
+        postponed = yields || (!written && file_error_is_disk_full(&error));
         atomic_set_relaxed(&s->retry_bytes, 2 * bytes);
         atomic_set_relaxed(&s->retry_free, free + free / 2 + LOG_PREALLOC_MIN);
     }
@@ -173,7 +185,7 @@ void checkpoint_flush(vel_engine *e) {
 void checkpoint_try_flush(vel_engine *e) {
     engine_requires_lock(e);
     flush f;
-    if (!flush_try_begin(e, &f)) return;
+    if (!flush_try_begin(e, false, &f)) return;
     flush_write(e, &f);
     flush_end(e, &f);
 }
@@ -210,7 +222,7 @@ static void manifest_end(vel_engine *e) {
     pthread_mutex_unlock(&e->wake_lock);
 }
 
-bool checkpoint_take(vel_engine *e) {
+static bool take(vel_engine *e, bool urgent) {
     checkpoint_snapshot m;
     vel_error error;
     flush f;
@@ -223,7 +235,7 @@ bool checkpoint_take(vel_engine *e) {
         return true;
     }
     pthread_mutex_lock(&e->commit_lock);
-    if (!flush_try_begin(e, &f)) {
+    if (!flush_try_begin(e, urgent, &f)) {
         pthread_mutex_unlock(&e->commit_lock);
         manifest_end(e);
         return false;
@@ -246,6 +258,9 @@ bool checkpoint_take(vel_engine *e) {
     manifest_end(e);
     return true;
 }
+
+void checkpoint_take(vel_engine *e) { (void)take(e, false); }
+bool checkpoint_take_now(vel_engine *e) { return take(e, true); }
 
 static bool manifest_is_stale(const vel_engine *e) {
     return (atomic_get_acquire(&e->keyspaces.stale) && checkpoint_is_due(e)) ||

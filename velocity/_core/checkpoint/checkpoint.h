@@ -48,9 +48,10 @@ run_info checkpoint_next_run(vel_engine *e, uint32_t group);
  * commit_lock. */
 void checkpoint_mark_lost(vel_engine *e, const vel_error *error);
 /* Flush the write buffer and store the run manifest, so that recovery after a crash has only a
- * short log tail to replay. Returns false if a full disk postpones it. Requires:
- * checkpoint_lock. */
-bool checkpoint_take(vel_engine *e);
+ * short log tail to replay. A nearly full disk postpones it. Requires: checkpoint_lock. */
+void checkpoint_take(vel_engine *e);
+/* Likewise, even if it takes the last free space. Returns false if it does not fit. */
+bool checkpoint_take_now(vel_engine *e);
 /* Merge some runs, if that is worthwhile and they have at most `pages_max` pages. Returns whether
  * it merged any. */
 bool checkpoint_merge(vel_engine *e, uint64_t pages_max);

@@ -27,13 +27,13 @@ static void remove_obsolete(vel_engine *e) {
     }
     if (!count) return;
     run_manifest_remove(e->directory);
+    atomic_set_relaxed(&e->keyspaces.stale, true);
     checkpoint_remove_obsolete(e);
 }
 
 /* A merge can only remove the keys whose deletion has been flushed. */
 static vel_status flush_and_merge(vel_engine *e, vel_error *error) {
-    atomic_set_relaxed(&e->keyspaces.retry_bytes, 0);
-    if (!checkpoint_take(e))
+    if (!checkpoint_take_now(e))
         return file_fail(error, ENOSPC, e->directory->path, "write an index file");
     (void)checkpoint_merge_all(e, RUN_GROUP_KEYDIRS, error);  /* it has neither ids nor values */
     vel_status status = checkpoint_merge_all(e, RUN_GROUP_TREES, error);
@@ -78,6 +78,7 @@ void purge_runs_for_space(vel_engine *e) {
     if (!e->directory || e->options.read_only || atomic_get_relaxed(&e->log.failed)) return;
     for (int polls = 0; pthread_mutex_trylock(&e->checkpoint_lock); usleep(LOCK_POLL_US))
         if (++polls > LOCK_POLLS) return;
+    remove_obsolete(e);
     bool is_short = file_system_free(e->directory->fd) / 2 < runs_measure(e->keyspaces.runs).bytes;
     if ((is_short || are_lost(e)) && !atomic_get_relaxed(&e->closing) && are_mostly_deleted(e))
         (void)purge(e, &(vel_error){0});  /* the next call repeats it */

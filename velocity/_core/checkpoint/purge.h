@@ -10,7 +10,7 @@
 /* Returns VEL_OK, with a warning if the disk has no space for it, or VEL_E_*. */
 vel_status purge_runs(vel_engine *e, vel_error *error);
 /* Purge them if most of their keys are deleted, and merges may not remove those. It first waits up
- * to five seconds for a running merge, which also frees space. */
+ * to five seconds for a running merge, and removes the inputs of finished ones. */
 void purge_runs_for_space(vel_engine *e);
 
 #endif
