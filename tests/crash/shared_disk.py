@@ -145,13 +145,14 @@ def oversized(mode: str) -> None:
 def indexed(mode: str) -> None:
     """The last free space goes to documents, not to the runs of their index."""
     rng = random.Random(1)
+    OTHER.write_bytes(bytes(2 << 20))
     with velocity.open(DATA, storage_mode=mode) as db:
         users = db.create_collection("users")
         users.create_index("x")
-        for first in range(0, 70_000, 100):  # 10 MB of log, and 7 MB of keys
+        for first in range(0, 55_000, 100):  # 8 MB of log, and as much of keys
             users.put_many((f"u{first + n}", {"x": rng.randbytes(50).hex()}) for n in range(100))
     with velocity.open(DATA, storage_mode=mode) as db:
-        assert db["users"].count({"x": {"$gte": ""}}) == 70_000
+        assert db["users"].count({"x": {"$gte": ""}}) == 55_000
 
 
 if __name__ == "__main__":
