@@ -62,6 +62,14 @@ def cut_files(directory, when):
                 corpus_file.add("record", f"flags{payload[6]}", payload)
 
 
+def seed_bitmap(directory):
+    from velocity._core.testing import storage
+
+    manifest = storage.manifest_load(directory)
+    manifest["segments"][0].update(stride=48, bitmap=b"\x08\xff")
+    corpus_file.add("manifest", "bitmap", storage.manifest_encode(manifest))
+
+
 def encode_bodies():
     from velocity._core.codec import Codec
 
@@ -388,6 +396,7 @@ def main():
             db.compact()
             seed_backup(db, "compacted", directory)
         cut_files(path, "compacted")
+        seed_bitmap(path)
         seed_runs(path)
     encode_bodies()
     seed_edits()
