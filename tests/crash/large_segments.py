@@ -64,6 +64,16 @@ def deleted(mode: str) -> None:
     assert not has_bitmap()
 
 
+def restarted(mode: str) -> None:
+    """No process deletes enough to wait for compaction on its own account."""
+    ids = load(mode)
+    reserve = (DATA / "RESERVE").stat().st_size
+    for _ in range(20):
+        with velocity.open(DATA, storage_mode=mode) as db:
+            delete(db, ids, 300)
+        assert (DATA / "RESERVE").stat().st_size > reserve / 3
+
+
 def expired(mode: str) -> None:
     load(mode, HOUR)
     with velocity.open(DATA, storage_mode=mode) as db:
@@ -89,6 +99,21 @@ def recovered(mode: str) -> None:
         for copy in (old, none, repaired):
             with velocity.open(copy, storage_mode=mode) as db:
                 check(db, ids)
+
+
+def corrupt(mode: str) -> None:
+    """A repair loses no document to a corrupt bitmap."""
+    ids = load(mode)
+    with velocity.open(DATA, storage_mode=mode) as db:
+        delete(db, ids, 4000)
+    bitmap = manifest_load(DATA)["segments"][0]["bitmap"]
+    with TemporaryDirectory() as directory:
+        copy, repaired = Path(directory, "copy"), Path(directory, "repaired")
+        manifest = shutil.copytree(DATA, copy) / "MANIFEST"
+        manifest.write_bytes(manifest.read_bytes().replace(bitmap, bytes(len(bitmap))))
+        assert not velocity.repair(copy, repaired).ok
+        with velocity.open(repaired, storage_mode=mode) as db:
+            assert set(db["items"]) >= set(ids)
 
 
 def followed(mode: str) -> None:

@@ -66,7 +66,7 @@ static bool decode_manifest(const uint8_t *data, size_t size, void *out) {
 }
 
 /* Read a manifest whose checksum is wrong. Unless flipping one bit corrects it, ignore the checksum
- * and use the contents if they are consistent. */
+ * and use the contents if they are consistent, except the bitmaps, which could hide documents. */
 static vel_status read_corrupt_manifest(salvager *s) {
     vel_buffer data = {0};
     uint64_t where;
@@ -77,6 +77,8 @@ static vel_status read_corrupt_manifest(salvager *s) {
     if (!status && !corrected) {
         manifest_reseal(data.data, data.size);
         status = manifest_decode(data.data, data.size, &s->m, &where, &why);
+        for (uint32_t i = 0; i < s->m.segment_count; i++)
+            live_bitmap_assign(&s->m.segments[i].bitmap, NULL);
     }
     buffer_free(&data);
     return status;

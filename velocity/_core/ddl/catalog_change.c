@@ -477,6 +477,7 @@ void catalog_mark_dropped(vel_engine *e, vel_collection *c) {
     expiries_uncharge(e);
     expiries_update_next(e);
     atomic_set_relaxed(&e->keyspaces.stale, true);
+    e->compaction_next = 0;  /* a pass that failed for lack of space may succeed now */
 }
 
 void catalog_clear(vel_engine *e, vel_collection *c) {

@@ -45,8 +45,10 @@ static vel_status open_directory(vel_engine *e, vel_error *error) {
         catalog_detect_queue(e, e->collections[i]);
     e->leased = fence_lease(e->directory) != NULL;
     if (e->options.read_only) log_set_read_only(&e->log);
-    else if (!status) log_fit_reserve(&e->log, &e->commit_lock);
-    return status;
+    if (status || e->options.read_only) return status;
+    log_fit_reserve(&e->log, &e->commit_lock);
+    reserve_recover_debt(&e->log.reserve);
+    return VEL_OK;
 }
 
 #define RESERVED_MAX ((uint64_t)64 << 10)  /* bytes */

@@ -111,6 +111,12 @@ void reserve_fit(vel_reserve *r, uint64_t log_bytes, uint64_t live_bytes) {
     pthread_mutex_unlock(&r->lock);
 }
 
+void reserve_recover_debt(vel_reserve *r) {
+    pthread_mutex_lock(&r->lock);
+    r->debt = excess(r->fitted, r->held);
+    pthread_mutex_unlock(&r->lock);
+}
+
 void reserve_set_segments(vel_reserve *r, reserve_segments segments) {
     pthread_mutex_lock(&r->lock);
     r->segments = segments;

@@ -65,6 +65,9 @@ void reserve_open(vel_reserve *r, const vel_directory *directory);
 void reserve_close(vel_reserve *r);
 /* Resize the file for a log of that size, as far as the disk has space. */
 void reserve_fit(vel_reserve *r, uint64_t log_bytes, uint64_t live_bytes);
+/* Call after the first reserve_fit. What the file lacks counts as borrowed, so that a restart does
+ * not renew the allowance. */
+void reserve_recover_debt(vel_reserve *r);
 void reserve_set_segments(vel_reserve *r, reserve_segments segments);
 /* Like reserve_fit, after the log has grown by `bytes`. */
 void reserve_grow(vel_reserve *r, uint64_t bytes);
