@@ -157,6 +157,7 @@ def test_reads_and_other_collections_go_on_between_the_steps(tmp_path):
             orders.migrate_types(TYPES)
 
         run_threads(migrate, 1)
+        assert len(other["other"]) == len(steps)  # unlike `db[name]`, a read awaits the swap
         assert len(steps) > 2 and is_migrated(other, count=3000)
         assert velocity.restore(tmp_path / "backup", tmp_path / "restored") == 3000 + len(steps)
         cluster.agree()
