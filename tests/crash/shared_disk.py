@@ -155,6 +155,17 @@ def indexed(mode: str) -> None:
         assert db["users"].count({"x": {"$gte": ""}}) == 55_000
 
 
+def searched(mode: str) -> None:
+    """Closing does not fail for a full-text index, which can be rebuilt."""
+    schema = velocity.Schema().add_field("text", "string", fulltext=True)
+    with velocity.open(DATA, storage_mode=mode) as db:
+        db.create_collection("notes", schema).put("a", {"text": "word"})
+        assert db["notes"].search("word")
+        fill_disk()
+    with velocity.open(DATA, storage_mode=mode) as db:
+        assert db["notes"].search("word")
+
+
 if __name__ == "__main__":
     scenario, mode = sys.argv[1:]
     globals()[scenario](mode)

@@ -102,6 +102,12 @@ def test_a_file_system_that_another_program_fills(scenario, mode, tmp_path):
 
 
 @pytest.mark.slow
+def test_a_full_text_index_on_a_full_file_system(tmp_path):
+    pytest.importorskip("tantivy")
+    run_on_small_disk("tmpfs", tmp_path, SHARED, "searched", "persistent")
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize(("system", "mode"), [("tmpfs", "memory-first"), ("ext4", "persistent")])
 @pytest.mark.parametrize(
     "scenario",
@@ -126,7 +132,9 @@ def test_a_full_file_system_can_be_emptied(scenario, system, mode, size, tmp_pat
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("system", "mode"), [("tmpfs", "memory-first"), ("ext4", "persistent")])
-@pytest.mark.parametrize("scenario", ["deleted", "expired", "recovered", "followed", "dropped"])
+@pytest.mark.parametrize(
+    "scenario", ["deleted", "restarted", "expired", "recovered", "corrupt", "followed", "dropped"]
+)
 def test_segments_larger_than_the_reserve_can_be_emptied(scenario, system, mode, tmp_path):
     run_on_small_disk(system, tmp_path, LARGE, scenario, mode)
 

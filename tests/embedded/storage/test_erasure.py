@@ -90,6 +90,14 @@ def test_compact_erases_it_from_a_full_text_index(tmp_path, reopens):
         assert len(db["users"].search("kept")) == 2
 
 
+def test_compact_does_not_rebuild_an_unchanged_full_text_index(tmp_path):
+    with velocity.open(tmp_path) as db:
+        users = searched(db)
+        before = list(tmp_path.glob("search/*"))  # each build has a new name
+        db.compact()
+        assert users.search("kept") and list(tmp_path.glob("search/*")) == before
+
+
 def test_an_unused_full_text_index_retains_no_history_beyond_its_age(tmp_path, small_segments):
     with velocity.open(tmp_path, history_age=3600) as db, shifted_clock(db) as clock:
         users = searched(db)

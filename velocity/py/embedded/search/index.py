@@ -75,6 +75,7 @@ class SearchIndex:
         self._closed = False  # the files may then belong to a successor
         self._dirty = False  # there are uncommitted changes
         self._deletes = 0  # since the last commit
+        self._has_garbage = True  # the files may have the words of deleted documents
         self._durable = False  # STATE may record the committed sequence
         self._sequence = 0  # the last committed sequence
 
@@ -103,14 +104,20 @@ class SearchIndex:
             if reader is None or self._files is None:
                 return
             writer.wait_merging_threads()
-            if self._durable:
-                self._files.store(self.fields, self._sequence)
+            try:
+                if self._durable:
+                    self._files.store(self.fields, self._sequence)
+            except OSError as error:
+                if error.errno not in DISK_FULL:  # otherwise the next search checks the old STATE
+                    raise
 
     def purge(self) -> None:
         """Replace the files, which keep the ids and words of deleted documents."""
         with self._lock:
+            if self._searching or self._closed or self._is_clean():
+                return
             self._leave_files_if_replaced()
-            if self._files is None or self._searching or self._closed:
+            if self._files is None:
                 return
             self._index = self._writer = self._reader = None
             self._files.remove()
@@ -118,6 +125,16 @@ class SearchIndex:
                 self._run(self._tantivy.Query.empty_query(), 0)
 
     # --- the following methods require the lock ---
+
+    def _is_clean(self) -> bool:
+        """Whether no document has changed since the index was built."""
+        if self._has_garbage:
+            return False
+        try:
+            self._run(self._tantivy.Query.empty_query(), 0)
+        except VelocityError:
+            return False
+        return not self._has_garbage
 
     def _run(self, query: Any, limit: int) -> list[tuple[Document, float]]:
         try:
@@ -250,6 +267,7 @@ class SearchIndex:
         reader = ChangeReader(self._collection)  # before the documents are read
         self._start(str(self._files.path) if self._files else None)
         self._reader = reader
+        self._has_garbage = False
         try:
             for number, document in enumerate(Scan(self._collection, b"", None)):
                 if self._dirty:  # the feed may have delivered it already
@@ -285,6 +303,7 @@ class SearchIndex:
 
     def _put(self, id: str, document: Document | None) -> None:
         """Replace the indexed terms of a document."""
+        self._has_garbage = True
         self._writer.delete_documents_by_term("id", id)
         self._deletes += 1
         if document is not None:
