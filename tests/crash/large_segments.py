@@ -27,7 +27,7 @@ IDS = [rng.randbytes(12).hex() for _ in range(20_000)]
 def load(mode: str, ttl: float | None = None) -> list[str]:
     """Write two batches that share some ids, fill the disk, and return the ids in random order."""
     with velocity.open(DATA, storage_mode=mode) as db:
-        items = db.create_collection("items")
+        items = db.create_collection("items", if_not_exists=True)
         items.create_index("n")
         for n, ids in enumerate([IDS[:10_500], IDS[10_000:]]):
             batch = [(id, {"n": n, "x": rng.randbytes(rng.randrange(300))}) for id in ids]
@@ -82,23 +82,34 @@ def expired(mode: str) -> None:
         wait_for_space(db)
 
 
+def read_runs() -> dict[str, bytes]:
+    return {file.name: file.read_bytes() for file in [DATA / "RUNS", *DATA.glob("*.run")]}
+
+
 def recovered(mode: str) -> None:
-    """No way of reading the directory brings a deleted document back."""
+    """No deleted document comes back, whichever checkpoint recovery finds."""
+    with velocity.open(DATA, storage_mode=mode) as db:
+        db.create_collection("items").create_index("n")
+        db.create_collection("other").put("a", {})
+        db.compact()
+    before_load = read_runs()
     ids = load(mode)
-    old_runs = {file.name: file.read_bytes() for file in [DATA / "RUNS", *DATA.glob("*.run")]}
+    after_load = read_runs()
     with velocity.open(DATA, storage_mode=mode) as db:
         delete(db, ids, 8000)
     assert has_bitmap()
-    with TemporaryDirectory() as directory:
-        old, none, repaired = (Path(directory, name) for name in ("old", "none", "repaired"))
-        for copy in (old, none):
+    for runs in ({}, before_load, after_load):
+        with TemporaryDirectory() as directory:
+            copy = Path(directory, "copy")
             shutil.copytree(DATA, copy, ignore=shutil.ignore_patterns("RUNS*", "*.run"))
-        for name, data in old_runs.items():
-            (old / name).write_bytes(data)
-        assert velocity.repair(DATA, repaired).ok
-        for copy in (old, none, repaired):
+            for name, data in runs.items():
+                (copy / name).write_bytes(data)
             with velocity.open(copy, storage_mode=mode) as db:
                 check(db, ids)
+    with TemporaryDirectory() as repaired:
+        assert velocity.repair(DATA, repaired).ok
+        with velocity.open(repaired, storage_mode=mode) as db:
+            check(db, ids)
 
 
 def corrupt(mode: str) -> None:
