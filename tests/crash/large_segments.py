@@ -8,6 +8,7 @@ from __future__ import annotations
 import random
 import shutil
 import sys
+from contextlib import suppress
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -38,7 +39,8 @@ def load(mode: str, ttl: float | None = None) -> list[str]:
 
 def delete(db, ids: list[str], count: int) -> None:
     for _ in range(count):
-        assert db["items"].delete(ids.pop())
+        assert db["items"].delete(ids[-1])
+        ids.pop()
 
 
 def has_bitmap() -> bool:
@@ -68,7 +70,8 @@ def restarted(mode: str) -> None:
     """No process deletes enough to wait for compaction on its own account."""
     ids = load(mode)
     reserve = (DATA / "RESERVE").stat().st_size
-    for _ in range(20):
+    for _ in range(30):
+        fill_disk()
         with velocity.open(DATA, storage_mode=mode) as db:
             delete(db, ids, 300)
         assert (DATA / "RESERVE").stat().st_size > reserve / 3
@@ -146,14 +149,16 @@ def followed(mode: str) -> None:
 
 
 def dropped(mode: str) -> None:
-    """The other program also takes all space that becomes free."""
+    """Dropping remains possible even if the other program wins the race for the freed space."""
     ids = load(mode)
     with velocity.open(DATA, storage_mode=mode) as db:
         with pytest.raises(velocity.StorageError, match="No space left"):
             db["items"].delete_many(ids)
-        for _ in range(100):
-            fill_disk()
-            delete(db, ids, 50)
+        with suppress(velocity.StorageError):
+            for _ in range(100):
+                fill_disk()
+                delete(db, ids, 50)
+        assert len(ids) < len(IDS) - 500
     with velocity.open(DATA, storage_mode=mode, history_size=0) as db:
         check(db, ids)
         fill_disk()

@@ -96,16 +96,19 @@ static vel_status replace(pass *p, const space_plan *plan, step_start start, vel
     return obsolete_remove(e, &p->result->reclaimed, p->error);
 }
 
-static vel_status store_bitmap(pass *p, vel_segment *s, live_bitmap *bitmap, step_start start) {
+/* The manifest that drops the tombstones also stores it. The first is stored at once, because the
+ * reserve provides for the size of the stored manifest. */
+static vel_status install_bitmap(pass *p, vel_segment *s, live_bitmap *bitmap, step_start start) {
     vel_engine *e = p->e;
     vel_status status = log_sync_all(&e->log, &e->commit_lock, p->error);
     if (status) return status;
     pthread_mutex_lock(&e->commit_lock);
+    bool is_first = !s->bitmap;
     live_bitmap_assign(&s->bitmap, bitmap);
     s->cleaned_stamp = cleaned_stamp(e, start);
     atomic_set_relaxed(&e->keyspaces.stale, true);
     pthread_mutex_unlock(&e->commit_lock);
-    return obsolete_remove(e, &p->result->reclaimed, p->error);
+    return is_first ? obsolete_remove(e, &p->result->reclaimed, p->error) : VEL_OK;
 }
 
 /* Make the tombstones of a segment's dead puts unnecessary, without rewriting it. */
@@ -114,7 +117,7 @@ static vel_status clean_in_place(pass *p, vel_segment *s, step_start start) {
     vel_status status = mark_live_puts(p->e, s, &bitmap, p->error);
     /* All bitmaps of a segment have the same size. */
     if (!status && (s->bitmap || reserve_admit_metadata(&p->e->log.reserve, bitmap->size)))
-        status = store_bitmap(p, s, bitmap, start);
+        status = install_bitmap(p, s, bitmap, start);
     live_bitmap_release(bitmap);
     return status;
 }

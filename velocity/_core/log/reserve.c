@@ -12,6 +12,7 @@
 #define SHARE_MAX ((uint64_t)16 << 20)
 #define ALLOWANCE_MIN (8 * PAGE)
 #define MARGIN_DIVISOR 64u       /* see kept_from */
+#define MARGIN_MANIFESTS 3u
 
 static uint64_t smaller(uint64_t a, uint64_t b) { return a < b ? a : b; }
 static uint64_t larger(uint64_t a, uint64_t b) { return a > b ? a : b; }
@@ -66,7 +67,9 @@ static uint64_t full_size(const vel_reserve *r, uint64_t growth) {
 static uint64_t kept_from(const reserve_loan *loan) {
     const vel_reserve *r = loan->reserve;
     if (!loan->size) return 0;
-    return open_bytes(r) + r->metadata_bytes + round_to_pages(share(r->log_bytes) / MARGIN_DIVISOR);
+    uint64_t manifests = smaller(MARGIN_MANIFESTS * r->metadata_bytes, share(r->log_bytes) / 8);
+    uint64_t margin = larger(manifests, share(r->log_bytes) / MARGIN_DIVISOR);
+    return open_bytes(r) + r->metadata_bytes + round_to_pages(margin);
 }
 
 static void measure(vel_reserve *r) {
