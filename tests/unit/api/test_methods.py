@@ -174,7 +174,12 @@ def test_sharing_and_tracing_change_no_other_handle(tmp_path):
 import sys, velocity
 users = velocity.open().create_collection("users")
 def methods():
-    return [dict(vars(kind)) for kind in (*type(users).__mro__, velocity.VelocityDB)]
+    return {
+        (kind, name): value
+        for kind in (*type(users).__mro__, velocity.VelocityDB)
+        for name, value in vars(kind).items()
+        if not name.startswith("__annotat")  # Python 3.14 adds these when they are first read
+    }
 before = methods()
 velocity.open(sys.argv[1], share=True, tracing=True).create_collection("shared")
 assert methods() == before
