@@ -6,6 +6,7 @@ import errno
 
 import pytest
 
+import velocity
 from support.crash.files import image
 from support.faults import fault
 from support.store import Store
@@ -66,6 +67,19 @@ def test_backfill_is_finished_at_the_next_open(durable):
         )
         assert "filling" not in read_metadata(found["people"])
     crashed.verify()
+
+
+@pytest.mark.needs("internals")
+def test_read_only_handle_opens_a_collection_during_its_backfill(durable):
+    db = durable.open()
+    with velocity.open(durable.path, read_only=True) as reader:
+        people = db.create_collection("people", OLD)
+        people.put("a", {"name": "x"})
+        new = more(OLD, "age", "int", default=1)
+        change_metadata(people, lambda m: m.update(schema=new.to_dict(), filling=True))
+        reader.refresh()
+        assert reader["people"].schema == new
+        assert reader["people"]["a"].fields == {"name": "x"}
 
 
 SCHEMA = (

@@ -88,7 +88,7 @@ def _prepare(collection: CollectionBase) -> None:
 
 def _has_peers(collection: CollectionBase) -> bool:
     """Whether other nodes write the collection too, so that a fill must use their protocol."""
-    engine: Any = collection._engine
+    engine: Any = collection._engine.root
     return bool(engine.config.engine_settings().get("monotonic_stamps"))
 
 
