@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import random
 import re
+from contextlib import suppress
 
 import pytest
 
@@ -86,6 +87,34 @@ def damaged(sound, damage):
 
 def test_intact_directory_verifies_and_opens(sound):
     assert damaged(sound, lambda copy: None)[:2] == ("sound", True)
+
+
+@pytest.mark.parametrize("size", [40, 1500])
+@pytest.mark.parametrize("compressible", [False, True])
+def test_get_many_reads_the_neighbours_of_corrupt_documents(tmp_path, size, compressible):
+    chance = random.Random("neighbours")
+    values = {f"d{n}": chance.randbytes(chance.randrange(size)) for n in range(300)}
+    if compressible:
+        values = {id: value * 2 for id, value in values.items()}
+    with Store("persistent", tmp_path / "sound").open() as db:
+        documents = db.create_collection("c")
+        for _ in range(2):
+            documents.put_many((id, {"value": value}) for id, value in values.items())
+        db.compact()
+    segment = max(segments(tmp_path / "sound"), key=lambda path: path.stat().st_size)
+    for tenth in range(1, 9):
+        store = Store("persistent", image(tmp_path / "sound", tmp_path / "copy"))
+        flip(store.path / segment.name, segment.stat().st_size * tenth // 10, 0)
+        readable = {}
+        with store.open() as db:
+            for id in values:
+                with suppress(CorruptionError):
+                    readable[id] = db["c"][id]["value"]
+        assert readable and readable.items() < values.items()
+        with store.open() as db:
+            assert {doc.id: doc["value"] for doc in db["c"].get_many(list(readable))} == readable
+            with pytest.raises(CorruptionError):
+                db["c"].get_many(list(values))
 
 
 @pytest.mark.slow

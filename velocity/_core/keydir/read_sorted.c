@@ -17,6 +17,7 @@ typedef struct {
     vel_buffer window;           /* begins with the operation at an address */
     uint64_t offset;             /* of the window in the segment */
     uint64_t needed;             /* size of the next operation; 0: unknown */
+    uint64_t corrupt_end;        /* the addresses below it were in a corrupt window */
 } reader;
 
 static void find_segment(reader *r, const vel_log *log) {
@@ -44,8 +45,7 @@ static uint64_t window_last(const reader *r) {
  * SEGMENT_SPARSE they reach further, because addresses also count the address gaps. */
 static uint64_t window_size(const reader *r, uint64_t last) {
     uint64_t guess = expected_size(r) * 3 / 2 + OP_SIZE_MIN, largest = r->sizes->largest;
-    uint64_t size = (last - *r->next) * 8 + (largest && largest < guess ? largest : guess);
-    return size < r->needed ? r->needed : size;
+    return (last - *r->next) * 8 + (largest && largest < guess ? largest : guess);
 }
 
 /* In a SEGMENT_SPARSE, advance from the operation at offset *at of the window, which has the
@@ -88,8 +88,14 @@ static vel_status visit_window(reader *r, bool single) {
     return status;
 }
 
+/* A window has more bytes than its operations. If it is corrupt, each is therefore read alone:
+ * first its header, then its exact size. */
 static vel_status read_window(reader *r) {
-    const uint64_t *first = r->next, last = window_last(r), size = window_size(r, last);
+    const uint64_t *first = r->next;
+    const bool exact = *first < r->corrupt_end;
+    const uint64_t last = exact ? *first : window_last(r);
+    const uint64_t guess = exact ? OP_SIZE_MIN : window_size(r, last);
+    const uint64_t size = guess < r->needed ? r->needed : guess;
     const bool single = last == *first;
     r->window.size = 0;
     r->sizes->reads++;
@@ -97,6 +103,11 @@ static vel_status read_window(reader *r) {
     if (!status)
         status = segment_read_op(r->segment, *first, single, r->window.data, size, &r->window.size,
                                  &r->offset, r->error);
+    if (status == VEL_E_CORRUPT && !exact) {
+        r->corrupt_end = last + 1;
+        error_begin(r->error);
+        return VEL_OK;
+    }
     if (!status) status = visit_window(r, single);
     if (status || r->next > first || r->needed > size) return status;
     return logged_put_check(r->segment, r->offset, r->window.data, 0, false, r->error);
