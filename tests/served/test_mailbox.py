@@ -7,6 +7,7 @@ import itertools
 import os
 import signal
 import socket
+import struct
 import subprocess
 import sys
 import threading
@@ -24,7 +25,7 @@ from support.processes.programs import Program
 from support.serving import MailCaller, Raw
 from support.threads import running, thread_ids
 from support.waiting import DEADLINE, eventually, join, waitpid
-from velocity._core.engine import WAITING
+from velocity._core.engine import ENDED, WAITING, Mailbox
 from velocity.py.client.pool import Connection
 from velocity.py.wire.frames import APPLY, CALL, ERROR, MAILBOX, READ, RESULT, FramedSocket
 
@@ -74,6 +75,23 @@ def test_large_messages_go_over_the_connection(server):
             found = users.compare_and_swap("large", {"n": size}, {"n": 0}).current_value
             assert users["large"].to_dict() == found == {"data": "x" * size, "n": 0}
         assert mailbox_of(remote) is not None
+
+
+@pytest.mark.parametrize("kind", [RESULT, 0], ids=["in the mailbox", "as a frame"])
+def test_request_after_a_crash_does_not_get_an_earlier_reply(kind, tmp_path):
+    """The server can die between a reply frame and its notice in the mailbox. The client has its
+    result then, and reuses the connection."""
+    client, peer = socket.socketpair()
+    with client, peer, open(tmp_path / "mailbox", "w+b") as memory:
+        memory.truncate(69_632 + 262_144)
+        mailbox = Mailbox(memory.fileno(), client.fileno(), DEADLINE)
+        ask = partial(mailbox.exchange, kind=CALL, payload=b"", check_alive=pytest.fail)
+        os.pwrite(memory.fileno(), struct.pack("<4I", 1, 0, 3, kind), 64)  # reply 1, to id 3
+        assert ask(3) == (b"" if kind else WAITING)
+        os.pwrite(memory.fileno(), struct.pack("<I", 2), 132)  # request 2 is accepted
+        peer.close()
+        assert ask(4) is WAITING
+        assert ask(5) is ENDED
 
 
 def test_fork_has_its_own_mailbox(db, server):

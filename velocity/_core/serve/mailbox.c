@@ -91,10 +91,14 @@ mail_reply mailbox_wait(vel_mailbox *box, uint32_t count, int fd, int64_t ns, in
         bool left = atomic_get_seq(&box->left);
         /* Unless the spin outlasts the server's wake-up, both sides keep falling asleep. */
         bool waking = atomic_get_relaxed(&box->request_head.awaited);
-        mail_outcome outcome =
-            mail_wait(&box->reply_head, count - 1, left || ended ? 0 : LIVENESS_CHECK_NS,
-                      waking ? SPIN_WAKING_NS : SPIN_MAILBOX_NS, spin);
-        if (outcome == MAIL_ARRIVED) return box->reply_head.kind ? REPLY_READY : REPLY_BY_FRAME;
+        /* It may be below count - 1: the server can die between a reply frame and its notice. */
+        uint32_t seen = atomic_get_acquire(&box->reply_head.count);
+        mail_outcome outcome = MAIL_ARRIVED;
+        if (seen != count)
+            outcome = mail_wait(&box->reply_head, seen, left || ended ? 0 : LIVENESS_CHECK_NS,
+                                waking ? SPIN_WAKING_NS : SPIN_MAILBOX_NS, spin);
+        if (atomic_get_acquire(&box->reply_head.count) == count)
+            return box->reply_head.kind ? REPLY_READY : REPLY_BY_FRAME;
         if (left) return REPLY_NOT_EXECUTED;
         if (ended) return atomic_get_seq(&box->begun) == count ? REPLY_UNKNOWN : REPLY_NOT_EXECUTED;
         int64_t now = clock_monotonic_ns();
