@@ -94,6 +94,7 @@ class Capabilities:
         long_batches: A batch has no time limit. Otherwise a large one can fail, especially if
             other clients keep writing its documents.
         native_types: Collections may be created with `native_types=True`.
+        snapshots: `VelocityDB.snapshot` is supported.
         reads_may_wait: A read by id may block, so `velocity.aio` runs it in a thread.
         writes_may_wait: A write by id may block, so `velocity.aio` runs it in a thread.
     """
@@ -111,6 +112,7 @@ class Capabilities:
     change_count: bool = True
     long_batches: bool = True
     native_types: bool = False
+    snapshots: bool = False
 
 
 def unsupported(feature: str) -> ConfigError:
@@ -127,6 +129,33 @@ class DocumentScan(Iterator[Any], Protocol):
 
     def next_nowait(self) -> Any:
         """Return the next item if it is available without I/O, and otherwise None."""
+
+
+class BackendSnapshot(Protocol):
+    """One committed state of a database, as returned by `Backend.snapshot`.
+
+    It must be thread-safe, and close itself when neither it nor one of its handles is referenced.
+    """
+
+    @property
+    def closed(self) -> bool:
+        """Whether the snapshot or its database has been closed."""
+
+    def close(self) -> None:
+        """Release the state, so that reads raise `DatabaseClosedError`. It must be idempotent."""
+
+    def list_collections(self) -> list[str]:
+        """Return the names that the collections had, sorted."""
+
+    def collection(self, name: str) -> Collection:
+        """Return a handle that reads this state, and whose writes raise `ReadOnlyError`.
+
+        Args:
+            name: The name that the collection had.
+
+        Raises:
+            NotFoundError: The collection did not exist.
+        """
 
 
 class Admin:
@@ -511,6 +540,10 @@ class Backend(Protocol):
                 `"12:end"` arrives as 12, and `"12:3"` as an event with that sequence and position.
         """
         raise unsupported("watch")
+
+    def snapshot(self) -> BackendSnapshot:
+        """Implement `VelocityDB.snapshot`. By default, raise `ConfigError`."""
+        raise unsupported("snapshot")
 
     def lock_collections(
         self, collections: Sequence[Collection], seconds: float | None = None

@@ -50,6 +50,7 @@ if TYPE_CHECKING:
     from velocity.py.api.queue.defaults import Body
     from velocity.py.api.queue.lock import Lock
     from velocity.py.api.queue.queue import Queue
+    from velocity.py.api.snapshot import Snapshot
     from velocity.py.api.transaction import Transaction
     from velocity.py.api.typed.collection import TypedCollection
     from velocity.py.backup.create import BackupReport
@@ -506,6 +507,12 @@ class VelocityDB:
         from velocity.py.api.batch import apply_batch
 
         return apply_batch(self, operations)
+
+    def snapshot(self) -> Snapshot:
+        """Open a read-only view of the current state of all collections."""
+        from velocity.py.api.snapshot import Snapshot
+
+        return Snapshot(self._backend.snapshot())
 
     def transaction(self) -> Transaction:
         """Begin a serializable transaction, for use in a `with` block.
