@@ -12,7 +12,7 @@
  * changes and stays resident.
  *
  * Threads: commit_lock guards everything except `runs`, which have their own locks. Readers that do
- * not get commit_lock use a snapshot (snapshot.h).
+ * not get commit_lock use a run view (run_view.h).
  */
 #ifndef VEL_KEYSPACES_H
 #define VEL_KEYSPACES_H
@@ -41,7 +41,7 @@ _Static_assert(2 * (IMMUTABLE_MAX + 1) <= MERGE_TREES_MAX,
 typedef struct {
     vel_write_buffer write_buffer;
     /* Held in addition to commit_lock to move a write buffer, to replace it with runs and to change
-     * `rebuilding`, and alone to take a snapshot. Only the lock of a run list is taken under it. */
+     * `rebuilding`, and alone to take a run view. Only the lock of a run list is taken under it. */
     pthread_mutex_t lock;
     pthread_mutex_t table_lock;  /* innermost; guards the buffers' tables (heap/buffer_table.h) */
     bool rebuilding;          /* keyspaces are being replaced */

@@ -3,12 +3,12 @@
 
 #include "db/work.h"
 
-/* Leave the latch, take a snapshot of the tree's keyspace, and enter the latch again. */
-static vel_status open_snapshot(vel_snapshot *s, vel_engine *e, const vel_btree *t,
+/* Leave the latch, take a run view of the tree's keyspace, and enter the latch again. */
+static vel_status open_run_view(vel_run_view *s, vel_engine *e, const vel_btree *t,
                                 vel_latch *latch) {
     uint32_t keyspace = atomic_get_relaxed(&t->keyspace);
     latch_leave(latch);
-    vel_status status = snapshot_open(s, e, &keyspace);
+    vel_status status = run_view_open(s, e, &keyspace);
     latch_enter(latch);
     return status || atomic_get_relaxed(&t->keyspace) != keyspace ? VEL_BUSY : VEL_OK;
 }
@@ -58,9 +58,9 @@ static vel_status copy_resident(const vel_btree *t, const vel_range *r, bool rev
     return VEL_END;
 }
 
-/* Read resident and unloaded ranges in turn, for a snapshot that is not complete. A range that is
- * still unloaded has not changed since the snapshot was taken. Requires: the latch. */
-static vel_status read_in_turn(const vel_snapshot *s, const vel_btree *t, vel_latch *latch,
+/* Read resident and unloaded ranges in turn, for a run view that is not complete. A range that is
+ * still unloaded has not changed since the run view was taken. Requires: the latch. */
+static vel_status read_in_turn(const vel_run_view *s, const vel_btree *t, vel_latch *latch,
                                vel_range r, bool reverse, size_t limit, vel_buffer *keys,
                                size_t *count) {
     uint8_t bound[BTREE_KEY_MAX];
@@ -70,7 +70,7 @@ static vel_status read_in_turn(const vel_snapshot *s, const vel_btree *t, vel_la
     while ((status = copy_resident(t, &r, reverse, limit, keys, count, &u)) == VEL_END) {
         vel_range part = intersect(r, &u);
         latch_leave(latch);
-        status = snapshot_read(s, &part, reverse, limit, keys, count, &ignored);
+        status = run_view_read(s, &part, reverse, limit, keys, count, &ignored);
         latch_enter(latch);
         if (!status && atomic_get_relaxed(&t->keyspace) != s->keyspace) status = VEL_BUSY;
         if (status || *count == limit || !pass_unloaded(&r, &u, reverse, bound)) break;
@@ -80,7 +80,7 @@ static vel_status read_in_turn(const vel_snapshot *s, const vel_btree *t, vel_la
 
 vel_status tree_read(vel_engine *e, const vel_btree *t, vel_latch *latch, const vel_range *r,
                      bool reverse, size_t limit, vel_buffer *keys, size_t *count) {
-    vel_snapshot s;
+    vel_run_view s;
     btree_unloaded u;
     vel_error ignored;
     keys->size = *count = 0;
@@ -89,32 +89,32 @@ vel_status tree_read(vel_engine *e, const vel_btree *t, vel_latch *latch, const 
         latch_leave(latch);
     } else {
         keys->size = *count = 0;
-        status = open_snapshot(&s, e, t, latch);
+        status = open_run_view(&s, e, t, latch);
         if (!status && !s.complete)
             status = t->root ? read_in_turn(&s, t, latch, *r, reverse, limit, keys, count)
                              : VEL_BUSY;
         latch_leave(latch);
         if (!status && s.complete)
-            status = snapshot_read(&s, r, reverse, limit, keys, count, &ignored);
-        snapshot_close(&s);
+            status = run_view_read(&s, r, reverse, limit, keys, count, &ignored);
+        run_view_close(&s);
     }
     work_examine(*count);
     return busy_unless_ok(status);
 }
 
 /* Replace the estimate that btree_count_range made for an unloaded range with its exact share. */
-static vel_status correct_count(const vel_snapshot *s, const vel_range *r, const btree_unloaded *u,
+static vel_status correct_count(const vel_run_view *s, const vel_range *r, const btree_unloaded *u,
                                 uint64_t *count) {
     vel_range part = intersect(*r, u);
     vel_error ignored;
     uint64_t exact;
-    vel_status status = snapshot_count(s, &part, &exact, &ignored);
+    vel_status status = run_view_count(s, &part, &exact, &ignored);
     *count += exact - (u->count + 1) / 2;
     return status;
 }
 
-/* Count in the tree, and in a snapshot that is not complete at the bounds. Leaves the latch. */
-static vel_status count_in_parts(const vel_snapshot *s, const vel_btree *t, vel_latch *latch,
+/* Count in the tree, and in a run view that is not complete at the bounds. Leaves the latch. */
+static vel_status count_in_parts(const vel_run_view *s, const vel_btree *t, vel_latch *latch,
                                  const vel_range *r, uint64_t *count) {
     btree_unloaded first, last;
     bool begins = r->from_size && btree_find_unloaded(t, r->from, r->from_size, &first);
@@ -130,16 +130,16 @@ static vel_status count_in_parts(const vel_snapshot *s, const vel_btree *t, vel_
 
 vel_status tree_count_keys(vel_engine *e, const vel_btree *t, vel_latch *latch, const vel_range *r,
                            uint64_t *count) {
-    vel_snapshot s;
+    vel_run_view s;
     vel_error ignored;
-    vel_status status = open_snapshot(&s, e, t, latch);
+    vel_status status = open_run_view(&s, e, t, latch);
     if (!status && !t->root) status = VEL_BUSY;
     if (!status && !s.complete) {
         status = count_in_parts(&s, t, latch, r, count);
     } else {
         latch_leave(latch);
-        if (!status) status = snapshot_count(&s, r, count, &ignored);
+        if (!status) status = run_view_count(&s, r, count, &ignored);
     }
-    snapshot_close(&s);
+    run_view_close(&s);
     return busy_unless_ok(status);
 }

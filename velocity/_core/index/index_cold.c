@@ -59,7 +59,7 @@ vel_status index_scan_cold(vel_engine *e, index_cursor *c, bool locked, uint64_t
                            size_t capacity, size_t *count, vel_buffer *keys, vel_error *error) {
     vel_status status = index_scan(c, hashes, capacity, count, keys);
     while (status == VEL_BUSY) {  /* repeats only after a rebuild (keyspaces_repair) */
-        if (!locked && !snapshot_try_lock(e)) {
+        if (!locked && !run_view_try_lock(e)) {
             status = scan_unlocked(e, c, hashes, capacity, count, keys);
             if (status != VEL_BUSY) return status == VEL_E_CORRUPT ? runs_corrupt(error) : status;
             pthread_mutex_lock(&e->commit_lock);
@@ -91,7 +91,7 @@ vel_status index_count_cold(vel_engine *e, vel_index *ix, bool locked, const uin
     const vel_range r = {from, to, from_size, to_size};
     vel_status status = index_count_range(ix, from, from_size, to, to_size, count);
     while (status == VEL_BUSY) {
-        if (!locked && !snapshot_try_lock(e)) {
+        if (!locked && !run_view_try_lock(e)) {
             if (enter_readable(ix)) status = tree_count_keys(e, &ix->tree, &ix->latch, &r, count);
             if (status != VEL_BUSY) break;
             pthread_mutex_lock(&e->commit_lock);

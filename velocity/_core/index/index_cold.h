@@ -1,6 +1,6 @@
 /* index_cold.h: reads an index whose entries may be in unloaded ranges (db/keyspaces.h).
  *
- * If commit_lock is free, the ranges are faulted in. Otherwise they are read from a snapshot
+ * If commit_lock is free, the ranges are faulted in. Otherwise they are read from a run view
  * (db/tree_read.h), so a call waits for the lock only to repair the runs.
  *
  * Threads: without the GIL, and not pinned.
@@ -8,7 +8,7 @@
 #ifndef VEL_INDEX_COLD_H
 #define VEL_INDEX_COLD_H
 
-#include "db/snapshot.h"
+#include "db/run_view.h"
 #include "index/index.h"
 
 /* Like index_scan, but reads the disk if necessary. `locked`: the caller holds commit_lock, and

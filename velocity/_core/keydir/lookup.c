@@ -1,7 +1,7 @@
 /* lookup.c: see lookup.h. */
 #include "keydir/lookup.h"
 
-#include "db/snapshot.h"
+#include "db/run_view.h"
 #include "heap/buffer_table.h"
 #include "keydir/packed.h"
 #include "keydir/partition.h"
@@ -50,7 +50,7 @@ static vel_status search_run(vel_run *r, uint64_t head, vel_buffer *candidates) 
     return status == VEL_END ? VEL_OK : status;
 }
 
-static vel_status search_snapshot(vel_engine *e, const vel_snapshot *s, uint64_t tag,
+static vel_status search_run_view(vel_engine *e, const vel_run_view *s, uint64_t tag,
                                   vel_buffer *candidates) {
     uint64_t head = (uint64_t)s->keyspace << 32 | tag;
     vel_status status = VEL_OK;
@@ -65,13 +65,13 @@ static vel_status search_snapshot(vel_engine *e, const vel_snapshot *s, uint64_t
     return status;
 }
 
-static vel_status find_pointers(vel_engine *e, const vel_collection *c, const vel_snapshot *s,
+static vel_status find_pointers(vel_engine *e, const vel_collection *c, const vel_run_view *s,
                                 uint64_t hash, vel_buffer *pointers) {
     if (!s->complete && !partition_is_nonresident(c, hash)) return VEL_MISMATCH;
     candidate few[8];
     vel_buffer found;
     buffer_borrow(&found, (uint8_t *)few, sizeof few);
-    vel_status status = search_snapshot(e, s, table_tag(hash), &found);
+    vel_status status = search_run_view(e, s, table_tag(hash), &found);
     pointers->size = 0;
     const candidate *x = (const candidate *)(const void *)found.data;
     for (size_t i = 0; !status && i < found.size / sizeof *x; i++) {
@@ -86,10 +86,10 @@ static vel_status find_pointers(vel_engine *e, const vel_collection *c, const ve
 
 vel_status keydir_lookup(vel_engine *e, const vel_collection *c, uint64_t hash,
                          vel_buffer *pointers) {
-    vel_snapshot s;
-    vel_status status = snapshot_open(&s, e, &c->keydir);
+    vel_run_view s;
+    vel_status status = run_view_open(&s, e, &c->keydir);
     if (!status) status = find_pointers(e, c, &s, hash, pointers);
-    snapshot_close(&s);
+    run_view_close(&s);
     return status < 0 ? VEL_BUSY : status;
 }
 
@@ -97,16 +97,16 @@ void keydir_lookup_many(vel_engine *e, const vel_collection *c, const uint64_t *
                         size_t count, uint64_t *headers) {
     uint64_t few[2];
     vel_buffer found;
-    vel_snapshot s;
+    vel_run_view s;
     buffer_borrow(&found, (uint8_t *)few, sizeof few);
-    vel_status status = snapshot_open(&s, e, &c->keydir);
+    vel_status status = run_view_open(&s, e, &c->keydir);
     for (size_t i = 0; i < count; i++) {
         if (status || find_pointers(e, c, &s, hashes[i], &found) || found.size > sizeof *few)
             headers[i] = LOOKUP_UNDECIDED;
         else
             headers[i] = found.size ? load_u64(found.data) | BLOCK_COLD : LOOKUP_ABSENT;
     }
-    snapshot_close(&s);
+    run_view_close(&s);
     buffer_free(&found);
 }
 
@@ -128,12 +128,12 @@ static vel_status visit_key(void *context, const uint8_t *key, uint32_t size) {
     return w->visited = w->visit(w->context, __builtin_bswap32(load_u32(key)), pointer);
 }
 
-static vel_status walk_snapshot(walker *w, const vel_snapshot *s, uint64_t from, uint64_t to) {
+static vel_status walk_run_view(walker *w, const vel_run_view *s, uint64_t from, uint64_t to) {
     uint8_t low[4], high[4];
     vel_error ignored;
     store_u32(low, __builtin_bswap32((uint32_t)from));
     store_u32(high, __builtin_bswap32((uint32_t)to));
-    vel_status status = snapshot_visit(s, &(vel_range){low, high, 4, 4}, visit_key, w, &ignored);
+    vel_status status = run_view_visit(s, &(vel_range){low, high, 4, 4}, visit_key, w, &ignored);
     return !status || w->visited || status == VEL_E_NOMEM ? status : VEL_BUSY;
 }
 
@@ -151,16 +151,16 @@ static vel_status walk_table(walker *w, uint64_t from, uint64_t to) {
     return status;
 }
 
-/* Walk the partitions that are resident in the table, and the others in the snapshot. Requires:
+/* Walk the partitions that are resident in the table, and the others in the run view. Requires:
  * nothing is evicted. */
-static vel_status walk_in_turn(walker *w, const vel_snapshot *s, uint64_t from, uint64_t to) {
+static vel_status walk_in_turn(walker *w, const vel_run_view *s, uint64_t from, uint64_t to) {
     const vel_partitions *p = atomic_get_acquire(&w->c->partitions);
     if (!p) return walk_table(w, from, to);
     vel_status status = VEL_OK;
     for (uint64_t end; !status && from < to; from = end) {
         bool nonresident = partition_bit_is_set(p, from >> p->shift);
         end = partitions_alike_end(p, from, to, nonresident);
-        status = nonresident ? walk_snapshot(w, s, from, end) : walk_table(w, from, end);
+        status = nonresident ? walk_run_view(w, s, from, end) : walk_table(w, from, end);
     }
     return status;
 }
@@ -168,10 +168,10 @@ static vel_status walk_in_turn(walker *w, const vel_snapshot *s, uint64_t from, 
 vel_status keydir_walk(vel_engine *e, const vel_collection *c, uint64_t from, uint64_t to,
                        keydir_visit visit, void *context) {
     walker w = {e, c, visit, context, VEL_OK};
-    vel_snapshot s;
-    vel_status status = snapshot_open(&s, e, &c->keydir);
+    vel_run_view s;
+    vel_status status = run_view_open(&s, e, &c->keydir);
     if (!status)
-        status = s.complete ? walk_snapshot(&w, &s, from, to) : walk_in_turn(&w, &s, from, to);
-    snapshot_close(&s);
+        status = s.complete ? walk_run_view(&w, &s, from, to) : walk_in_turn(&w, &s, from, to);
+    run_view_close(&s);
     return status;
 }

@@ -1,17 +1,17 @@
-/* lookup.h: reads a keydir without commit_lock, from a snapshot (db/snapshot.h).
+/* lookup.h: reads a keydir without commit_lock, from a run view (db/run_view.h).
  *
- * Why a read of a tag is linearizable. A reader uses a snapshot only after its probe found the tag
+ * Why a read of a tag is linearizable. A reader uses a run view only after its probe found the tag
  * missing, or overlapped a fault-in or an eviction. A writer keeps its documents in the table while
  * it changes them, and publishes both keys of a replacement together. At that instant, therefore,
- * the write buffer had every change to the tag that any reader had seen, and the later snapshot is
+ * the write buffer had every change to the tag that any reader had seen, and the later run view is
  * a state between that instant and the reader's return. A delete from a partition that is not
  * resident takes effect when its key is published, because every reader of the missing tag consults
- * a snapshot. A rollback is published like any other write.
+ * a run view. A rollback is published like any other write.
  *
- * A snapshot that is not complete is used only for partitions that are still not resident after it
+ * A run view that is not complete is used only for partitions that are still not resident after it
  * was taken. Such a partition has not changed; any other is read from the table.
  *
- * The reader is pinned from before the snapshot until it has read the log. Compaction, drops and
+ * The reader is pinned from before the run view until it has read the log. Compaction, drops and
  * close wait for pins before they remove a record that was live, so its addresses stay readable.
  *
  * Threads: without the GIL. Requires: pinned, and engine_readable since.
@@ -26,7 +26,7 @@
  * caller must fault in the tag under commit_lock, which repairs the runs or reports the error. */
 vel_status keydir_lookup(vel_engine *e, const vel_collection *c, uint64_t hash,
                          vel_buffer *pointers);
-/* keydir_lookup for many hashes, in one snapshot. Each result is the header of a cold block if the
+/* keydir_lookup for many hashes, in one run view. Each result is the header of a cold block if the
  * tag has exactly one document, or one of these values. */
 #define LOOKUP_ABSENT 0u
 #define LOOKUP_UNDECIDED 1u  /* the tag has several documents, or keydir_lookup would fail */

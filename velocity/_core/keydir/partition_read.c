@@ -2,7 +2,7 @@
 #include "keydir/partition.h"
 
 #include "base/pace.h"
-#include "db/snapshot.h"
+#include "db/run_view.h"
 #include "db/wake.h"
 #include "keydir/evict.h"
 #include "keydir/lookup.h"
@@ -53,9 +53,9 @@ bool partitions_count_lookups(vel_engine *e, const vel_collection *c, uint64_t c
 }
 
 /* Find a tag that the table lacks. Unless the runs are packed, the keyspaces' reader is faster than
- * a snapshot, because it caches pages and loads whole partitions. Requires: pinned. */
+ * a run view, because it caches pages and loads whole partitions. Requires: pinned. */
 static vel_status find_missing(tag_search *s, vel_error *error) {
-    bool has_lock = !partitions_count_lookups(s->e, s->c, 1) && snapshot_try_lock(s->e);
+    bool has_lock = !partitions_count_lookups(s->e, s->c, 1) && run_view_try_lock(s->e);
     if (!has_lock && !partitions_rebuilding(s->c)) {
         vel_status status = keydir_lookup(s->e, s->c, s->hash, &s->found);
         if (status == VEL_MISMATCH) return list_blocks(s->c, s->hash, &s->found);

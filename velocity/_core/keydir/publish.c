@@ -27,7 +27,7 @@ VEL_INLINE void count_live(vel_engine *e, const vel_collection *c, uint64_t hash
     if (p->expiry) atomic_set_relaxed(&e->expiry.live, e->expiry.live + (uint64_t)sign);
 }
 
-/* Show a change to snapshots, then to scans, and count it. Readers without the lock rely on this
+/* Show a change to run views, then to scans, and count it. Readers without the lock rely on this
  * order (lookup.h, db/scan_marks.h). */
 VEL_INLINE void announce(vel_engine *e, vel_collection *c, uint64_t hash, vel_ref old,
                          vel_ref with) {

@@ -35,7 +35,7 @@ static uint64_t probe_table(const batch *b, uint64_t hash, bool *missing) {
     return header & BLOCK_COLD ? header : LOOKUP_UNDECIDED;
 }
 
-/* All probes precede the snapshot, as lookup.h requires. */
+/* All probes precede the run view, as lookup.h requires. */
 static void find_headers(batch *b) {
     uint64_t hashes[READ_BATCH_KEYS], found[READ_BATCH_KEYS];
     size_t positions[READ_BATCH_KEYS], count = 0;

@@ -1,4 +1,4 @@
-/* read_batch.h: reads the cold records of several ids together: with one snapshot of the keydir,
+/* read_batch.h: reads the cold records of several ids together: with one run view of the keydir,
  * and in log order, so that neighbors share a system call and a decompressed block.
  *
  * Threads: without the GIL, not pinned, and without commit_lock.

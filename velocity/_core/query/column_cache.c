@@ -3,7 +3,7 @@
 #include "query/column_cache.h"
 
 #include "base/limits.h"
-#include "db/snapshot.h"
+#include "db/run_view.h"
 #include "db/wake.h"
 #include "db/work.h"
 #include "query/column_rows.h"
@@ -115,7 +115,7 @@ static bool none_expired(vel_engine *e, vel_collection *c) {
 /* Whether commit_lock, which populating needs, is free before a scan would have finished. */
 static bool writers_yield(vel_engine *e, const vel_collection *c) {
     int64_t end = clock_monotonic_ns() + (int64_t)collection_count(c) * SCAN_NS;
-    while (!snapshot_try_lock(e)) {
+    while (!run_view_try_lock(e)) {
         if (clock_monotonic_ns() > end || limits_check()) return false;
         background_yield();
     }

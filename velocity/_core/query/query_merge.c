@@ -243,7 +243,7 @@ vel_status query_merge_scan_cold(query_merge *m, vel_engine *e, index_cursor *c,
                                  vel_error *error) {
     vel_status status = query_merge_scan(m, c, hashes, capacity, count, keys);
     while (status == VEL_BUSY) {  /* repeats only after a rebuild (keyspaces_repair) */
-        if (!locked && !snapshot_try_lock(e)) {
+        if (!locked && !run_view_try_lock(e)) {
             status = scan_unlocked(m, e, c, hashes, capacity, count, keys);
             if (status != VEL_BUSY) return status;
             pthread_mutex_lock(&e->commit_lock);

@@ -1,7 +1,7 @@
 /* scan.c: see scan.h. */
 #include "scan/scan.h"
 
-#include "db/snapshot.h"
+#include "db/run_view.h"
 #include "db/wake.h"
 #include "db/work.h"
 #include "keydir/lookup.h"
@@ -11,7 +11,7 @@
 
 #define PREFETCH_RECORDS 16   /* prefetch distance */
 #define LISTED_DOCUMENTS 4096u  /* per acquisition of commit_lock, without writers */
-#define SNAPSHOT_DOCUMENTS 32768u  /* per snapshot, which passes over the write buffers */
+#define SNAPSHOT_DOCUMENTS 32768u  /* per run view, which passes over the write buffers */
 
 /* --- one step --------------------------------------------------------------------------------- */
 
@@ -102,7 +102,7 @@ static vel_status mark_next(step *s, uint64_t end) {
 
 /* Mark the next documents without commit_lock. Returns VEL_BUSY if that is not possible. Requires:
  * pinned. */
-static vel_status mark_from_snapshot(step *s, uint64_t end) {
+static vel_status mark_from_run_view(step *s, uint64_t end) {
     vel_walk *walk = s->walk;
     vel_buffer listed = {0};
     uint64_t documents = collection_count(s->c), from = walk_reached(walk);
@@ -124,9 +124,9 @@ static vel_status list_next(step *s, uint64_t end, epoch_slot **pin) {
     vel_engine *e = s->e;
     vel_status status;
     if (s->walk->locked) return mark_next(s, end);
-    if (!snapshot_try_lock(e)) {
+    if (!run_view_try_lock(e)) {
         *pin = epoch_pin_take();
-        if (!(status = engine_readable(e, s->c))) status = mark_from_snapshot(s, end);
+        if (!(status = engine_readable(e, s->c))) status = mark_from_run_view(s, end);
         if (status != VEL_BUSY) return status;
         epoch_pin_give(*pin);
         pthread_mutex_lock(&e->commit_lock);

@@ -2,7 +2,7 @@
  *
  * A walk visits each document that exists throughout exactly once, as it is when it is reached. If
  * all documents are in memory, it follows the hash table and takes no lock. Otherwise it reads the
- * cold ones in log order (log_order_scan.h), and lists them from a snapshot if commit_lock is held.
+ * cold ones in log order (log_order_scan.h), and lists them from a run view if commit_lock is held.
  *
  * Threads: a walk belongs to one thread at a time. It runs without the GIL, concurrently with
  * writers, and is neither locked nor pinned between its steps.

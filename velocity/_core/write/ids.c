@@ -312,7 +312,7 @@ vel_status ids_read(vel_engine *e, vel_collection *c, const vel_range *range, bo
     vel_status status = VEL_BUSY;
     *count = 0;
     while (status == VEL_BUSY) {
-        *settled = attached ? !pthread_mutex_trylock(&e->commit_lock) : snapshot_try_lock(e);
+        *settled = attached ? !pthread_mutex_trylock(&e->commit_lock) : run_view_try_lock(e);
         if (!*settled) {
             if (!attached) status = read_unlocked(e, c, range, reverse, limit, ids, count, arena);
             if (attached || status != VEL_BUSY) return status;

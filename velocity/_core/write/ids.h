@@ -13,14 +13,14 @@
  * discarded a few seconds after its last scan.
  *
  * Threads: the tree changes under commit_lock and ids_latch. A reader holds commit_lock for one
- * slice of ids if it is free, and otherwise uses the latch and a snapshot (db/tree_read.h). One
+ * slice of ids if it is free, and otherwise uses the latch and a run view (db/tree_read.h). One
  * thread at a time builds a tree: it sets the collection's ids_building, and takes commit_lock for
  * a few ids at a time.
  */
 #ifndef VEL_IDS_H
 #define VEL_IDS_H
 
-#include "db/snapshot.h"
+#include "db/run_view.h"
 #include "scan/scan.h"
 #include "write/batch_plan.h"
 

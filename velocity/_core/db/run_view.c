@@ -1,12 +1,12 @@
-/* snapshot.c: see snapshot.h. */
-#include "db/snapshot.h"
+/* run_view.c: see run_view.h. */
+#include "db/run_view.h"
 
 #include "base/radix.h"
 
 #define LOCK_WAIT 10000       /* ns */
-#define CHANGES_MIN 1024u     /* changes that snapshot_read sorts at a time */
+#define CHANGES_MIN 1024u     /* changes that run_view_read sorts at a time */
 
-bool snapshot_try_lock(vel_engine *e) {
+bool run_view_try_lock(vel_engine *e) {
     if (!pthread_mutex_trylock(&e->commit_lock)) return true;
     for (int64_t end = clock_monotonic_ns() + LOCK_WAIT; clock_monotonic_ns() < end;)
         if (!pthread_mutex_trylock(&e->commit_lock)) return true;
@@ -14,12 +14,12 @@ bool snapshot_try_lock(vel_engine *e) {
 }
 
 /* Returns false if the buffer lacks an entry. */
-static bool add_buffer(vel_snapshot *s, const vel_write_buffer *b) {
+static bool add_buffer(vel_run_view *s, const vel_write_buffer *b) {
     if (write_buffer_view_open(&s->buffers[s->buffer_count], b)) s->buffer_count++;
     return !atomic_get_relaxed(&b->lost);
 }
 
-vel_status snapshot_open(vel_snapshot *s, vel_engine *e, const uint32_t *keyspace) {
+vel_status run_view_open(vel_run_view *s, vel_engine *e, const uint32_t *keyspace) {
     vel_keyspaces *k = &e->keyspaces;
     s->run_count = s->buffer_count = 0;
     leaf_lock(&k->lock);
@@ -37,7 +37,7 @@ vel_status snapshot_open(vel_snapshot *s, vel_engine *e, const uint32_t *keyspac
     return usable ? VEL_OK : VEL_BUSY;
 }
 
-void snapshot_close(vel_snapshot *s) {
+void run_view_close(vel_run_view *s) {
     while (s->run_count) run_release(s->runs[--s->run_count]);
     while (s->buffer_count) write_buffer_view_close(&s->buffers[--s->buffer_count]);
 }
@@ -47,7 +47,7 @@ void snapshot_close(vel_snapshot *s) {
 /* The keys k with low <= k < high, including their keyspace. */
 typedef struct { run_bound low, high; } window;
 
-static window window_of(const vel_snapshot *s, const vel_range *r) {
+static window window_of(const vel_run_view *s, const vel_range *r) {
     return (window){run_bound_of(s->keyspace, r->from, r->from_size),
                     r->to ? run_bound_of(s->keyspace, r->to, r->to_size)
                           : run_bound_of(s->keyspace + 1, NULL, 0)};
@@ -58,7 +58,7 @@ static bool window_is_empty(const window *w) {
 }
 
 /* Call `visit` for the buffers' entries in a window, which it may narrow. */
-static vel_status visit_entries(const vel_snapshot *s, const window *w,
+static vel_status visit_entries(const vel_run_view *s, const window *w,
                                 vel_status (*visit)(void *context, const uint8_t *entry),
                                 void *context) {
     vel_status status = VEL_OK;
@@ -144,7 +144,7 @@ static vel_status next_in(merge_iter *in, const window *w, bool *more, vel_error
 }
 
 /* Merge the runs with the sorted changes, and visit the keys whose signs sum to 1. */
-static vel_status merge_changes(merge_iter *in, const change_list *l, snapshot_key_visit visit,
+static vel_status merge_changes(merge_iter *in, const change_list *l, run_view_key_visit visit,
                                 void *context, vel_error *error) {
     bool more = false;
     vel_status status = merge_iter_seek(in, l->w->low.key, l->w->low.size, NULL, error);
@@ -168,8 +168,8 @@ static vel_status merge_changes(merge_iter *in, const change_list *l, snapshot_k
 }
 
 /* Visit the keys of a window, after narrowing it if the buffers have `most` entries in it. */
-static vel_status visit_window(const vel_snapshot *s, merge_iter *in, window *w, bool reverse,
-                               size_t most, snapshot_key_visit visit, void *context,
+static vel_status visit_window(const vel_run_view *s, merge_iter *in, window *w, bool reverse,
+                               size_t most, run_view_key_visit visit, void *context,
                                vel_error *error) {
     change_list l = {.w = w, .reverse = reverse, .most = most};
     vel_status status = visit_entries(s, w, add_change, &l);
@@ -179,7 +179,7 @@ static vel_status visit_window(const vel_snapshot *s, merge_iter *in, window *w,
     return status;
 }
 
-vel_status snapshot_visit(const vel_snapshot *s, const vel_range *r, snapshot_key_visit visit,
+vel_status run_view_visit(const vel_run_view *s, const vel_range *r, run_view_key_visit visit,
                           void *context, vel_error *error) {
     merge_iter in;
     window w = window_of(s, r);
@@ -217,7 +217,7 @@ static vel_status list_key(void *context, const uint8_t *key, uint32_t size) {
     return status ? status : buffer_append(context, &size, sizeof size);
 }
 
-vel_status snapshot_read(const vel_snapshot *s, const vel_range *r, bool reverse, size_t limit,
+vel_status run_view_read(const vel_run_view *s, const vel_range *r, bool reverse, size_t limit,
                          vel_buffer *keys, size_t *count, vel_error *error) {
     merge_iter in;
     vel_buffer found = {0};
@@ -252,7 +252,7 @@ static vel_status add_sign(void *context, const uint8_t *entry) {
     return VEL_OK;
 }
 
-vel_status snapshot_count(const vel_snapshot *s, const vel_range *r, uint64_t *count,
+vel_status run_view_count(const vel_run_view *s, const vel_range *r, uint64_t *count,
                           vel_error *error) {
     merge_iter in;
     window w = window_of(s, r);
