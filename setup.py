@@ -55,6 +55,7 @@ LAYERS = (
     "runs",
     "db",
     "keydir",
+    "snapshot",
     "scan",
     "index",
     "write",

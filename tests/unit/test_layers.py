@@ -17,6 +17,7 @@ LAYERS = (
     "runs",
     "db",
     "keydir",
+    "snapshot",
     "scan",
     "index",
     "write",

@@ -152,9 +152,9 @@ class ConflictError(VelocityError):
 
 
 class HistoryLostError(VelocityError):
-    """The changes that a change stream requested are not in the log.
+    """The changes that a change stream requested are not in the log, or a snapshot was revoked.
 
-    Read the collection again, then start a new change stream.
+    Read the collection again and start a new change stream, or open a new snapshot.
 
     Attributes:
         floor: The lowest valid `since`, or `None` if it is unknown.

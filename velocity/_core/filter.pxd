@@ -3,7 +3,7 @@
 from libc.stdint cimport int64_t, uint8_t, uint32_t, uint64_t
 
 from velocity._core.core cimport (
-    c_bool, vel_buffer, vel_collection, vel_engine, vel_error, vel_names, vel_status,
+    c_bool, vel_buffer, vel_collection, vel_engine, vel_error, vel_names, vel_status, vel_view,
 )
 
 
@@ -55,6 +55,7 @@ cdef extern from "eval/filter.h" nogil:
 
 cdef extern from "query/filter_scan.h" nogil:
     ctypedef struct vel_walk:
+        vel_view *view
         uint64_t cursor
         c_bool done
     ctypedef struct vel_scan:

@@ -6,6 +6,8 @@
 #include "base/report.h"
 #include "db/block.h"
 #include "db/catalog.h"
+#include "snapshot/retention.h"
+#include "snapshot/view_read.h"
 #include "write/cache_mode.h"
 
 #include <unistd.h>
@@ -48,7 +50,8 @@ static vel_status source_add(vel_backup *b, vel_collection *c, uint64_t scanned)
     if (array_reserve(b->sources, b->source_count, b->source_capacity, 1, 16)) return VEL_E_NOMEM;
     memmove(b->sources + at + 1, b->sources + at, (b->source_count - at) * sizeof *b->sources);
     collection_hold(c);
-    b->sources[at] = (backup_source){c, 0, scanned};
+    b->sources[at] = (backup_source){.c = c, .scanned = scanned};
+    b->change_count += c->change_count;
     b->source_count++;
     return VEL_OK;
 }
@@ -88,16 +91,16 @@ static vel_status write_names(backup_out *o, uint32_t collection) {
 
 /* Whether the scan has yet to reach a document. It will then see this change, or a later one. */
 static bool is_unscanned(const vel_backup *b, const backup_source *source, const uint8_t *record) {
-    return table_tag(engine_hash(b->e, record_id(record), record_id_size(record))) >
-           source->scanned;
+    uint64_t tag = table_tag(engine_hash(b->e, record_id(record), record_id_size(record)));
+    return tag > source->scanned && !source->is_repeated;
 }
 
 /* Copy changes from the feed into the backup, at least up to batch `seq`. */
 static vel_status copy_changes(vel_backup *b, uint64_t seq) {
     vel_status status = VEL_OK;
+    if (!b->feed_open) return VEL_OK;
     for (size_t count = 1; !status && count && atomic_get_relaxed(&b->changes.seq) < seq;) {
         status = changes_read(&b->changes, &b->items, &count, b->out.error);
-        b->change_count += count;
         const uint8_t *at = b->items.data;
         for (size_t i = 0; i < count && !status; i++) {
             const change_item *item = (const void *)at;
@@ -127,11 +130,13 @@ static vel_status visit(void *context, const uint8_t *record, uint64_t header) {
  * started at `begun` and used `worked` ns of CPU time. Time that it spent waiting for the disk or a
  * client counts toward the pause. */
 static vel_status throttle(vel_backup *b, int64_t begun, int64_t worked) {
-    int64_t pause = (int64_t)b->change_count * PAUSE_PER_CHANGE_NS;
+    uint64_t changes = 0;
+    for (size_t i = 0; i < b->source_count; i++) changes += collection_changes(b->sources[i].c);
+    int64_t pause = (int64_t)(changes - b->change_count) * PAUSE_PER_CHANGE_NS;
     int64_t pause_max = PAUSE_FACTOR_MAX * worked;
     int64_t left, end = begun + worked + (pause < pause_max ? pause : pause_max);
     vel_status status = VEL_OK;
-    b->change_count = 0;
+    b->change_count = changes;
     while (!status && (left = end - clock_monotonic_ns()) > PAUSE_POLL_NS / 10) {
         usleep((useconds_t)((left < PAUSE_POLL_NS ? left : PAUSE_POLL_NS) / 1000));
         status = copy_changes(b, atomic_get_acquire(&b->e->log.seq));
@@ -139,9 +144,10 @@ static vel_status throttle(vel_backup *b, int64_t begun, int64_t worked) {
     return status;
 }
 
-/* Write all documents of b->sources[at]. */
-static vel_status scan_source(vel_backup *b, size_t at) {
-    vel_walk walk = {0};
+/* Write all documents of b->sources[at], or those of a view of it. Returns VEL_MISMATCH if the
+ * view must be abandoned. */
+static vel_status scan_source(vel_backup *b, size_t at, vel_view *view) {
+    vel_walk walk = {.view = view};
     vel_collection *c = b->sources[at].c;
     scan_context to = {b, c->id, base_has(b, c->id) ? b->before : 0};
     vel_status status = VEL_OK;
@@ -151,22 +157,24 @@ static vel_status scan_source(vel_backup *b, size_t at) {
         int64_t worked = clock_thread_ns() - before;
         b->sources[at].scanned = walk_reached(&walk);
         if (status == VEL_NOT_FOUND && collection_dropped(c)) status = VEL_OK;
+        if (!status && view && retention_nears_limit(b->e)) status = VEL_MISMATCH;
         if (!status) status = copy_changes(b, atomic_get_acquire(&b->e->log.seq));
         if (!status && !walk.done) status = throttle(b, begun, worked);
         if (!status && atomic_get_relaxed(&b->e->closing)) status = VEL_E_CLOSED;
     }
     walk_close(&walk);
-    return status;
+    return !status && view && collection_dropped(c) ? VEL_MISMATCH : status;
 }
 
 /* --- finishing -------------------------------------------------------------------------------- */
 
-/* Fix the last batch of the backup, and serialize the collections as of that batch into *out, each
- * preceded by its size and id. Requires commit_lock. */
-static vel_status copy_catalog(vel_backup *b, vel_buffer *out) {
+/* Fix the last batch of the backup, and copy the catalog. Requires commit_lock. */
+static vel_status copy_catalog(vel_backup *b) {
     engine_requires_lock(b->e);
     vel_engine *e = b->e;
     vel_status status = VEL_OK;
+    vel_buffer *out = &b->catalog;
+    out->size = b->out.end.documents = 0;
     b->last = e->log.seq;
     b->out.end.last_stamp = e->stamps.last;
     if (!e->options.read_only) b->out.end.address = log_end_address(&e->log);
@@ -196,19 +204,14 @@ static vel_status write_catalog(vel_backup *b, const vel_buffer *catalog) {
     return status;
 }
 
-/* Choose the last batch and write everything up to it. An engine that was already in the failed
- * state does not change and cannot be synced. */
+/* Write everything up to the last batch. An engine that was already in the failed state does not
+ * change and cannot be synced. */
 static vel_status finish(vel_backup *b) {
     vel_engine *e = b->e;
-    vel_buffer catalog = {0};
-    pthread_mutex_lock(&e->commit_lock);
-    vel_status status = copy_catalog(b, &catalog);
-    pthread_mutex_unlock(&e->commit_lock);
-    if (!status && !b->failed) status = engine_flush(e, b->out.error);
+    vel_status status = b->failed ? VEL_OK : engine_flush(e, b->out.error);
     if (!status) status = copy_changes(b, b->last);
     if (!status) status = backup_out_records(&b->out);
-    if (!status) status = write_catalog(b, &catalog);
-    buffer_free(&catalog);
+    if (!status) status = write_catalog(b, &b->catalog);
     if (status) return status;
     /* With sync_writes, a failed sync has rolled back the batches that are not durable. Otherwise
      * they are in the backup; if they are lost, the next session begins before this sequence
@@ -218,6 +221,91 @@ static vel_status finish(vel_backup *b) {
     b->out.end.sequence = undone ? durable : b->last;
     if (undone || !e->directory) b->out.end.address = 0;
     return backup_out_end(&b->out);
+}
+
+/* --- the two ways to one state ---------------------------------------------------------------- */
+
+static vel_status open_feed(vel_backup *b, uint64_t since, uint32_t position) {
+    uint64_t floor, newest;
+    vel_status status =
+        changes_open_reclaiming(&b->changes, b->e, NULL, since, position, &floor, &newest);
+    b->feed_open = !status;
+    return status;
+}
+
+/* Make each collection a source. Those with scanned == 0 need a scan. Requires commit_lock. */
+static vel_status add_sources(vel_backup *b) {
+    engine_requires_lock(b->e);
+    vel_engine *e = b->e;
+    vel_status status = VEL_OK;
+    for (uint32_t i = 0; i < e->alive_count && !status; i++) {
+        vel_collection *c = e->alive[i];
+        size_t at = source_index(b, c->id);
+        bool in_feed = b->out.header.extent == BACKUP_CHANGES && base_has(b, c->id);
+        if (!collection_dropped(c) && (at == b->source_count || b->sources[at].c != c))
+            status = source_add(b, c, in_feed ? TABLE_TAGS : 0);
+    }
+    return status;
+}
+
+static vel_status write_with_feed(vel_backup *b) {
+    vel_engine *e = b->e;
+    b->last = UINT64_MAX;
+    pthread_mutex_lock(&e->commit_lock);
+    vel_status status = add_sources(b);
+    pthread_mutex_unlock(&e->commit_lock);
+    size_t count = b->source_count;  /* collections created later are covered by the feed */
+    if (!status) status = copy_changes(b, atomic_get_acquire(&e->log.seq));
+    for (size_t i = 0; i < count && !status; i++)
+        if (!b->sources[i].scanned) status = scan_source(b, i, NULL);
+    pthread_mutex_lock(&e->commit_lock);
+    if (!status) status = copy_catalog(b);
+    pthread_mutex_unlock(&e->commit_lock);
+    return status;
+}
+
+/* Prepare another scan of a view's collection: delete the documents that have changed since. */
+static vel_status retract(vel_backup *b, vel_view *view) {
+    backup_source *source = &b->sources[source_index(b, view->c->id)];
+    if (!source->scanned) return VEL_OK;
+    source->scanned = 0;
+    source->is_repeated = true;
+    view_tags changed;
+    vel_status status = view_tags_open(&changed, view, 0, TABLE_TAGS, b->out.error);
+    for (const vel_version *version; !status && (version = view_tags_take_next(&changed));) {
+        uint8_t tombstone[RECORD_HEADER_MAX + ID_SIZE_MAX];
+        int64_t stamp = view->snapshot->horizon.stamp;
+        vel_record r = {.modified = stamp, .created = stamp, .version = 1,
+                        .id = version_id(version).bytes, .id_size = version->id_size,
+                        .flags = RECORD_TOMBSTONE};
+        record_measure(&r);
+        record_write(&r, tombstone);
+        status = backup_out_record(&b->out, view->c->id, tombstone);
+    }
+    view_tags_close(&changed);
+    return status;
+}
+
+/* If it abandons the snapshot, it opens the feed. */
+static vel_status write_snapshot(vel_backup *b) {
+    vel_engine *e = b->e;
+    vel_snapshot *s = NULL;
+    pthread_mutex_lock(&e->commit_lock);
+    vel_status status = add_sources(b);
+    if (!status) status = copy_catalog(b);
+    if (!status) status = snapshot_open_locked(e, SNAPSHOT_BRIEF, &s);
+    pthread_mutex_unlock(&e->commit_lock);
+    if (status) return status;
+    vel_view *end = s->views + s->view_count;
+    for (vel_view *v = s->views; v < end && !status; v++)
+        if (v->name && v->documents) status = scan_source(b, source_index(b, v->c->id), v);
+    if (status == VEL_MISMATCH) {
+        status = open_feed(b, CHANGES_NOW, 0);
+        for (vel_view *v = s->views; v < end && !status; v++)
+            if (v->name) status = retract(b, v);
+    }
+    snapshot_free(s);
+    return status == VEL_E_REVOKED ? VEL_NOT_FOUND : status;
 }
 
 /* --- entry points ----------------------------------------------------------------------------- */
@@ -237,32 +325,25 @@ static vel_status identify(vel_backup *b, bool *continues, vel_error *error) {
     return sessions_contain(directory, &base, continues, error);
 }
 
-/* Choose the extent of the backup, and open the change feed. */
-static vel_status choose_extent(vel_backup *b, bool continues) {
+/* Choose the extent of an incremental backup, and open the feed, unless it must be a full one. */
+static vel_status choose_extent(vel_backup *b) {
     vel_engine *e = b->e;
     backup_header *h = &b->out.header;
-    uint64_t floor, newest;
-    h->extent = BACKUP_FULL;
-    if (continues) {
-        uint64_t since = b->base->sequence;
-        vel_status status =
-            changes_open_reclaiming(&b->changes, e, NULL, since, UINT32_MAX, &floor, &newest);
-        if (!status) {
-            h->extent = BACKUP_CHANGES;
-            h->since = since;
-        }
-        if (status != VEL_NOT_FOUND) return status;
-        if (b->base->address && e->directory && !e->options.read_only) {
-            h->extent = BACKUP_DIFFERENCE;
-            b->before = b->base->address;
-        }
+    vel_status status = open_feed(b, b->base->sequence, UINT32_MAX);
+    if (!status) {
+        h->extent = BACKUP_CHANGES;
+        h->since = b->base->sequence;
     }
-    return changes_open_reclaiming(&b->changes, e, NULL, CHANGES_NOW, 0, &floor, &newest);
+    if (status != VEL_NOT_FOUND) return status;
+    if (!b->base->address || !e->directory || e->options.read_only) return VEL_OK;
+    h->extent = BACKUP_DIFFERENCE;
+    b->before = b->base->address;
+    return open_feed(b, CHANGES_NOW, 0);
 }
 
 vel_status backup_open(vel_backup *b, vel_engine *e, const backup_base *base, vel_error *error) {
     bool continues;
-    *b = (vel_backup){.e = e, .base = base, .last = UINT64_MAX};
+    *b = (vel_backup){.e = e, .base = base};
     b->failed = atomic_get_acquire(&e->log.failed);
     backup_header *h = &b->out.header;
     memcpy(h->database, e->uuid, sizeof h->database);
@@ -275,23 +356,9 @@ vel_status backup_open(vel_backup *b, vel_engine *e, const backup_base *base, ve
     if (!status && base && !continues && e->directory)
         vel_report(REPORT_WARNING, e->directory->path, "the backup passed as since is not in the "
                    "recorded history of this directory, so a full backup is written");
-    if (!status) status = choose_extent(b, continues);
-    b->feed_open = !status;
+    h->extent = BACKUP_FULL;
+    if (!status && continues) status = choose_extent(b);
     engine_leave(e);
-    return status;
-}
-
-/* Add all existing collections as sources. Those with scanned == 0 need a scan. */
-static vel_status add_sources(vel_backup *b) {
-    vel_engine *e = b->e;
-    vel_status status = VEL_OK;
-    pthread_mutex_lock(&e->commit_lock);
-    for (uint32_t i = 0; i < e->alive_count && !status; i++) {
-        vel_collection *c = e->alive[i];
-        bool in_feed = b->out.header.extent == BACKUP_CHANGES && base_has(b, c->id);
-        if (!collection_dropped(c)) status = source_add(b, c, in_feed ? TABLE_TAGS : 0);
-    }
-    pthread_mutex_unlock(&e->commit_lock);
     return status;
 }
 
@@ -307,12 +374,9 @@ vel_status backup_write(vel_backup *b, int fd, const char *path, backup_progress
     o->before = write_names;
     vel_status status = engine_enter(e);
     if (status) return status;
-    status = add_sources(b);
-    size_t count = b->source_count;  /* collections created later are covered by the feed */
-    if (!status) status = backup_out_begin(o);
-    if (!status) status = copy_changes(b, atomic_get_acquire(&e->log.seq));
-    for (size_t i = 0; i < count && !status; i++)
-        if (!b->sources[i].scanned) status = scan_source(b, i);
+    status = backup_out_begin(o);
+    if (!status && !b->feed_open) status = write_snapshot(b);
+    if (!status && b->feed_open) status = write_with_feed(b);
     if (!status) status = finish(b);
     engine_leave(e);
     return status;
@@ -321,6 +385,7 @@ vel_status backup_write(vel_backup *b, int fd, const char *path, backup_progress
 void backup_close(vel_backup *b) {
     if (b->feed_open) changes_close(&b->changes);
     buffer_free(&b->items);
+    buffer_free(&b->catalog);
     backup_out_close(&b->out);
     for (size_t i = 0; i < b->source_count; i++) collection_release(b->sources[i].c);
     free(b->sources);

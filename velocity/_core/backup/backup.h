@@ -1,7 +1,11 @@
-/* backup.h: writes a consistent snapshot of an engine, concurrently with readers and writers.
+/* backup.h: writes one state of an engine, concurrently with readers and writers.
  *
- * A backup scans the live documents and reads the change feed (changes.h) at the same time.
- * Applying both in the order of the file yields the state after the last change.
+ * A full backup reads a snapshot, and so has the state at its beginning.
+ *
+ * An incremental backup follows the change feed (changes.h), also while it scans live documents.
+ * Applying both in the order of the file yields the state after the last change. A full backup
+ * starts over in that way if its snapshot cannot last: a collection is dropped before it has been
+ * read, or the retained documents approach the memory limit.
  *
  * If the feed reaches back to the base backup, only the changes are written. Otherwise compaction
  * has removed some of them; all documents are then scanned, and those older than the base backup
@@ -31,6 +35,7 @@ typedef struct {
     vel_collection *c;
     uint32_t names;            /* the number of its field names written so far */
     uint64_t scanned;          /* documents with a higher tag are not visited or marked yet */
+    bool is_repeated;          /* the file has documents from an abandoned snapshot */
 } backup_source;
 
 typedef struct {
@@ -42,7 +47,8 @@ typedef struct {
     bool failed;               /* the engine was already in the failed state, so nothing writes */
     uint64_t last;             /* sequence number of the last batch to include */
     uint64_t before;           /* documents below this log address are unchanged; 0: none */
-    uint64_t change_count;     /* changes read since the last pause began */
+    uint64_t change_count;     /* the sum of the sources' counts when the last pause began */
+    vel_buffer catalog;        /* the collections as of `last`, each after its size and id */
     vel_buffer items;          /* read from `changes` */
     backup_source *sources;    /* referenced; sorted by id */
     size_t source_count, source_capacity;

@@ -55,7 +55,8 @@ typedef enum VEL_NODISCARD {
     VEL_E_UNINDEXABLE = -13,        /* a document is unindexable, or the index itself is invalid */
     VEL_E_SCHEMA = -14,       /* a document does not conform to its collection's schema */
     VEL_E_READ_ONLY = -15,    /* a write to a database that was opened read-only */
-    VEL_E_STOPPED = -16       /* the call is cancelled or exceeds one of its limits (limits.h) */
+    VEL_E_STOPPED = -16,      /* the call is cancelled or exceeds one of its limits (limits.h) */
+    VEL_E_REVOKED = -17       /* the snapshot was revoked: see what */
 } vel_status;
 
 /* Whether a call may wait for a lock or the disk. One that may not returns VEL_BUSY instead. */

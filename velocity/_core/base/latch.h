@@ -25,16 +25,19 @@ typedef struct {
 /* Wait until *word is 0. */
 void latch_wait(const uint32_t *word);
 
-VEL_INLINE void latch_enter(vel_latch *l) {
+/* Exclude the next writer until latch_leave. Returns false if one may already hold the latch. */
+VEL_INLINE bool latch_join(vel_latch *l) {
     __atomic_fetch_add(&l->readers, 1, __ATOMIC_SEQ_CST);
-    while (vel_unlikely(atomic_get_seq(&l->closed))) {
-        __atomic_fetch_sub(&l->readers, 1, __ATOMIC_RELEASE);
-        latch_wait(&l->closed);
-        __atomic_fetch_add(&l->readers, 1, __ATOMIC_SEQ_CST);
-    }
+    return vel_likely(!atomic_get_seq(&l->closed));
 }
 VEL_INLINE void latch_leave(vel_latch *l) {
     __atomic_fetch_sub(&l->readers, 1, __ATOMIC_RELEASE);
+}
+VEL_INLINE void latch_enter(vel_latch *l) {
+    while (!latch_join(l)) {
+        latch_leave(l);
+        latch_wait(&l->closed);
+    }
 }
 
 /* Write-lock and unlock. Both require the lock that serializes the writers. */

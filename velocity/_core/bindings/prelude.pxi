@@ -33,10 +33,11 @@ from velocity._core.foreign import plain
 from velocity._core.suggestions import similar
 from velocity._core.usage import check_positional_sort, check_update, warn_outside_transaction
 from velocity._core.errors import (
-    NOTHING_CHANGED, BackupError, ConfigError, ConflictError, CorruptionError, DatabaseLockedError,
-    HistoryLostError, MemoryLimitError, NotFoundError, SchemaError, StorageError, QueryError,
-    ReadOnlyError, UnavailableError, UniqueError, collection_dropped_error, collection_not_found,
-    database_closed, document_exists, document_not_found, lease_lost,
+    NOTHING_CHANGED, BackupError, ConfigError, ConflictError, CorruptionError, DatabaseClosedError,
+    DatabaseLockedError, HistoryLostError, MemoryLimitError, NotFoundError, SchemaError,
+    StorageError, QueryError, ReadOnlyError, UnavailableError, UniqueError,
+    collection_dropped_error, collection_not_found, database_closed, document_exists,
+    document_not_found, lease_lost,
 )
 
 cdef extern from "keydir/read.h" nogil:

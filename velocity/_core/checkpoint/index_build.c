@@ -27,7 +27,7 @@ static vel_status finish(vel_engine *e, vel_index *ix, bool committed, vel_statu
     pthread_mutex_lock(&e->commit_lock);
     if (!status) status = index_build_status(e, ix);
     if (status) index_remove(e, ix);
-    else atomic_set_release(&ix->state, INDEX_READY);
+    else index_set_ready(e, ix);
     /* Recovery after a crash would rebuild the index unless the run manifest lists it. */
     bool lists = !status && ix->tree.write_buffer && ix->tree.count >= CHECKPOINT_MIN;
     if (lists) atomic_set_relaxed(&e->keyspaces.stale, true);
@@ -85,7 +85,7 @@ static bool adopt(vel_engine *e, vel_index *ix) {
     if (!x) return false;
     uint64_t count = x->count;
     ix->lists = (index_multikey_state){x->fields, x->documents, x->ever, false};
-    atomic_set_release(&ix->state, INDEX_READY);
+    index_set_ready(e, ix);
     e->keyspaces.replaying = e->keyspaces.tail != NULL;
     vel_status status = e->keyspaces.tail ? tail_index(e, ix, &count, &error) : VEL_OK;
     e->keyspaces.replaying = false;

@@ -192,7 +192,7 @@ static vel_status stage_some(grower *g) {
     vel_engine *e = g->e;
     pthread_mutex_lock(&e->commit_lock);
     vel_status status = index_build_status(e, g->ix);
-    if (!status) status = log_scan_select(g->pending.marks, &g->sizes, &g->addresses);
+    if (!status) status = log_scan_select(&g->pending.marks->addresses, &g->sizes, &g->addresses);
     epoch_slot *pin = epoch_pin_take();
     pthread_mutex_unlock(&e->commit_lock);
     g->staged.size = 0;

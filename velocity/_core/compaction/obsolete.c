@@ -4,6 +4,8 @@
 #include "checkpoint/checkpoint.h"
 #include "db/wake.h"
 #include "ddl/catalog_change.h"
+#include "log/retired.h"
+#include "snapshot/retention.h"
 #include "write/throttle.h"
 
 vel_status obsolete_add(vel_engine *e, uint32_t from, uint32_t to, vel_segment *with) {
@@ -33,6 +35,24 @@ vel_status obsolete_add(vel_engine *e, uint32_t from, uint32_t to, vel_segment *
     return VEL_OK;
 }
 
+/* Whether the next segment and the next output of compaction may not fit. */
+static bool is_short_of_space(vel_engine *e) {
+    pthread_mutex_lock(&e->commit_lock);
+    uint64_t needed = 2 * log_segment_size(&e->log);
+    pthread_mutex_unlock(&e->commit_lock);
+    return file_system_free(e->directory->fd) < needed;
+}
+
+void obsolete_delete(vel_engine *e, int64_t *reclaimed) {
+    uint64_t freed = log_free_retired(&e->log, &e->commit_lock);
+    if (atomic_get_seq(&e->log.retired_bytes) && is_short_of_space(e))
+        freed += retention_free_disk(e);
+    *reclaimed += (int64_t)freed;
+    (void)directory_sync(e->directory, NULL);  /* the next open removes a file that reappears */
+    log_fit_reserve(&e->log, &e->commit_lock);
+    if (freed) background_note_reclaimed(e);
+}
+
 vel_status obsolete_remove(vel_engine *e, int64_t *reclaimed, vel_error *error) {
     throttle_await_syncs(e, true);
     checkpoint_await_manifest(e);
@@ -45,18 +65,14 @@ vel_status obsolete_remove(vel_engine *e, int64_t *reclaimed, vel_error *error) 
     pthread_mutex_unlock(&e->commit_lock);
     epoch_wait();
     log_maps_free(maps);
-    bool removes = e->log.obsolete;
     while (e->log.obsolete) {
         vel_segment *s = e->log.obsolete;
-        *reclaimed += (int64_t)s->allocated;
         pthread_mutex_lock(&e->commit_lock);
         e->log.obsolete = s->next_obsolete;
         e->log.obsolete_bytes -= s->allocated;
         pthread_mutex_unlock(&e->commit_lock);
-        log_segment_drop(&e->log, s);  /* on failure the next open removes the file */
+        log_retire(&e->log, &e->commit_lock, s);
     }
-    (void)directory_sync(e->directory, NULL);  /* likewise if a file reappears after a crash */
-    log_fit_reserve(&e->log, &e->commit_lock);
-    if (removes) background_note_reclaimed(e);
+    obsolete_delete(e, reclaimed);
     return VEL_OK;
 }

@@ -11,8 +11,10 @@
  * none. The next obsolete_remove deletes their files. Requires: commit_lock, and an epoch_wait
  * since the records that `with` omits became dead. Returns VEL_OK or VEL_E_NOMEM. */
 vel_status obsolete_add(vel_engine *e, uint32_t from, uint32_t to, vel_segment *with);
-/* Store a manifest without the obsolete segments, and delete their files. Adds their size to
- * *reclaimed. Call without the GIL. */
+/* Store a manifest without the obsolete segments, retire them, and call obsolete_delete. */
 vel_status obsolete_remove(vel_engine *e, int64_t *reclaimed, vel_error *error);
+/* Delete the files of the retired segments that no snapshot needs, or all of them if the disk is
+ * nearly full. Adds their size to *reclaimed. Call both functions without the GIL. */
+void obsolete_delete(vel_engine *e, int64_t *reclaimed);
 
 #endif

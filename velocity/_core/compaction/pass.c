@@ -236,6 +236,7 @@ static vel_status run_round(pass *p) {
 
 vel_status pass_run(vel_engine *e, unsigned demand, pass_result *result, vel_error *error) {
     pass p = {.e = e, .scope.demand = demand, .result = result, .error = error};
+    if (atomic_get_seq(&e->log.retired_bytes)) obsolete_delete(e, &result->reclaimed);
     /* Do this first, so that a persistent failure here does not roll the log on every attempt. */
     vel_status status = e->log.obsolete ? obsolete_remove(e, &result->reclaimed, error) : VEL_OK;
     if (status) return status;

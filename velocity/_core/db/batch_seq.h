@@ -2,8 +2,8 @@
  *
  * A batch inserts its index entries and ids before its commit point, and removes the old ones one
  * by one afterwards. Until then a tree has entries that may never be committed, and does not agree
- * with the documents. A collection's `batch_seq` is a seqlock that is odd from the first such
- * change until the whole batch is published or rolled back.
+ * with the documents. A collection's `batch_seq` is a seqlock that is odd from a batch's first
+ * change of a tree or a document until the whole batch is published or rolled back.
  *
  * It is odd only while the writer holds commit_lock. A reader whose validation fails can therefore
  * repeat its read under that lock.
@@ -27,6 +27,11 @@ VEL_INLINE void batch_seq_end(vel_engine *e) {
     engine_requires_lock(e);
     for (; e->first_in_batch; e->first_in_batch = e->first_in_batch->next_in_batch)
         seqlock_end(&e->first_in_batch->batch_seq);
+}
+
+/* Whether the reads since collection_batch_seq returned `seen` have overlapped no batch. */
+VEL_INLINE bool batch_seq_validate(const vel_collection *c, uint64_t seen) {
+    return seqlock_validate(&c->batch_seq, seen);
 }
 
 #endif

@@ -318,8 +318,9 @@ static uint32_t next_candidates(vel_engine *e, bool main, cache_queue **q, candi
 /* Bytes that count against the budget. */
 static uint64_t memory_used(const vel_engine *e) {
     const vel_cache *c = &e->cache;
+    uint64_t versions = atomic_get_relaxed(&e->snapshots.memory), share = cache_versions_share(c);
     return cache_memory(c) + (c->small.count + c->main.count) * SLOT_BYTES + e->column_memory +
-           e->keyspaces.packed_memory;
+           e->keyspaces.packed_memory + (versions < share ? versions : share);
 }
 
 bool cache_has_space(const vel_engine *e, uint64_t more) {

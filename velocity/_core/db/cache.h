@@ -55,6 +55,8 @@ void cache_close(vel_cache *c);
 /* Bytes used by the queues and their records. */
 uint64_t cache_memory(const vel_cache *c);
 
+/* The most bytes of records that are evicted for the versions that snapshots retain. */
+VEL_INLINE uint64_t cache_versions_share(const vel_cache *c) { return c->budget / 2; }
 /* Whether `more` bytes fit without evicting anything. */
 bool cache_has_space(const struct vel_engine *e, uint64_t more);
 

@@ -6,8 +6,7 @@
  *
  * Ordering: `documents`, `change_count`, `ids_added` and `metadata_changes` are released after the
  * change that they count, so a reader that acquires a value sees that change. It may also see one
- * that is not counted yet. `replacers` is relaxed, because only the batch of the call that raised
- * it depends on it.
+ * that is not counted yet.
  */
 #ifndef VEL_COLLECTION_H
 #define VEL_COLLECTION_H
@@ -63,7 +62,10 @@ typedef struct vel_collection {
     uint64_t change_count;    /* incremented by each applied operation */
     vel_seqlock batch_seq;    /* see batch_seq.h */
     struct vel_collection *next_in_batch;
-    vel_seqlock replacements; /* see collection_replacements */
+    /* Guarded by the lock of the snapshot list (snapshot/snapshot.h). */
+    struct vel_view *views;   /* the newest one, or NULL; atomic */
+    struct vel_versions *versions;  /* NULL: none */
+    /* Guarded by commit_lock, unless they are atomic. */
     uint64_t tracked_until;   /* atomic: position in the ring of changed ids (changed_ids.h) */
     struct vel_rules *rules;  /* schema state; NULL: no schema */
     struct index_list *indexes;  /* NULL: none */
@@ -86,7 +88,6 @@ typedef struct vel_collection {
     struct column_cache *columns;  /* columns_lock; NULL: none */
     uint32_t *changed_tags;   /* [changed_mask + 1]; NULL: not tracked */
     uint32_t changed_mask;
-    uint32_t replacers;       /* atomic: calls whose batch replaces all documents */
     vel_expiry *expiry;       /* commit_lock; owned until expiry_close */
     int64_t next_expiry;      /* atomic: no document expires earlier (expiry.h) */
     queue_state *queue;       /* commit_lock; owned; NULL until a call uses it as a queue */
@@ -108,8 +109,11 @@ VEL_INLINE bool name_is_native(const char *name) { return name[strlen(name) + 1]
 VEL_INLINE uint32_t collection_number(const vel_collection *c, const char *name) {
     return c->id | (name_is_native(name) ? NUMBER_NATIVE : 0);
 }
+VEL_INLINE bool name_is_copy(const char *name) {
+    return !strncmp(name, COPY_PREFIX, sizeof COPY_PREFIX - 1);
+}
 VEL_INLINE bool collection_is_copy(const vel_collection *c) {
-    return !strncmp(collection_name(c), COPY_PREFIX, sizeof COPY_PREFIX - 1);
+    return name_is_copy(collection_name(c));
 }
 /* Whether the collection was dropped, or has another name than this result of collection_name.
  * NULL matches any name. */
@@ -149,18 +153,6 @@ VEL_INLINE bool collection_written(const vel_collection *c, uint64_t since) {
 }
 VEL_INLINE uint64_t collection_batch_seq(const vel_collection *c) {
     return seqlock_read(&c->batch_seq);
-}
-/* A seqlock around the batches that begin with this collection while it has `replacers`. A query
- * reads it first, and discards its result if collection_replaced_since. It is odd only while the
- * writer holds commit_lock. */
-VEL_INLINE uint64_t collection_replacements(const vel_collection *c) {
-    return seqlock_read(&c->replacements);
-}
-VEL_INLINE bool collection_replaced_since(const vel_collection *c, uint64_t seen) {
-    return vel_unlikely(!seqlock_validate(&c->replacements, seen));
-}
-VEL_INLINE void collection_add_replacers(vel_collection *c, int64_t count) {
-    atomic_add_relaxed(&c->replacers, (uint32_t)count);
 }
 VEL_INLINE uint64_t collection_ids_added(const vel_collection *c) {
     return atomic_get_acquire(&c->ids_added);

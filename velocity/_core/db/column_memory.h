@@ -33,7 +33,10 @@ typedef struct column_cache {
     uint64_t mask;             /* bit (first number % 64) is set for each cached column */
     uint32_t *tags;            /* [capacity] tags of the documents (table.h) */
     size_t rows, capacity;
-    uint64_t changes;          /* the collection's change_count that the rows reflect */
+    /* Values of the collection's change_count. The rows are those of one state if the first two are
+     * equal. Otherwise that holds except for the documents that changed in between. */
+    uint64_t changes, changes_end;
+    uint64_t tracked_from;     /* the ring has no earlier change */
     uint64_t memory;           /* bytes, charged to the slab */
 } column_cache;
 

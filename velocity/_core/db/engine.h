@@ -25,8 +25,9 @@
  *   - `watch_lock` guards the readers of the change feed, and their waits (changes.h).
  *   - A write lock (write_lock.h) is held across several calls, and makes other writers wait.
  *   Lock order: write locks, compaction_lock, catalog_lock, checkpoint_lock, sync leadership,
- *   manifest_lock, prealloc_lock, columns_lock (column_cache.h), defragment_lock, commit_lock, and
- *   then one of lookup_lock, wake_lock and watch_lock. Take no lock while pinned.
+ *   manifest_lock, prealloc_lock, columns_lock (column_cache.h), defragment_lock, commit_lock, the
+ *   publication latch, lookup_lock, the lock of the snapshot list, and then wake_lock or
+ *   watch_lock. While pinned, take no lock whose holder may wait for pins.
  *
  * A block in the slab is [header u64] [cache state u64, in bounded modes] record. A cold block has
  * only the header (block.h). Without a log or a cache, a block has only the record. `record_offset`
@@ -51,6 +52,7 @@
 #include "db/expiry.h"
 #include "db/keyspaces.h"
 #include "db/options.h"
+#include "db/snapshot_list.h"
 #include "db/stamp.h"
 #include "db/write_lock.h"
 #include "heap/epoch.h"
@@ -111,6 +113,7 @@ struct vel_engine {
     uint32_t closed;          /* atomic; set under commit_lock */
     bool leased;              /* it has taken a lease on its directory (log/lease.h) */
     bool superseded;          /* atomic: see engine_is_superseded */
+    const struct vel_overlay *overlay;  /* atomic; NULL between batches (publication.h) */
     char pad[64];             /* separates read-mostly fields from those that writes modify */
     pthread_mutex_t commit_lock, catalog_lock, compaction_lock, manifest_lock, lookup_lock;
     uint32_t catalog_waiters;  /* atomic: creates and drops that wait for catalog_lock */
@@ -119,6 +122,9 @@ struct vel_engine {
     pthread_mutex_t defragment_lock, checkpoint_lock;
 
     vel_write_locks write_locks;
+    vel_latch publication;    /* closed while a batch is published (publication.h) */
+    uint32_t overlay_readers; /* atomic */
+    vel_snapshot_list snapshots;
 
     /* Guarded by commit_lock. */
     vel_changed_ids changed_ids;

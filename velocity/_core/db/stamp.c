@@ -71,6 +71,12 @@ void stamp_recover(vel_engine *e, int64_t stored, bool closed_cleanly) {
     e->stamps.phase = (uint8_t)(((uint64_t)stored + (closed_cleanly ? 0 : 2)) % STAMP_STEP);
 }
 
+void stamp_note_recovered(vel_engine *e) {
+    engine_requires_lock(e);
+    stamp_note(&e->stamps, e->stamps.last);
+    for (uint32_t i = 0; i < e->log.count; i++) stamp_note(&e->stamps, e->log.list[i]->max_stamp);
+}
+
 static void forget_cleaned_after(vel_engine *e, int64_t time) {
     for (uint32_t i = 0; i < e->log.count; i++) {
         if (e->log.list[i]->cleaned_stamp <= time) continue;

@@ -33,6 +33,7 @@ struct vel_engine;
 typedef struct {
     int64_t last;           /* ns since 1970 */
     int64_t future;         /* the highest timestamp before a rewind; 0: never rewound */
+    int64_t highest;        /* no record has a higher one; read relaxed by snapshots */
     uint64_t steps;         /* number of rewinds */
     uint8_t phase;          /* below STAMP_STEP */
     bool started;           /* the gap after opening or a rewind has been decided */
@@ -47,6 +48,12 @@ VEL_INLINE int64_t stamp_before(struct vel_engine *e, const vel_stamps *s, int64
     int64_t floor = vel_likely(now > s->last && s->started) ? now - 1 : stamp_floor(e, now);
     return floor - ((floor - s->phase) & (step - 1));
 }
+/* Call it for each record that is published. */
+VEL_INLINE void stamp_note(vel_stamps *s, int64_t stamp) {
+    if (stamp > s->highest) atomic_set_relaxed(&s->highest, stamp);
+}
+/* Call stamp_note for the records in the log, once the engine has recovered. */
+void stamp_note_recovered(struct vel_engine *e);
 /* The manifest's last_stamp: the last timestamp, rounded up to the phase. */
 int64_t stamp_to_store(const struct vel_engine *e);
 /* Continue from a manifest's last_stamp. Requires: the engine is being opened. */

@@ -2,6 +2,7 @@
 #include "follow/compacted.h"
 
 #include "db/changes.h"
+#include "log/retired.h"
 
 #include <fcntl.h>
 
@@ -120,7 +121,8 @@ static vel_status install_edit(vel_follower *f, segment_edit *x) {
     for (uint32_t i = 0; i < x->removed_count && !status; i++)
         if (x->removed[i] == f->current) f->current = NULL;  /* the next frame begins another */
     vel_segment **unused = status ? x->added : x->removed;
-    for (uint32_t i = status ? x->added_count : x->removed_count; i-- > 0;) segment_free(unused[i]);
+    for (uint32_t i = status ? x->added_count : x->removed_count; i-- > 0;)
+        log_retire(x->log, &e->commit_lock, unused[i]);
     return status;
 }
 

@@ -25,16 +25,11 @@
 
 typedef struct vel_follower vel_follower;
 
-/* Callback that blocks the application's reads while the state changes. Called with -1, it blocks
- * them and returns a token. Called with that token, it unblocks them. */
-typedef int (*follow_hold)(int held);
-
 /* Open a directory read-only. options->cache_size 0: documents are never evicted. Returns as
  * engine_open, or VEL_BUSY if the owner is unresponsive, so that the durable position is unknown.
  * The catalog and the documents agree only after the first follow_poll. The caller calls
  * engine_close and then follow_free. Without the GIL. */
-vel_status follow_open(const vel_options *options, follow_hold hold, vel_follower **out,
-                       vel_error *error);
+vel_status follow_open(const vel_options *options, vel_follower **out, vel_error *error);
 vel_engine *follow_engine(const vel_follower *f);
 /* Apply everything that was written before the call. Returns VEL_OK; VEL_BUSY if that takes longer
  * than `ns`; VEL_E_CLOSED; VEL_E_* if it cannot be read, leaving the state as it is. Without the

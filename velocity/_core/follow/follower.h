@@ -11,7 +11,6 @@
 
 struct vel_follower {
     vel_engine *e;            /* constant */
-    follow_hold hold;         /* constant */
     pthread_mutex_t lock;
     vel_tailer tailer;
     vel_segment *current;     /* the segment being tailed, owned by the log; NULL: none yet */

@@ -2,9 +2,9 @@
 #include "follow/frames.h"
 
 #include "checkpoint/checkpoint.h"
-#include "db/batch_seq.h"
 #include "db/wake.h"
 #include "follow/collections.h"
+#include "follow/frame_overlay.h"
 #include "keydir/evict.h"
 #include "replay/replay.h"
 
@@ -92,10 +92,13 @@ static vel_status apply_frame(vel_follower *f, const uint8_t *frame, vel_error *
     engine_requires_lock(f->e);
     vel_engine *e = f->e;
     vel_segment *s = f->current;
-    vel_status status;
-    while ((status = replay_frame(e, s, s->tail, frame, &f->done, error)) == VEL_E_UNINDEXABLE)
-        collections_drop_indexes(f, replay_collection(frame, f->done));
-    batch_seq_end(e);
+    frame_overlay overlay;
+    vel_status status = frame_overlay_begin(&overlay, e, s, frame, error);
+    if (!status) {
+        while ((status = replay_frame(e, s, s->tail, frame, &f->done, error)) == VEL_E_UNINDEXABLE)
+            collections_drop_indexes(f, replay_collection(frame, f->done));
+        frame_overlay_end(&overlay, e);
+    }
     if (status == VEL_NOT_FOUND)
         return vel_fail(error, VEL_E_CORRUPT, 0, s->path, s->tail,
                         "corrupt log data: a frame refers to an unknown collection");

@@ -128,8 +128,7 @@ void follower_discard(vel_follower *f) {
     follow_free(f);
 }
 
-vel_status follow_open(const vel_options *options, follow_hold hold, vel_follower **out,
-                       vel_error *error) {
+vel_status follow_open(const vel_options *options, vel_follower **out, vel_error *error) {
     vel_options effective = *options;
     vel_follower *f = calloc(1, sizeof *f);
     if (!f) return VEL_E_NOMEM;
@@ -140,7 +139,6 @@ vel_status follow_open(const vel_options *options, follow_hold hold, vel_followe
     effective.keeps_tables |=
         !options->bounded || effective.cache_size > CACHE_STREAMING || options->max_memory;
     f->tailer.headerless = f->manifest_file.fd = -1;
-    f->hold = hold;
     vel_status status = open_retrying(&effective, &f->e, error);
     if (status) {
         free(f);

@@ -3,13 +3,14 @@
 
 #include "base/radix.h"
 #include "checkpoint/index_build.h"
-#include "db/batch_seq.h"
 #include "db/catalog.h"
+#include "db/publication.h"
 #include "db/wake.h"
 #include "follow/collections.h"
 #include "follow/transition.h"
 #include "keydir/partition.h"
 #include "keydir/read.h"
+#include "log/retired.h"
 #include "platform/files.h"
 #include "replay/replay.h"
 
@@ -146,15 +147,15 @@ static void keep_segments(resync_state *x) {
     }
 }
 
-/* Free the segments that are no longer in the log. */
-static void free_segments(resync_state *x) {
+/* Retire the segments that are no longer in the log. */
+static void retire_segments(resync_state *x) {
     pthread_mutex_lock(&x->e->commit_lock);
     vel_log_map *maps = log_take_old_maps(&x->e->log);
     pthread_mutex_unlock(&x->e->commit_lock);
     epoch_wait();
     log_maps_free(maps);
     for (uint32_t i = 0; i < x->before_count; i++)
-        if (x->before[i]) segment_free(x->before[i]);
+        if (x->before[i]) log_retire(&x->e->log, &x->e->commit_lock, x->before[i]);
 }
 
 /* --- documents -------------------------------------------------------------------------------- */
@@ -277,10 +278,9 @@ static vel_status change_documents(resync_state *x) {
     for (uint32_t i = 0; i < e->alive_count && !status; i++)
         status = find_difference(x, e->alive[i], &all[i]);
     if (!status) status = map_old_and_new(x);
-    int held = x->f->hold(-1);
+    publication_begin_all(e);
     for (uint32_t i = 0; i < e->alive_count && !status; i++) status = apply_difference(x, &all[i]);
-    batch_seq_end(e);
-    (void)x->f->hold(held);
+    publication_end(e, true);
     for (uint32_t i = 0; all && i < e->alive_count; i++) {
         buffer_free(&all[i].removed);
         buffer_free(&all[i].added);
@@ -335,7 +335,7 @@ static vel_status change_all(resync_state *x) {
     epoch_collect(&e->limbo, &e->slab);
     pthread_mutex_unlock(&e->commit_lock);
     pthread_mutex_unlock(&x->fresh->commit_lock);
-    if (!status) free_segments(x);
+    if (!status) retire_segments(x);
     changes_wake(e);
     return status;
 }
@@ -347,7 +347,7 @@ static vel_status open_fresh(const vel_follower *f, vel_follower **out, uint64_t
     vel_options options = f->e->options;
     if (!platform_directory_path(f->e->directory->fd, path)) options.data_dir = path;
     options.keeps_tables = true;
-    vel_status status = follow_open(&options, f->hold, out, error);
+    vel_status status = follow_open(&options, out, error);
     if (status) return status;
     vel_engine *e = (*out)->e;
     /* Creating the (empty) set of indexes completes the open. */

@@ -48,8 +48,6 @@ static void barrier(bool all_fenced) {
     if (!epoch_needs_fence && !all_fenced) platform_barrier();
 }
 
-void epoch_fence_heavy(void) { barrier(false); }
-
 /* Only the forking thread survives in the child; the pins of the others would never be released. */
 static void fork_child(void) {
     for (uint32_t i = 0; i < slots_high; i++) {

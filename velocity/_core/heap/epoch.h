@@ -63,14 +63,6 @@ VEL_INLINE void epoch_pin(epoch_slot *slot) {
 }
 VEL_INLINE void epoch_unpin(epoch_slot *slot) { atomic_set_release(&slot->epoch, 0); }
 
-/* An asymmetric pair of fences. If one thread stores and then loads around the light one, and
- * another around the heavy one, at least one of them sees the other's store. */
-VEL_INLINE void epoch_fence_light(void) {
-    if (vel_unlikely(epoch_needs_fence)) __atomic_thread_fence(__ATOMIC_SEQ_CST);
-    else __atomic_signal_fence(__ATOMIC_SEQ_CST);
-}
-void epoch_fence_heavy(void);
-
 /* The slot of the calling thread. Requires: an attached thread state (on GIL builds, the GIL). */
 #ifdef VEL_FREE_THREADED
 epoch_slot *epoch_slot_attached(void);  /* never NULL: falls back to waiting for a free slot */

@@ -44,6 +44,7 @@
 
 typedef struct vel_engine vel_engine;
 typedef struct vel_collection vel_collection;
+struct vel_view;
 
 #define INDEX_FIELDS_MAX 32u
 #define INDEX_KEY_MAX 1024u                /* bytes of the keys of an entry */
@@ -274,6 +275,9 @@ typedef struct {
     vel_ref block;            /* of `before`; 0 if there is none, or the batch has written it */
 } index_write;
 
+/* Make a built index available to readers. To older snapshots it counts as changed. Requires
+ * commit_lock. */
+void index_set_ready(vel_engine *e, vel_index *ix);
 /* Record the changes that an operation will make to its collection's indexes, without applying
  * them. Returns VEL_OK; VEL_E_UNIQUE with error->conflict; VEL_E_UNINDEXABLE; VEL_BUSY if
  * `nonblock` is set and the disk must be read; VEL_E_NOMEM, _IO, _CORRUPT. Requires commit_lock. */
@@ -395,10 +399,10 @@ typedef struct {
 vel_status engine_read_hashes(vel_engine *e, vel_collection *c, index_read *reads, size_t count,
                               call_mode mode, bool locked, vel_buffer *arena, vel_error *error);
 /* Like engine_read_hashes, but stops once the arena has `bytes`, and sets *count to the number of
- * requests that are complete. Requires: the arena has fewer bytes. */
-vel_status engine_read_hashes_within(vel_engine *e, vel_collection *c, index_read *reads,
-                                     size_t *count, size_t bytes, call_mode mode, bool locked,
-                                     vel_buffer *arena, vel_error *error);
+ * requests that are complete. `view` may be NULL. Requires: the arena has fewer bytes. */
+vel_status engine_read_hashes_within(vel_engine *e, vel_collection *c, struct vel_view *view,
+                                     index_read *reads, size_t *count, size_t bytes, call_mode mode,
+                                     bool locked, vel_buffer *arena, vel_error *error);
 
 /* Prefetch for documents that will soon be read in this order: the first document, whose slot an
  * earlier call has prefetched, and the slots of the others. Requires commit_lock. */

@@ -17,6 +17,12 @@ VEL_INLINE void begin_change(vel_engine *e, vel_index *ix) {
     atomic_set_release(&ix->changed_in, batch);
 }
 
+void index_set_ready(vel_engine *e, vel_index *ix) {
+    begin_change(e, ix);
+    batch_seq_end(e);
+    atomic_set_release(&ix->state, INDEX_READY);
+}
+
 VEL_INLINE bool change_tree(vel_index *ix, const uint8_t *entry, uint32_t size, bool insert) {
     latch_close(&ix->latch);
     bool changed = insert ? btree_insert(&ix->tree, entry, size)

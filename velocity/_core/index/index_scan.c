@@ -5,6 +5,7 @@
 #include "keydir/partition.h"
 #include "keydir/read.h"
 #include "keydir/read_batch.h"
+#include "snapshot/view_read.h"
 
 #define PREFETCH_GROUP 16  /* documents in flight, as in keydir/read.c */
 #define PREFETCH_BYTES 512u  /* per document; the hardware prefetcher loads the rest */
@@ -95,6 +96,7 @@ uint64_t index_entries(vel_index *ix) {
 typedef struct {
     vel_engine *e;
     vel_collection *c;
+    int64_t time;             /* the `at` of read_options */
     bool in_memory;           /* a cold document causes VEL_BUSY */
     vel_buffer *arena;
     vel_error *error;
@@ -122,7 +124,7 @@ static inline vel_status read_block(void *context, const uint8_t *block) {
     }
     uint32_t size = record_size(record);
     if (engine_hash(e, record_id(record), record_id_size(record)) != read->hash ||
-        engine_is_expired(e, record_expiry(record))) {
+        engine_is_expired_at(e, record_expiry(record), r->time)) {
         r->arena->size = base;
         return VEL_OK;
     }
@@ -213,7 +215,8 @@ static vel_status read_cold_group(hash_reader *r, index_read *reads, size_t *at,
         keys[i] = (vel_key){.hash = reads[*at + i].hash};
         single[i] = &keys[i];
     }
-    vel_status status = read_batch(r->e, r->c, single, &singles, ADMIT_ALL, r->arena, r->error);
+    read_options options = {MODE_BLOCKING, ADMIT_ALL, r->time};
+    vel_status status = read_batch(r->e, r->c, single, &singles, options, r->arena, r->error);
     for (size_t i = 0, next = 0; !status && i < count; i++, ++*at) {
         index_read *read = r->read = &reads[*at];
         read->count = keys[i].at != 0;
@@ -226,11 +229,26 @@ static vel_status read_cold_group(hash_reader *r, index_read *reads, size_t *at,
     return status;
 }
 
-vel_status engine_read_hashes_within(vel_engine *e, vel_collection *c, index_read *reads,
-                                     size_t *count, size_t bytes, call_mode mode, bool locked,
-                                     vel_buffer *arena, vel_error *error) {
+/* Replace the live documents with those of a view, until that has added `bytes` to the arena. */
+static vel_status correct_reads(hash_reader *r, vel_view *view, index_read *reads, size_t *count,
+                                size_t bytes, call_mode mode) {
+    vel_status status = view_enter(view, r->error);
+    if (status) return status == VEL_END ? VEL_OK : status;
+    size_t i = 0;
+    for (size_t base = r->arena->size; i < *count && !status && r->arena->size - base < bytes; i++)
+        status = view_correct_hash(view, reads[i].hash, mode, r->arena, &reads[i].at,
+                                   &reads[i].count, r->error);
+    view_leave(view);
+    *count = i;
+    return status;
+}
+
+vel_status engine_read_hashes_within(vel_engine *e, vel_collection *c, struct vel_view *view,
+                                     index_read *reads, size_t *count, size_t bytes, call_mode mode,
+                                     bool locked, vel_buffer *arena, vel_error *error) {
     bool attached = mode == MODE_ATTACHED;
-    hash_reader r = {.e = e, .c = c, .in_memory = true, .arena = arena, .error = error};
+    hash_reader r = {.e = e, .c = c, .time = view_time(view), .in_memory = true, .arena = arena,
+                     .error = error};
     vel_status status = VEL_OK;
     size_t i = 0;
     while (i < *count && !status && arena->size < bytes) {
@@ -255,10 +273,11 @@ vel_status engine_read_hashes_within(vel_engine *e, vel_collection *c, index_rea
         counter_add(&e->cache_misses, r.misses);
     }
     *count = i;
-    return status;
+    return view && !status ? correct_reads(&r, view, reads, count, bytes, mode) : status;
 }
 
 vel_status engine_read_hashes(vel_engine *e, vel_collection *c, index_read *reads, size_t count,
                               call_mode mode, bool locked, vel_buffer *arena, vel_error *error) {
-    return engine_read_hashes_within(e, c, reads, &count, SIZE_MAX, mode, locked, arena, error);
+    return engine_read_hashes_within(e, c, NULL, reads, &count, SIZE_MAX, mode, locked, arena,
+                                     error);
 }

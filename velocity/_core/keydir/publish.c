@@ -28,12 +28,11 @@ VEL_INLINE void count_live(vel_engine *e, const vel_collection *c, uint64_t hash
 }
 
 /* Show a change to run views, then to scans, and count it. Readers without the lock rely on this
- * order (lookup.h, db/scan_marks.h). */
-VEL_INLINE void announce(vel_engine *e, vel_collection *c, uint64_t hash, vel_ref old,
-                         vel_ref with) {
+ * order (lookup.h). */
+VEL_INLINE void announce(vel_engine *e, vel_collection *c, uint64_t hash, vel_ref old) {
     if (e->directory) {
         write_buffer_publish(&e->keyspaces.write_buffer);
-        if (old && vel_unlikely(marks_exist(c))) marks_replace(e, c, old, with);
+        if (old && vel_unlikely(marks_exist(c))) marks_remove(e, c, hash, old);
     }
     collection_changed(c, hash);
 }
@@ -60,7 +59,7 @@ void publish_put(vel_engine *e, vel_collection *c, uint64_t hash, const vel_publ
     if (with->expiry && with->expiry != old->expiry)
         expiry_push(&e->expiry, c->expiry, (expiry_entry){with->expiry, hash});
     if (old->ref) count_live(e, c, hash, old, -1);
-    announce(e, c, hash, old->ref, with->ref);
+    announce(e, c, hash, old->ref);
 }
 
 void publish_delete(vel_engine *e, vel_collection *c, uint64_t hash, const vel_published *old) {
@@ -73,7 +72,7 @@ void publish_delete(vel_engine *e, vel_collection *c, uint64_t hash, const vel_p
     count_live(e, c, hash, old, -1);
     if (e->options.bounded && !block_is_cold(e, slab_at(&e->slab, old->ref)))
         cache_remove(e, c, old->ref);
-    announce(e, c, hash, old->ref, 0);
+    announce(e, c, hash, old->ref);
 }
 
 void publish_prefetch(const vel_engine *e, const vel_collection *c, uint64_t hash) {

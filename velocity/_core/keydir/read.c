@@ -4,6 +4,7 @@
 
 #include "db/block.h"
 #include "db/engine.h"
+#include "db/publication.h"
 #include "db/wake.h"
 #include "keydir/evict.h"
 #include "keydir/partition.h"
@@ -64,10 +65,26 @@ void engine_prefetch_record(const vel_engine *e, const vel_collection *c, uint64
 
 #define PROBES_MAX 8
 
+/* find_resident for the batch that is being published. Returns VEL_END if the table decides. */
+static VEL_ONE_COPY vel_status find_in_overlay(vel_engine *e, vel_collection *c, uint64_t hash,
+                                               const uint8_t *id, size_t id_size, vel_ref *out) {
+    vel_status status = overlay_find(e, c, hash, id, id_size, out);
+    if (status) return status;
+    if (*out & BLOCK_COLD || block_is_cold(e, slab_at(&e->slab, *out))) return VEL_BUSY;
+    const uint8_t *record = block_record(e, slab_at(&e->slab, *out));
+    return engine_is_expired(e, record_expiry(record)) ? VEL_NOT_FOUND : VEL_OK;
+}
+
 /* Find the block of an id among the records in memory. Returns VEL_BUSY if the disk must be read,
  * or if partitions were loaded or evicted during every probe. Requires: pinned. */
-VEL_INLINE vel_status find_resident(const vel_engine *e, const vel_collection *c, uint64_t hash,
-                                    const uint8_t *id, size_t id_size, vel_ref *out) {
+VEL_INLINE vel_status find_resident(vel_engine *e, vel_collection *c, uint64_t hash,
+                                    const uint8_t *id, size_t id_size, int64_t at, vel_ref *out) {
+    if (overlay_may_have(e, c) && at == READ_PRESENT) {
+        vel_ref found = 0;
+        vel_status status = find_in_overlay(e, c, hash, id, id_size, &found);
+        *out = found;
+        if (status != VEL_END) return status;
+    }
     table_probe probe;
     uint32_t position;
     vel_ref ref;
@@ -79,7 +96,7 @@ VEL_INLINE vel_status find_resident(const vel_engine *e, const vel_collection *c
             if (vel_unlikely(block_is_cold(e, block))) return VEL_BUSY;
             const uint8_t *record = block_record(e, block);
             if (vel_likely(record_has_id(record, id, id_size))) {
-                if (engine_is_expired(e, record_expiry(record))) return VEL_NOT_FOUND;
+                if (engine_is_expired_at(e, record_expiry(record), at)) return VEL_NOT_FOUND;
                 *out = ref;
                 return VEL_OK;
             }
@@ -113,7 +130,7 @@ vel_status engine_read(vel_engine *e, vel_collection *c, uint64_t hash, const ui
     epoch_slot *slot = epoch_slot_attached();
     epoch_pin(slot);
     vel_status status = engine_readable(e, c);
-    if (vel_likely(!status)) status = find_resident(e, c, hash, id, id_size, &ref);
+    if (vel_likely(!status)) status = find_resident(e, c, hash, id, id_size, READ_PRESENT, &ref);
     if (vel_likely(!status)) {
         const uint8_t *block = slab_at(&e->slab, ref), *record = block_record(e, block);
         *size = record_size(record);
@@ -135,7 +152,7 @@ vel_status engine_read_held(vel_engine *e, vel_collection *c, uint64_t hash, con
     epoch_slot *slot = epoch_slot_attached();
     epoch_pin(slot);
     vel_status status = engine_readable(e, c);
-    if (!status) status = find_resident(e, c, hash, id, id_size, &ref);
+    if (!status) status = find_resident(e, c, hash, id, id_size, READ_PRESENT, &ref);
     if (!status) {
         const uint8_t *block = slab_at(&e->slab, ref);
         *record = block_record(e, block);
@@ -157,7 +174,7 @@ vel_status engine_has(vel_engine *e, vel_collection *c, uint64_t hash, const uin
     epoch_slot *slot = epoch_slot_attached();
     epoch_pin(slot);
     vel_status status = engine_readable(e, c);
-    if (!status) status = find_resident(e, c, hash, id, id_size, &ref);
+    if (!status) status = find_resident(e, c, hash, id, id_size, READ_PRESENT, &ref);
     epoch_unpin(slot);
     return status;
 }
@@ -202,6 +219,7 @@ typedef struct {
     const vel_key *key;
     vel_buffer *out;
     vel_error *error;
+    int64_t time;             /* the `at` of read_options */
     size_t at;                /* offset of its record in `out` */
     uint64_t cold;            /* its block's header if it was read from disk, otherwise 0 */
 } search;
@@ -216,7 +234,7 @@ static vel_status copy_if_match(void *context, const uint8_t *block) {
     if (status) return status;
     const uint8_t *record = s->out->data + s->at;
     if (!record_has_id(record, s->key->id, s->key->id_size) ||
-        engine_is_expired(s->e, record_expiry(record))) {
+        engine_is_expired_at(s->e, record_expiry(record), s->time)) {
         s->out->size = base;
         return VEL_OK;
     }
@@ -224,12 +242,35 @@ static vel_status copy_if_match(void *context, const uint8_t *block) {
     return VEL_END;
 }
 
+/* Like partitions_visit, for the batch that is being published. Returns VEL_MISMATCH if the table
+ * decides. */
+static vel_status visit_overlay(search *s, vel_collection *c) {
+    vel_engine *e = s->e;
+    uint64_t found;
+    epoch_slot *pin = epoch_pin_take();
+    vel_status status = VEL_END;
+    if (!engine_readable(e, c))
+        status = overlay_find(e, c, s->key->hash, s->key->id, s->key->id_size, &found);
+    if (!status)
+        status = copy_if_match(s, found & BLOCK_COLD ? (void *)&found : slab_at(&e->slab, found));
+    else if (status != VEL_BUSY)
+        status = status == VEL_END ? VEL_MISMATCH : VEL_OK;
+    epoch_pin_give(pin);
+    if (status != VEL_BUSY) return status;
+    pthread_mutex_lock(&e->commit_lock);
+    pthread_mutex_unlock(&e->commit_lock);
+    return VEL_MISMATCH;
+}
+
 /* Append the record of a key to *out, from memory or disk, and set key->at. Requires: not
  * pinned. */
-static vel_status read_anywhere(vel_engine *e, vel_collection *c, vel_key *key, bool admits,
-                                vel_buffer *out, vel_error *error) {
-    search s = {e, key, out, error, 0, 0};
-    vel_status status = partitions_visit(e, c, key->hash, false, copy_if_match, &s, error);
+static vel_status read_anywhere(vel_engine *e, vel_collection *c, vel_key *key, int64_t at,
+                                bool admits, vel_buffer *out, vel_error *error) {
+    search s = {e, key, out, error, at, 0, 0};
+    vel_status status = VEL_MISMATCH;
+    if (overlay_may_have(e, c) && at == READ_PRESENT) status = visit_overlay(&s, c);
+    if (status == VEL_MISMATCH)
+        status = partitions_visit(e, c, key->hash, false, copy_if_match, &s, error);
     if (status != VEL_END) return status;
     key->at = s.at + 1;
     if (s.cold && admits) engine_admit(e, c, key->hash, s.cold, out->data + s.at);
@@ -241,7 +282,7 @@ vel_status engine_read_cold(vel_engine *e, vel_collection *c, uint64_t hash, con
                             size_t id_size, vel_buffer *out, vel_error *error) {
     vel_key key = {id, (uint32_t)id_size, hash, 0};
     out->size = 0;
-    vel_status status = read_anywhere(e, c, &key, true, out, error);
+    vel_status status = read_anywhere(e, c, &key, READ_PRESENT, true, out, error);
     if (status || !key.at) return status ? status : VEL_NOT_FOUND;
     size_t at = key.at - 1;
     out->size = record_size(out->data + at);
@@ -270,7 +311,7 @@ typedef struct {
 /* Read one group of keys from memory, and add the others to *cold. Without `cold`, returns VEL_BUSY
  * at the first of those. Requires: pinned. */
 static vel_status read_group(vel_engine *e, vel_collection *c, vel_key *keys, size_t count,
-                             vel_buffer *arena, read_counts *counts, cold_keys *cold) {
+                             int64_t at, vel_buffer *arena, read_counts *counts, cold_keys *cold) {
     for (size_t i = 0; i < count; i++) {
         keys[i].hash = engine_hash(e, keys[i].id, keys[i].id_size);
         table_prefetch(&c->table, keys[i].hash);
@@ -282,7 +323,7 @@ static vel_status read_group(vel_engine *e, vel_collection *c, vel_key *keys, si
         vel_ref ref;
         vel_key *key = &keys[i];
         key->at = 0;
-        status = find_resident(e, c, key->hash, key->id, key->id_size, &ref);
+        status = find_resident(e, c, key->hash, key->id, key->id_size, at, &ref);
         if (!status) {
             status = copy_resident(e, key, slab_at(&e->slab, ref), arena);
             hits++;
@@ -310,20 +351,23 @@ static bool scan_admits(vel_engine *e) {
 
 /* Read the keys, and empty *cold. Requires: not pinned. */
 static vel_status read_cold_keys(vel_engine *e, vel_collection *c, cold_keys *cold,
-                                 read_admission admission, vel_buffer *arena, vel_error *error) {
-    bool all = admission == ADMIT_ALL;
-    if (!all && scan_admits(e)) admission = ADMIT_ALL;
-    vel_status status = read_batch(e, c, cold->keys, &cold->count, admission, arena, error);
+                                 read_options options, vel_buffer *arena, vel_error *error) {
+    bool all = options.admission == ADMIT_ALL;
+    if (!all && scan_admits(e)) options.admission = ADMIT_ALL;
+    vel_status status = VEL_OK;
+    if (options.at != READ_PRESENT || !overlay_may_have(e, c))
+        status = read_batch(e, c, cold->keys, &cold->count, options, arena, error);
     for (size_t i = 0; i < cold->count && !status; i++)
-        status = read_anywhere(e, c, cold->keys[i], all || scan_admits(e), arena, error);
+        status =
+            read_anywhere(e, c, cold->keys[i], options.at, all || scan_admits(e), arena, error);
     cold->count = 0;
     return status;
 }
 
-vel_status engine_read_admitting(vel_engine *e, vel_collection *c, vel_key *keys, size_t count,
-                                 call_mode mode, read_admission admission, vel_buffer *arena,
-                                 read_counts *counts, vel_error *error) {
-    bool attached = mode == MODE_ATTACHED;
+vel_status engine_read_many(vel_engine *e, vel_collection *c, vel_key *keys, size_t count,
+                            read_options options, vel_buffer *arena, read_counts *counts,
+                            vel_error *error) {
+    bool attached = options.mode == MODE_ATTACHED;
     vel_status status = VEL_OK;
     cold_keys cold;
     cold.count = 0;
@@ -333,20 +377,14 @@ vel_status engine_read_admitting(vel_engine *e, vel_collection *c, vel_key *keys
         if (attached) epoch_pin(slot);
         status = engine_readable(e, c);
         if (!status)
-            status = read_group(e, c, keys + i, n, arena, counts,
-                                mode == MODE_BLOCKING ? &cold : NULL);
+            status = read_group(e, c, keys + i, n, options.at, arena, counts,
+                                options.mode == MODE_BLOCKING ? &cold : NULL);
         if (attached) epoch_unpin(slot);
         else epoch_pin_give(slot);
         if (!status && cold.count && (i + n == count || cold.count + GROUP_SIZE > READ_BATCH_KEYS))
-            status = read_cold_keys(e, c, &cold, admission, arena, error);
+            status = read_cold_keys(e, c, &cold, options, arena, error);
     }
     return status;
-}
-
-vel_status engine_read_many(vel_engine *e, vel_collection *c, vel_key *keys, size_t count,
-                            call_mode mode, vel_buffer *arena, read_counts *counts,
-                            vel_error *error) {
-    return engine_read_admitting(e, c, keys, count, mode, ADMIT_ALL, arena, counts, error);
 }
 
 /* --- preloading for writes -------------------------------------------------------------------- */

@@ -44,20 +44,24 @@ VEL_INLINE void engine_count_reads(vel_engine *e, const read_counts *counts) {
     counter_add(&e->cache_hits, counts->hits);
     counter_add(&e->cache_misses, counts->misses);
 }
-/* Copy many records into *arena, 8-byte aligned and in any order, and add to *counts. */
-vel_status engine_read_many(vel_engine *e, vel_collection *c, vel_key *keys, size_t count,
-                            call_mode mode, vel_buffer *arena, read_counts *counts,
-                            vel_error *error);
 /* Which of the records that are read from disk may displace others from a full cache. */
 typedef enum {
     ADMIT_NONE,
     ADMIT_SCATTERED,  /* those far apart in the log; neighbors are cheaper to read again */
     ADMIT_ALL
 } read_admission;
-/* engine_read_many, which uses ADMIT_ALL, with any admission. */
-vel_status engine_read_admitting(vel_engine *e, vel_collection *c, vel_key *keys, size_t count,
-                                 call_mode mode, read_admission admission, vel_buffer *arena,
-                                 read_counts *counts, vel_error *error);
+#define READ_PRESENT 0
+typedef struct {
+    call_mode mode;
+    read_admission admission;
+    /* READ_PRESENT, or the time at which to evaluate expiry. A read at another time is that of a
+     * snapshot, and ignores the overlay (db/publication.h). */
+    int64_t at;
+} read_options;
+/* Copy many records into *arena, 8-byte aligned and in any order, and add to *counts. */
+vel_status engine_read_many(vel_engine *e, vel_collection *c, vel_key *keys, size_t count,
+                            read_options options, vel_buffer *arena, read_counts *counts,
+                            vel_error *error);
 
 /* Read and verify the operation that a block's header points to, and append it to *out. *at
  * receives the offset of its record in *out. Requires: pinned, or commit_lock. */
@@ -82,6 +86,12 @@ VEL_INLINE vel_status engine_read_block(vel_engine *e, const uint8_t *block, vel
  * drop wait for pins before they free memory. */
 vel_status engine_readable(const vel_engine *e, const vel_collection *c);
 bool engine_is_expired(const vel_engine *e, int64_t expiry);  /* at engine_now; expiry 0: never */
+VEL_INLINE bool engine_is_expired_at(const vel_engine *e, int64_t expiry, int64_t at) {
+    return vel_unlikely(expiry) && (at ? expiry <= at : engine_is_expired(e, expiry));
+}
+/* engine_read_address, in a segment that the caller keeps alive. */
+vel_status logged_put_read(vel_segment *s, uint64_t header, vel_buffer *out, size_t *at,
+                           vel_error *error);
 /* Check that the operation read from `offset` of a segment is an intact put of a document. Returns
  * VEL_OK or VEL_E_CORRUPT. */
 vel_status logged_put_check(const vel_segment *s, uint64_t offset, const uint8_t *p, size_t size,

@@ -13,7 +13,7 @@ typedef struct {
     vel_key **keys;
     size_t count;
     vel_buffer *arena;
-    read_admission admission;
+    read_options options;
     uint64_t headers[READ_BATCH_KEYS];  /* of each key, as keydir_lookup_many returns them */
     const radix_item *next;             /* the address that is being read, and its key's index */
     bool looked_up;                     /* some headers are not from the table */
@@ -41,7 +41,7 @@ static void find_headers(batch *b) {
     size_t positions[READ_BATCH_KEYS], count = 0;
     for (size_t i = 0; i < b->count; i++) {
         bool missing;
-        if (b->admission && b->e->options.bounded) cache_prefetch(&b->e->cache, b->keys[i]->hash);
+        if (b->options.admission && b->e->options.bounded) cache_prefetch(&b->e->cache, b->keys[i]->hash);
         b->headers[i] = probe_table(b, b->keys[i]->hash, &missing);
         hashes[count] = b->keys[i]->hash;
         positions[count] = i;
@@ -66,7 +66,8 @@ static vel_status copy_if_match(void *context, const uint8_t *record, uint64_t h
     (void)header;
     batch *b = context;
     vel_key *key = b->keys[b->next++->value];
-    if (!is_record_of(b->e, key, record) || engine_is_expired(b->e, record_expiry(record)))
+    if (!is_record_of(b->e, key, record) ||
+        engine_is_expired_at(b->e, record_expiry(record), b->options.at))
         return VEL_OK;
     key->at = b->arena->size + 1;
     return record_append(b->arena, record);
@@ -111,9 +112,8 @@ static void admit_records(const batch *b, uint64_t changes) {
 }
 
 vel_status read_batch(vel_engine *e, vel_collection *c, vel_key **keys, size_t *count,
-                      read_admission admission, vel_buffer *arena, vel_error *error) {
-    batch b = {.e = e, .c = c, .keys = keys, .count = *count, .arena = arena,
-               .admission = admission};
+                      read_options options, vel_buffer *arena, vel_error *error) {
+    batch b = {.e = e, .c = c, .keys = keys, .count = *count, .arena = arena, .options = options};
     epoch_slot *pin = epoch_pin_take();
     uint64_t changes = collection_changes(c), misses = 0;
     vel_status status = engine_readable(e, c);
@@ -123,7 +123,7 @@ vel_status read_batch(vel_engine *e, vel_collection *c, vel_key **keys, size_t *
     }
     epoch_pin_give(pin);
     if (status) return status;
-    if (admission == ADMIT_ALL || (admission == ADMIT_SCATTERED && b.scattered))
+    if (options.admission == ADMIT_ALL || (options.admission == ADMIT_SCATTERED && b.scattered))
         admit_records(&b, changes);
     *count = 0;
     for (size_t i = 0; i < b.count; i++) {

@@ -11,10 +11,10 @@
 #define READ_BATCH_KEYS 64u
 
 /* Append the records of at most READ_BATCH_KEYS keys to *arena, and set their `at`, which must be
- * 0. A key without an id stands for its hash. `admission` selects those to cache. Afterwards,
+ * 0. A key without an id stands for its hash. It reads only the table, and blocks. Afterwards,
  * `keys` and *count have only the keys that must be read individually, in order, such as those with
  * a shared tag or a large record. Returns VEL_OK, an error of engine_readable, or VEL_E_*. */
 vel_status read_batch(vel_engine *e, vel_collection *c, vel_key **keys, size_t *count,
-                      read_admission admission, vel_buffer *arena, vel_error *error);
+                      read_options options, vel_buffer *arena, vel_error *error);
 
 #endif

@@ -20,10 +20,9 @@ vel_status logged_put_check(const vel_segment *s, uint64_t offset, const uint8_t
     return VEL_OK;
 }
 
-vel_status engine_read_address(vel_engine *e, uint64_t header, vel_buffer *out, size_t *at,
-                               vel_error *error) {
+vel_status logged_put_read(vel_segment *s, uint64_t header, vel_buffer *out, size_t *at,
+                           vel_error *error) {
     uint64_t address = header & BLOCK_ADDRESS, offset;
-    vel_segment *s = log_segment(&e->log, address);
     size_t max_size = block_bytes(header), got, size = 0;
     vel_status status = buffer_reserve(out, max_size);
     uint8_t *to = out->data + out->size;
@@ -35,4 +34,9 @@ vel_status engine_read_address(vel_engine *e, uint64_t header, vel_buffer *out, 
     *at = out->size + OP_HEADER_SIZE;
     out->size += size;
     return VEL_OK;
+}
+
+vel_status engine_read_address(vel_engine *e, uint64_t header, vel_buffer *out, size_t *at,
+                               vel_error *error) {
+    return logged_put_read(log_segment(&e->log, header & BLOCK_ADDRESS), header, out, at, error);
 }

@@ -1,6 +1,7 @@
 /* read_nowait.c: see read_nowait.h. */
 #include "keydir/read_nowait.h"
 
+#include "db/publication.h"
 #include "keydir/read.h"
 #include "log/fileio.h"
 
@@ -33,7 +34,7 @@ vel_status engine_read_nowait(vel_engine *e, vel_collection *c, uint64_t hash, c
                               size_t id_size, vel_buffer *out) {
     size_t at = 0;
     out->size = 0;
-    if (engine_enter(e)) return VEL_BUSY;
+    if (overlay_may_have(e, c) || engine_enter(e)) return VEL_BUSY;
     epoch_slot *pin = epoch_pin_take();
     uint64_t header = engine_readable(e, c) ? 0 : first_cold(e, c, hash);
     bool found = header && read_cached(e, header, out, &at);

@@ -18,8 +18,10 @@
 #include "lifecycle/check.h"
 #include "lifecycle/recovery.h"
 #include "log/lock.h"
+#include "log/retired.h"
 #include "query/column_cache.h"
 #include "queue/timer.h"
+#include "snapshot/snapshot.h"
 #include "write/headroom.h"
 
 #include <unistd.h>
@@ -41,6 +43,7 @@ static vel_status open_directory(vel_engine *e, vel_error *error) {
     }
     if (status == VEL_E_LOCKED && error) error->offset = (uint64_t)pid;
     if (!status) status = engine_recover(e, error);
+    if (!status) stamp_note_recovered(e);
     for (uint32_t i = 0; !status && i < e->collection_count; i++)
         catalog_detect_queue(e, e->collections[i]);
     e->leased = fence_lease(e->directory) != NULL;
@@ -178,6 +181,7 @@ static vel_status open_once(const vel_options *options, char *refused, vel_engin
     mutex_begin(&e->commit_lock);
     mutex_begin(&e->catalog_lock);
     pthread_mutex_init(&e->lookup_lock, NULL);
+    pthread_mutex_init(&e->snapshots.lock, NULL);
     pthread_mutex_init(&e->compaction_lock, NULL);
     pthread_mutex_init(&e->checkpoint_lock, NULL);
     pthread_mutex_init(&e->defragment_lock, NULL);
@@ -259,6 +263,7 @@ vel_status engine_close(vel_engine *e, vel_error *error) {
         while (!atomic_get_acquire(&e->released)) usleep(1000);
         return VEL_E_CLOSED;
     }
+    snapshots_close(e);
     changes_wake(e);
     job_timer_stop(e);
     background_stop(e);
@@ -267,6 +272,7 @@ vel_status engine_close(vel_engine *e, vel_error *error) {
     pthread_mutex_unlock(&e->commit_lock);
     while (atomic_get_seq(&e->busy)) usleep(100);
     epoch_wait();
+    log_free_retired(&e->log, &e->commit_lock);
     bool stores = e->directory && !e->options.read_only;
     vel_status status = stores ? store_all(e, error) : VEL_OK;
     pthread_mutex_lock(&e->commit_lock);
@@ -291,6 +297,7 @@ void engine_free(vel_engine *e) {
     pthread_mutex_destroy(&e->commit_lock);
     pthread_mutex_destroy(&e->catalog_lock);
     pthread_mutex_destroy(&e->lookup_lock);
+    pthread_mutex_destroy(&e->snapshots.lock);
     pthread_mutex_destroy(&e->compaction_lock);
     pthread_mutex_destroy(&e->checkpoint_lock);
     pthread_mutex_destroy(&e->defragment_lock);

@@ -42,12 +42,12 @@ void engine_stats(vel_engine *e, vel_stats *out) {
         out->garbage_bytes += s->put_bytes - s->live_bytes + s->tombstone_bytes;
     }
     out->segments = e->log.count;
-    out->disk_usage = log_disk_usage(&e->log);
+    out->disk_usage = log_disk_usage(&e->log) + e->log.retired_bytes;
     out->memory_usage = e->slab.memory + e->slab.charged + e->scratch.capacity +
                         e->undo_capacity * sizeof *e->undo +
                         (e->collection_count - e->alive_count) * sizeof(vel_collection) +
                         e->limbo.capacity * sizeof *e->limbo.items +
-                        e->keyspaces.write_buffer.bytes;
+                        e->keyspaces.write_buffer.bytes + atomic_get_relaxed(&e->snapshots.memory);
     /* Hash tables and trees are also allocated in the slabs. */
     out->record_memory = e->slab.used + e->overflow.used - out->table_memory - out->index_memory -
                          keyspaces_memtable_memory(&e->keyspaces);

@@ -73,6 +73,8 @@ typedef struct vel_log {
     vel_segment *obsolete;    /* removed from the list; their files are deleted once a manifest
                                * without them is stored. catalog_lock */
     uint64_t obsolete_bytes;  /* total size of their files; commit_lock */
+    vel_segment *retired;     /* see retired.h; commit_lock */
+    uint64_t retired_bytes;   /* atomic */
     /* If set, manifests keep listing the obsolete segments instead of `replacement`, until the run
      * manifest covers the new segments (checkpoint/checkpoint.h). commit_lock. */
     bool defers_replacement;

@@ -44,7 +44,8 @@ struct vel_segment {
     uint64_t synced;          /* bytes known to be durable; owned by the sync leader */
     bool sealed;              /* truncated, durable and immutable */
     bool on_disk;             /* header and directory entry are synced: the manifest may list it */
-    vel_segment *next_obsolete; /* link in the log's `obsolete` list; catalog_lock */
+    vel_segment *next_obsolete; /* link in the log's `obsolete` or `retired` list */
+    uint64_t retained;        /* atomic: its replaced records that snapshots refer to */
     uint64_t visited;         /* the round of compaction that wrote or skipped it; commit_lock */
     bool corrupt;             /* compaction could not read it; likewise */
     int64_t reread_at;        /* ns: when compaction retries after a read error; likewise */

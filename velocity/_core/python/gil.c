@@ -25,21 +25,7 @@ void gil_init(void) {
 #ifdef VEL_FREE_THREADED
 void gil_request(void) {}
 void gil_acquired(void) {}
-
-void gil_block_calls(void) { __atomic_fetch_add(&gil_waiters, 1, __ATOMIC_SEQ_CST); }
-
-void gil_unblock_calls(void) {
-    pthread_mutex_lock(&lock);
-    __atomic_fetch_sub(&gil_waiters, 1, __ATOMIC_SEQ_CST);
-    pthread_cond_broadcast(&handed_off);
-    pthread_mutex_unlock(&lock);
-}
-
-void gil_wait_turn(void) {
-    pthread_mutex_lock(&lock);
-    while (atomic_get_seq(&gil_waiters)) pthread_cond_wait(&handed_off, &lock);
-    pthread_mutex_unlock(&lock);
-}
+void gil_wait_turn(void) {}
 #else
 static uint64_t handoffs;  /* acquisitions by a waiter while a thread was in gil_wait_turn */
 
@@ -53,9 +39,6 @@ void gil_acquired(void) {
     pthread_cond_broadcast(&handed_off);
     pthread_mutex_unlock(&lock);
 }
-
-void gil_block_calls(void) {}
-void gil_unblock_calls(void) {}
 
 void gil_wait_turn(void) {
     int64_t left = WAIT_NS, end = clock_monotonic_ns() + left;

@@ -19,9 +19,5 @@ void gil_request(void);
 void gil_acquired(void);
 /* Wait until a waiter has acquired the GIL, for at most a millisecond. Call it without the GIL. */
 void gil_wait_turn(void);
-/* Free-threaded builds only: gil_wait_turn blocks between these two calls. This excludes new calls,
- * as holding the GIL does on other builds. */
-void gil_block_calls(void);
-void gil_unblock_calls(void);
 
 #endif

@@ -9,8 +9,8 @@
 #include "query/column_rows.h"
 #include "value/unknown_tags.h"
 #include "value/value_write.h"
-#include "write/reap.h"
 
+#define REFRESHES_MAX 3  /* another reader may refresh the rows for its own view in between */
 #define SCAN_NS 20  /* about the time to scan one document in memory */
 
 /* --- requests --------------------------------------------------------------------------------- */
@@ -88,7 +88,8 @@ static column_cache *open_cache(vel_engine *e, vel_collection *c) {
 }
 
 /* Populate or refresh the columns of a request. Requires columns_lock for writing. */
-static bool populate(vel_engine *e, vel_collection *c, const column_request *r) {
+static bool populate(vel_engine *e, vel_view *view, const column_request *r) {
+    vel_collection *c = view->c;
     column_cache *x = c->columns;
     bool repeated = true, populated = true;
     int64_t now = clock_monotonic_ns();
@@ -99,17 +100,9 @@ static bool populate(vel_engine *e, vel_collection *c, const column_request *r) 
         populated &= cached_column_find(x, r->paths[i])->populated;
     if (!populated && !add_columns(e, c, r)) return false;
     vel_status status = populated ? VEL_OK : REJECT_UNKNOWN_TAGS(column_rows_fill(e, c), NULL);
-    if (!status) status = REJECT_UNKNOWN_TAGS(column_rows_refresh(e, c), NULL);
-    if (status) column_cache_invalidate(e, c);
+    if (!status) status = REJECT_UNKNOWN_TAGS(column_rows_refresh(e, view), NULL);
+    if (status && status != VEL_MISMATCH) column_cache_invalidate(e, c);
     return !status;
-}
-
-/* Reap a few due documents and return whether none is left, since rows have no expiry times. */
-static bool none_expired(vel_engine *e, vel_collection *c) {
-    vel_error error;
-    int64_t now = engine_now(e);
-    if (collection_is_due(c, now) && reap_steps_for_read(c)) (void)reap_step(e, c, now, &error);
-    return !collection_is_due(c, now);
 }
 
 /* Whether commit_lock, which populating needs, is free before a scan would have finished. */
@@ -123,22 +116,31 @@ static bool writers_yield(vel_engine *e, const vel_collection *c) {
     return true;
 }
 
-bool column_cache_enter(vel_engine *e, vel_collection *c, column_request *r) {
-    if (!r->count || collection_count(c) < COLUMN_CACHE_ROWS_MIN ||
-        collection_count(c) >= UINT32_MAX || collection_dropped(c) || !none_expired(e, c))
-        return false;
+/* Take columns_lock for reading if the cache has the columns, as the view has them. */
+static bool try_enter(const vel_view *view, column_request *r) {
+    vel_collection *c = view->c;
     pthread_rwlock_rdlock(&c->columns_lock);
-    if (c->columns && c->columns->changes == collection_changes(c) && find_all(c, r)) return true;
+    const column_cache *x = c->columns;
+    if (x && x->changes == view->change_count && x->changes_end == x->changes && find_all(c, r))
+        return true;
     pthread_rwlock_unlock(&c->columns_lock);
-    if (!writers_yield(e, c)) return false;
-    pthread_rwlock_wrlock(&c->columns_lock);
-    bool populated = populate(e, c, r);
-    pthread_rwlock_unlock(&c->columns_lock);
-    if (!populated) return false;
-    pthread_rwlock_rdlock(&c->columns_lock);
-    if (find_all(c, r)) return true;
-    pthread_rwlock_unlock(&c->columns_lock);  /* they were freed in between */
     return false;
+}
+
+bool column_cache_enter(vel_view *view, column_request *r) {
+    vel_engine *e = view->snapshot->e;
+    vel_collection *c = view->c;
+    if (!r->count || view->documents < COLUMN_CACHE_ROWS_MIN || collection_count(c) >= UINT32_MAX ||
+        collection_dropped(c) || view_is_due(view))  /* rows have no expiry times */
+        return false;
+    for (int refreshes = 0; !try_enter(view, r); refreshes++) {
+        if (refreshes == REFRESHES_MAX || !writers_yield(e, c)) return false;
+        pthread_rwlock_wrlock(&c->columns_lock);
+        bool populated = populate(e, view, r) && find_all(c, r);
+        pthread_rwlock_unlock(&c->columns_lock);
+        if (!populated) return false;
+    }
+    return true;
 }
 
 void column_cache_leave(vel_collection *c) {

@@ -7,8 +7,9 @@
  *
  * A field is cached from its second read on, so that reading it once costs no memory. Writers only
  * record which documents they change, in a ring buffer (collection_changed). The next read drops
- * the rows of these documents and reads them again. If the ring has overflowed, the columns are
- * discarded and that read counts as the first.
+ * the rows of these documents and reads them again from its snapshot, whether that is newer than
+ * the rows or older. If the ring has overflowed, the columns are discarded and that read counts as
+ * the first.
  *
  * Memory: the cache takes 9 bytes per document and column, another 4.5 per document, and the
  * distinct values. It takes at most as much as the slab has allocated, and leaves an eighth of
@@ -24,6 +25,7 @@
 #define VEL_COLUMN_CACHE_H
 
 #include "db/column_memory.h"
+#include "snapshot/snapshot.h"
 
 #define COLUMN_CACHE_ROWS_MIN 100u       /* documents; caching fewer gains nothing */
 #define COLUMN_CACHE_IDLE ((int64_t)300 * 1000000000)  /* ns without a read until it is freed */
@@ -42,9 +44,9 @@ column_path column_path_of(const vel_path *p);
  * request is full. */
 bool column_request_add(column_request *r, column_path path, uint32_t *at);
 
-/* Returns true if all columns of the request are cached and up to date; they then do not change
- * until column_cache_leave. Otherwise the caller must read the documents. */
-bool column_cache_enter(vel_engine *e, vel_collection *c, column_request *r);
+/* Returns true if all columns of the request are cached as the view has them; they then do not
+ * change until column_cache_leave. Otherwise the caller must read the documents. */
+bool column_cache_enter(vel_view *view, column_request *r);
 void column_cache_leave(vel_collection *c);
 /* Whether columns beat an index: few documents have changed since the previous call, so refreshing
  * the columns costs less than it saves. */

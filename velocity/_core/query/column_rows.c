@@ -104,7 +104,7 @@ static vel_status track_changes(vel_engine *e, vel_collection *c) {
     uint32_t *old = c->changed_tags;
     c->changed_tags = tags;
     c->changed_mask = count - 1;
-    c->columns->changes = c->change_count;
+    c->columns->changes = c->columns->tracked_from = c->change_count;
     pthread_mutex_unlock(&e->commit_lock);
     free(old);
     return VEL_OK;
@@ -123,7 +123,7 @@ static void reject_largest(column_cache *x) {
 vel_status column_rows_fill(vel_engine *e, vel_collection *c) {
     column_cache *x = c->columns;
     vel_error error;
-    vel_walk walk = {0};
+    vel_walk walk = {.keeps_expired = true};
     size_t count = collection_count(c);
     x->mask = 0;
     for (uint32_t i = 0; i < x->count; i++) {
@@ -136,6 +136,9 @@ vel_status column_rows_fill(vel_engine *e, vel_collection *c) {
     while (!status && !walk.done)
         status = memory_visit_next(e, c, &walk, add_document, x, &error);
     walk_close(&walk);
+    pthread_mutex_lock(&e->commit_lock);
+    x->changes_end = c->change_count;
+    pthread_mutex_unlock(&e->commit_lock);
     bool any = false;
     for (uint32_t i = 0; i < x->count; i++) any |= x->columns[i].populated;
     if (!status && !any) status = VEL_NOT_FOUND;
@@ -160,21 +163,19 @@ VEL_INLINE bool has_tag(const tag_set *s, uint32_t tag, uint32_t *at) {
     return false;
 }
 
-/* Drain the ring into *s. Returns VEL_END if the ring has overflowed. */
-static vel_status take_changes(vel_engine *e, vel_collection *c, tag_set *s) {
-    uint64_t ring_size = c->changed_mask + 1, left, count;
-    bool intact;
-    if (!(s->tags = malloc(ring_size * sizeof *s->tags))) return VEL_E_NOMEM;
-    do {
+/* Collect the tags of the changes [from, end). Returns VEL_END if the ring lacks some. */
+static vel_status take_changes(vel_engine *e, vel_collection *c, uint64_t from, uint64_t end,
+                               tag_set *s) {
+    uint64_t ring_size = c->changed_mask + 1;
+    bool intact = from >= c->columns->tracked_from && end - from <= ring_size;
+    if (intact && !(s->tags = malloc((end - from + 1) * sizeof *s->tags))) return VEL_E_NOMEM;
+    while (intact && from < end) {
         pthread_mutex_lock(&e->commit_lock);
-        uint64_t *from = &c->columns->changes;
-        left = c->change_count - *from;
-        count = left < RING_SLICE ? left : RING_SLICE;
-        intact = left <= ring_size && s->count + count <= ring_size;
-        for (uint64_t i = 0; intact && i < count; i++)
-            s->tags[s->count++] = c->changed_tags[(*from)++ & c->changed_mask];
+        intact = c->change_count - from <= ring_size;
+        for (uint64_t i = 0; intact && i < RING_SLICE && from < end; i++)
+            s->tags[s->count++] = c->changed_tags[from++ & c->changed_mask];
         pthread_mutex_unlock(&e->commit_lock);
-    } while (intact && left > count);
+    }
     if (!intact) return VEL_END;
     uint32_t size = 64, at;
     size_t taken = s->count;
@@ -214,28 +215,35 @@ static void prefetch_documents(const vel_engine *e, const vel_collection *c, con
     epoch_pin_give(slot);
 }
 
-static vel_status read_changed(vel_engine *e, vel_collection *c, const tag_set *s) {
+static vel_status read_changed(vel_engine *e, vel_view *view, const tag_set *s) {
+    vel_collection *c = view->c;
     vel_error error;
     vel_status status = VEL_OK;
     for (size_t i = 0; i < s->count && !status; i++) {
         if (i % PREFETCH_GROUP == 0)
             prefetch_documents(e, c, s->tags + i,
                                s->count - i < PREFETCH_GROUP ? s->count - i : PREFETCH_GROUP);
-        status = engine_visit_tag(e, c, s->tags[i], add_document, c->columns, &error);
+        status = view_visit_tag(view, s->tags[i], add_document, c->columns, &error);
     }
-    return status;
+    return status ? status : snapshot_status(view->snapshot, &error);
 }
 
-vel_status column_rows_refresh(vel_engine *e, vel_collection *c) {
+vel_status column_rows_refresh(vel_engine *e, vel_view *view) {
+    vel_collection *c = view->c;
     column_cache *x = c->columns;
     tag_set s = {0};
-    vel_status status = take_changes(e, c, &s);
+    uint64_t target = view->change_count;
+    uint64_t from = target < x->changes ? target : x->changes;
+    uint64_t end = target > x->changes_end ? target : x->changes_end;
+    vel_status status = take_changes(e, c, from, end, &s);
+    if (status == VEL_END && target < x->changes) status = VEL_MISMATCH;
     if (!status && s.count) {
         size_t most = x->rows + s.count;  /* if all of them are new */
         if (most > x->capacity) status = column_cache_reserve(e, c, most + most / SPARE_SHARE);
         if (!status) remove_rows(x, &s);
-        if (!status) status = read_changed(e, c, &s);
+        if (!status) status = read_changed(e, view, &s);
     }
+    if (!status) x->changes = x->changes_end = target;
     free(s.tags);
     free(s.slots);
     return status;

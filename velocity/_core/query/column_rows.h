@@ -14,8 +14,8 @@
  * exhausted the spare rows; VEL_NOT_FOUND if no field is cacheable; VEL_E_*. After a failure the
  * rows are invalid. */
 vel_status column_rows_fill(vel_engine *e, vel_collection *c);
-/* Reread the documents that have changed. Returns as column_rows_fill does, or VEL_END if too many
- * have changed. */
-vel_status column_rows_refresh(vel_engine *e, vel_collection *c);
+/* Make the rows those of a view. Returns as column_rows_fill does; VEL_END if too many documents
+ * have changed; or VEL_MISMATCH if the view is too old, which leaves the rows valid. */
+vel_status column_rows_refresh(vel_engine *e, vel_view *view);
 
 #endif

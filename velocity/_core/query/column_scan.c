@@ -55,11 +55,12 @@ static vel_status read_records(void *context, const uint8_t **records, size_t co
     return status ? status : columns_add(&s->columns, records, count);
 }
 
-static vel_status read_memory(vel_engine *e, vel_collection *c, vel_column_scan *s) {
+static vel_status read_memory(vel_engine *e, vel_collection *c, vel_column_scan *s,
+                              vel_error *error) {
     epoch_slot *slot = epoch_pin_take();
     size_t count = 0;
     vel_status status = engine_readable(e, c);
-    if (!status) status = memory_mark(c, &s->marks, &s->walk, &count);
+    if (!status) status = memory_mark(c, &s->marks, &s->walk, &count, error);
     if (!status) status = columns_begin(&s->columns, c->names, count);
     if (!status) status = memory_read(e, &s->marks, read_records, s);
     if (!status) columns_end(&s->columns);
@@ -110,7 +111,7 @@ static vel_status take_columns(vel_column_scan *s, const column_request *r,
 }
 
 /* Read all rows from cached columns. Returns VEL_NOT_FOUND if the documents must be read. */
-static vel_status read_cached(vel_engine *e, vel_collection *c, vel_column_scan *s) {
+static vel_status read_cached(vel_collection *c, vel_column_scan *s) {
     column_request r = {0};
     column_filter filter;
     uint32_t position;
@@ -119,7 +120,7 @@ static vel_status read_cached(vel_engine *e, vel_collection *c, vel_column_scan 
         if (!column_request_add(&r, s->columns.columns[i].number, &position) || position != i)
             return VEL_NOT_FOUND;
     if (status) return status;
-    if (!column_filter_request(&filter, s->filter, &r) || !column_cache_enter(e, c, &r))
+    if (!column_filter_request(&filter, s->filter, &r) || !column_cache_enter(s->walk.view, &r))
         return VEL_NOT_FOUND;
     status = column_filter_open(&filter, &r);
     if (!status) status = columns_begin(&s->columns, c->names, r.rows);
@@ -150,10 +151,10 @@ static vel_status read_record(void *context, vel_engine *e, const uint8_t *recor
 static vel_status scan_step(vel_engine *e, vel_collection *c, vel_column_scan *s,
                             vel_error *error) {
     if (limits_check()) return VEL_E_STOPPED;
-    s->columns.now = engine_now(e);
-    vel_status status = s->walk.cursor ? VEL_NOT_FOUND : read_cached(e, c, s);
+    s->columns.now = walk_time(e, &s->walk);
+    vel_status status = s->walk.cursor ? VEL_NOT_FOUND : read_cached(c, s);
     if (status != VEL_NOT_FOUND) return status;
-    if (memory_order_is_faster(e, c, &s->walk)) return read_memory(e, c, s);
+    if (memory_order_is_faster(e, c, &s->walk)) return read_memory(e, c, s, error);
     read_context r = {s, c};
     return engine_visit_next(e, c, &s->walk, read_record, &r, error);
 }

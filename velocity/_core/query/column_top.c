@@ -6,7 +6,6 @@
 #include "value/value_key.h"
 
 #define TOP_MAX 1024u               /* the largest k; above it, all documents are sorted */
-#define ATTEMPTS 4                  /* retried if writers change the selected documents */
 
 /* A candidate row. Smaller keys sort first. */
 typedef struct { int64_t key; uint32_t tag; } top_row;
@@ -188,44 +187,40 @@ static vel_status feed_document(void *context, vel_engine *e, const uint8_t *rec
 }
 
 /* Add the documents of the selected rows to the sort. Several documents may share a tag. */
-static vel_status feed_sort(vel_engine *e, vel_collection *c, vel_filter *f, top_rows *t,
-                            vel_sort *order, vel_error *error) {
+static vel_status feed_sort(vel_view *view, vel_filter *f, top_rows *t, vel_sort *order,
+                            vel_error *error) {
     vel_status status = VEL_OK;
     if (f) filter_resolve(f);
     qsort(t->rows, t->count, sizeof *t->rows, compare_tags);
     for (size_t i = 0; i < t->count && !status; i++) {
         feeder g = {t, f, order, error, t->rows[i].tag};
         if (!i || g.tag != t->rows[i - 1].tag)
-            status = engine_visit_tag(e, c, g.tag, feed_document, &g, error);
+            status = view_visit_tag(view, g.tag, feed_document, &g, error);
     }
     return status;
 }
 
-/* Returns VEL_BUSY if writers have changed the selected documents. */
-static vel_status attempt(vel_engine *e, vel_collection *c, vel_filter *f, vel_sort *order,
-                          top_rows *t, vel_error *error) {
+static vel_status select_top(vel_view *view, vel_filter *f, vel_sort *order, top_rows *t,
+                             vel_error *error) {
+    vel_collection *c = view->c;
     column_request r = {0};
     column_filter filter;
     uint32_t position;
-    t->count = t->types = 0;
-    t->has_cutoff = false;
     if (!column_filter_request(&filter, f, &r) ||
         !column_request_add(&r, order->fields->path.parts[0].number, &position) ||
-        !column_cache_enter(e, c, &r))
+        !column_cache_enter(view, &r))
         return VEL_NOT_FOUND;
     vel_status status = column_filter_open(&filter, &r);
     if (!status) status = find(t, &filter, &r, r.columns[position], c->columns->tags);
     column_cache_leave(c);
     column_filter_close(&filter);
-    size_t found = t->count;
-    if (!status) status = feed_sort(e, c, f, t, order, error);
-    if (!status && sort_count(order) < found) status = VEL_BUSY;
+    if (!status) status = feed_sort(view, f, t, order, error);
+    if (!status && snapshot_has_ended(view->snapshot)) status = VEL_NOT_FOUND;
     if (status) sort_clear(order);
     return status;
 }
 
-vel_status engine_top_cached(vel_engine *e, vel_collection *c, vel_filter *f, vel_sort *order,
-                             vel_error *error) {
+vel_status engine_top_cached(vel_view *view, vel_filter *f, vel_sort *order, vel_error *error) {
     const sort_field *field = order->fields;
     if (order->field_count != 1 || field->id || field->path.count != 1 || !order->wanted ||
         order->wanted > TOP_MAX)
@@ -233,9 +228,7 @@ vel_status engine_top_cached(vel_engine *e, vel_collection *c, vel_filter *f, ve
     path_resolve(&order->fields->path, order->names);
     top_rows t = {.wanted = order->wanted, .flip = field->descending ? -1 : 0};
     t.rows = malloc((2 * t.wanted + COLUMN_BLOCK) * sizeof *t.rows);
-    vel_status status = t.rows ? VEL_BUSY : VEL_E_NOMEM;
-    for (int i = 0; i < ATTEMPTS && status == VEL_BUSY; i++)
-        status = attempt(e, c, f, order, &t, error);
+    vel_status status = t.rows ? select_top(view, f, order, &t, error) : VEL_E_NOMEM;
     free(t.rows);
-    return status == VEL_BUSY ? VEL_NOT_FOUND : status;
+    return status;
 }

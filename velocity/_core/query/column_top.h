@@ -15,7 +15,6 @@
 /* Add the first matching documents in sort order to `order`. A NULL filter matches all. Returns
  * VEL_OK; VEL_NOT_FOUND if nothing was added and the caller must scan the documents; VEL_E_NOMEM or
  * VEL_E_CORRUPT. Without the GIL. */
-vel_status engine_top_cached(vel_engine *e, vel_collection *c, vel_filter *f, vel_sort *order,
-                             vel_error *error);
+vel_status engine_top_cached(vel_view *view, vel_filter *f, vel_sort *order, vel_error *error);
 
 #endif

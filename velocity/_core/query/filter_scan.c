@@ -26,42 +26,46 @@ static bool counts_all(const vel_scan *s) {
     return !s->collect && !s->skip && s->limit == UINT64_MAX && !s->filter->needs_python;
 }
 
-vel_status engine_count_cached(vel_engine *e, vel_collection *c, vel_filter *f, uint64_t *found) {
+vel_status engine_count_cached(vel_view *view, vel_filter *f, uint64_t *found) {
     column_request r = {0};
     column_filter filter;
     uint8_t matches[COLUMN_BLOCK];
     *found = 0;
-    if (!column_filter_request(&filter, f, &r) || !column_cache_enter(e, c, &r))
+    if (!column_filter_request(&filter, f, &r) || !column_cache_enter(view, &r))
         return VEL_NOT_FOUND;
     vel_status status = column_filter_open(&filter, &r);
     for (size_t at = 0, count; !status && (count = column_filter_next(&filter, &r, at, matches));
          at += count)
         *found += column_count_matches(matches, count);
-    column_cache_leave(c);
+    column_cache_leave(view->c);
     column_filter_close(&filter);
     return status;
 }
 
 /* Count from cached columns. Returns false if the documents must be scanned. */
-static bool count_cached(vel_engine *e, vel_collection *c, vel_scan *s) {
+static bool count_cached(vel_scan *s) {
     return s->walk.done =
-               !s->walk.cursor && !engine_count_cached(e, c, s->filter, &s->count);
+               !s->walk.cursor && !engine_count_cached(s->walk.view, s->filter, &s->count);
+}
+
+static bool is_explicit(const vel_view *v) {
+    return v && !(v->snapshot->flags & SNAPSHOT_IMPLICIT);
 }
 
 static vel_status scan_step(vel_engine *e, vel_collection *c, vel_scan *s, vel_error *error) {
     vel_status status = VEL_OK;
     if (counts_all(s))
-        return count_cached(e, c, s) ? VEL_OK
-                                     : memory_visit_next(e, c, &s->walk, scan_record, s, error);
+        return count_cached(s) ? VEL_OK : memory_visit_next(e, c, &s->walk, scan_record, s, error);
     bool ordered = s->collect && !s->any_order &&
                    (s->round || s->walk.table_order || s->headers || s->skip ||
                     s->limit != UINT64_MAX);
     /* While a memory-first database is warming up, use the order that it will have afterwards. */
     bool bounded = e->options.bounded && e->directory;
-    s->walk.table_order = ordered && !bounded;
+    bool by_hash = ordered && (bounded || is_explicit(s->walk.view));
+    s->walk.table_order = ordered && !by_hash;
     for (int64_t end = 0; !s->walk.done;) {
         if ((status = limits_check())) break;
-        bool in_rounds = bounded && (ordered || (s->headers && !s->walk.cursor));
+        bool in_rounds = by_hash || (bounded && s->headers && !s->walk.cursor);
         status = in_rounds ? ordered_scan_next(e, c, s, error)
                            : engine_visit_next(e, c, &s->walk, scan_record, s, error);
         /* Catching up with inserts would multiply the memory of a scan with many matches. */

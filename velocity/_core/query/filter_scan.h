@@ -2,10 +2,10 @@
  *
  * A scan that skips or limits its matches, or collects headers, returns them in an order that does
  * not depend on the contents of the cache, on updates or on compaction, so that pages do not
- * overlap. In the bounded modes that is the order of the ids' hashes (ordered_scan.h).
+ * overlap. In the bounded modes that is the order of the ids' hashes (ordered_scan.h). So it is in
+ * an explicit snapshot, where the order must not depend on inserts and deletes either.
  *
- * Threads: a scan belongs to one thread. It runs without the GIL, concurrently with writers. A
- * document that exists throughout the scan is tested exactly once.
+ * Threads: a scan belongs to one thread. It runs without the GIL, concurrently with writers.
  */
 #ifndef VEL_FILTER_SCAN_H
 #define VEL_FILTER_SCAN_H
@@ -38,14 +38,14 @@ VEL_INLINE void scan_collect_headers(vel_scan *s) { s->headers = true; }
 void scan_close(vel_scan *s);
 
 /* Continue a scan until it has found records, reached the limit, tested all documents (then
- * walk.done is set), or run for tens of milliseconds. Each document is tested in place, as it is at
- * that moment. Start with all fields zero except filter, skip, limit (at least 1) and collect.
+ * walk.done is set), or run for tens of milliseconds. Start with all fields zero except filter,
+ * skip, limit (at least 1), collect and walk.view, which only a scan that collects may lack.
  * Without the GIL. */
 vel_status engine_scan_next(vel_engine *e, vel_collection *c, vel_scan *s, vel_error *error);
 
 /* Count the matching documents from cached columns alone. Returns VEL_NOT_FOUND if the documents
  * must be scanned. Without the GIL. */
-vel_status engine_count_cached(vel_engine *e, vel_collection *c, vel_filter *f, uint64_t *count);
+vel_status engine_count_cached(vel_view *view, vel_filter *f, uint64_t *count);
 /* Test a record, and count it as examined. Returns VEL_OK or VEL_E_STOPPED. */
 VEL_INLINE vel_status scan_test(vel_scan *s, const uint8_t *record, filter_result *answer) {
     vel_record r;

@@ -85,7 +85,7 @@ static void skip_empty_tags(vel_engine *e, vel_collection *c, scan_round *r) {
         vel_status status = engine_readable(e, c);
         if (!status) status = keydir_walk(e, c, r->end, to, keep_lowest, &lowest);
         epoch_pin_give(pin);
-        if (status) return;
+        if (status || (r->walk.view && !view_is_current(r->walk.view))) return;
         r->skipped += lowest - r->end;
         r->end = lowest;
         if (lowest < to) return;
@@ -95,8 +95,9 @@ static void skip_empty_tags(vel_engine *e, vel_collection *c, scan_round *r) {
 /* Begin the next round, or leave the other tags to the scan's walk. VEL_END: no tag is left. */
 static vel_status begin_round(vel_engine *e, vel_collection *c, vel_scan *s) {
     scan_round *r = s->round;
-    double documents = (double)collection_count(c) + 1;
-    if (s->examined == r->examined && expected(r->end - r->begin, documents) > FIRST_ROUND / 2)
+    double documents = (double)(s->walk.view ? s->walk.view->documents : collection_count(c)) + 1;
+    if (e->options.bounded && e->directory && s->examined == r->examined &&
+        expected(r->end - r->begin, documents) > FIRST_ROUND / 2)
         skip_empty_tags(e, c, r);
     if (r->end == TABLE_TAGS) return VEL_END;
     double end = (double)r->end + 1 + round_size(s, documents) / documents * TABLE_TAGS;
@@ -107,7 +108,8 @@ static vel_status begin_round(vel_engine *e, vel_collection *c, vel_scan *s) {
     }
     r->begin = r->end;
     r->end = end < TABLE_TAGS ? (uint64_t)end : TABLE_TAGS;
-    r->walk = (vel_walk){.cursor = r->begin << 32, .end = r->end, .sizes = r->walk.sizes};
+    r->walk = (vel_walk){.view = s->walk.view, .cursor = r->begin << 32, .end = r->end,
+                         .sizes = r->walk.sizes};
     r->examined = s->examined;
     r->records.size = r->items.size = r->passed = r->kept = 0;
     return VEL_OK;

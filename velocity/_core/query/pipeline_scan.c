@@ -65,12 +65,12 @@ static vel_status read_records(void *context, const uint8_t **records, size_t co
 }
 
 static vel_status read_memory(vel_engine *e, vel_collection *c, vel_pipeline_scan *s) {
-    memory_reader r = {s, engine_now(e)};
+    memory_reader r = {s, walk_time(e, &s->walk)};
     memory_marks marks = {0};
     size_t count;
     epoch_slot *slot = epoch_pin_take();
     vel_status status = engine_readable(e, c);
-    if (!status) status = memory_mark(c, &marks, &s->walk, &count);
+    if (!status) status = memory_mark(c, &marks, &s->walk, &count, s->error);
     if (!status) status = memory_read(e, &marks, read_records, &r);
     epoch_pin_give(slot);
     memory_marks_free(&marks);
@@ -193,13 +193,13 @@ static vel_status add_block(vel_pipeline_scan *s, column_reader *r, const uint8_
 }
 
 /* Add all rows of cached columns. Returns VEL_NOT_FOUND if the documents must be read. */
-static vel_status read_cached(vel_engine *e, vel_collection *c, vel_pipeline_scan *s) {
+static vel_status read_cached(vel_collection *c, vel_pipeline_scan *s) {
     column_reader r = {0};
     column_filter filter;
     uint8_t matches[COLUMN_BLOCK];
     if (!request_columns(&s->pipeline->program, &r) ||
         !column_filter_request(&filter, s->filter, &r.request) ||
-        !column_cache_enter(e, c, &r.request))
+        !column_cache_enter(s->walk.view, &r.request))
         return VEL_NOT_FOUND;
     program_resolve(&s->pipeline->program);  /* for the names inside cached objects */
     vel_status status = column_filter_open(&filter, &r.request);
@@ -223,7 +223,7 @@ static vel_status scan_step(vel_engine *e, vel_collection *c, vel_pipeline_scan 
                             vel_error *error) {
     if (limits_check()) return VEL_E_STOPPED;
     s->error = error;
-    vel_status status = s->walk.cursor ? VEL_NOT_FOUND : read_cached(e, c, s);
+    vel_status status = s->walk.cursor ? VEL_NOT_FOUND : read_cached(c, s);
     if (status != VEL_NOT_FOUND) {
         s->walk.done = s->from_columns = true;
         return status;

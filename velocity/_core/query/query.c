@@ -18,7 +18,7 @@ static void rewind_query(vel_query *q) {
     q->records.size = q->tie.size = q->slice.at = q->slice.count = 0;
     q->first_only = q->limit == 1 && !q->skip && !q->count_only && !q->distinct && !q->other &&
                     !q->ties.end && !q->headers && q->source_count == 1 && q->sources->index &&
-                    q->sources->range_count == 1 && !q->sources->merged;
+                    q->sources->range_count == 1 && !q->sources->merged && !q->view;
 }
 
 static vel_status set_open(hash_set *s) {
@@ -51,6 +51,8 @@ void query_restart(vel_query *q) {
 
 void query_close(vel_query *q) {
     if (q->by_id) query_ties_close(q);
+    if (q->owns_view) view_free(q->view);
+    q->owns_view = false;
     index_keys_free(&q->keys);
     buffer_free(&q->slice.keys);
     buffer_free(&q->tie);
@@ -150,30 +152,25 @@ static void compact_slice(vel_query *q) {
         memmove(q->hashes, q->hashes + s->at, s->count * sizeof *q->hashes);
         memmove(s->keys.data, s->keys.data + s->key_at, s->keys.size);
     } else {
-        s->seq = collection_batch_seq(q->c);
+        s->seq = q->view ? q->view->batch_seq : collection_batch_seq(q->c);
     }
     s->at = s->key_at = 0;
 }
 
 static void keep_intersection(vel_query *q) {
-    size_t kept = 0;
-    for (size_t i = 0; i < q->slice.count; i++)
-        if (*set_slot(&q->other_set, q->hashes[i])) q->hashes[kept++] = q->hashes[i];
-    q->keys_examined += q->slice.count - kept;
-    q->slice.count = kept;
-}
-
-/* Whether a document that has been counted may have moved to an entry that is still to come. */
-static bool may_count_twice(const vel_query *q, const query_source *s) {
-    return q->count_only && !q->distinct && s->index &&
-           index_changed_since(s->index, q->opened_seq) && !query_source_is_one_key(s);
-}
-
-/* Count again, and this time remember the documents. */
-static void restart_distinct(vel_query *q) {
-    q->distinct = true;
-    q->keys_examined = 0;
-    query_restart(q);
+    query_slice *s = &q->slice;
+    size_t kept = 0, at = 0, to = 0;
+    for (size_t i = 0; i < s->count; i++) {
+        size_t from = at;
+        if (s->keys.size) query_next_key(q, &at);
+        if (!*set_slot(&q->other_set, q->hashes[i])) continue;
+        q->hashes[kept++] = q->hashes[i];
+        memmove(s->keys.data + to, s->keys.data + from, at - from);
+        to += at - from;
+    }
+    q->keys_examined += s->count - kept;
+    s->count = kept;
+    s->keys.size = to;
 }
 
 /* Add entries of the current source to the slice, from as many ranges as necessary. */
@@ -188,7 +185,6 @@ static vel_status fill_slice(vel_query *q, call_mode mode, vel_error *error) {
         status = scan_range(q, size - q->slice.count, mode, error);
     if (s->index && index_multikey(s->index) != s->multikey) return VEL_MISMATCH;
     if (q->other) keep_intersection(q);
-    if (may_count_twice(q, s)) restart_distinct(q);
     return status == VEL_BUSY && q->slice.count ? VEL_OK : status;
 }
 
@@ -216,7 +212,8 @@ static size_t passable(const vel_query *q) {
     const query_source *s = q->sources;
     if (q->found >= q->skip || q->found != q->passed || q->filter || q->other || q->distinct ||
         (!s->index && query_range_is_point(s->ranges)) || ~q->e->hash_mask ||
-        collection_is_due_now(q->e, q->c))
+        (q->view ? view_is_due(q->view) : collection_is_due_now(q->e, q->c)) ||
+        query_view_differs(q, s))
         return 0;
     if (!s->index && !seqlock_validate(&q->c->batch_seq, q->slice.seq)) return 0;
     uint64_t most = q->skip - q->found;
@@ -226,16 +223,14 @@ static size_t passable(const vel_query *q) {
 
 /* --- documents -------------------------------------------------------------------------------- */
 
-/* Whether a key is in one of the ranges. It can stand for its entries, since no bound falls inside
- * an entry's hash. */
-static bool in_ranges(const query_source *s, const uint8_t *key, size_t size) {
+const query_range *query_range_of(const query_source *s, const uint8_t *key, size_t size) {
     for (size_t low = 0, high = s->range_count; low < high;) {
         const query_range *r = &s->ranges[(low + high) / 2];
         if (bytes_order(key, size, r->begin, r->begin_size) < 0) high = (low + high) / 2;
-        else if (bytes_order(key, size, r->end, r->end_size) < 0) return true;
+        else if (bytes_order(key, size, r->end, r->end_size) < 0) return r;
         else low = (low + high) / 2 + 1;
     }
-    return false;
+    return NULL;
 }
 
 /* Whether a document currently has a key in the ranges of a source. */
@@ -245,7 +240,7 @@ static vel_status has_key_in(vel_query *q, const query_source *s, const vel_reco
     *in = false;
     for (size_t i = 0; !status && i < q->keys.count && !*in; i++) {
         index_key_span span = index_keys_spans(&q->keys)[i];
-        *in = in_ranges(s, q->keys.bytes.data + span.at, span.size);
+        *in = query_range_of(s, q->keys.bytes.data + span.at, span.size) != NULL;
     }
     return status;
 }
@@ -253,6 +248,7 @@ static vel_status has_key_in(vel_query *q, const query_source *s, const vel_reco
 /* Whether an entry certainly belongs to the only document found for its hash: no write intervened,
  * and no colliding document can have been skipped as expired. */
 VEL_INLINE bool is_current(const vel_query *q, uint64_t seq) {
+    if (q->view) return !view_is_due(q->view);  /* see query_view_check */
     return !atomic_get_relaxed(&q->e->expiry.live) &&
            (q->locked || seqlock_validate(&q->c->batch_seq, seq));
 }
@@ -262,8 +258,9 @@ VEL_INLINE bool is_current(const vel_query *q, uint64_t seq) {
 static vel_status read_documents(vel_query *q, uint64_t seq, index_read *reads, size_t *count,
                                  call_mode mode, vel_buffer *records, vel_error *error) {
     records->size = 0;
-    vel_status status = engine_read_hashes_within(q->e, q->c, reads, count, QUERY_STEP_BYTES, mode,
-                                                  q->locked, records, error);
+    vel_status status = engine_read_hashes_within(q->e, q->c, q->view, reads, count,
+                                                  QUERY_STEP_BYTES, mode, q->locked, records,
+                                                  error);
     q->stable = is_current(q, seq);
     if (status) records->size = 0;
     q->bytes_examined += records->size;
@@ -336,9 +333,12 @@ static vel_status examine(vel_query *q, size_t count, call_mode mode, vel_error 
     for (size_t i = 0; i < count; i++) reads[i].hash = q->hashes[q->slice.at + i];
     vel_status status = q->distinct ? set_ensure(&q->seen) : VEL_OK;
     if (!status) status = read_documents(q, q->slice.seq, reads, &count, mode, &q->read, error);
+    bool checks = query_view_differs(q, &q->sources[q->source]);
     for (size_t i = 0; !status && i < count && needs_more(q); i++) {
         key = take_entries(q, 1);
-        status = evaluate_entry(q, &reads[i], by_id ? key : any, error);
+        if (checks) status = query_view_check(q, &reads[i], key, error);
+        if (!status) status = evaluate_entry(q, &reads[i], by_id ? key : any, error);
+        else if (status == VEL_NOT_FOUND) status = VEL_OK;
     }
     return !status && q->ties.end ? query_ties_keep(q, key) : status;
 }
@@ -359,6 +359,7 @@ static vel_status read_other(vel_query *q, call_mode mode, vel_error *error) {
         index_cursor_open(&q->cursor, q->other->index, range->begin, range->begin_size, range->end,
                           range->end_size, false);
     q->positioned = true;
+    q->slice.keys.size = 0;
     vel_status status = set_reserve(&q->other_set);
     if (!status) status = query_entries_scan(q, q->other, hashes, QUERY_SLICE, &count, mode, error);
     if (status) return status == VEL_NOT_FOUND ? VEL_MISMATCH : status;
@@ -403,14 +404,6 @@ static vel_status read_first(vel_query *q, call_mode mode, vel_error *error) {
     return status;
 }
 
-int64_t query_newest_stamp(vel_engine *e) {
-    pthread_mutex_lock(&e->commit_lock);
-    int64_t newest = e->stamps.last > e->stamps.future ? e->stamps.last : e->stamps.future;
-    int64_t future = stamp_future(e);
-    pthread_mutex_unlock(&e->commit_lock);
-    return future > newest ? future : newest;
-}
-
 /* Requires: the slice has entries. */
 static vel_status consume_slice(vel_query *q, call_mode mode, vel_error *error) {
     size_t count = passable(q);
@@ -431,10 +424,8 @@ vel_status query_step(vel_query *q, call_mode mode, vel_error *error) {
     if ((q->entry_limit && q->keys_examined > q->entry_limit) ||
         (q->byte_limit && q->bytes_examined > q->byte_limit))
         return VEL_MISMATCH;
-    if (q->outrun_at && q->keys_examined > q->outrun_at && !q->newest) {
-        if (mode != MODE_BLOCKING) return VEL_BUSY;
+    if (q->outrun_at && q->keys_examined > q->outrun_at && !q->newest)
         q->newest = query_newest_stamp(q->e);
-    }
     if (q->by_id) return query_ties_step(q, mode, error);
     vel_status status = VEL_OK;
     if ((q->done = !needs_more(q) || is_exhausted(q))) return VEL_OK;

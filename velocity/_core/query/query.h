@@ -2,15 +2,17 @@
  * filter.
  *
  * A step reads at most QUERY_SLICE entries and about QUERY_STEP_BYTES of their documents, and no
- * lock is held between steps. Each document is copied atomically. It may have changed after its
- * entry was read, so the copy is authoritative: it must match the filter and, if the ranges express
- * a part of the filter (`recheck`), still have a key in them. A result therefore never contains a
- * document that did not match. A document that moves in the index during the query may be missed,
- * or returned at its old position. With `distinct` no document is returned twice. Documents with
- * colliding hashes share entries; they are returned together at the first such entry, and never
- * twice.
+ * lock is held between steps. With a `view`, the result is that of its snapshot (query_view.c).
+ * A short query begins without one, and calls query_isolate if it overlaps a write or gets long.
  *
- * Only committed entries take effect: see query_entries.c. A count never includes a document twice.
+ * Writers query the live data, and check the changed documents themselves. Only committed entries
+ * then take effect (query_entries.c). A document may have changed after its entry was read, so its
+ * copy is authoritative: it must match the filter and, if the ranges express a part of the filter
+ * (`recheck`), still have a key in them. One that moves in the index may be missed, or be returned
+ * twice unless the query is `distinct`.
+ *
+ * Documents with colliding hashes share entries; they are returned together at the first such
+ * entry, and never twice.
  *
  * The ids of a collection act as a unique index on "_id": see query_ids.c. An index that provides
  * only the leading fields of a sort is read up to the end of the last tie: see query_ties.c.
@@ -32,6 +34,7 @@
 #include "eval/filter.h"
 #include "eval/sort.h"
 #include "index/index.h"
+#include "snapshot/snapshot.h"
 
 #define QUERY_SLICE 256u
 #define QUERY_STEP_BYTES ((size_t)256 << 10)
@@ -66,8 +69,8 @@ typedef struct { uint64_t *slots, mask, count; } hash_set;
 /* The entries that have been scanned, of which those from `at` on have not been examined. */
 typedef struct {
     size_t at, count;
-    uint64_t seq;               /* the collection's batch_seq before the scan */
-    vel_buffer keys;            /* with ties, their keys; for the ids, the ids. As in index_scan */
+    uint64_t seq;               /* the collection's batch_seq before the scan, or the view's */
+    vel_buffer keys;            /* the ids; or with ties or a view, the keys of index_scan */
     size_t key_at;              /* the offset of the key of entry `at` */
 } query_slice;
 
@@ -76,6 +79,7 @@ struct vel_query {
     /* Inputs. The pointers are borrowed. */
     vel_engine *e;
     vel_collection *c;
+    vel_view *view;             /* NULL: the live data */
     const query_source *sources;
     size_t source_count;
     const query_source *other;  /* if not NULL, documents must also have an entry there */
@@ -97,6 +101,7 @@ struct vel_query {
                                  * from then on, so that the query ends; 0: never */
     /* The state of the query. */
     size_t source, range, other_range;  /* the numbers of those that have been scanned */
+    bool owns_view;
     bool other_read;
     bool positioned;
     bool first_only;            /* one document of one range is needed; none examined yet */
@@ -156,8 +161,13 @@ VEL_INLINE uint64_t query_remaining(const vel_query *q) {
     uint64_t all = q->limit + q->skip < q->limit ? UINT64_MAX : q->limit + q->skip;
     return all > q->found ? all - q->found : 0;
 }
-/* A time that no existing document was created after. Takes commit_lock. */
-int64_t query_newest_stamp(vel_engine *e);
+/* A time that no existing document was created after. */
+VEL_INLINE int64_t query_newest_stamp(const vel_engine *e) {
+    return atomic_get_relaxed(&e->stamps.highest);
+}
+/* The range of a source that has a key, or NULL. The key can stand for its entries, since no bound
+ * falls inside an entry's hash. */
+const query_range *query_range_of(const query_source *s, const uint8_t *key, size_t size);
 
 /* Whether a distinct query has examined the documents with this hash. */
 bool query_has_visited(const vel_query *q, uint64_t hash);
@@ -171,19 +181,18 @@ vel_status query_choose(void *context, vel_write *write, vel_error *error);
 
 /* --- query_entries.c -------------------------------------------------------------------------- */
 
-/* Whether a source reads a single value of every field of its index. A document cannot move within
- * it, and the recheck of the document rejects an uncommitted entry. */
-bool query_source_is_one_key(const query_source *s);
 /* Like index_scan, for q->cursor in the index of a source, with the keys going to the slice. The
- * entries are committed, unless the source is one key and the query skips nothing. Reads the disk
- * and waits for a batch in MODE_BLOCKING, and otherwise returns VEL_BUSY. Also returns VEL_E_*. */
+ * live entries are committed, unless the source is one key and the query skips nothing. Reads the
+ * disk and waits for a batch in MODE_BLOCKING, and otherwise returns VEL_BUSY. Also returns as
+ * query_view_merge does. */
 vel_status query_entries_scan(vel_query *q, const query_source *s, uint64_t *hashes,
                               size_t capacity, size_t *count, call_mode mode, vel_error *error);
-/* Count the committed entries of a source, including those of expired documents. All ranges of an
- * index are counted in the same state. Returns VEL_OK; VEL_BUSY as above; VEL_MISMATCH if the
- * documents must be counted instead, or the index was dropped; VEL_E_*. */
-vel_status query_entries_count(vel_engine *e, vel_collection *c, const query_source *s,
-                               call_mode mode, uint64_t *count, vel_error *error);
+/* Count the committed entries of a source, including those of expired documents. All ranges are
+ * counted in one state, that of `view` unless it is NULL. Returns VEL_OK; VEL_BUSY as above;
+ * VEL_MISMATCH if the documents must be counted instead, or the index was dropped; VEL_E_*. */
+vel_status query_entries_count(vel_engine *e, vel_collection *c, const vel_view *view,
+                               const query_source *s, call_mode mode, uint64_t *count,
+                               vel_error *error);
 
 /* --- query_merge.c ---------------------------------------------------------------------------- */
 
@@ -236,5 +245,29 @@ vel_status query_ties_keep(vel_query *q, query_key key);
 vel_status query_ties_step(vel_query *q, call_mode mode, vel_error *error);
 /* Free q->by_id. */
 void query_ties_close(vel_query *q);
+
+/* --- query_view.c ----------------------------------------------------------------------------- */
+
+/* Whether the steps so far have read one state. */
+VEL_INLINE bool query_is_isolated(const vel_query *q) {
+    return q->view || q->locked || reads_saw_one_state(q->e, q->c, q->opened_seq);
+}
+/* Continue a query in a result of view_open, which it then owns. If necessary, restart it and clear
+ * `order`, which may be NULL. Requires: it has no view. */
+void query_isolate(vel_query *q, vel_view *view, vel_sort *order);
+
+/* Whether the entries of a source may differ from those in the query's view. */
+VEL_INLINE bool query_view_differs(const vel_query *q, const query_source *s) {
+    return q->view && s->index && index_changed_since(s->index, q->view->batch_seq);
+}
+/* The result of one scan. Its keys are those of the slice from `keys_at` on. */
+typedef struct { uint64_t *hashes; size_t capacity, count, keys_at; } scanned_entries;
+/* Add the view's entries to those that q->cursor has just returned. `start` is its `last` before
+ * that; data NULL: none. Returns VEL_OK; VEL_BUSY; VEL_MISMATCH as in query_step; VEL_E_*. */
+vel_status query_view_merge(vel_query *q, const query_source *s, query_key start,
+                            scanned_entries *scanned, call_mode mode, vel_error *error);
+/* Whether one of the documents that were read for an entry has its key. Returns VEL_OK;
+ * VEL_NOT_FOUND; VEL_MISMATCH as in query_step; VEL_E_*. */
+vel_status query_view_check(vel_query *q, const index_read *read, query_key key, vel_error *error);
 
 #endif

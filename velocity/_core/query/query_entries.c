@@ -1,7 +1,7 @@
 /* query_entries.c: scans and counts the committed entries of an index. See query.h.
  *
  * A read first runs without commit_lock. If it has overlapped a batch that changes its index
- * (db/batch_seq.h), it is repeated under the lock.
+ * (db/batch_seq.h), it is repeated under the lock. In a snapshot it is corrected instead.
  */
 #include "query/query.h"
 
@@ -11,7 +11,9 @@
 
 /* --- scanning --------------------------------------------------------------------------------- */
 
-bool query_source_is_one_key(const query_source *s) {
+/* Whether a source reads a single value of every field of its index. A document cannot move within
+ * it, and the recheck of the document rejects an uncommitted entry. */
+static bool is_one_key(const query_source *s) {
     const query_range *r = s->ranges;
     if (s->range_count != 1 || !query_range_is_point(r)) return false;
     uint32_t fields = 0;
@@ -47,7 +49,7 @@ static void position_restore(vel_query *q, const scan_position *p) {
 /* Read the next entries, committed or not, from disk if the mode allows it. */
 VEL_INLINE vel_status scan(vel_query *q, bool merged, bool locked, uint64_t *hashes,
                            size_t capacity, size_t *count, call_mode mode, vel_error *error) {
-    vel_buffer *keys = q->ties.end ? &q->slice.keys : NULL;
+    vel_buffer *keys = q->ties.end || q->view ? &q->slice.keys : NULL;
     index_cursor *c = &q->cursor;
     vel_status status = merged ? query_merge_scan(q->merge, c, hashes, capacity, count, keys)
                                : index_scan(c, hashes, capacity, count, keys);
@@ -61,10 +63,18 @@ vel_status query_entries_scan(vel_query *q, const query_source *s, uint64_t *has
                               size_t capacity, size_t *count, call_mode mode, vel_error *error) {
     scan_position start;
     position_save(q, &start);
-    uint64_t seen = collection_batch_seq(q->c);
+    uint64_t seen = q->view ? q->view->batch_seq : collection_batch_seq(q->c);
     vel_status status = scan(q, s->merged, q->locked, hashes, capacity, count, mode, error);
     if (status || vel_likely(!index_changed_since(s->index, seen))) return status;
-    if (query_source_is_one_key(s) && !q->skip) return VEL_OK;
+    if (q->view) {
+        scanned_entries scanned = {hashes, capacity, *count, start.keys_size};
+        query_key last = {start.begun ? start.last : NULL, start.last_size};
+        status = query_view_merge(q, s, last, &scanned, mode, error);
+        if (status) position_restore(q, &start);
+        *count = scanned.count;
+        return status;
+    }
+    if (is_one_key(s) && !q->skip) return VEL_OK;
     position_restore(q, &start);
     *count = 0;
     if (mode != MODE_BLOCKING) return VEL_BUSY;
@@ -109,12 +119,15 @@ static vel_status count_ranges(vel_engine *e, vel_collection *c, const query_sou
     return s->index && index_multikey(s->index) != s->multikey ? VEL_MISMATCH : VEL_OK;
 }
 
-vel_status query_entries_count(vel_engine *e, vel_collection *c, const query_source *s,
-                               call_mode mode, uint64_t *count, vel_error *error) {
-    uint64_t seen = collection_batch_seq(c);
+vel_status query_entries_count(vel_engine *e, vel_collection *c, const vel_view *view,
+                               const query_source *s, call_mode mode, uint64_t *count,
+                               vel_error *error) {
+    uint64_t seen = view ? view->batch_seq : collection_batch_seq(c);
     vel_status status = count_ranges(e, c, s, false, mode, count, error);
-    /* The tree of ids is always counted under commit_lock. */
-    if (status || !s->index || !index_changed_since(s->index, seen)) return status;
+    if (status) return status;
+    if (s->index ? !index_changed_since(s->index, seen) : seqlock_validate(&c->batch_seq, seen))
+        return VEL_OK;
+    if (view || !s->index) return VEL_MISMATCH;
     if (mode != MODE_BLOCKING) return VEL_BUSY;
     pthread_mutex_lock(&e->commit_lock);
     status = count_ranges(e, c, s, true, mode, count, error);

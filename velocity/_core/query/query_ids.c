@@ -6,8 +6,8 @@
  */
 #include "query/query.h"
 
+#include "query/view_ids.h"
 #include "value/value_key.h"
-#include "write/ids.h"
 
 /* One byte more than an id, so that a longer bound compares with all ids as its start does. */
 typedef struct { uint32_t size; uint8_t bytes[ID_SIZE_MAX + 1]; } id_bound;
@@ -70,8 +70,9 @@ vel_status query_ids_scan(vel_query *q, const query_range *range, uint64_t *hash
     *count = 0;
     if (!id_range_of(range, &r)) return VEL_OK;
     if (c->begun) resume(c, &r.range);
-    vel_status status = ids_slice(q->e, q->c, &r.range, c->reverse, capacity,
-                                  mode != MODE_BLOCKING, ids, count, &q->read, error);
+    bool settled;
+    vel_status status = view_ids_read(q->e, q->c, q->view, &r.range, c->reverse, capacity,
+                                      mode != MODE_BLOCKING, ids, count, &q->read, &settled, error);
     for (size_t i = 0; !status && i < *count; i++)
         status = add_id(q, q->read.data + ids[i].at, ids[i].size, &hashes[i]);
     if (status || !*count) return status;

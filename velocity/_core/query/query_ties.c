@@ -83,6 +83,7 @@ static vel_status search_ids(vel_query *q, const query_range *tie, uint64_t entr
     query_clear(ids);
     ids->e = q->e;
     ids->c = q->c;
+    ids->view = q->view;
     ids->sources = &x->ids;
     ids->source_count = 1;
     ids->within = &x->within;

@@ -35,8 +35,8 @@ static void load(vel_queue *q, const uint64_t *hashes, size_t left) {
     for (size_t count; left && !status && records.size < BYTES_MAX; left -= count) {
         count = left < INDEX_SLICE ? left : INDEX_SLICE;
         for (size_t i = 0; i < count; i++) reads[i].hash = *hashes++;
-        status = engine_read_hashes_within(q->e, q->c, reads, &count, BYTES_MAX, MODE_BLOCKING,
-                                           false, &records, q->error);
+        status = engine_read_hashes_within(q->e, q->c, NULL, reads, &count, BYTES_MAX,
+                                           MODE_BLOCKING, false, &records, q->error);
     }
     buffer_free(&records);
 }

@@ -9,6 +9,7 @@
 #include "keydir/publish.h"
 #include "replay/entries.h"
 #include "replay/tail.h"
+#include "snapshot/retention.h"
 #include "value/unknown_tags.h"
 #include "write/ids.h"
 
@@ -31,6 +32,7 @@ static vel_status find_before(replayed *x) {
         engine_find(e, w->collection, w->hash, w->id, w->id_size, false, &found, x->error);
     if (status || !found.ref) return status;
     x->before = found.record ? found.record : e->scratch.data + found.scratch_at;
+    x->plan.stored_stamp = record_stamp(x->before);
     x->plan.old =
         (vel_published){found.ref, record_size(x->before), record_expiry(x->before)};
     return VEL_OK;
@@ -80,6 +82,8 @@ static void publish(replayed *x) {
     vel_collection *c = x->write.collection;
     const write_plan *p = &x->plan;
     vel_published with = {p->ref, p->record.size, p->record.expiry};
+    if (retention_is_on(c)) plan_retain(e, &x->write, p);
+    stamp_note(&e->stamps, p->record.modified);
     if (e->index_batch->count) (void)index_publish(e, 0);  /* never rolled back */
     if (p->deletes) publish_delete(e, c, x->write.hash, &p->old);
     else publish_put(e, c, x->write.hash, &p->old, &with);

@@ -65,13 +65,13 @@ vel_status log_scan_list(vel_engine *e, vel_collection *c, uint64_t *tag, uint64
     return status;
 }
 
-vel_status log_scan_select(scan_marks *m, const read_sizes *sizes, vel_buffer *addresses) {
+vel_status log_scan_select(integer_set *marked, const read_sizes *sizes, vel_buffer *addresses) {
     uint64_t count = sizes->count ? SELECTED_BYTES / read_sizes_mean(sizes) : 0;
     if (count > SELECTED_RECORDS) count = SELECTED_RECORDS;
-    vel_status status = m->lost ? VEL_E_NOMEM : VEL_OK;
+    vel_status status = VEL_OK;
     addresses->size = 0;
     while (!status && addresses->size <= count * sizeof(uint64_t))
-        status = integer_set_read(&m->addresses, addresses);
+        status = integer_set_read(marked, addresses);
     return status == VEL_END ? VEL_OK : status;
 }
 

@@ -25,7 +25,7 @@ vel_status log_scan_list(vel_engine *e, vel_collection *c, uint64_t *tag, uint64
 /* Replace *addresses with the next marks, as ascending uint64_t: up to a few thousand records or
  * about a megabyte, and none only if nothing is marked. They stay marked.
  * Returns VEL_OK or VEL_E_NOMEM. The marks' own lock may replace commit_lock. */
-vel_status log_scan_select(scan_marks *m, const read_sizes *sizes, vel_buffer *addresses);
+vel_status log_scan_select(integer_set *marked, const read_sizes *sizes, vel_buffer *addresses);
 
 /* read_sorted for those addresses. Returns VEL_NOT_FOUND if the collection was dropped. Needs no
  * lock. */

@@ -18,13 +18,16 @@
 typedef struct {
     uint64_t *bits;            /* blocks to read, indexed by vel_ref; all zero after reading */
     size_t words;              /* number of 64-bit words */
+    int64_t stamp;             /* marked records with a higher timestamp are not in the view */
+    vel_buffer retained;       /* copies of the view's other records, each 8-aligned */
 } memory_marks;
 
 void memory_marks_free(memory_marks *m);
 
 /* Mark the next documents of a walk: about a million, or a fixed fraction of a large collection.
- * *count receives their number. Requires: pinned. Returns VEL_OK or VEL_E_NOMEM. */
-vel_status memory_mark(const vel_collection *c, memory_marks *m, vel_walk *walk, size_t *count);
+ * *count receives at least their number. Requires: pinned. Returns VEL_OK or VEL_E_*. */
+vel_status memory_mark(const vel_collection *c, memory_marks *m, vel_walk *walk, size_t *count,
+                       vel_error *error);
 
 /* Call `visit` for the marked records, including expired ones, a few hundred at a time. The visitor
  * may modify the array. A status other than VEL_OK stops the scan and is returned. Requires: pinned

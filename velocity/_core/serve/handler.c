@@ -3,8 +3,10 @@
 
 #include "db/calls.h"
 #include "db/catalog.h"
+#include "db/publication.h"
 #include "keydir/read.h"
 #include "serve/frame.h"
+#include "snapshot/view_read.h"
 #include "write/apply.h"
 
 #define STACK_ITEMS 64u             /* items that need no malloc */
@@ -139,7 +141,7 @@ static vel_status read_ids(request_state *q, vel_key *keys) {
 }
 
 /* Append a table of offsets, relative to the table's start, and then the documents. */
-static vel_status append_documents(request_state *q, vel_key *keys) {
+static vel_status append_documents(request_state *q, vel_view *view, vel_key *keys) {
     uint32_t count = q->request.count;
     size_t offsets = q->out->size;
     read_counts counts = {0};
@@ -148,8 +150,8 @@ static vel_status append_documents(request_state *q, vel_key *keys) {
     q->out->size += 4 * (size_t)count;
     for (uint32_t i = 0; i < count && !status; i += READ_GROUP) {
         uint32_t group = count - i < READ_GROUP ? count - i : READ_GROUP;
-        status = engine_read_many(q->a->engine, q->collection, keys + i, group, q->mode, q->out,
-                                  &counts, q->error);
+        status = view_read_many(q->a->engine, q->collection, view, keys + i, group, q->mode,
+                                ADMIT_ALL, q->out, &counts, q->error);
         if (!status && q->out->size - offsets > MESSAGE_SIZE_MAX)
             status = vel_fail(q->error, VEL_E_TOO_LARGE, 0, NULL, 0,
                               "the requested documents exceed 1 GiB. Request fewer at a time");
@@ -162,6 +164,22 @@ static vel_status append_documents(request_state *q, vel_key *keys) {
     return VEL_OK;
 }
 
+/* append_documents of one state. */
+static vel_status append_isolated(request_state *q, vel_key *keys) {
+    vel_engine *e = q->a->engine;
+    size_t before = q->out->size;
+    lookup_start start = lookups_begin(e, q->collection);
+    vel_status status = append_documents(q, NULL, keys);
+    if (status || q->request.count < 2 || lookups_saw_one_state(e, q->collection, start))
+        return status;
+    vel_view *view;
+    if ((status = view_open(e, q->collection, q->mode, &view))) return status;
+    q->out->size = before;
+    status = append_documents(q, view, keys);
+    view_free(view);
+    return status;
+}
+
 static vel_status read_documents(request_state *q, size_t reply_at) {
     const fast_path_request *r = &q->request;
     vel_key stack[STACK_ITEMS], *keys = stack;
@@ -169,7 +187,7 @@ static vel_status read_documents(request_state *q, size_t reply_at) {
     if (r->names_size) return refuse(q, "unexpected field names");
     if (r->count > STACK_ITEMS && !(keys = malloc(r->count * sizeof *keys))) return VEL_E_NOMEM;
     vel_status status = read_ids(q, keys);
-    if (!status) status = append_documents(q, keys);
+    if (!status) status = append_isolated(q, keys);
     if (keys != stack) free(keys);
     return status ? status
                   : fast_path_end_reply(q->out, reply_at, &reply, q->collection->names, q->known);

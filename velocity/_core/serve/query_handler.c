@@ -52,6 +52,9 @@ static vel_status walk(execution *x, vel_sort *order) {
         size_t bytes = q->records.size + (order ? order->records.size + order->keys.size : 0);
         if (!status) status = check_bounds(x, q->keys_examined, bytes);
         if (!status && order) status = query_sort(q, order, &x->error);
+        if (status || query_is_isolated(q)) continue;
+        vel_view *view;
+        if (!(status = view_open(q->e, q->c, x->mode, &view))) query_isolate(q, view, order);
     }
     return status;
 }
@@ -108,8 +111,8 @@ static vel_status count(execution *x, vel_buffer *out) {
     if (x->bound.plan->counts_entries && x->bound.source_count &&
         !collection_is_due_now(e, x->collection)) {
         uint64_t entries;
-        vel_status status =
-            query_entries_count(e, x->collection, x->bound.sources, x->mode, &entries, &x->error);
+        vel_status status = query_entries_count(e, x->collection, NULL, x->bound.sources, x->mode,
+                                                &entries, &x->error);
         if (status != VEL_MISMATCH) return status ? status : query_reply_count(out, entries);
     }
     vel_status status = search(x);
@@ -223,15 +226,12 @@ static vel_status execute(execution *x, const vel_statement *statement, vel_buff
     error_begin(&x->error);
     bound_plan_open(&x->bound);
     query_clear(&x->query);
-    uint64_t replacements = collection_replacements(c);
     vel_status status = bind_plan(x, statement);
     if (!status) status = check_bounds(x, 0, 0);
     if (!status)
         status = query_call_writes(call)     ? claim(x, out, result)
                  : call->verb == QUERY_COUNT ? count(x, out)
                                              : find(x, statement->projection, out);
-    if (!status && !query_call_writes(call) && collection_replaced_since(c, replacements))
-        status = VEL_MISMATCH;
     query_close(&x->query);
     bound_plan_close(&x->bound);
     filter_close(&x->filter);

@@ -5,9 +5,11 @@
 #include "db/block.h"
 #include "db/catalog.h"
 #include "db/column_memory.h"
+#include "db/publication.h"
 #include "index/index.h"
 #include "keydir/expiries.h"
 #include "keydir/prune.h"
+#include "snapshot/retention.h"
 #include "write/cache_mode.h"
 #include "write/commit.h"
 #include "write/defragment.h"
@@ -300,7 +302,14 @@ static void prefetch_published(const vel_engine *e, const vel_write *w, const wr
     if (p->old.ref) __builtin_prefetch(slab_at(&e->slab, p->old.ref));
 }
 
-VEL_INLINE void publish(batch *b, size_t count) {
+/* The `outcome` of a vel_overlay, whose context is the plans. */
+static uint64_t planned_outcome(const void *context, size_t i) {
+    const write_plan *plans = context, *p = &plans[i];
+    while (!p->writes && p->previous) p = &plans[p->previous - 1];
+    return !p->writes ? OVERLAY_UNWRITTEN : p->deletes ? 0 : p->ref;
+}
+
+VEL_INLINE void publish_operations(batch *b, size_t count) {
     vel_engine *e = b->e;
     epoch_group replaced;
     replaced.count = 0;
@@ -316,6 +325,7 @@ VEL_INLINE void publish(batch *b, size_t count) {
         }
         if (!p->writes) { p->ref = old.ref; continue; }
         uint64_t hash = b->writes[i].hash;
+        if (retention_is_on(c)) plan_retain(e, &b->writes[i], p);
         index_undo *indexes = NULL;
         if (vel_unlikely(b->indexed)) indexes = index_publish(e, i);
         vel_published with = {p->ref, p->record.size, p->record.expiry};
@@ -329,6 +339,7 @@ VEL_INLINE void publish(batch *b, size_t count) {
         if (!p->deletes || old.ref) changed_ids_record(&e->changed_ids, &b->writes[i]);
         ids_publish(&b->writes[i], p, old.ref != 0);
         if (p->record.modified > e->stamps.last) e->stamps.last = p->record.modified;
+        stamp_note(&e->stamps, p->record.modified);
         if (e->options.sync_writes)
             e->undo[e->undo_count++] =
                 (vel_undo){c, hash, e->log.seq, p->address, old.ref, old.size,
@@ -338,6 +349,17 @@ VEL_INLINE void publish(batch *b, size_t count) {
         else if (old.ref) epoch_group_add(&replaced, &e->limbo, &e->slab, old.ref);
     }
     if (count > 1) epoch_retire_group(&e->limbo, &e->slab, &replaced);
+}
+
+VEL_INLINE void publish(batch *b, size_t count, const batch_index *index) {
+    const vel_overlay overlay = {index, count, planned_outcome, b->plans};
+    bool is_one = count == 1 || b->op_count == 1;
+    for (size_t i = 0; i < count; i++)
+        if (count == 1 || b->plans[i].writes) batch_seq_begin(b->e, b->writes[i].collection);
+    publication_begin(b->e, is_one ? NULL : &overlay);
+    publish_operations(b, count);
+    publication_end(b->e, !is_one);
+    if (retention_uses_memory(b->e)) retention_enforce(b->e);
 }
 
 /* Whether the batch only deletes. Such a batch helps to free a full disk. */
@@ -365,9 +387,9 @@ VEL_INLINE bool writes_to_queue(const vel_write *writes, const write_plan *plans
 }
 
 VEL_INLINE vel_status apply_locked(vel_engine *e, vel_write *writes, write_plan *plans,
-                                   size_t count, int64_t now, int flags, int headroom,
-                                   vel_outcome *outcome, vel_error *error) {
-    vel_status status = plan_batch(e, writes, plans, count, now, flags, outcome, error);
+                                   size_t count, batch_index *index, int64_t now, int flags,
+                                   int headroom, vel_outcome *outcome, vel_error *error) {
+    vel_status status = plan_batch(e, writes, plans, count, index, now, flags, outcome, error);
     if (status) return status;
     bool writes_any = false;
     for (size_t i = 0; i < count && !writes_any; i++) writes_any = plans[i].writes;
@@ -397,7 +419,7 @@ VEL_INLINE vel_status apply_locked(vel_engine *e, vel_write *writes, write_plan 
     }
     if (!status) {
         if (frame) log_end(&e->log, b.frame_size);
-        publish(&b, count);
+        publish(&b, count, index);
         outcome->seq = frame ? e->log.seq : 0;
         if (!frame) atomic_set_release(&e->log.seq, e->log.seq + 1);
         if (vel_unlikely(e->ring.data)) fill_ring(&b, count);
@@ -473,13 +495,14 @@ VEL_INLINE vel_status apply_chosen(vel_engine *e, vel_write *writes, size_t coun
         }
         /* Inlined twice: most batches have one operation, and that version has no loops. */
         if (!status && count == 1) {
-            status = apply_locked(e, writes, plans, 1, now, flags, retry.headroom, outcome, error);
-        } else if (!status) {
-            bool replaces = count && atomic_get_relaxed(&writes->collection->replacers);
-            if (replaces) seqlock_begin(&writes->collection->replacements);
             status =
-                apply_locked(e, writes, plans, count, now, flags, retry.headroom, outcome, error);
-            if (replaces) seqlock_end(&writes->collection->replacements);
+                apply_locked(e, writes, plans, 1, NULL, now, flags, retry.headroom, outcome, error);
+        } else if (!status) {
+            batch_index index;
+            if (!(status = batch_index_open(&index, writes, count)))
+                status = apply_locked(e, writes, plans, count, &index, now, flags, retry.headroom,
+                                      outcome, error);
+            batch_index_close(&index);
         }
         if (vel_unlikely(status)) {
             retry.rebuilt = e->keyspaces.rebuilt_at != rebuilt_at;

@@ -7,14 +7,13 @@
 #include "index/index.h"
 #include "keydir/partition.h"
 #include "keydir/read.h"
+#include "snapshot/retention.h"
 #include "value/checksum.h"
 #include "value/edit.h"
 #include "value/unknown_tags.h"
 #include "write/ids.h"
 
 #define PREFETCH_GROUP 4u  /* operations whose slots, then records, are prefetched together */
-#define STACK_SLOTS 256u
-#define LINEAR_MAX 8  /* batches up to this size find earlier operations by linear search */
 
 /* Whether an operation has brought the record of the cold block at which a probe has stopped. */
 static bool is_known(const vel_write *w, table_probe rest) {
@@ -65,72 +64,6 @@ vel_status engine_find(vel_engine *e, vel_collection *c, uint64_t hash, const ui
     return find(e, c, hash, id, id_size, NULL, nonblock, out, error);
 }
 
-/* --- earlier operations of the batch on the same id ------------------------------------------- */
-
-/* A hash table. A slot has the top 32 bits of a hash, and the index + 1 of an operation. */
-typedef struct { uint64_t *slots; uint32_t mask; } batch_index;
-
-/* stack_slots: STACK_SLOTS slots on the caller's stack, enough for typical batches. */
-VEL_INLINE vel_status index_open(batch_index *x, size_t count, uint64_t *stack_slots) {
-    *x = (batch_index){0};
-    if (count <= LINEAR_MAX) return VEL_OK;
-    size_t capacity = 16;
-    while (capacity < 2 * count) capacity *= 2;
-    x->mask = (uint32_t)(capacity - 1);
-    if (capacity > STACK_SLOTS) {
-        x->slots = calloc(capacity, sizeof *x->slots);
-        return x->slots ? VEL_OK : VEL_E_NOMEM;
-    }
-    x->slots = memset(stack_slots, 0, capacity * sizeof *stack_slots);
-    return VEL_OK;
-}
-
-VEL_INLINE uint32_t index_home(const batch_index *x, const vel_write *w) {
-    return (uint32_t)(w->hash ^ w->hash >> 32 ^ w->collection->id) & x->mask;
-}
-
-VEL_INLINE void index_prefetch(const batch_index *x, const vel_write *w) {
-    __builtin_prefetch(&x->slots[index_home(x, w)], 1);
-}
-
-/* How the earlier operations of the batch relate to an operation. */
-typedef struct {
-    uint32_t previous;  /* index + 1 of the last one on the same document; 0: none */
-    bool collision;     /* one is on another document with the same hash */
-} earlier;
-
-/* Compare operation j with a later one and update *found. Returns whether the document is the
- * same. */
-VEL_INLINE bool index_compare(const vel_write *writes, size_t j, const vel_write *w,
-                              earlier *found) {
-    const vel_write *other = &writes[j];
-    if (other->hash != w->hash || other->collection != w->collection || !other->id_size)
-        return false;
-    bool same = other->id_size == w->id_size && memcmp(other->id, w->id, w->id_size) == 0;
-    if (same) found->previous = (uint32_t)j + 1;
-    else found->collision = true;
-    return same;
-}
-
-/* Look up the earlier operations that relate to operation i, and add i to the index. */
-static earlier index_add(batch_index *x, const vel_write *writes, size_t i) {
-    const vel_write *w = &writes[i];
-    earlier found = {0};
-    if (!x->slots) {
-        for (size_t j = 0; j < i; j++) index_compare(writes, j, w, &found);
-        return found;
-    }
-    uint64_t *own = NULL;
-    uint32_t at = index_home(x, w);
-    for (; x->slots[at]; at = (at + 1) & x->mask) {
-        uint64_t *slot = &x->slots[at];
-        if (*slot >> 32 == w->hash >> 32 && index_compare(writes, (uint32_t)*slot - 1, w, &found))
-            own = slot;
-    }
-    *(own ? own : &x->slots[at]) = w->hash >> 32 << 32 | (i + 1);
-    return found;
-}
-
 /* --- one operation ---------------------------------------------------------------------------- */
 
 /* The fields to write: the caller's, or a copy in scratch if the schema converts them. */
@@ -149,8 +82,7 @@ typedef struct {
     bool nonblock;
     vel_outcome *outcome;
     vel_error *error;
-    batch_index index;
-    bool collision;         /* of the current operation, as in `earlier` */
+    bool collision;         /* of the current operation, as in batch_match */
     given_fields merged;    /* fields that the current operation merges; size 0: not a merge */
 } planner;
 
@@ -162,7 +94,7 @@ VEL_INLINE void plan_begin(write_plan *p) {
     p->body_at = 0;
     p->ref = 0;
     p->old = (vel_published){0};
-    p->old_stamp = 0;
+    p->old_stamp = p->stored_stamp = 0;
     p->address = 0;
     p->previous = 0;
     p->was_written = p->writes = p->deletes = p->present = false;
@@ -188,6 +120,7 @@ VEL_INLINE vel_status load_current(planner *b, const vel_write *w, write_plan *p
     if (!found.record) p->body_at = found.scratch_at + (size_t)(p->record.body - record) + 1;
     p->present = !p->record.expiry || p->record.expiry > b->now;
     p->old = (vel_published){found.ref, p->record.size, p->record.expiry};
+    p->stored_stamp = p->record.modified;
     p->old_stamp = p->present ? p->record.modified : 0;
     return VEL_OK;
 }
@@ -519,19 +452,18 @@ static void prefetch_ahead(const vel_engine *e, const vel_write *writes, size_t 
     prefetch_records(e, writes, i + PREFETCH_GROUP, count);
 }
 
-VEL_INLINE vel_status plan_all(planner *b, size_t count, int flags) {
-    uint64_t stack_slots[STACK_SLOTS];
-    vel_status status = index_open(&b->index, count, stack_slots);
+VEL_INLINE vel_status plan_all(planner *b, batch_index *index, size_t count, int flags) {
+    vel_status status = VEL_OK;
     for (size_t i = 0; !status && i < count; i++) {
         plan_begin(&b->plans[i]);
         if (count > 1 && b->writes[i].kind != WRITE_UNCHANGED) {
-            earlier found = index_add(&b->index, b->writes, i);
-            b->plans[i].previous = found.previous;
+            batch_match found = batch_index_add(index, i);
+            b->plans[i].previous = found.last;
             b->collision = found.collision;
         }
         b->outcome->failed = i;
-        if (b->index.mask >= STACK_SLOTS && i + 2 * PREFETCH_GROUP < count)
-            index_prefetch(&b->index, &b->writes[i + 2 * PREFETCH_GROUP]);
+        if (count > 1 && batch_index_is_large(index) && i + 2 * PREFETCH_GROUP < count)
+            batch_index_prefetch(index, &b->writes[i + 2 * PREFETCH_GROUP]);
         if (count > 1) prefetch_ahead(b->e, b->writes, i, count);
         size_t scratch_size = b->e->scratch.size;
         status = plan_one(b, i, flags);
@@ -539,12 +471,12 @@ VEL_INLINE vel_status plan_all(planner *b, size_t count, int flags) {
         if (count > 1 && b->plans[i].deletes) b->e->scratch.size = scratch_size;
         if (count > 1 && flags & APPLY_SEQUENTIAL) b->stamp = ++b->now;
     }
-    if (b->index.mask >= STACK_SLOTS) free(b->index.slots);
     return status;
 }
 
 vel_status plan_batch(vel_engine *e, vel_write *writes, write_plan *plans, size_t count,
-                      int64_t now, int flags, vel_outcome *outcome, vel_error *error) {
+                      batch_index *index, int64_t now, int flags, vel_outcome *outcome,
+                      vel_error *error) {
     engine_requires_lock(e);
     /* A deterministic engine uses the replicated log's time unchanged for the whole batch. */
     bool deterministic = e->options.deterministic;
@@ -552,10 +484,10 @@ vel_status plan_batch(vel_engine *e, vel_write *writes, write_plan *plans, size_
     int64_t before = deterministic ? now : stamp_before(e, &e->stamps, now, step);
     planner b =
         {e,       writes, plans, now,   before, step, (flags & APPLY_NONBLOCK) != 0,
-         outcome, error,  {0},   false, {0}};
+         outcome, error,  false, {0}};
     e->scratch.size = 0;
     vel_assert(!e->index_batch->count);
-    return count == 1 ? plan_all(&b, 1, flags) : plan_all(&b, count, flags);
+    return count == 1 ? plan_all(&b, NULL, 1, flags) : plan_all(&b, index, count, flags);
 }
 
 bool plan_has_new_names(const vel_engine *e, const write_plan *p, const vel_collection *c) {
@@ -563,4 +495,10 @@ bool plan_has_new_names(const vel_engine *e, const write_plan *p, const vel_coll
     size_t where;
     const char *why;
     return body_validate(plan_body(e, p), p->record.body_size, c->names_logged, &where, &why) != 0;
+}
+
+void plan_retain(vel_engine *e, const vel_write *w, const write_plan *p) {
+    retained_change change = {.old = p->was_written ? 0 : p->old.ref, .old_stamp = p->stored_stamp,
+                              .new_stamp = p->deletes ? INT64_MAX : p->record.modified};
+    retention_add(e, w, change);
 }

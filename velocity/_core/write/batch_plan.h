@@ -5,6 +5,7 @@
 #ifndef VEL_BATCH_PLAN_H
 #define VEL_BATCH_PLAN_H
 
+#include "db/batch_index.h"
 #include "keydir/publish.h"
 #include "write/apply.h"
 
@@ -15,6 +16,7 @@ typedef struct write_plan {
     vel_ref ref;               /* its block once published; 0: deleted or absent */
     vel_published old;         /* the hash table's entry for this id before the batch */
     int64_t old_stamp;         /* its commit timestamp; 0 if absent or expired */
+    int64_t stored_stamp;      /* likewise, but also if it has expired */
     uint64_t address;          /* log address of the new record */
     uint32_t previous;         /* index + 1 of the previous operation on the same id; 0: none */
     bool was_written;          /* an earlier operation has written the id, not only checked it */
@@ -22,14 +24,18 @@ typedef struct write_plan {
     bool present;              /* the document exists after the operation */
 } write_plan;
 
-/* Check the preconditions and fill in `plans`. No document is changed. */
+/* Check the preconditions, and fill in `plans` and the open `index`, which one operation does
+ * not need. No document is changed. */
 vel_status plan_batch(vel_engine *e, vel_write *writes, write_plan *plans, size_t count,
-                      int64_t now, int flags, vel_outcome *outcome, vel_error *error);
+                      batch_index *index, int64_t now, int flags, vel_outcome *outcome,
+                      vel_error *error);
 VEL_INLINE const uint8_t *plan_body(const vel_engine *e, const write_plan *p) {
     return p->body_at ? e->scratch.data + p->body_at - 1 : p->record.body;
 }
 /* Whether a planned document uses field names that are not in the log yet. */
 bool plan_has_new_names(const vel_engine *e, const write_plan *p, const vel_collection *c);
+/* retention_add for an operation that writes. */
+void plan_retain(vel_engine *e, const vel_write *w, const write_plan *p) VEL_ONE_COPY;
 
 /* The current location of a document's record. */
 typedef struct {

@@ -3,6 +3,7 @@
 
 #include "db/wake.h"
 #include "log/space_policy.h"
+#include "snapshot/retention.h"
 
 #define FUTILE_PASSES_MAX 3  /* other writers may take the renewed allowance first */
 
@@ -40,6 +41,7 @@ bool disk_full_retry(vel_engine *e, int flags, disk_full_state *state, const vel
             background_request_pass(e, demand_of(state));
         return false;
     }
+    if (retention_free_disk(e)) return true;
     uint64_t free = file_system_free(e->directory->fd);
     pthread_mutex_lock(&e->commit_lock);
     bool is_hopeless = !state->borrows && !could_fit(e, state->size, free);

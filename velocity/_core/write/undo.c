@@ -1,17 +1,17 @@
 /* undo.c: see undo.h. */
 #include "write/undo.h"
 
-#include "db/batch_seq.h"
 #include "db/block.h"
 #include "db/engine.h"
+#include "db/publication.h"
 #include "index/index.h"
 #include "keydir/prune.h"
+#include "snapshot/snapshot.h"
 #include "write/ids.h"
 
 static void undo_one(vel_engine *e, const vel_undo *u) {
     vel_collection *c = u->collection;
     if (c->dropped) return;
-    batch_seq_begin(e, c);
     ids_close(c);
     index_multikey_restore(c);
     vel_published old = {u->old_ref, u->old_size, u->old_expiry};
@@ -38,14 +38,17 @@ void engine_undo(vel_engine *e) {
     engine_requires_lock(e);
     uint64_t durable = atomic_get_acquire(&e->log.durable_seq);
     engine_undo_trim(e);
+    if (!e->undo_count) return;
+    publication_begin_all(e);
+    snapshots_revoke_all(e, REVOKED_ROLLBACK);
     /* The rollback may write to unloaded ranges. */
-    if (e->undo_count && engine_uses_memtables(e)) atomic_set_relaxed(&e->keyspaces.read, true);
+    if (engine_uses_memtables(e)) atomic_set_relaxed(&e->keyspaces.read, true);
     while (e->undo_count && e->undo[e->undo_count - 1].seq > durable) {
         vel_undo *u = &e->undo[--e->undo_count];
         undo_one(e, u);
         free(u->indexes);
     }
-    batch_seq_end(e);
+    publication_end(e, true);
     vel_assert(!e->undo_count);
 }
 

@@ -10,7 +10,7 @@ Compiled pipelines are cached by shape (_core/bindings/query/pipeline_shape.pxi)
 from __future__ import annotations
 
 from collections.abc import Callable, Generator, Iterable, Iterator, Mapping
-from contextlib import suppress
+from contextlib import AbstractContextManager, suppress
 from functools import partial
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, TypeVar, cast
@@ -59,10 +59,11 @@ class _Collections:
 
     def __init__(self, source: Collection) -> None:
         self.source, self.now = source, clock.now()  # of the current call
+        # While the call reads one state: its own handle, and the context of `source`.
+        self._isolated: tuple[Collection, AbstractContextManager[Collection]] | None = None
         self._source_is_native = self.has_native = source._native_types
         self._native_types: dict[str, bool] = {}  # of the other collections, when it was compiled
         self.programs: Programs = {}
-        self.has_output = False  # whether the pipeline ends with $out or $merge
         # The checks of the compiler, which each call repeats.
         self.checks: list[tuple[Callable[[_Collections, str], object], str]] = []
         # The open queries. Weak, because a nested pipeline can abandon one for each document.
@@ -82,13 +83,32 @@ class _Collections:
             self._streams = WeakSet()
         self._streams.add(stream)
 
+    def isolate(self, idles: bool) -> None:
+        """Read one state of all collections from now on. `idles` is as for `_one_state`."""
+        live = self.source
+        state = live._one_state(self._native_types, idles)
+        self.source = state.__enter__()
+        self._isolated = live, state
+        if self.source is not live:
+            self._found.clear()
+
+    def _end_isolation(self) -> None:
+        if self._isolated is not None:
+            (self.source, state), self._isolated = self._isolated, None
+            state.__exit__(None, None, None)
+        self._found.clear()
+
     def release(self) -> None:
         if self._streams is not None:
             for each in list(self._streams):  # a later stage failed, or stopped early
                 each.close()
             self._streams = None
-        self._found.clear()
+        self._end_isolation()
         del self.source
+
+    def target(self, name: str) -> Collection | None:
+        self._end_isolation()
+        return self.existing(name)
 
     def existing(self, name: str) -> Collection | None:
         if name not in self._found:
@@ -123,7 +143,6 @@ class _Collections:
 
     def check_output(self, name: str) -> None:
         self._check_output(name)
-        self.has_output = True
         self.checks.append((_Collections._check_output, name))
 
     def documents(self, name: str, stages: list[Stage]) -> Iterable[Fields]:
@@ -265,9 +284,8 @@ def aggregate(collection: Collection, pipeline: Any) -> list[Fields]:
     compiled = _acquire(collection, pipeline)
     try:
         compiled.input.is_lazy = False
-        if compiled.input.database.has_output:
-            return collection._repeatable(compiled.results)
-        return collection._between_replacements(collection._repeatable, compiled.results)
+        compiled.input.database.isolate(False)
+        return collection._repeatable(compiled.results)
     finally:
         compiled.release()
 
@@ -283,6 +301,7 @@ def stream(collection: Collection, pipeline: Any) -> Generator[Fields, None, Non
     compiled = _acquire(collection, pipeline, converted=True)
     try:
         compiled.input.is_lazy = True
+        compiled.input.database.isolate(True)
         yield from compiled.output()
     finally:
         compiled.release()

@@ -873,8 +873,8 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
             TypeError: `field` is not a string.
         """
         self._check_level(consistency, False)
-        read = partial(distinct.distinct, self, field, filter)
-        return self._between_replacements(self._repeatable, read)
+        with self._one_state() as view:
+            return view._repeatable(partial(distinct.distinct, view, field, filter))
 
     @intercepted
     def aggregate(

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Generator, Iterable, Mapping, Sequence, Set
+from contextlib import AbstractContextManager, nullcontext
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from velocity._core.document import Document
@@ -166,10 +167,12 @@ class QueryExecutor(Handle):
         call `read` again, so it must write nothing before they have ended."""
         return read()
 
-    def _between_replacements(self, read: Callable[..., T], /, *args: Any) -> T:
-        """Return read(*args), which must write nothing. A backend that can detect that it has
-        overlapped a `_replace_all` calls it again."""
-        return read(*args)
+    def _one_state(
+        self, others: Iterable[str] = (), idles: bool = False
+    ) -> AbstractContextManager[Collection]:
+        """Return a context with a handle whose reads all see one state, as do those of its
+        siblings `others`. `idles`: it may outlast the call. By default, the handle is this one."""
+        return nullcontext(cast("Collection", self))
 
     def _projector(
         self, fields: Any, filter: Mapping[str, Any]
@@ -208,10 +211,6 @@ class QueryExecutor(Handle):
 
     def _check_output(self, name: str) -> None:
         """Raise if $out and $merge may not write to that collection."""
-
-    def _replace_all(self, ops: Iterable[Op]) -> None:
-        """Apply the batch of an $out, whose first operation is on this collection."""
-        self._backend.apply(ops)
 
     def _push_down(self, input: PipelineInput, stages: list[Stage]) -> PushedDown | None:
         """Run the first stages of a pipeline, or return None to leave all of them to Python."""

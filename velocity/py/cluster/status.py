@@ -15,7 +15,8 @@ SUMMED = (
     "cache_hits", "cache_memory", "cache_misses", "column_memory", "compacted_bytes",
     "compactions", "disk_usage", "expired", "garbage_bytes", "index_memory",
     "indexes_building", "live_bytes", "memory_overhead", "memory_usage", "name_memory",
-    "record_memory", "segments", "table_memory", "writes",
+    "record_memory", "segments", "snapshot_disk", "snapshot_documents", "snapshot_memory",
+    "snapshots", "snapshots_revoked", "table_memory", "writes",
 )  # fmt: skip
 
 
@@ -27,6 +28,7 @@ def merged_stats(local: Engine, replicated: Iterable[Engine]) -> dict[str, Any]:
         for name in SUMMED:
             counters[name] = counters.get(name, 0) + extra.get(name, 0)
         counters["index_progress"] = min(counters["index_progress"], extra["index_progress"])
+        counters["snapshot_age"] = max(counters["snapshot_age"], extra["snapshot_age"])
         # The engine's own total includes internal documents, which change in the background.
         for name in engine.list_collections():
             if not is_internal(name):

@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
+from weakref import WeakValueDictionary
 
 from velocity._core.document import Document
 from velocity._core.engine import (
@@ -20,7 +21,7 @@ from velocity._core.engine import (
     validated_fields,
 )
 from velocity._core.errors import ConfigError
-from velocity.py.api.backend import Admin, Backend, Capabilities, DocumentScan, Op
+from velocity.py.api.backend import Admin, Backend, BackendSnapshot, Capabilities, DocumentScan, Op
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.handles import ProxyCollection
@@ -39,13 +40,14 @@ if TYPE_CHECKING:
     from velocity.py.api import dry_run
     from velocity.py.api.watch import MakeEvent, Watch
     from velocity.py.backup.create import BackupReport, Summary
-    from velocity.py.embedded import follower
+    from velocity.py.embedded import follower, snapshot
     from velocity.py.records.change_event import ChangeEvent
     from velocity.py.records.index_info import IndexDefinition, IndexInfo
     from velocity.py.schema.definition import Schema
 else:
     dry_run = Deferred(globals(), "velocity.py.api.dry_run")
     follower = Deferred(globals(), "velocity.py.embedded.follower")
+    snapshot = Deferred(globals(), "velocity.py.embedded.snapshot")
 
 
 class EmbeddedAdmin(Monitoring, Admin):
@@ -102,6 +104,8 @@ class EmbeddedBackend(Backend):
         self.engine = open_handle(config)
         self.engine.default = self.default = config.default
         self._config, self._collection_type = config, collection_type
+        # By number. Snapshots share the cached plans of these handles.
+        self.handles: WeakValueDictionary[int, EmbeddedCollection] = WeakValueDictionary()
         if config.slow_query is not None:
             count_calls(self.engine, config.slow_query)
         self.admin = EmbeddedAdmin(self.engine, config)
@@ -113,6 +117,7 @@ class EmbeddedBackend(Backend):
             reads_may_wait=self.engine.reads_may_wait,
             writes_may_wait=self.engine.writes_may_wait,
             native_types=True,
+            snapshots=True,
         )
 
     def __str__(self) -> str:
@@ -164,6 +169,8 @@ class EmbeddedBackend(Backend):
         handle = self._collection_type(self.engine, name)
         handle._backend = self
         evolve.make_ready(handle)
+        if self.handles.setdefault(handle._number, handle).name != name:
+            self.handles[handle._number] = handle
         return handle
 
     def create_collection(
@@ -279,6 +286,11 @@ class EmbeddedBackend(Backend):
 
     def change_count(self, collection: Collection) -> int:
         return direct(collection).change_count
+
+    def snapshot(self) -> BackendSnapshot:
+        opened = snapshot.EmbeddedSnapshot(self.engine)
+        opened.backend = self
+        return opened
 
     def lock_collections(
         self, collections: Sequence[Collection], seconds: float | None = None

@@ -7,7 +7,7 @@ frequent calls run in C without a Python frame. Everything else is inherited fro
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
-from contextlib import closing
+from contextlib import AbstractContextManager, closing
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from velocity._core.document import Document
@@ -29,10 +29,11 @@ if TYPE_CHECKING:
     from velocity.py.api.columns import ColumnSource
     from velocity.py.api.queue.store import JobStore
     from velocity.py.api.watch import MakeEvent
-    from velocity.py.embedded import update_pipelines
+    from velocity.py.embedded import snapshot, update_pipelines
     from velocity.py.embedded.backend import EmbeddedBackend
     from velocity.py.records.search_hit import SearchHit
 else:
+    snapshot = Deferred(globals(), "velocity.py.embedded.snapshot")
     update_pipelines = Deferred(globals(), "velocity.py.embedded.update_pipelines")
 
 T = TypeVar("T")
@@ -44,7 +45,7 @@ _SIBLINGS_MAX = 16  # handles that one handle keeps for its pipelines
 class EmbeddedCollection(MatchWriter, EmbeddedQueries, Collection):  # type: ignore[misc]
     """A collection of an engine in this process."""
 
-    __slots__ = ("_backend", "_bindings", "_sampler", "_siblings")
+    __slots__ = ("__weakref__", "_backend", "_bindings", "_sampler", "_siblings")
     _backend: EmbeddedBackend
     _siblings: dict[str, EmbeddedCollection]  # set on first use
 
@@ -99,6 +100,11 @@ class EmbeddedCollection(MatchWriter, EmbeddedQueries, Collection):  # type: ign
             return kept
         self._siblings = {**siblings, name: found} if len(siblings) < _SIBLINGS_MAX else {}
         return found
+
+    def _one_state(
+        self, others: Iterable[str] = (), idles: bool = False
+    ) -> AbstractContextManager[Collection]:
+        return snapshot.one_state(self, others, idles)
 
     def _project(self, document: Document, project: Project) -> Document:
         return self._with_fields(document, project(document))

@@ -27,7 +27,8 @@ def distinct_values(
     if not filter:
         for each in collection._current_indexes()[1]:
             if each.fields[0] == (path, 1) and each.where is None and type(each.index) is Index:
-                if (groups := _skipped(each.index, path.split("."))) is not None:
+                groups = _skipped(each.index, path.split("."))
+                if groups is not None and collection._sees_index(each.index):
                     return groups
                 break
     return _scanned(collection, path, filter) if collection._prefers_scan(filter) else None

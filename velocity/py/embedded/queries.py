@@ -91,7 +91,7 @@ class EmbeddedQueries(QueryBase):
                 self._cache(plan, planner, filter, sort, order, entries, skip, limit)
             return found
 
-        return self._between_replacements(lambda: self._with_planner(run))
+        return self._with_planner(run)
 
     def _execute(
         self,
@@ -127,7 +127,11 @@ class EmbeddedQueries(QueryBase):
         names: Set[str] | None = None,
     ) -> Generator[Document, None, None]:
         documents = self._find_short(filter, order or None, skip, limit)
-        yield from self._planned(filter, order, skip, limit) if documents is None else documents
+        if documents is not None:
+            yield from documents
+            return
+        with cast("EmbeddedCollection", self)._one_state(idles=call == "cursor") as view:
+            yield from cast(EmbeddedQueries, view)._planned(filter, order, skip, limit)
 
     def _planned(
         self, filter: Mapping[str, Any], order: Sort, skip: int, limit: int | None

@@ -13,7 +13,7 @@ from contextlib import suppress
 from datetime import datetime, timedelta, timezone
 from typing import TYPE_CHECKING
 
-from velocity._core.engine import Engine, check_memory
+from velocity._core.engine import Engine, check_memory, snapshot_statistics, snapshots_near_limit
 from velocity._core.errors import DatabaseClosedError, MemoryLimitError
 from velocity._core.interrupts import reraise_interrupt
 from velocity._core.loggers import logger
@@ -27,6 +27,7 @@ if TYPE_CHECKING:
 
 DISK_PART, DISK_BYTES = 20, 4 << 30  # nearly full: below both 1/20 and 4 GiB free
 MEMORY_FULL = 0.9  # of a cgroup's limit
+SNAPSHOT_AGE = 3600.0  # seconds
 LAG = 10.0  # seconds
 CLOCK = timedelta(minutes=1)
 CLOCK_SET = 3600.0  # seconds for which a clock change is reported
@@ -147,6 +148,29 @@ def lag_alert(seconds: float) -> str | None:
         f"warning: this read-only process is {seconds:.0f} seconds behind the owner. The owner is "
         "unresponsive, or this process is not getting enough CPU time"
     )
+
+
+def snapshots_check(engines: Iterable[Engine]) -> str:
+    """Describe the oldest snapshot. Warn if documents are retained for long, or near the limit."""
+    figures, is_near_limit = [], False
+    for engine in engines:
+        with suppress(DatabaseClosedError):  # a replica that is being replaced
+            figures.append(snapshot_statistics(engine))
+            is_near_limit |= snapshots_near_limit(engine)
+    count, documents, memory, disk = (
+        sum(each[name] for each in figures)
+        for name in ("snapshots", "snapshot_documents", "snapshot_memory", "snapshot_disk")
+    )
+    if not count:
+        return "ok"
+    age = max(each["snapshot_age"] for each in figures)
+    text = (
+        f"{count} open, the oldest for {age:.0f} s. Retained documents: {documents:,}, "
+        f"in {memory / 1e6:.1f} MB of memory and {disk / 1e6:.1f} MB of files"
+    )
+    if is_near_limit or (documents and age > SNAPSHOT_AGE):
+        return f"warning: {text}. Close the snapshots and cursors that are not in use"
+    return f"ok: {text}"
 
 
 def members_alert(lags: Mapping[str, float], dead: Mapping[str, str]) -> str | None:

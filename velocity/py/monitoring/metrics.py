@@ -40,6 +40,10 @@ GAUGES = {
         "diverged",
         "1 if this node's replica differs from the cluster's and is not served, else 0.",
     ),
+    "snapshots": ("snapshots", "Number of open snapshots, including those of cursors."),
+    "snapshot_age_seconds": ("snapshot_age", "Age of the oldest open snapshot in seconds."),
+    "snapshot_documents": ("snapshot_documents", "Replaced documents that snapshots retain."),
+    "snapshot_disk_bytes": ("snapshot_disk", "Size of the files that only snapshots need."),
     "clients": ("clients", "Number of client connections."),
     "uptime_seconds": ("uptime", "Seconds since the database was opened."),
 }
@@ -50,8 +54,9 @@ COUNTERS = {
     "expired": ("expired", "Documents removed because their TTL expired."),
     "compactions": ("compactions", "Completed compactions."),
     "compacted_bytes": ("compacted_bytes", "Bytes reclaimed by compaction."),
+    "snapshots_revoked": ("snapshots_revoked", "Snapshots revoked in favor of writes."),
 }
-MEMORY = ("record", "table", "index", "name", "cache", "column")
+MEMORY = ("record", "table", "index", "name", "cache", "column", "snapshot")
 
 
 class Metrics:

@@ -21,6 +21,7 @@ from velocity.py.monitoring.alerts import (
     lag_alert,
     log_changes,
     memory_limit_alert,
+    snapshots_check,
 )
 from velocity.py.monitoring.call_stats import SLOW_KEPT, calls_of
 from velocity.py.runtime.sequence_base import sequence_base
@@ -100,6 +101,7 @@ class Monitoring:
         now = datetime.now(timezone.utc)
         alerts = {"clock": clock_alert(checks["clock"], now) or self._clock.alert()}
         alerts["memory"] = memory_limit_alert()
+        alerts["snapshots"] = snapshots_check(self.engines())
         directory = getattr(self._engine.root, "data_dir", None) or self._config.data_dir
         if directory is not None:
             alerts["disk"] = disk_alert(os.fspath(directory))

@@ -35,9 +35,9 @@ cdef class _Held:
             slab_release(self.mapping)
 
 
-cdef vel_status read_blocks(vel_engine *e, vel_collection *c, vel_key *keys, size_t count,
-                            call_mode mode, read_admission admission, vel_buffer *blocks,
-                            vel_error *error) noexcept nogil:
+cdef vel_status read_blocks(vel_engine *e, vel_collection *c, vel_view *view, vel_key *keys,
+                            size_t count, call_mode mode, read_admission admission,
+                            vel_buffer *blocks, vel_error *error) noexcept nogil:
     """Read records into blocks of READ_TOGETHER each. A block to be shared is exactly sized."""
     cdef uint8_t stack[ARENA_STACK_BYTES]
     cdef vel_buffer arena
@@ -47,8 +47,7 @@ cdef vel_status read_blocks(vel_engine *e, vel_collection *c, vel_key *keys, siz
     buffer_borrow(&arena, stack, sizeof(stack))
     for i in range(0, count, READ_TOGETHER):
         arena.size, step = 0, min(count - i, <size_t>READ_TOGETHER)
-        status = engine_read_admitting(e, c, keys + i, step, mode, admission, &arena, &counts,
-                                       error)
+        status = view_read_many(e, c, view, keys + i, step, mode, admission, &arena, &counts, error)
         buffer_free(&blocks[i // READ_TOGETHER])  # left by an attempt that hit a cold record
         if not status and arena.size > SHARED_MAX:
             blocks[i // READ_TOGETHER] = arena
@@ -77,10 +76,12 @@ class WouldBlock(BaseException):
 
 
 @cython.final
-cdef class _InlineOf:
-    """Takes the place of the name in the constructor of an inline handle."""
+cdef class _HandleOf:
+    """Takes the place of the name in the constructor of an inline or a snapshot's handle."""
 
     cdef CollectionBase collection
+    cdef EngineSnapshot snapshot
+    cdef vel_view *view
 
 
 @cython.no_gc_clear
@@ -94,6 +95,10 @@ cdef class CollectionBase:
     # In an inline handle, which raises WouldBlock instead of waiting: the ordinary handle.
     cdef readonly CollectionBase _waiting
     cdef object _inline_default  # its replacement for the engine's `default`
+    # In a snapshot's handle: the snapshot, a handle of the live data, and what reads see.
+    cdef readonly EngineSnapshot _snapshot
+    cdef readonly CollectionBase _live
+    cdef vel_view *view
     cdef vel_engine *e
     cdef vel_collection *c
     cdef const char *_name  # the collection's when this handle was made; owned by the engine
@@ -103,11 +108,8 @@ cdef class CollectionBase:
     def __cinit__(self, Engine engine not None, name):
         cdef vel_status status
         cdef vel_collection *c = NULL
-        if type(name) is _InlineOf:
-            self._waiting = (<_InlineOf>name).collection
-            self._engine, self.e, self.c = engine, engine.e, self._waiting.c
-            self._name, self._number = self._waiting._name, self._waiting._number
-            collection_hold(self.c)
+        if type(name) is _HandleOf:
+            self._derive(engine, <_HandleOf>name)
             return
         encoded = name_bytes(name, COLLECTION_NAME_MAX)
         engine._check()
@@ -129,6 +131,18 @@ cdef class CollectionBase:
         self.c = c
         self._number = collection_number(c, self._name)
 
+    @cython.final
+    cdef void _derive(self, Engine engine, _HandleOf of) noexcept:
+        self._engine, self.e, self.c = engine, engine.e, of.collection.c
+        self._name, self._number = of.collection._name, of.collection._number
+        collection_hold(self.c)
+        if of.snapshot is None:
+            self._waiting = of.collection
+        else:
+            self._snapshot, self._live, self.view = of.snapshot, of.collection, of.view
+            if self._is_explicit():
+                self._name = self.view.name
+
     def __dealloc__(self):
         cdef int stripe
         for stripe in range(THREAD_STRIPES):
@@ -144,6 +158,8 @@ cdef class CollectionBase:
 
     @cython.final
     cdef object _hold_new(self, uint32_t stripe):
+        if self.view != NULL:
+            return self._live._hold()
         cdef _Hold hold = _Hold.__new__(_Hold)
         hold.engine = self._engine.root
         hold.c = self.c
@@ -183,8 +199,30 @@ cdef class CollectionBase:
     cdef inline bint _is_gone(self) noexcept:
         return collection_gone(self.c, self._name)
 
+    @cython.final
+    cdef inline bint _is_explicit(self) noexcept:
+        """Whether the handle is that of an explicit snapshot, which a rename does not affect."""
+        return self.view != NULL and not self.view.snapshot.flags & SNAPSHOT_IMPLICIT
+
+    @cython.final
+    cdef vel_view *_open_view(self) except NULL:
+        """Return the handle's view, or a new one for this call. Pass it to `_close_view`."""
+        if self.view != NULL:
+            return self.view
+        return open_snapshot(self.e, &self.c, 1, SNAPSHOT_IMPLICIT | SNAPSHOT_BRIEF,
+                             self._declines_waits()).views
+
+    @cython.final
+    cdef void _close_view(self, vel_view *view) noexcept:
+        if view != NULL and view != self.view:
+            close_snapshot(view.snapshot)
+            snapshot_free(view.snapshot)
+
     @property
     def change_count(self):
+        if self.view != NULL:
+            self._check()
+            return self.view.change_count
         return self._moved.change_count if has_moved(self) else collection_changes(self.c)
 
     @property
@@ -209,7 +247,11 @@ cdef class CollectionBase:
         self._engine._check(write)
         if engine_is_superseded(self.e):
             raise_status(self.e, VEL_E_LOCKED, NULL)
+        if self.view != NULL:
+            check_snapshot(self.view.snapshot)
         if self._is_gone():
+            if self._is_explicit():
+                return raise_view_gone(self.view) if view_is_gone(self.view) else 0
             wait_for_catalog(self._engine.root)
             raise_gone(self.c, self._name)
         return 0
@@ -251,6 +293,8 @@ cdef class CollectionBase:
         cdef vel_status status
         cdef int64_t start = calls_start(self.e.calls, CALL_GET)
         yield_gil()
+        if self.view != NULL:
+            return self._read_in_view(bytes, id_size, default)
         if self._engine._limits & (HANDLE_CLOSED | LOCAL_OWNER) or self._may_be_renamed():
             self._check()
         status = engine_read(self.e, self.c, hash, bytes, id_size, buffer, sizeof(buffer), &size)
@@ -273,6 +317,29 @@ cdef class CollectionBase:
         if has_moved(self):
             return self._moved.get(id, default)
         return read_waiting(self, id, default, hash)
+
+    @cython.final
+    cdef object _read_in_view(self, const uint8_t *id, size_t id_size, object default):
+        cdef uint8_t stack[BODY_STACK_BYTES]
+        cdef vel_buffer arena
+        cdef vel_key key
+        cdef read_counts counts = read_counts(0, 0)
+        cdef list documents
+        key.id, key.id_size = id, <uint32_t>id_size
+        self._check_nowait(False)
+        buffer_borrow(&arena, stack, sizeof(stack))
+        try:
+            if view_read_many(self.e, self.c, self.view, &key, 1, MODE_ATTACHED, ADMIT_ALL, &arena,
+                              &counts, NULL):
+                documents = []
+                self._read_keys(self.view, &key, 1, ADMIT_ALL, True, True, documents)
+                return documents[0] if documents else default
+            engine_count_reads(self.e, &counts)
+            if not key.at:
+                return default
+            return document_new(self._live._hold(), self.c.names, arena.data + key.at - 1)
+        finally:
+            buffer_free(&arena)
 
     @cython.final
     cdef object _read_larger(self, const uint8_t *id, size_t id_size, uint64_t hash, size_t size,
@@ -361,6 +428,8 @@ cdef class CollectionBase:
             bytes = <const uint8_t *>id_bytes(id, &id_size)
         except SchemaError:
             return False
+        if self.view != NULL:
+            return self._read_in_view(bytes, id_size, None) is not None
         yield_gil()
         if self._engine._limits & (HANDLE_CLOSED | LOCAL_OWNER) or self._may_be_renamed():
             self._check()
@@ -376,8 +445,9 @@ cdef class CollectionBase:
         return self._read_slow(id, None, engine_hash(self.e, bytes, id_size)) is not None
 
     def get_many(self, ids, *, consistency=None):
-        cdef list id_list, documents = []
-        cdef size_t at
+        cdef list id_list, documents = None
+        cdef lookup_start before
+        cdef vel_view *view
         cdef int64_t start
         if has_moved(self):
             return self._moved.get_many(ids, consistency=consistency)
@@ -387,27 +457,40 @@ cdef class CollectionBase:
         id_list = list(ids if type(ids) is list else each(ids, "get", "ids"))
         self._check()
         start = clock_wall_ns() if self.e.calls != NULL else 0
-        for at in range(0, <size_t>len(id_list), READ_AT_ONCE):
-            self._read_many(id_list, at, documents)
+        if self.view == NULL and len(id_list) <= READ_AT_ONCE:
+            before = lookups_begin(self.e, self.c)
+            documents = self._read_many(NULL, id_list)
+            if len(id_list) > 1 and not lookups_saw_one_state(self.e, self.c, before):
+                documents = None
+        if documents is None:
+            view = self._open_view()
+            try:
+                documents = self._read_many(view, id_list)
+            finally:
+                self._close_view(view)
         if start:
             calls_add_write(self.e.calls, CALL_GET_MANY, start, True)
         return documents
 
     @cython.final
-    cdef int _read_many(self, list ids, size_t at, list documents) except -1:
-        """Append the documents of up to READ_AT_ONCE ids, starting at index `at`."""
+    cdef list _read_many(self, vel_view *view, list ids):
         cdef vel_key keys[READ_AT_ONCE]
         cdef Py_ssize_t id_size
-        cdef size_t i, count = min(<size_t>len(ids) - at, <size_t>READ_AT_ONCE)
-        yield_gil()
-        for i in range(count):
-            keys[i].id = <const uint8_t *>id_bytes(ids[at + i], &id_size)
-            keys[i].id_size = <uint32_t>id_size
-        return self._read_keys(keys, count, ADMIT_ALL, False, True, documents)
+        cdef size_t at, i, count
+        cdef list documents = []
+        for at in range(0, <size_t>len(ids), READ_AT_ONCE):
+            count = min(<size_t>len(ids) - at, <size_t>READ_AT_ONCE)
+            yield_gil()
+            for i in range(count):
+                keys[i].id = <const uint8_t *>id_bytes(ids[at + i], &id_size)
+                keys[i].id_size = <uint32_t>id_size
+            self._read_keys(view, keys, count, ADMIT_ALL, False, True, documents)
+        return documents
 
     @cython.final
-    cdef bint _read_keys(self, vel_key *keys, size_t count, read_admission admission,
-                         bint skip_missing, bint wait, list documents) except -1:
+    cdef bint _read_keys(self, vel_view *view, vel_key *keys, size_t count,
+                         read_admission admission, bint skip_missing, bint wait,
+                         list documents) except -1:
         """Append the documents of up to READ_AT_ONCE keys; a missing one is None, unless skipped.
         Without `wait`, read nothing and return False if the read would block.
         """
@@ -419,8 +502,8 @@ cdef class CollectionBase:
         memset(blocks, 0, block_count * sizeof(blocks[0]))
         try:
             if count <= READ_ATTACHED_MAX:
-                status = read_blocks(self.e, self.c, keys, count, MODE_ATTACHED, admission, blocks,
-                                     &error)
+                status = read_blocks(self.e, self.c, view, keys, count, MODE_ATTACHED, admission,
+                                     blocks, &error)
             if status == VEL_BUSY and not wait:
                 return False
             if status == VEL_BUSY:
@@ -428,8 +511,8 @@ cdef class CollectionBase:
                 with nogil:
                     status = engine_enter(self.e)
                     if not status:
-                        status = read_blocks(self.e, self.c, keys, count, MODE_BLOCKING, admission,
-                                             blocks, &error)
+                        status = read_blocks(self.e, self.c, view, keys, count, MODE_BLOCKING,
+                                             admission, blocks, &error)
                         engine_leave(self.e)
                     gil_request()
                 gil_acquired()
@@ -463,17 +546,27 @@ cdef class CollectionBase:
         return 0
 
     def __len__(self):
-        return self._live_count()
-
-    @cython.final
-    cdef Py_ssize_t _live_count(self) except -1:
+        cdef uint64_t seen, count
+        cdef vel_view *view
+        cdef bint is_due
         if has_moved(self):
             return len(self._moved)
         self._check()
-        if collection_is_due_now(self.e, self.c) and self._reap(reap_steps_for_count(self.c)):
+        if self.view == NULL:
+            is_due = (collection_is_due_now(self.e, self.c)
+                      and self._reap(reap_steps_for_count(self.c)))
+        else:
+            is_due = view_is_due(self.view)
+        if is_due:
             self._before_waiting()
             return self._count_filter({})
-        return <Py_ssize_t>collection_count(self.c)
+        seen = collection_batch_seq(self.c)
+        count = collection_count(self.c)
+        if self.view != NULL or not batch_seq_validate(self.c, seen):
+            view = self._open_view()
+            count = view.documents
+            self._close_view(view)
+        return count
 
     def _ids(self):
         """Return the ids of all live documents, sorting them without the id tree."""
@@ -501,7 +594,13 @@ cdef class CollectionBase:
     @cython.final
     cdef bint _is_due(self) except -1:
         """Remove a few expired documents, then return whether more may remain."""
+        if self.view != NULL:
+            return view_is_due(self.view)
         return collection_is_due_now(self.e, self.c) and self._reap(reap_steps_for_read(self.c))
+
+    cpdef _reap_some(self):
+        """Call it before opening a view that may use cached columns, which have no expiry."""
+        self._is_due()
 
     @cython.final
     cdef bint _reap(self, uint64_t steps) except -1:
@@ -525,7 +624,7 @@ cdef class CollectionBase:
 
     def _filter(self, spec):
         """Compile a filter for this collection's documents. Raises QueryError."""
-        return filter_new(spec, self.c.names, self)
+        return filter_new(spec, self.c.names, self if self.view == NULL else self._live)
 
     def _count_filter(self, filter):
         """Count the documents that match a filter, which may already be compiled."""
@@ -547,6 +646,9 @@ cdef class CollectionBase:
         compiled.scan_begin(&s, self.c.names, skip, limit,
                             documents is not None or order != NULL)
         try:
+            if documents is None and order == NULL:
+                self._reap_some()
+            s.walk.view = self._open_view()
             while not s.walk.done:
                 watch_interrupts(collection_count(self.c))
                 with nogil:
@@ -573,6 +675,7 @@ cdef class CollectionBase:
             return s.count
         finally:
             scan_close(&s)
+            self._close_view(s.walk.view)
 
     # --- writes
 

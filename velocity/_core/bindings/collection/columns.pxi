@@ -174,6 +174,8 @@ cdef class ColumnsBase(CollectionBase):
             s.filter = &compiled.f
         try:
             self._open_columns(&s.columns, paths)
+            self._reap_some()
+            s.walk.view = self._open_view()
             while not s.walk.done:
                 watch_interrupts(collection_count(self.c))
                 with nogil:
@@ -186,6 +188,7 @@ cdef class ColumnsBase(CollectionBase):
                 self._decide_rows(&s)
             return self._take_columns(&s.columns, paths)
         finally:
+            self._close_view(s.walk.view)
             column_scan_close(&s)
 
     def _columns_of(self, paths, documents):

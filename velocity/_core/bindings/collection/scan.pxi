@@ -4,7 +4,7 @@
 # since the slice was read, each document is read again before it is yielded. If ids were added, the
 # rest of the slice is discarded and the scan resumes after the last id yielded. Each document is
 # therefore current when it is reached. Slices grow while no ids are added, and otherwise shrink to
-# the number of items that were yielded.
+# the number of items that were yielded. In a snapshot, a slice never needs to be read again.
 
 DEF SLICE_FIRST = 32           # small, so that the first item arrives early
 DEF SLICE_MAX = 256            # amortizes the call, yet needs little memory
@@ -91,13 +91,17 @@ cdef class Scan:
             if item is None:
                 continue
             document = <Document>item
-            if not engine_is_expired(self.collection.e, record_expiry(document._record)):
+            if not engine_is_expired_at(self.collection.e, record_expiry(document._record),
+                                        view_time(self.collection.view)):
                 return document.id if self.ids else document
         return None
 
     cdef bint _is_current(self, object item) except -1:
         """Return whether nothing has changed since the item was read."""
         cdef CollectionBase c = self.collection
+        if c.view != NULL:
+            c._check()
+            return True
         if collection_changes(c.c) != self.changes or c._is_gone():
             return False
         if collection_ids_added(c.c) != self.ids_added:  # counted after the change
@@ -164,14 +168,14 @@ cdef class Scan:
         range_begin(&r, low, high)
         memset(&arena, 0, sizeof(arena))
         try:
-            status = ids_read(c.e, c.c, &r, self.reverse, size, True, found, &count, &arena,
-                              &settled, &error)
+            status = view_ids_read(c.e, c.c, c.view, &r, self.reverse, size, True, found, &count,
+                                   &arena, &settled, &error)
             if status == VEL_BUSY and wait:
                 with nogil:
                     status = engine_enter(c.e)
                     if not status:
-                        status = ids_read(c.e, c.c, &r, self.reverse, size, False, found, &count,
-                                          &arena, &settled, &error)
+                        status = view_ids_read(c.e, c.c, c.view, &r, self.reverse, size, False,
+                                               found, &count, &arena, &settled, &error)
                         engine_leave(c.e)
             if status == VEL_BUSY:
                 return False
@@ -183,7 +187,7 @@ cdef class Scan:
             else:
                 for i in range(count):
                     keys[i].id, keys[i].id_size = arena.data + found[i].at, found[i].size
-                if not c._read_keys(keys, count, self.admission, True, wait, items):
+                if not c._read_keys(c.view, keys, count, self.admission, True, wait, items):
                     return False
             if self.buffered is not before:
                 return True  # another thread has read the slice

@@ -79,7 +79,7 @@ cdef class Engine:
         with nogil:
             reports_capture()
             if read_only:
-                status = follow_open(&options, hold_readers, &follower, &error)
+                status = follow_open(&options, &follower, &error)
             else:
                 status = engine_open(&options, &e, &error)
         self.e = e if follower == NULL else follow_engine(follower)
@@ -137,8 +137,6 @@ cdef class Engine:
             raise_status(self.e, VEL_E_CLOSED, NULL)
         if write and limits:
             raise_status(self.e, VEL_E_READ_ONLY, NULL)
-        if limits:  # read-only: see hold_readers
-            yield_gil()
         if limits & LOCAL_OWNER:
             follow_local_owner(self._root)
         return 0
@@ -428,6 +426,7 @@ cdef class Engine:
             "durable_sequence": s.durable_sequence, "writes": s.writes, "expired": s.expired,
             "compactions": s.compactions, "compacted_bytes": s.compacted_bytes,
             "indexes_building": s.indexes_building, "index_progress": s.index_progress,
+            **snapshot_statistics(self),
         }
 
     def health(self, bint probe=False):

@@ -68,6 +68,8 @@ cdef int raise_status(vel_engine *e, vel_status status, vel_error *error) except
         raise locked_error(f"{error_location(error)}{text_of(error.what)}", error.offset or None)
     if status == VEL_E_CLOSED:
         raise database_closed()
+    if status == VEL_E_REVOKED:
+        raise HistoryLostError(text_of(error.what), remedy="Open a new snapshot")
     if status == VEL_E_READ_ONLY and e != NULL and e.options.replica:
         raise ReadOnlyError("cannot write: only the Raft log changes the replica of a cluster node")
     if status == VEL_E_READ_ONLY:

@@ -4,9 +4,7 @@
 cdef extern from "follow/follow.h" nogil:
     ctypedef struct vel_follower:
         pass
-    ctypedef int (*follow_hold)(int held) noexcept nogil
-    vel_status follow_open(const vel_options *options, follow_hold hold, vel_follower **out,
-                           vel_error *error)
+    vel_status follow_open(const vel_options *options, vel_follower **out, vel_error *error)
     vel_engine *follow_engine(const vel_follower *f)
     vel_status c_follow_poll "follow_poll"(vel_follower *f, int64_t ns, vel_error *error)
     vel_status c_follow_run "follow_run"(vel_follower *f, int64_t ns)
@@ -23,27 +21,6 @@ DEF WAIT_MAX = 1e9  # seconds
 
 cdef str OWNER_UNRESPONSIVE = (
     "timed out waiting for the owner to sync its last writes. Check that process and the disk")
-
-
-cdef extern from "Python.h" nogil:
-    ctypedef int PyGILState_STATE
-    PyGILState_STATE PyGILState_Ensure()
-    void PyGILState_Release(PyGILState_STATE state)
-
-
-cdef extern from "python/gil.h" nogil:
-    void gil_block_calls()
-    void gil_unblock_calls()
-
-
-cdef int hold_readers(int held) noexcept nogil:
-    """A follow_hold callback. Excludes readers by taking the GIL, which every read requires."""
-    if held < 0:
-        gil_block_calls()
-        return PyGILState_Ensure()
-    gil_unblock_calls()
-    PyGILState_Release(<PyGILState_STATE>held)
-    return -1
 
 
 cdef dict follower_health(Engine root):

@@ -254,6 +254,8 @@ cdef class Evaluator:
         memset(&s, 0, sizeof(s))
         s.pipeline = &self.p
         s.filter = NULL if filter is None else &filter.f
+        c._reap_some()
+        s.walk.view = c._open_view()
         try:
             while not s.walk.done:
                 watch_interrupts(WATCHED_MIN if self.p.expands else collection_count(c.c))
@@ -272,14 +274,16 @@ cdef class Evaluator:
                     declined = []
                     document_new_many(self.owner, self.names, &s.declined, declined)
                     decline(declined)
-                self.add_postponed(&s.postponed, filter, decline)
+                self.add_postponed(s.walk.view, &s.postponed, filter, decline)
             self.from_columns = s.from_columns
         finally:
             walk_close(&s.walk)
+            c._close_view(s.walk.view)
             buffer_free(&s.declined)
             buffer_free(&s.postponed)
 
-    cdef int add_postponed(self, vel_buffer *headers, Filter filter, decline) except -1:
+    cdef int add_postponed(self, vel_view *view, vel_buffer *headers, Filter filter,
+                           decline) except -1:
         """Read documents again, and group those that match. Empties the buffer."""
         cdef Document document
         cdef size_t at = 0, size = 0, taken = 0
@@ -290,7 +294,7 @@ cdef class Evaluator:
             header = headers.data + at
             at += vel_align8(record_size(header))
             id = PyUnicode_DecodeUTF8(<const char *>record_id(header), record_id_size(header), NULL)
-            document = self.collection._read(id, None)
+            document = self.collection._read_many(view, [id])[0]
             if document is not None and (filter is None
                                          or record_matches(document._record, filter)):
                 batch.append(document)

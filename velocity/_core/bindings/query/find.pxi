@@ -23,12 +23,17 @@ cdef class QueryBase(QueryExecutor):
 
     def __cinit__(self, engine, name):
         # Never reassigned: on free-threaded builds, other threads may be reading them.
-        self._shapes, self._selections, self._usable = {}, {}, {}
-        self._passed_operands = set()
+        cdef QueryBase live = <QueryBase>self._live
+        if live is None:
+            self._shapes, self._selections, self._usable = {}, {}, {}
+            self._passed_operands = set()
+        else:
+            self._shapes, self._selections = live._shapes, live._selections
+            self._passed_operands = live._passed_operands
 
     def _inline_handle(self, kind, default):
         """Return an inline handle of class `kind`, which converts foreign values with `default`."""
-        cdef _InlineOf of = _InlineOf.__new__(_InlineOf)
+        cdef _HandleOf of = _HandleOf.__new__(_HandleOf)
         of.collection = self
         cdef QueryBase handle = kind.__new__(kind, self._engine, of)
         handle._shapes, handle._inline_default = self._shapes, default
@@ -68,47 +73,6 @@ cdef class QueryBase(QueryExecutor):
     def _evicts(self):
         """Whether documents are deleted when the cache is full."""
         return bool(engine_is_cache(self.e))
-
-    def _replace_all(self, ops):
-        collection_add_replacers(self.c, 1)
-        try:
-            self._backend.apply(ops)
-        finally:
-            collection_add_replacers(self.c, -1)
-
-    def _between_replacements(self, read, /, *args):
-        cdef uint64_t seen = self._await_replacement()
-        result = read(*args)
-        if not collection_replaced_since(self.c, seen):
-            return result
-        with self._attempts("the query") as attempts:
-            while attempts.begin():
-                result = None  # it may be large
-                seen = self._await_replacement()
-                result = read(*args)
-                if not collection_replaced_since(self.c, seen):
-                    return result
-
-    @cython.final
-    cdef uint64_t _await_replacement(self) except? 1:
-        """Return collection_replacements at a time when none is being applied."""
-        cdef uint64_t seen = collection_replacements(self.c)
-        if seen % 2:
-            self._check()
-            self._before_waiting()
-            before_commit_wait()
-            with nogil:
-                commit_lock_take(self.e)
-                seen = collection_replacements(self.c)
-                commit_lock_give(self.e)
-        return seen
-
-    def __len__(self):
-        cdef uint64_t seen = collection_replacements(self.c)
-        cdef Py_ssize_t count = self._live_count()
-        if collection_replaced_since(self.c, seen) and not has_moved(self):
-            return self._between_replacements(CollectionBase.__len__, self)
-        return count
 
     def _index_version(self):
         """Return a counter that changes whenever an index is created or dropped."""
@@ -195,11 +159,9 @@ cdef class QueryBase(QueryExecutor):
     cdef list _find_cached_list(self, object filter, object sort, uint64_t limit, uint64_t skip,
                                 bint short=False):
         """Return the query's documents after `skip`, or None if it has no cached plan or, with
-        `short`, would read more than a few. Like the other cached paths, it leaves a query that
-        overlaps a `_replace_all` to the general path.
+        `short`, would read more than a few.
         """
         cdef bound_query a
-        cdef uint64_t seen = collection_replacements(self.c)
         if skip >= <uint64_t>COUNT_MAX or not limit or <uint64_t>COUNT_MAX <= limit < UINT64_MAX:
             return None
         bound_query_open(&a)
@@ -208,8 +170,7 @@ cdef class QueryBase(QueryExecutor):
             if cached is None or (short and not cached.plan.source_count):
                 return None
             a.q.byte_limit = SHORT_BYTES if short else 0
-            documents = self._run_bound(cached, <dict>filter, skip, limit, &a)
-            return None if collection_replaced_since(self.c, seen) else documents
+            return self._run_bound(cached, <dict>filter, skip, limit, &a)
         except (IndexGone, SchemaError):
             return None  # the general path reports the error
         finally:
@@ -226,16 +187,11 @@ cdef class QueryBase(QueryExecutor):
         return self._find_uncached(filter, sort, skip, limit) if documents is None else documents
 
     def _find_short(self, filter, sort, uint64_t skip, limit):
-        """Return the result of a query, without repeats, if a cached plan finds it among a few
-        hundred entries and a megabyte of documents. Otherwise return None.
+        """Return the result of a query if a cached plan finds it among a few hundred entries and a
+        megabyte of documents. Otherwise return None.
         """
-        cdef uint64_t changes = collection_changes(self.c)
-        documents = self._find_cached_list(filter, sort, UINT64_MAX if limit is None else limit,
-                                           skip, True)
-        if documents and collection_changes(self.c) != changes:
-            if len({document.id for document in documents}) < len(documents):
-                return None
-        return documents
+        return self._find_cached_list(filter, sort, UINT64_MAX if limit is None else limit, skip,
+                                      True)
 
     def _cached_entries(self, filter, sort, limit):
         """Return the number of entries in the ranges of a query's cached plan, -1 if that is a
@@ -284,15 +240,10 @@ cdef class QueryBase(QueryExecutor):
             self._check_level(consistency, False)
         if not filter:
             return len(self)
-        cdef uint64_t seen = collection_replacements(self.c)
         total = self._count_cached(filter)
-        if total is not None and not collection_replaced_since(self.c, seen):
+        if total is not None:
             return total
-        return monitored_query(self, "count", self._count_between_replacements,
-                               self._plain_filter(filter))
-
-    def _count_between_replacements(self, filter):
-        return self._between_replacements(self._count, filter)
+        return monitored_query(self, "count", self._count, self._plain_filter(filter))
 
     def _count_cached(self, filter, bint monitored=False):
         """Count the matches with a cached plan. Return None if there is none, or if calls are
@@ -364,14 +315,11 @@ cdef class QueryBase(QueryExecutor):
         cdef bound_query a
         if sort is None and (id := only_id(filter)) is not None:
             return self._read(id, None)
-        cdef uint64_t seen = collection_replacements(self.c)
         bound_query_open(&a)
         try:
             cached = self._cached_plan(filter, sort, 1, &a.shape, &a.bound)
             if cached is not None:
-                document = self._first_bound(cached, <dict>filter, &a)
-                if not collection_replaced_since(self.c, seen):
-                    return document
+                return self._first_bound(cached, <dict>filter, &a)
         except (IndexGone, SchemaError):
             pass  # the general path reports the error
         finally:
@@ -649,6 +597,8 @@ cdef int walk_inline(QueryBase c, vel_query *q, vel_sort *order) except -1:
             status = query_sort(q, order, &error)
         if status:
             c._raise_query(status, &error)
+        if not query_is_isolated(q):
+            query_isolate(q, c._open_view(), order)
     return 0
 
 

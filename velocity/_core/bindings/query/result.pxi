@@ -38,12 +38,10 @@ cdef extern from "query/column_cache.h" nogil:
     bint column_cache_is_worthwhile(vel_collection *c)
 
 cdef extern from "query/column_top.h" nogil:
-    vel_status engine_top_cached(vel_engine *e, vel_collection *c, vel_filter *f, vel_sort *order,
-                                 vel_error *error)
+    vel_status engine_top_cached(vel_view *view, vel_filter *f, vel_sort *order, vel_error *error)
 
 cdef extern from "query/filter_scan.h" nogil:
-    vel_status engine_count_cached(vel_engine *e, vel_collection *c, vel_filter *f,
-                                   uint64_t *count)
+    vel_status engine_count_cached(vel_view *view, vel_filter *f, uint64_t *count)
 
 cdef extern from "eval/filter.h" nogil:
     void filter_read_id(vel_filter *f)
@@ -84,6 +82,7 @@ cdef extern from "query/query.h" nogil:
     ctypedef struct vel_query:
         vel_engine *e
         vel_collection *c
+        vel_view *view
         const query_source *sources
         size_t source_count
         const query_source *other
@@ -100,8 +99,12 @@ cdef extern from "query/query.h" nogil:
     void query_close(vel_query *q)
     vel_status query_step(vel_query *q, call_mode mode, vel_error *error)
     vel_status query_run(vel_query *q, vel_sort *order, bint some, vel_error *error)
-    vel_status query_entries_count(vel_engine *e, vel_collection *c, const query_source *s,
-                                   call_mode mode, uint64_t *count, vel_error *error)
+    vel_status query_entries_count(vel_engine *e, vel_collection *c, const vel_view *view,
+                                   const query_source *s, call_mode mode, uint64_t *count,
+                                   vel_error *error)
+    bint index_changed_since(const vel_index *ix, uint64_t seen)
+    bint query_is_isolated(const vel_query *q)
+    void query_isolate(vel_query *q, vel_view *view, vel_sort *order)
     bint query_range_is_point(const query_range *r)
     bint query_ids_count(vel_engine *e, vel_collection *c, const query_range *range,
                          uint64_t *count)

@@ -34,10 +34,14 @@ cdef class QueryExecutor(ColumnsBase):
         """
         cdef vel_error error
         cdef vel_status status
-        q.e, q.c = self.e, self.c
+        q.e, q.c, q.view = self.e, self.c, self.view
         if query_open(q):
             raise MemoryError()
-        status = steps_attached(q, order, False, &error)
+        status = steps_attached(q, order, False, &error) if query_is_isolated(q) else VEL_OK
+        if not (q.done and query_is_isolated(q)) and q.view == NULL:
+            if not status or status == VEL_BUSY:
+                query_isolate(q, self._open_view(), order)
+                status = steps_attached(q, order, False, &error)
         while not q.done and (not status or status == VEL_BUSY):
             status = steps_blocking(q, order, False, &error)
             if not status:
@@ -105,13 +109,18 @@ cdef class QueryExecutor(ColumnsBase):
         cdef vel_error error
         cdef vel_status status
         cdef vel_filter *f = NULL if filter is None else &filter.f
-        watch_interrupts(collection_count(self.c))
-        with nogil:
-            status = engine_enter(self.e)
-            if not status:
-                status = engine_top_cached(self.e, self.c, f, order, &error)
-                engine_leave(self.e)
-        check_interrupts()
+        self._reap_some()
+        cdef vel_view *view = self._open_view()
+        try:
+            watch_interrupts(collection_count(self.c))
+            with nogil:
+                status = engine_enter(self.e)
+                if not status:
+                    status = engine_top_cached(view, f, order, &error)
+                    engine_leave(self.e)
+            check_interrupts()
+        finally:
+            self._close_view(view)
         if status and status != VEL_NOT_FOUND:
             raise_status(self.e, status, &error)
         return not status
@@ -125,13 +134,18 @@ cdef class QueryExecutor(ColumnsBase):
         """Count the matches in cached columns, or return None if that is not possible."""
         cdef uint64_t count = 0
         cdef vel_status status
-        watch_interrupts(collection_count(self.c))
-        with nogil:
-            status = engine_enter(self.e)
-            if not status:
-                status = engine_count_cached(self.e, self.c, &filter.f, &count)
-                engine_leave(self.e)
-        check_interrupts()
+        self._reap_some()
+        cdef vel_view *view = self._open_view()
+        try:
+            watch_interrupts(collection_count(self.c))
+            with nogil:
+                status = engine_enter(self.e)
+                if not status:
+                    status = engine_count_cached(view, &filter.f, &count)
+                    engine_leave(self.e)
+            check_interrupts()
+        finally:
+            self._close_view(view)
         return None if status else count
 
     cdef Filter _compiled(self, object filter):
@@ -238,6 +252,12 @@ cdef class QueryExecutor(ColumnsBase):
         self._walk(q, NULL)
         return q.found
 
+    def _sees_index(self, Index index not None):
+        """Return whether an index still has exactly the entries of this handle's snapshot."""
+        return (self.view != NULL and not view_is_due(self.view)
+                and not collection_is_due_now(self.e, self.c)
+                and not index_changed_since(index.ix, self.view.batch_seq))
+
     def _count_ranges(self, plan):
         """Return `_count_entries` for a covering plan."""
         cdef _Sources sources = _Sources(plan.sources)
@@ -248,22 +268,23 @@ cdef class QueryExecutor(ColumnsBase):
         """Count the committed entries of a source, without reading documents.
 
         Return None if documents may have expired, the index was dropped or its multikey state has
-        changed, or the ids cannot be counted.
+        changed, it has changed since the snapshot, or the ids cannot be counted.
         """
         cdef uint64_t count
         cdef vel_error error
         cdef vel_status status
         if self._is_due():
             return None
-        status = query_entries_count(self.e, self.c, source, MODE_ATTACHED, &count, &error)
+        status = query_entries_count(self.e, self.c, self.view, source, MODE_ATTACHED, &count,
+                                     &error)
         if status == VEL_BUSY:
             self._before_waiting()
             before_commit_wait()
             with nogil:
                 status = engine_enter(self.e)
                 if not status:
-                    status = query_entries_count(self.e, self.c, source, MODE_BLOCKING, &count,
-                                                 &error)
+                    status = query_entries_count(self.e, self.c, self.view, source, MODE_BLOCKING,
+                                                 &count, &error)
                     engine_leave(self.e)
         if status == VEL_MISMATCH:
             return None

@@ -4,7 +4,7 @@
 # Nothing is locked or pinned between two calls. An object belongs to one thread at a time. A
 # *header* is a document without its fields.
 #
-# Inserts can be faster than a walk's consumer. A walk that has examined far more than it expected
+# On live data, inserts can be faster than a walk. One that has examined far more than it expected
 # is *outrun*: it then ignores the documents that are inserted later, so that it ends.
 
 DEF ROUND = 256            # matches that a walk looks for, or documents that are reread, at a time
@@ -17,9 +17,10 @@ cdef extern from "query/query.h" nogil:
     void query_extend(vel_query *q, uint64_t more)
     uint64_t query_remaining(const vel_query *q)
     int64_t query_newest_stamp(vel_engine *e)
-    vel_status engine_read_hashes_within(vel_engine *e, vel_collection *c, index_read *reads,
-                                         size_t *count, size_t bytes, call_mode mode, bint locked,
-                                         vel_buffer *arena, vel_error *error)
+    vel_status engine_read_hashes_within(vel_engine *e, vel_collection *c, vel_view *view,
+                                         index_read *reads, size_t *count, size_t bytes,
+                                         call_mode mode, bint locked, vel_buffer *arena,
+                                         vel_error *error)
     bint record_has_id(const uint8_t *record, const uint8_t *id, size_t id_size)
 
 cdef extern from "query/filter_scan.h" nogil:
@@ -49,7 +50,7 @@ cdef class IndexWalk:
         self.collection, self.plan, self.filter = collection, plan, filter
         self.sources = _Sources(plan.sources)
         collection._bind(&self.q, self.sources, plan, filter)
-        self.q.e, self.q.c = collection.e, collection.c
+        self.q.e, self.q.c, self.q.view = collection.e, collection.c, collection.view
         self.q.distinct, self.q.headers = not headers and plan.kind != "id", headers
         self.q.limit = ROUND if wanted is None else min(max(wanted, 1), ROUND)
         self.q.ties.by_id = 0  # it would leave a tie unfinished
@@ -115,7 +116,7 @@ cdef class TableWalk:
         self.outrun_at = 2 * collection_count(collection.c) + OUTRUN_SLACK
         filter.scan_begin(&self.s, collection.c.names, 0, None, True)
         scan_collect_headers(&self.s)
-        self.s.any_order = any_order
+        self.s.any_order, self.s.walk.view = any_order, collection.view
 
     def __dealloc__(self):
         buffer_free(&self.older)
@@ -266,13 +267,13 @@ cdef size_t read_some(CollectionBase c, index_read *reads, size_t count,
     cdef vel_error error
     cdef size_t done = count
     cdef vel_status status = engine_read_hashes_within(
-        c.e, c.c, reads, &done, QUERY_STEP_BYTES, MODE_ATTACHED, False, arena, &error)
+        c.e, c.c, c.view, reads, &done, QUERY_STEP_BYTES, MODE_ATTACHED, False, arena, &error)
     if status == VEL_BUSY:
         arena.size, done = 0, count
         with nogil:
             status = engine_enter(c.e)
             if not status:
-                status = engine_read_hashes_within(c.e, c.c, reads, &done, QUERY_STEP_BYTES,
+                status = engine_read_hashes_within(c.e, c.c, c.view, reads, &done, QUERY_STEP_BYTES,
                                                    MODE_BLOCKING, False, arena, &error)
                 engine_leave(c.e)
     if status:

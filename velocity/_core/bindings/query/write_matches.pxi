@@ -168,8 +168,8 @@ cdef vel_status read_known(vel_engine *e, vel_write *w, size_t count, vel_buffer
             keys[i].id, keys[i].id_size = w[done + i].id, w[done + i].id_size
         status = <vel_status>limits_check()
         if not status:
-            status = engine_read_many(e, w.collection, keys, step, MODE_BLOCKING, records, &counts,
-                                      error)
+            status = view_read_many(e, w.collection, NULL, keys, step, MODE_BLOCKING, ADMIT_ALL,
+                                    records, &counts, error)
         if not status:
             for i in range(step):
                 w[done + i].expected_size = <uint32_t>keys[i].at
@@ -242,12 +242,8 @@ def add_stamps(dict stamps not None, list documents not None):
 
 
 cpdef list read_ids(CollectionBase c, list ids):
-    cdef list documents = []
-    cdef size_t at
     c._check()
-    for at in range(0, <size_t>len(ids), READ_AT_ONCE):
-        c._read_many(ids, at, documents)
-    return documents
+    return c._read_many(NULL, ids)
 
 
 cdef inline bint can_write_few(QueryBase c) noexcept:

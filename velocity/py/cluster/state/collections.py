@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Iterable, Iterator, Mapping
+from contextlib import AbstractContextManager, nullcontext
 from itertools import islice
 from operator import attrgetter
 from typing import Any
@@ -45,6 +46,11 @@ class ReplicaCollection(EmbeddedCollection):
 
     def _check_output(self, name: str) -> None:
         raise replicated_output()
+
+    def _one_state(
+        self, others: Iterable[str] = (), idles: bool = False
+    ) -> AbstractContextManager[Collection]:
+        return nullcontext(self) if is_applying() else super()._one_state(others, idles)
 
     def any_matches(
         self, filter: Mapping[str, Any], order: Sort, limit: int | None

@@ -92,7 +92,7 @@ def _out(context: Context, spec: Any) -> Stage:
                 )
             contents[id] = fields
         database.check_storable(name, contents.values())
-        collection = database.existing(name)
+        collection = database.target(name)
         check()
         if collection is not None:
             _replace(collection, contents)
@@ -119,7 +119,7 @@ def _replace(collection: Target, contents: Mapping[str, Fields]) -> None:
             obsolete = [id for id in ids if id not in kept]
             deletes = [("delete", collection, id, None, None, None) for id in obsolete]
             try:
-                collection._replace_all([_unwritten(collection, expected), *deletes, *puts])
+                collection._backend.apply([_unwritten(collection, expected), *deletes, *puts])
                 return
             except ConflictError:
                 pass
@@ -225,7 +225,7 @@ class Merge:
         database, rows = self._context.database, list(held(documents))
         assert database is not None
         try:
-            if (collection := database.existing(self._name)) is not None:
+            if (collection := database.target(self._name)) is not None:
                 self._write(collection, rows, None)
             else:
                 merged = self._merged(None, rows)

@@ -37,7 +37,6 @@ class Target(Protocol):
     def _attempts(self, call: str) -> Any: ...
     def _observed(self) -> tuple[Target, Any]: ...
     def _ids(self) -> list[str]: ...
-    def _replace_all(self, ops: Iterable[Any], /) -> None: ...
     def find_one(self, filter: Mapping[str, Any], /) -> Document | None: ...
 
 
@@ -76,8 +75,8 @@ class Database(Protocol):
     def check_output(self, name: str) -> None:
         """Raise ConsistencyError if the pipeline may not write to this collection."""
 
-    def existing(self, name: str) -> Target | None:
-        """Return the collection, or None if it does not exist."""
+    def target(self, name: str) -> Target | None:
+        """End the pipeline's reads. Return the live collection, or None if it does not exist."""
 
     def create(self, name: str, documents: Mapping[str, Fields]) -> Target:
         """Create an empty collection for these documents, unless they cannot be stored."""
