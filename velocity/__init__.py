@@ -88,6 +88,7 @@ if TYPE_CHECKING:
     from velocity.py.api.queue.lock import Lock
     from velocity.py.api.queue.queue import Queue
     from velocity.py.api.queue.schedules import ScheduleInfo
+    from velocity.py.api.snapshot import Snapshot
     from velocity.py.api.transaction import Transaction
     from velocity.py.api.typed.collection import TypedCollection
     from velocity.py.api.typed.documents import TypedTransaction
@@ -189,6 +190,7 @@ __all__ = [
     "Schema",
     "SchemaError",
     "SearchHit",
+    "Snapshot",
     "Stats",
     "StorageError",
     "StorageMode",
@@ -257,6 +259,7 @@ _MODULE_OF = {
     "ScheduleInfo": "api.queue.schedules",
     "Schema": "schema.definition",
     "SearchHit": "records.search_hit",
+    "Snapshot": "api.snapshot",
     "Stats": "records.results",
     "StorageMode": "records.enums",
     "TLSConfig": "config.tls",

@@ -11,6 +11,7 @@ from velocity.py.aio.database import (
     verify,
 )
 from velocity.py.aio.queue import AsyncJob, AsyncLock, AsyncQueue
+from velocity.py.aio.snapshot import AsyncSnapshot
 from velocity.py.aio.typed import AsyncTypedCollection, AsyncTypedTransaction, AsyncTypedWatch
 from velocity.py.aio.watch import AsyncWatch
 
@@ -20,6 +21,7 @@ __all__ = [
     "AsyncJob",
     "AsyncLock",
     "AsyncQueue",
+    "AsyncSnapshot",
     "AsyncTransaction",
     "AsyncTypedCollection",
     "AsyncTypedTransaction",

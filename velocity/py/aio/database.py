@@ -25,6 +25,7 @@ from velocity.py.aio.inline import InlineRunner
 from velocity.py.aio.loop_pool import LoopPools
 from velocity.py.aio.queue import AsyncJob, AsyncLock, AsyncQueue
 from velocity.py.aio.remote import RemoteCollectionRunner, RemoteRunner
+from velocity.py.aio.snapshot import AsyncSnapshot
 from velocity.py.aio.typed import AsyncTypedCollection
 from velocity.py.aio.wrappers import (
     AsyncCollectionBase,
@@ -367,6 +368,11 @@ def _wrapped(collection: Collection, runner: Runner, loops: LoopPools) -> AsyncC
     return AsyncCollection(collection, runner, wrap)
 
 
+def _threaded(collection: Collection, runner: Runner) -> AsyncCollection:
+    """Wrap a collection whose calls all run on the executor of `runner`."""
+    return AsyncCollection(collection, Runner(runner), functools.partial(_threaded, runner=runner))
+
+
 def _with_level(find: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
     """Return a collection that knows its level, which a client would fetch on first use."""
     collection = find(*args, **kwargs)
@@ -559,6 +565,11 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
         if isinstance(found, TypedCollection):
             return AsyncTypedCollection(found, self._handle(found.untyped))
         return self._handle(found)
+
+    def snapshot(self) -> AsyncSnapshot:
+        """Return a read-only view of one state, for `async with`. See `VelocityDB.snapshot`."""
+        wrap = functools.partial(_threaded, runner=self._runner)
+        return AsyncSnapshot(self._sync.snapshot, self._runner, wrap)
 
     def transaction(self) -> AsyncTransaction:
         """Begin a serializable transaction, for use in an `async with` block, without `await`."""

@@ -37,6 +37,7 @@ from velocity.py.api.memoize import memoize
 from velocity.py.api.methods import METHODS, Call, Method, Timeout, intercepted
 from velocity.py.api.outcomes import finishing
 from velocity.py.api.signatures import Described, GetByName, NamedMethod, PopByName
+from velocity.py.api.snapshot import Snapshot
 from velocity.py.config.settings import Config, consistency_setting, flag_setting, seconds_setting
 from velocity.py.config.values import QUEUE_ATTEMPTS, QUEUE_KEEP, QUEUE_LEASE
 from velocity.py.records.enums import Consistency
@@ -50,7 +51,6 @@ if TYPE_CHECKING:
     from velocity.py.api.queue.defaults import Body
     from velocity.py.api.queue.lock import Lock
     from velocity.py.api.queue.queue import Queue
-    from velocity.py.api.snapshot import Snapshot
     from velocity.py.api.transaction import Transaction
     from velocity.py.api.typed.collection import TypedCollection
     from velocity.py.backup.create import BackupReport
@@ -509,10 +509,18 @@ class VelocityDB:
         return apply_batch(self, operations)
 
     def snapshot(self) -> Snapshot:
-        """Open a read-only view of the current state of all collections."""
-        from velocity.py.api.snapshot import Snapshot
+        """Open a read-only view of the current state of all collections, for a `with` block.
 
-        return Snapshot(self._backend.snapshot())
+        All reads through it see the same state, which includes every acknowledged write and no
+        part of a later one. It copies nothing, and does not block writers. In a cluster, it has
+        the quorum and strong collections.
+
+        Raises:
+            ConfigError: The backend or the server does not support snapshots.
+            UnavailableError: The client or its server has too many open snapshots, or the cluster
+                has no majority.
+        """
+        return Snapshot(self, self._opened.current().snapshot())
 
     def transaction(self) -> Transaction:
         """Begin a serializable transaction, for use in a `with` block.

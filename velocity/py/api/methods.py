@@ -301,6 +301,9 @@ _TABLE = (
     _collection("load", _WRITE, wire="_load", internal=True, needs_admin=True),  # skips schemas
     _database("query", _READ, bounded=True, names_collection=True),
     _database("memoize", _WRITE, wire=None),
+    # Snapshots
+    _database("snapshot", _READ, wire="_open_snapshot"),
+    _database("close_snapshot", _READ, wire="_close_snapshot", internal=True, pinned=True),
     # Administration
     _database("config", _READ, wire="_config", is_property=True),
     _database("capabilities", _READ, wire=None, is_property=True),

@@ -10,6 +10,7 @@ import math
 import os
 import threading
 import time
+import weakref
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from functools import partial
@@ -33,11 +34,12 @@ from velocity.py.client.retry import Failure
 from velocity.py.client.server_info import server_info_of
 from velocity.py.client.socket_errors import reraise_unless_broken, timed
 from velocity.py.config.tls import TLSConfig, endpoint_of
+from velocity.py.rpc.snapshots import AT_LIMIT
 from velocity.py.runtime.forks import reset_on_fork
 from velocity.py.runtime.threads import native_lock, released_on_fork
 from velocity.py.wire.addresses import Address
 from velocity.py.wire.errors import error_of
-from velocity.py.wire.features import TYPES, Features
+from velocity.py.wire.features import SNAPSHOTS, TYPES, Features
 from velocity.py.wire.frames import ERROR, HELLO, Message
 from velocity.py.wire.handshake import hello, read_welcome
 from velocity.py.wire.values import decoded
@@ -72,6 +74,11 @@ class DedicatedConnection:
         self._connection = connection
         if self._closed:
             connection.close()
+
+    def has_ended(self) -> bool:
+        """Whether the connection, which must be idle, has been closed by either side."""
+        connection = self._connection
+        return connection is None or connection.has_ended()
 
     def close(self) -> None:
         """Close the connection, after any request in flight. Idempotent."""
@@ -108,13 +115,15 @@ class Pool:
         self.closed = False
         self._has_nodes = False  # whether the servers are the nodes of a cluster
         self.has_types = True  # whether the server of the latest handshake has native types
-        self._name = os.urandom(16)
+        self.has_snapshots = True  # likewise
+        self.name = os.urandom(16)  # identifies this client to its servers
+        self._dedicated: weakref.WeakSet[DedicatedConnection] = weakref.WeakSet()
         self._idle: list[Connection] = []
         self._lock = native_lock()  # held while closing
         reset_on_fork(self, Pool._drop_inherited)
 
     def _drop_inherited(self) -> None:
-        self._name = os.urandom(16)
+        self.name = os.urandom(16)
         while self._idle:
             self._idle.pop().close()
 
@@ -131,8 +140,16 @@ class Pool:
         with self._lock:
             self.closed = True
             idle, self._idle = self._idle, []
+            dedicated = list(self._dedicated)
         for connection in idle:
             connection.close()
+        for each in dedicated:
+            each.close()
+
+    def close_with(self, dedicated: DedicatedConnection) -> None:
+        """Make `close` also close a connection outside the pool."""
+        with self._lock:
+            self._dedicated.add(dedicated)
 
     def exchange(
         self,
@@ -177,7 +194,7 @@ class Pool:
         if reply.kind != ERROR or not connection.server_info.is_node or len(self.addresses) == 1:
             return reply
         error = error_of(decoded(reply.payload))
-        if not isinstance(error, (UnavailableError, DatabaseClosedError)):
+        if not isinstance(error, (UnavailableError, DatabaseClosedError)) or error.code == AT_LIMIT:
             return reply
         self.leave(connection.text)
         if isinstance(error, UnavailableError) and error.outcome == "not-applied":
@@ -320,13 +337,14 @@ class Pool:
             connected = timed(timeout, wrap, connected)
         connection = Connection(connected, address.text, partial(self._probe, address))
         try:
-            greeting = hello(self._name, self.timeout, self._token, len(self.addresses) > 1)
+            greeting = hello(self.name, self.timeout, self._token, len(self.addresses) > 1)
             with suppress(ConnectionError):  # the server may have sent its reason before closing
                 connection.send(0, HELLO, greeting)
             _, kind, payload = connection.receive()
             server_info = server_info_of(read_welcome(kind, payload))
             self._has_nodes = server_info.is_node
             self.has_types = TYPES in server_info.features
+            self.has_snapshots = SNAPSHOTS in server_info.features
             connection.establish(server_info, silence_for(min(self.timeout, self._patience)))
         except BaseException:
             connection.close()

@@ -14,11 +14,10 @@ from velocity._core.document import Document
 from velocity._core.engine import raise_unmet
 from velocity._core.errors import (
     ConfigError,
-    DatabaseClosedError,
     NotFoundError,
     QueryError,
     QueryTimeoutError,
-    database_closed,
+    UnavailableError,
     revisions_unsupported,
 )
 from velocity._core.foreign import Default
@@ -33,9 +32,11 @@ from velocity.py.api.registry import ConnectOptions
 from velocity.py.api.revisions import expects_revision
 from velocity.py.api.watch import Watch
 from velocity.py.backup.create import BackupReport, Summary, make_backup
+from velocity.py.client.conversation import RemoteConversation
 from velocity.py.client.fast_path import FastPathCalls, result_of
 from velocity.py.client.multiplexer import Multiplexer
 from velocity.py.client.pool import DedicatedConnection, Pool
+from velocity.py.client.snapshot import ImplicitRemoteSnapshot, RemoteSnapshot
 from velocity.py.client.watch import RemoteWatch
 from velocity.py.config.cluster import ClusterConfig
 from velocity.py.config.settings import NAME_LEASE, Config
@@ -46,6 +47,8 @@ from velocity.py.rpc.backend import RpcBackend, RpcCollection, named_ops
 from velocity.py.rpc.legacy_operations import legacy_field
 from velocity.py.rpc.mixed_calls import MIXED, converted, is_mixed, needs_conversion
 from velocity.py.rpc.requests import with_lists
+from velocity.py.rpc.snapshot_backend import token_of, warn_of_live_read
+from velocity.py.rpc.snapshots import AT_LIMIT, lost_snapshot
 from velocity.py.wire.addresses import Address, address_of
 from velocity.py.wire.arguments import shielded_call
 from velocity.py.wire.features import (
@@ -58,6 +61,7 @@ from velocity.py.wire.features import (
     QUEUE_RULES,
     REVALIDATION,
     REVISIONS,
+    SNAPSHOTS,
     SUMMARIES,
     TYPES,
     UNMET,
@@ -78,7 +82,7 @@ class RemoteBackend(RpcBackend):
         super().__init__()
         self.pool, self.default = pool, default
         self.multiplexer = Multiplexer(pool)
-        self.capabilities = Capabilities(native_types=pool.has_types)
+        self.capabilities = Capabilities(native_types=pool.has_types, snapshots=pool.has_snapshots)
         self.admin = RemoteAdmin(self)
 
     def __str__(self) -> str:
@@ -115,9 +119,9 @@ class RemoteBackend(RpcBackend):
         collection: Collection | None,
         args: Sequence[Any],
         kwargs: Mapping[str, Any],
-        dedicated: DedicatedConnection | None = None,
+        session: DedicatedConnection | None = None,
     ) -> Any:
-        """`dedicated` holds the connection on which the server keeps a watch, backup or cursor."""
+        """`session` holds the connection of a watch, backup, cursor or snapshot."""
         payload: bytes | Callable[[Features], bytes]
         if method.name in MIXED and is_mixed(method, args, kwargs):
             if needs_conversion(self, method, args, kwargs):
@@ -151,10 +155,15 @@ class RemoteBackend(RpcBackend):
             payload = partial(_with_feature, TYPES, _no_native_types, payload)
         elif "shard" in kwargs or method.name == "shard":
             payload = partial(_with_feature, PLACEMENT, _NoPlacementError, payload)
+        elif method.name == "snapshot":
+            payload = partial(_with_feature, SNAPSHOTS, _no_snapshots, payload)
         operation = operation_of(method, args)
+        pinned = operation.pinned
+        if token_of(collection):  # an earlier release would ignore it, and read live data
+            payload, pinned = partial(_with_feature, SNAPSHOTS, lost_snapshot, payload), True
         reads = operation.only_reads([*args, *kwargs.values()])
         try:
-            reply = self.pool.exchange(CALL, payload, reads, dedicated, operation.pinned)
+            reply = self.pool.exchange(CALL, payload, reads, session, pinned)
         finally:
             self.writes.count += not reads
         try:
@@ -187,6 +196,8 @@ class RemoteBackend(RpcBackend):
             call["unmet"] = True
         if collection is not None:
             call["collection"] = [collection.name, collection._number]
+            if token := token_of(collection):
+                call["snapshot"] = token
         if self.default is not None:
             if method.takes_operations:
                 call |= legacy_field(args, kwargs)
@@ -203,7 +214,19 @@ class RemoteBackend(RpcBackend):
         return encoded(call, self.default, limit, native_types)
 
     def conversation(self) -> RemoteConversation:
-        return RemoteConversation(self)
+        return RemoteConversation(self, self.pool)
+
+    def snapshot(self) -> RemoteSnapshot:
+        return RemoteSnapshot(self)
+
+    def implicit_snapshot(self, collections: Sequence[Collection]) -> RemoteSnapshot | None:
+        try:
+            return ImplicitRemoteSnapshot(self, collections) if self.pool.has_snapshots else None
+        except (ConfigError, UnavailableError) as error:
+            if error.code not in (AT_LIMIT, "upgrade_required"):
+                raise
+            warn_of_live_read(collections[0].name, error.problem)
+            return None
 
     def collection(self, name: str) -> Collection:
         start = time.monotonic()
@@ -295,6 +318,14 @@ def _no_native_types() -> ConfigError:
     )
 
 
+def _no_snapshots() -> ConfigError:
+    return ConfigError(
+        "the server does not support snapshots",
+        code="upgrade_required",
+        remedy="Upgrade the server, or the owner of the data directory, to a release after 0.3.0",
+    )
+
+
 class _NoRevalidationError(Exception):
     """The server has an earlier release, so the client must repeat its searches."""
 
@@ -334,24 +365,6 @@ def _with_operations(
     if any(op[0] == "done" for op in ops):
         return partial(_with_feature, QUEUE_RULES, no_queue_rules, payload)
     return payload
-
-
-class RemoteConversation:
-    """Takes a connection from the pool, and returns it unless the server has something open."""
-
-    def __init__(self, backend: RemoteBackend) -> None:
-        self._backend, self._dedicated = backend, DedicatedConnection()
-
-    def send(self, method: Method, collection: Collection, kwargs: Mapping[str, Any]) -> Any:
-        if self._backend.closed:
-            raise database_closed()
-        return self._backend.send(method, collection, (), kwargs, self._dedicated)
-
-    def end(self, is_idle: bool) -> None:
-        with suppress(DatabaseClosedError):  # it has ended before
-            if is_idle and (connection := self._dedicated.take()) is not None:
-                self._backend.pool.keep(connection)
-        self._dedicated.close()
 
 
 class RemoteCollection(RpcCollection):

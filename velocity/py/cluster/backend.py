@@ -39,6 +39,7 @@ from velocity.py.cluster.raft.log import REPLACE_NODE
 from velocity.py.cluster.raft.members import REPLICA_META, is_internal
 from velocity.py.cluster.raft.settings import in_effect
 from velocity.py.cluster.replicated import ReplicatedBackend
+from velocity.py.cluster.snapshot import NodeSnapshot
 from velocity.py.cluster.state.collections import replicated_output
 from velocity.py.cluster.state.eventual import reject_reserved, reject_unique
 from velocity.py.cluster.writes.writer import collections_of
@@ -189,7 +190,9 @@ class NodeBackend(EmbeddedBackend):
         self.replicated.prepare_for_tasks()
 
     def _serve_call(self, db: VelocityDB, call: WireCall, session: Session) -> Any:
-        if call.collection is not None:
+        if call.snapshot is not None:
+            part = None
+        elif call.collection is not None:
             part = self._current_part_of(call.collection[0])
         elif call.method.commits:
             part = self._common_part(op[1][0] for op in call.args[0])
@@ -255,12 +258,19 @@ class NodeBackend(EmbeddedBackend):
         replicated = set(self.node.replica.reading(VelocityDB.list_collections)) - {REPLICA_META}
         return sorted({*super().list_collections(), *replicated})
 
+    def snapshot(self) -> NodeSnapshot:
+        return NodeSnapshot(self.replicated, local=super().list_collections())
+
     @property
     def capabilities(self) -> Capabilities:  # type: ignore[override]
         """Those of the default level, which can change while the node runs."""
         atomic = self._default_level() is not Consistency.EVENTUAL
         return Capabilities(
-            atomic=atomic, unique_indexes=atomic, queries_in_transactions=atomic, native_types=True
+            atomic=atomic,
+            unique_indexes=atomic,
+            queries_in_transactions=atomic,
+            native_types=True,
+            snapshots=True,
         )
 
     def _default_level(self) -> Consistency:

@@ -12,7 +12,8 @@ from dataclasses import replace
 from typing import Any
 
 from velocity._core.engine import CollectionBase, Engine, directory_owner, follower_lag
-from velocity._core.errors import ReadOnlyError
+from velocity._core.errors import ConfigError, ReadOnlyError
+from velocity.py.api.backend import BackendSnapshot
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.handles import ProxyCollection
@@ -153,6 +154,7 @@ class OfflineBackend(EmbeddedBackend):
 
             self._replicated, self._eventual = part("replicated"), part("eventual")
             self._parts = stack.pop_all()
+        self.capabilities = replace(self.capabilities, snapshots=False)
         engines = self._replicated.engine, self._eventual.engine
         self.admin = OfflineAdmin(
             self.engine, config, engines, os.path.abspath(str(config.data_dir))
@@ -170,6 +172,13 @@ class OfflineBackend(EmbeddedBackend):
                 remedy="To change data, open it with cluster=ClusterConfig(...)",
             )
         return call.run()
+
+    def snapshot(self) -> BackendSnapshot:
+        raise ConfigError(
+            f"{self._config.data_dir}: the data directory of a cluster node does not support "
+            "snapshots when opened directly",
+            remedy="Connect to the node, or open it with cluster=ClusterConfig(...)",
+        )
 
     def list_collections(self) -> list[str]:
         return sorted({*super().list_collections(), *self._replicated_names()})

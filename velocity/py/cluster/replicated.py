@@ -20,9 +20,11 @@ from velocity.py.api.backend import Admin, Capabilities, Op
 from velocity.py.api.collection import Collection, Level
 from velocity.py.api.methods import METHODS, WIRE_METHODS, Access, Method
 from velocity.py.api.watch import Watch
+from velocity.py.cluster.conversation import NodeConversation
 from velocity.py.cluster.node.admission import admit
 from velocity.py.cluster.node.node import Node
 from velocity.py.cluster.queue import ReplicatedJobStore
+from velocity.py.cluster.snapshot import NodeSnapshot
 from velocity.py.cluster.state.replica import Failure
 from velocity.py.cluster.writes.completions import commit_jobs, has_jobs
 from velocity.py.cluster.writes.writer import Writer, arguments_of
@@ -169,20 +171,6 @@ class ReplicatedCollection(RpcCollection):
         return local
 
 
-class NodeConversation:
-    """A session of this process, as a client has one on a server."""
-
-    def __init__(self, backend: ReplicatedBackend) -> None:
-        self._backend, self._session = backend, Session()
-
-    def send(self, method: Method, collection: Collection, kwargs: Mapping[str, Any]) -> Any:
-        found = self._backend.send(method, collection, (), kwargs, self._session)
-        return stale(*found) if type(found) is Stale else found
-
-    def end(self, is_idle: bool) -> None:
-        self._session.close()
-
-
 class ReplicatedBackend(RpcBackend):
     """The part of NodeBackend for quorum and strong collections."""
 
@@ -232,6 +220,9 @@ class ReplicatedBackend(RpcBackend):
 
     def conversation(self) -> NodeConversation:
         return NodeConversation(self)
+
+    def implicit_snapshot(self, collections: Sequence[Collection]) -> NodeSnapshot:
+        return NodeSnapshot(self, collections)
 
     def is_ready_for_queue(self, call: dict[str, Any], size: int) -> bool:
         """As ReplicatedJobStore.is_ready."""

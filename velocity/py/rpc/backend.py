@@ -6,6 +6,7 @@ from __future__ import annotations
 import threading
 from abc import abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import closing, contextmanager
 from typing import Any, Protocol, cast
 
 from velocity._core.document import Document
@@ -16,8 +17,9 @@ from velocity._core.engine import (
     records_of,
 )
 from velocity._core.errors import DuplicateKeyError, QueryError, database_closed
-from velocity.py.api.backend import Backend, DocumentScan, Op, unsupported
-from velocity.py.api.collection import Collection, Level
+from velocity.py.api.backend import Backend, BackendSnapshot, DocumentScan, Op, unsupported
+from velocity.py.api.collection import Collection, Filter, Level
+from velocity.py.api.columns import ColumnSource
 from velocity.py.api.cursor import Batch, Batches, checked_size
 from velocity.py.api.handles import CollectionHandle
 from velocity.py.api.methods import METHODS, Call, Method, Target
@@ -127,8 +129,9 @@ class RpcBackend(Backend):
         collection: Collection | None,
         args: Sequence[Any],
         kwargs: Mapping[str, Any],
+        session: Any = None,
     ) -> Any:
-        """Run a call where the data is, and return its result."""
+        """Run a call where the data is, and return its result. `session` is a Conversation's."""
 
     def call(
         self, name: str, collection: Collection | None = None, /, *args: Any, **kwargs: Any
@@ -139,6 +142,10 @@ class RpcBackend(Backend):
     def conversation(self) -> Conversation:
         """Begin a session in which a cursor stays open between calls."""
         raise unsupported("cursor")
+
+    def implicit_snapshot(self, collections: Sequence[Collection]) -> BackendSnapshot | None:
+        """Open a snapshot for the reads of one call, or return None to have it use this backend."""
+        return None
 
     def intercept(self, call: Call) -> Any:
         if not call.method.push_down:
@@ -346,6 +353,21 @@ class RpcCollection(CollectionHandle):
             if error.code != "id_mismatch":
                 raise
             return False
+
+    @contextmanager
+    def _one_state(self, others: Iterable[str] = ()) -> Iterator[Collection]:
+        snapshot = self._backend.implicit_snapshot([self, *map(self._sibling, others)])
+        if snapshot is None:
+            yield self
+        else:
+            with closing(snapshot):
+                yield snapshot.collection(self.name)
+
+    def _columnar(self, call: str, filter: Filter, fields: Any) -> tuple[ColumnSource, Filter]:
+        if filter is not None:  # the matches arrive in one reply
+            return super()._columnar(call, filter, fields)
+        with self._one_state() as state:
+            return Collection._columnar(state, call, filter, fields)
 
     def _batches(self, query: Mapping[str, Any], size: Any, consistency: Level) -> Batches:
         return RemoteBatches(self._backend.conversation(), self, query, size, consistency)

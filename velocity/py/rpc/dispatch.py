@@ -16,6 +16,8 @@ from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import WIRE_METHODS, Method, Target
 from velocity.py.rpc.legacy_operations import LEGACY, mark_legacy
 from velocity.py.rpc.session import HANDLERS, Session, handle_of
+from velocity.py.rpc.snapshot_backend import RpcSnapshotCollection, check_in_snapshot
+from velocity.py.rpc.snapshots import ServedSnapshot
 from velocity.py.wire.errors import error_data
 from velocity.py.wire.frames import ERROR, RESULT
 from velocity.py.wire.values import decoded, encoded, encoded_result
@@ -29,6 +31,7 @@ class WireCall(NamedTuple):
     args: list[Any]
     kwargs: dict[str, Any]
     timeout: float | None = None  # of a bounded method; it is not in `kwargs`
+    snapshot: Any = None  # the token of the snapshot that it reads
 
 
 Execute = Callable[[VelocityDB, WireCall, Session], Any]
@@ -54,7 +57,7 @@ def parse(message: dict[str, Any]) -> WireCall:
     if LEGACY in message:
         mark_legacy(message[LEGACY], args, kwargs)
     timeout = kwargs.pop("timeout", None) if method.bounded else None
-    return WireCall(method, collection, args, kwargs, timeout)
+    return WireCall(method, collection, args, kwargs, timeout, message.get("snapshot"))
 
 
 def parse_collection(sent: Any) -> tuple[str, int]:
@@ -66,8 +69,25 @@ def parse_collection(sent: Any) -> tuple[str, int]:
 
 def execute(db: VelocityDB, call: WireCall, session: Session) -> Any:
     """Return the result of a call."""
-    method, collection, args, kwargs, _ = call
-    handle = db if collection is None else handle_of(db, *collection)
+    if call.snapshot is not None:
+        return _execute_in_snapshot(db, call, session)
+    handle = db if call.collection is None else handle_of(db, *call.collection)
+    return execute_on(handle, call, session)
+
+
+def _execute_in_snapshot(db: VelocityDB, call: WireCall, session: Session) -> Any:
+    check_in_snapshot(call.method)
+    if call.collection is None:
+        raise QueryError("malformed request: a call in a snapshot requires a collection")
+    handle = ServedSnapshot.find(db, call.snapshot).collection(call.collection[0])
+    if type(handle) is RpcSnapshotCollection:  # that of a node
+        return handle._backend.send(call.method, handle, call.args, call.kwargs, session)
+    return execute_on(handle, call, session)
+
+
+def execute_on(handle: object, call: WireCall, session: Session) -> Any:
+    """Like `execute`, given the call's database or collection."""
+    method, args, kwargs = call.method, call.args, call.kwargs
     if handler := HANDLERS.get(method.name):
         return handler(handle, session, *args, **kwargs)
     return method.invoke(handle, *args, **kwargs)

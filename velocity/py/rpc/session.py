@@ -1,7 +1,7 @@
 """The state of a client's connection, and the calls whose wire form differs from the public method.
 
-Scans and transactions keep their state in the client. Only a watch, a backup and a cursor are kept
-here, for as long as the connection lasts.
+Scans and transactions keep their state in the client. Only a watch, a backup, a cursor and a
+snapshot are kept here, for as long as the connection lasts.
 """
 
 from __future__ import annotations
@@ -31,6 +31,7 @@ from velocity.py.embedded.collection import EmbeddedCollection, direct
 from velocity.py.language.arguments import id_range
 from velocity.py.rpc.backups import INTERRUPTED, BackupStream
 from velocity.py.rpc.cursors import ServedCursor, lost_cursor
+from velocity.py.rpc.snapshots import Catalog, ImplicitSnapshot, ServedSnapshot
 from velocity.py.rpc.watches import Changes, ServedWatch, WatchIsIdle, WatchRequest, retain_changes
 
 PAGE_BYTES = 4 << 20  # a page ends after this many bytes of documents
@@ -50,10 +51,12 @@ class Session:
         self.watch: ServedWatch | None = None
         self.backup: BackupStream | None = None
         self.cursor: ServedCursor | None = None
+        self.snapshot: ServedSnapshot | None = None
         self.closed = False
 
     def has_resources(self) -> bool:
-        return any(each is not None for each in (self.watch, self.backup, self.cursor))
+        held = self.watch, self.backup, self.cursor, self.snapshot
+        return any(each is not None for each in held)
 
     def close(self) -> None:
         """Release the resources of a closed connection. Idempotent and thread-safe."""
@@ -65,6 +68,8 @@ class Session:
             self.backup.close()
         if self.cursor is not None:
             self.cursor.close()
+        if self.snapshot is not None:
+            self.snapshot.close()
 
 
 def handle_of(db: VelocityDB, name: str, number: int) -> Collection:
@@ -219,6 +224,28 @@ def _read_cursor(
     return session.cursor.read(collection, number)
 
 
+def _snapshot(
+    db: VelocityDB, session: Session, client: bytes, collections: list[list[Any]], /
+) -> tuple[bytes, Catalog]:
+    """Replace the session's snapshot. With `collections`, it is the implicit one of a call."""
+    handles = [handle_of(db, *each) for each in collections]
+    open = partial(ImplicitSnapshot, handles) if handles else db._backend.snapshot
+    snapshot = ServedSnapshot(db, client, open)
+    before, session.snapshot = session.snapshot, snapshot
+    if before is not None:
+        before.close()
+    if session.closed:  # checked afterwards, in case of a concurrent close
+        snapshot.close()
+    return snapshot.token, snapshot.catalog()
+
+
+def _close_snapshot(db: VelocityDB, session: Session) -> None:
+    """Release the session's snapshot, and the cursor that may be reading it."""
+    for each in (session.cursor, session.snapshot):
+        if each is not None:
+            each.close()
+
+
 def _watch(
     collection: Collection,
     session: Session,
@@ -280,6 +307,7 @@ def _cluster(db: VelocityDB, session: Session, what: str, *args: Any) -> Any:
 HANDLERS: dict[str, Callable[..., Any]] = {
     "backfill": _backfill,
     "backup": _backup,
+    "close_snapshot": _close_snapshot,
     "cluster": _cluster,
     "collection": _collection,
     "commit": _commit,
@@ -296,6 +324,7 @@ HANDLERS: dict[str, Callable[..., Any]] = {
     "scan": _scan,
     "scan_bounds": _scan_bounds,
     "scan_page": _scan_page,
+    "snapshot": _snapshot,
     "validate": _validate,
     "watch": _watch,
     **{

@@ -111,6 +111,10 @@ class Guard:
             result = self._execute(db, call, session)
         if call.method.name == "list_collections":
             return visible_collections(self.permissions, result)
+        if call.method.name == "snapshot":
+            token, catalog = result
+            names = visible_collections(self.permissions, catalog)
+            return token, {name: catalog[name] for name in names}
         return visible_health(self.permissions, result) if call.method.name == "health" else result
 
     def _authorize_documents(self, kind: int, number: int) -> None:

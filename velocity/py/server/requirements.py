@@ -122,6 +122,11 @@ def _cluster(call: WireCall) -> Iterable[Requirement]:
     return () if role is Role.READ_ONLY else _administration(call)
 
 
+def _snapshot(call: WireCall) -> Iterable[Requirement]:
+    """Each read of the snapshot is authorized like any other."""
+    return [(Role.READ_ONLY, _name_in(each)) for listed in call.args[1:] for each in listed]
+
+
 def _commit(call: WireCall) -> Iterator[Requirement]:
     for kind, handle, *_ in _first_argument(call, "ops"):
         yield Role.READ_ONLY if kind in CONDITIONS else Role.READ_WRITE, _name_in(handle)
@@ -147,6 +152,7 @@ def _operations(call: WireCall) -> Iterator[Requirement]:
 _DATABASE_RULES: dict[str, Callable[[WireCall], Iterable[Requirement]]] = {
     "batch": _operations,
     "calls": _statistics,
+    "close_snapshot": _any_role,
     "cluster": _cluster,
     "collection": _named_collection,
     "commit": _commit,
@@ -160,6 +166,7 @@ _DATABASE_RULES: dict[str, Callable[[WireCall], Iterable[Requirement]]] = {
     "rename_collection": _both_names,
     "revalidate": _commit,
     "slow_queries": _statistics,
+    "snapshot": _snapshot,
     "stats": _statistics,
     "transact": _operations,
 }

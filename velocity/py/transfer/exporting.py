@@ -15,6 +15,7 @@ from velocity._core.document import Document
 from velocity._core.errors import SchemaError
 from velocity._core.usage import warn_application
 from velocity.py.api.collection import Collection
+from velocity.py.api.one_state import one_state
 from velocity.py.formats.errors import InputError
 from velocity.py.formats.extensions import extension_of, format_of
 from velocity.py.formats.json_text import to_plain, wrappers_of
@@ -72,7 +73,10 @@ def export(
     schemas: bool,
     progress: Callable[[str, int | None], Progress] = NoProgress,
 ) -> Exported:
-    """Write a file, or standard output for "-". Raises InputError."""
+    """Write one state of the collections to a file, or to "-" for standard output.
+
+    Raises InputError.
+    """
     warnings = []
     if not format and not format_of(path) and extension_of(path):
         warnings.append(
@@ -80,19 +84,27 @@ def export(
             "is JSON Lines. Use --format to select another"
         )
     format = format or format_of(path) or "json"
-    selections = [Selection(each, filter, id_field or ID) for each in collections]
-    check_replaceable(path, format, selections)
-    if id_field is None and format in ("json", "msgpack"):
-        # Counting the matches would run the query twice, once without a position to resume from.
-        total = None if filter else sum(each._estimated_count() for each in collections)
-        bar = progress("export", total)
-        _write_records(path, selections, schemas, format == "msgpack", bar)
-        return Exported(sum(each.count for each in selections), warnings)
-    if schemas:
-        raise InputError("--schemas requires the json or msgpack format, without --id-field")
+    with one_state(collections) as state:
+        selections = [Selection(state[each.name], filter, id_field or ID) for each in collections]
+        check_replaceable(path, format, selections)
+        if id_field is None and format in ("json", "msgpack"):
+            # Counting the matches would run the query twice, once with no position to resume from.
+            total = None if filter else sum(each._estimated_count() for each in collections)
+            bar = progress("export", total)
+            _write_records(path, selections, schemas, format == "msgpack", bar)
+        elif schemas:
+            raise InputError("--schemas requires the json or msgpack format, without --id-field")
+        else:
+            warnings += _write_documents(path, format, selections)
+    return Exported(sum(each.count for each in selections), warnings)
+
+
+def _write_documents(path: str, format: str, selections: list[Selection]) -> list[str]:
+    """Write plain documents, and return the warnings."""
     if format in SINGLE_COLLECTION and len(selections) != 1:
-        listed = ", ".join(each.name for each in collections) or "none"
+        listed = ", ".join(each.collection.name for each in selections) or "none"
         raise InputError(f"format {format} requires exactly one collection, got {listed}")
+    warnings = []
     if format == "sqlite":
         warnings += write_sqlite(path, selections)
     else:
@@ -101,7 +113,7 @@ def export(
     for selection in selections:
         where = f"collection {selection.collection.name!r}: " if len(selections) > 1 else ""
         warnings += [where + warning for warning in selection.warnings()]
-    return Exported(sum(each.count for each in selections), warnings)
+    return warnings
 
 
 def _write_records(

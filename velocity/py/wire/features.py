@@ -25,6 +25,7 @@ QUEUE_RULES = "queue_rules"  # the rules of queues, and the operation "done" in 
 RENAMES = "renames"  # a READ or an APPLY may have the tag of the collection's name
 REVALIDATION = "revalidation"  # the call `_revalidate`
 REVISIONS = "revisions"  # the argument `expected_revision`, in a CALL and in an APPLY
+SNAPSHOTS = "snapshots"  # `_open_snapshot`, `_close_snapshot`, and the field `snapshot` of a CALL
 SUMMARIES = "summaries"  # the argument `summarize` of `_changes`
 TYPES = "types"  # collections with native types; a client announces it too, in its HELLO
 UNMET = "unmet"  # a commit may request an unmet condition as its result
@@ -46,6 +47,7 @@ OFFERED: tuple[str, ...] = (
     RENAMES,
     REVALIDATION,
     REVISIONS,
+    SNAPSHOTS,
     SUMMARIES,
     TYPES,
 )

@@ -64,6 +64,8 @@ class RequestBatcher:
                 return False
             if "timeout" in call.get("kwargs", ()):  # the log must not carry it
                 return False
+            if "snapshot" in call:
+                return False
             if method == "get" and len(args) == 1 and "kwargs" not in call:
                 return self._begin_read(name, number, args[0], request)
             if method not in WRITES and queue_call_jobs(payload) < 0:

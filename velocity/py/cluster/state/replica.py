@@ -152,6 +152,7 @@ class Replica:
         self._whole: Backend | None = None
         self._time: tuple[int, float] | None = None  # the cluster's, and the steady clock's then
         self._swapping = threading.Lock()  # held while a snapshot replaces the engine
+        self._in_entry = threading.Lock()  # held while the batches of an entry are applied
         self._swaps = 0  # the number of those that have completed
         self.history = History(self.reading)
         remove_replaced(directory)
@@ -259,7 +260,7 @@ class Replica:
     ) -> None:
         if batch is not None and self.skips(batch):
             batch = None
-        with self._applying:
+        with self._in_entry, self._applying:
             if batch is not None and members.version >= SPANS_VERSION:
                 self._enter_span(members.cluster, term, batch.time)
             replies = [] if batch is None else self._execute(batch, supervisor)
@@ -444,6 +445,20 @@ class Replica:
                 if swaps == self._swaps:
                     raise
             attempts = attempts or Attempts("the read", cause="installations of snapshots")
+
+    def between_entries(self, function: Callable[[], T]) -> T:
+        """Return `function()`, which must be brief, while no entry is partly applied.
+
+        Raises UnavailableError if the current entry takes longer than the timeout.
+        """
+        if not self._in_entry.acquire(timeout=bounded(self._config.timeout)):
+            raise UnavailableError(
+                "this node is still applying a long write. Retry the call", "not-applied"
+            )
+        try:
+            return function()
+        finally:
+            self._in_entry.release()
 
     @property
     def max_memory(self) -> int | None:
