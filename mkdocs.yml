@@ -106,6 +106,7 @@ nav:
           - guides/export.md
       - Concurrent access:
           - guides/transactions.md
+          - guides/snapshots.md
           - guides/concurrency.md
           - guides/asyncio.md
           - guides/multiple-processes.md

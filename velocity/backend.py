@@ -3,7 +3,15 @@
 import sys as _sys
 
 from velocity._core.engine import make_documents
-from velocity.py.api.backend import Admin, Backend, Capabilities, DocumentScan, Op, unsupported
+from velocity.py.api.backend import (
+    Admin,
+    Backend,
+    BackendSnapshot,
+    Capabilities,
+    DocumentScan,
+    Op,
+    unsupported,
+)
 from velocity.py.api.handles import CollectionHandle
 from velocity.py.api.methods import METHODS, Access, Call, Method, Target
 from velocity.py.api.registry import ConnectOptions, register_backend
@@ -20,6 +28,7 @@ __all__ = [
     "Access",
     "Admin",
     "Backend",
+    "BackendSnapshot",
     "Call",
     "Capabilities",
     "CatalogEntry",

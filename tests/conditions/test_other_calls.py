@@ -24,6 +24,7 @@ def test_the_other_methods_of_the_table(db, backend, tmp_path):
     db.rename_collection("users", "people")
     people = db["people"]
     assert people["a"]["n"] == 2 and "users" not in db
+    assert db.snapshot()["people"]["a"]["n"] == 2
     for method in map(METHODS.get, NOT_COMPARED):
         if method.is_property and method.name != "cluster":
             method.invoke(db if method.target is Target.DATABASE else people)

@@ -90,7 +90,7 @@ def test_a_token_takes_precedence_over_the_certificate(db, tls):
             velocity.connect(*server.addresses, token="guess", **options)
 
 
-FOR_ANY_ROLE = {"config", "health", "list_collections", "owner"}
+FOR_ANY_ROLE = {"config", "health", "list_collections", "owner", "snapshot", "close_snapshot"}
 STATISTICS = {"calls", "slow_queries", "stats"}
 NAMING_A_COLLECTION = {
     "batch": lambda each: [[BatchOperation("put", each.name, "b", {})]],

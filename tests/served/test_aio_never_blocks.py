@@ -107,7 +107,7 @@ def cases():
 
 @pytest.mark.parametrize(("kind", "name"), list(cases()))
 def test_call(way, opened, kind, name):
-    blocks = is_round_trip(way, name)
+    blocks = is_round_trip(way, name) and kind is not aio.AsyncSnapshot
 
     async def main():
         async with opened() as (scene, obstruct):
@@ -118,6 +118,18 @@ def test_call(way, opened, kind, name):
 
     with pytest.raises(LoopBlockedError) if blocks else nullcontext():
         run(main())
+
+
+@pytest.mark.parametrize("name", ["get", "find", "count", "scan", "cursor", "__aiter__"])
+def test_read_of_a_snapshot(opened, name):
+    async def main():
+        async with opened() as (scene, obstruct):
+            snapshot = await scene.snapshot()
+            await scene.db.delete(scene.name, "b")
+            with obstruct(PATIENCE):
+                await finish(getattr(snapshot[scene.name], name)(*["b"] * (name == "get")))
+
+    run(main())
 
 
 def test_the_awaitable_forms_return_the_values_of_the_properties(opened):

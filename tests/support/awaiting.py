@@ -85,7 +85,7 @@ class Awaiting(Layer):
             return [*map(self.wrap, result)]
         if isinstance(result, AsyncIterator):
             return Stream(self, result)
-        if not isinstance(result, AsyncWrapper):
+        if not isinstance(result, (AsyncWrapper, velocity.aio.AsyncSnapshot)):
             return super().wrap(result)
         proxy = super().wrap(result._sync)
         vars(proxy)["_twin"] = result

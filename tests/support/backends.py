@@ -47,6 +47,7 @@ CAPABILITIES = {
     "native_types": "collections with native types",
     "queries_in_transactions": "scans and queries in transactions",
     "search": "full-text search",
+    "snapshots": "db.snapshot()",
     "unique_indexes": "unique indexes",
     "watch": "change streams",
     "writable": "writes",
@@ -119,11 +120,12 @@ NODE_LACKS = MISSING | {
     "single_node",
 }
 LEVEL_LACKS = {
-    "local": MISSING | {"directory", "internals", "single_node"},
+    "local": MISSING | {"directory", "internals", "single_node", "snapshots"},
     "strong": NODE_LACKS | {"direct_writes", "large_writes"},
     "quorum": NODE_LACKS | {"direct_writes", "large_writes"},
     "eventual": NODE_LACKS
-    | {"atomic", "no_outbox", "queries_in_transactions", "queue_rules", "unique_indexes"},
+    | {"atomic", "no_outbox", "queries_in_transactions", "queue_rules", "unique_indexes"}
+    | {"snapshots"},
 }
 BACKENDS = {
     backend.name: replace(backend, lacks=backend.lacks | {"storage_primitives"})

@@ -17,7 +17,7 @@ from velocity.py.api.queue.listener import Listener
 COLLECTIONS = (velocity.Collection, velocity.TypedCollection)
 HANDLES = (
     *COLLECTIONS,
-    *(velocity.VelocityDB, velocity.Transaction, velocity.TypedTransaction),
+    *(velocity.VelocityDB, velocity.Snapshot, velocity.Transaction, velocity.TypedTransaction),
     *(velocity.Queue, velocity.Job, velocity.Lock, Listener),
     *(Iterator, MappingView),
 )

@@ -82,7 +82,9 @@ class Restarted(Condition):
         finally:  # a query that raises has read, too
             if name == "memoize" or is_query_of_transaction(proxy, name):
                 vars(proxy)["_prevents_restart"] = True
-        if name.endswith("cursor"):
+        if name.endswith(("cursor", "snapshot")) or (
+            isinstance(proxy, velocity.Snapshot) and isinstance(result, COLLECTIONS)
+        ):
             vars(result)["_prevents_restart"] = True
         elif isinstance(result, velocity.Queue):
             vars(result)["_reopen"] = methodcaller("queue", *args, **kwargs)

@@ -69,6 +69,10 @@ class Scene(contextlib.AsyncExitStack):
     async def typed_transaction(self) -> aio.AsyncTypedTransaction[Item]:
         return (await self.typed()).in_transaction(self.db.transaction())
 
+    async def snapshot(self) -> aio.AsyncSnapshot:
+        await self.collection()
+        return await self.enter_async_context(self.db.snapshot())
+
     async def cursor(self) -> aio.AsyncCursor[Any]:
         return await self.enter_async_context((await self.collection()).cursor(batch_size=1))
 
@@ -101,6 +105,7 @@ SUBJECTS = {
     aio.AsyncVelocityDB: Scene.database,
     aio.AsyncTransaction: Scene.transaction,
     aio.AsyncTypedTransaction: Scene.typed_transaction,
+    aio.AsyncSnapshot: Scene.snapshot,
     aio.AsyncCursor: Scene.cursor,
     aio.AsyncWatch: Scene.watch,
     aio.AsyncTypedWatch: Scene.typed_watch,
@@ -227,6 +232,8 @@ async def finish(result: Any) -> None:
     if isinstance(result, (aio.AsyncWatch, aio.AsyncTypedWatch)):
         async with result:
             assert await result.next(0.001) is None
+    elif isinstance(result, aio.AsyncSnapshot):
+        await _enter_and_exit(result)
     elif isinstance(result, AsyncIterator):
         assert [each async for each in result]
     elif inspect.isawaitable(result):

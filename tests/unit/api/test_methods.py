@@ -39,7 +39,7 @@ NEWER_CALLS = {
         _open_cursor _read_cursor _load _queue_put _queue_claim _queue_change _queue_renew
         _queue_apply _queue_enable _queue_take
         _queue_wait _queue_time _first_match _backfill migrate_types shard""",
-    Target.DATABASE: "rename_collection _revalidate",
+    Target.DATABASE: "rename_collection _revalidate _open_snapshot _close_snapshot",
 }
 
 # Its clients reject any other field. A new counter belongs in Stats.extra, and a new setting must

@@ -768,9 +768,7 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
     ) -> QueryResult:
         """Return the documents that match a filter.
 
-        Each document is read atomically, but the result is not a snapshot. A document that changes
-        during the query is returned in its old or its new state, and may be missed if its position
-        in the order changes.
+        The result is from one committed state, unless a storage backend cannot provide that.
 
         Args:
             filter: A MongoDB-style filter, such as `{"age": {"$gte": 18}}`. None matches all
@@ -912,8 +910,8 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
     ) -> Cursor[Document]:
         """Iterate over the documents that match a filter, without loading them all into memory.
 
-        The result is not a snapshot. Each document matched the filter when it was read, and none is
-        returned twice. One that is written while the cursor is open may be missed.
+        It reads the committed state at the time of this call, unless a storage backend cannot
+        provide that. Close it if you stop early, so that the database can release that state.
 
         Args:
             filter: A MongoDB-style filter. None matches all documents.

@@ -107,6 +107,7 @@ class Method:
     _is_composed: bool = False  # its general form only calls other methods of its handle
     _summarizes: bool = False  # its result has no documents, and does not depend on their order
     _makes_table: bool = False  # its result has a column for each field
+    _follows_writes: bool = False  # it reads the changes, so a snapshot does not have it
     _ends_handles: bool = False  # earlier handles of the collection stop working
 
     @property
@@ -224,8 +225,8 @@ _TABLE = (
         "read_cursor", _READ, wire="_read_cursor", internal=True, bounded=True, pinned=True
     ),
     _collection("explain", _READ, **_QUERY),
-    _collection("search", _READ, metric="search", **_QUERY),
-    _collection("watch", _READ, wire="_changes"),
+    _collection("search", _READ, metric="search", _follows_writes=True, **_QUERY),
+    _collection("watch", _READ, wire="_changes", _follows_writes=True),
     # Writes by filter
     _collection(
         "find_one_and_update", _WRITE, bounded=True, metric="find_one_and_update", **_CLAIM

@@ -34,7 +34,6 @@ from velocity.py.client.retry import Failure
 from velocity.py.client.server_info import server_info_of
 from velocity.py.client.socket_errors import reraise_unless_broken, timed
 from velocity.py.config.tls import TLSConfig, endpoint_of
-from velocity.py.rpc.snapshots import AT_LIMIT
 from velocity.py.runtime.forks import reset_on_fork
 from velocity.py.runtime.threads import native_lock, released_on_fork
 from velocity.py.wire.addresses import Address
@@ -194,7 +193,9 @@ class Pool:
         if reply.kind != ERROR or not connection.server_info.is_node or len(self.addresses) == 1:
             return reply
         error = error_of(decoded(reply.payload))
-        if not isinstance(error, (UnavailableError, DatabaseClosedError)) or error.code == AT_LIMIT:
+        if not isinstance(error, (UnavailableError, DatabaseClosedError)):
+            return reply
+        if error.code == "snapshot_limit":  # leaving the node would end the open snapshots
             return reply
         self.leave(connection.text)
         if isinstance(error, UnavailableError) and error.outcome == "not-applied":

@@ -48,7 +48,7 @@ from velocity.py.rpc.legacy_operations import legacy_field
 from velocity.py.rpc.mixed_calls import MIXED, converted, is_mixed, needs_conversion
 from velocity.py.rpc.requests import with_lists
 from velocity.py.rpc.snapshot_backend import token_of, warn_of_live_read
-from velocity.py.rpc.snapshots import AT_LIMIT, lost_snapshot
+from velocity.py.rpc.snapshots import lost_snapshot
 from velocity.py.wire.addresses import Address, address_of
 from velocity.py.wire.arguments import shielded_call
 from velocity.py.wire.features import (
@@ -223,7 +223,7 @@ class RemoteBackend(RpcBackend):
         try:
             return ImplicitRemoteSnapshot(self, collections) if self.pool.has_snapshots else None
         except (ConfigError, UnavailableError) as error:
-            if error.code not in (AT_LIMIT, "upgrade_required"):
+            if error.code not in ("snapshot_limit", "upgrade_required"):
                 raise
             warn_of_live_read(collections[0].name, error.problem)
             return None

@@ -25,7 +25,7 @@ def check_in_snapshot(method: Method) -> None:
     """Raise unless the collections of a snapshot have this method."""
     if method.access is not Access.READ:
         raise ReadOnlyError("a snapshot is read-only", remedy="Write through the database instead")
-    if method.name in ("search", "watch") or method.queue_verb:
+    if method._follows_writes or method.queue_verb:
         raise ConfigError(f"a snapshot does not support {method.name}")
 
 

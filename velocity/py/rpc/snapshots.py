@@ -26,7 +26,6 @@ from velocity.py.runtime.threads import native_lock
 
 CLIENT_SNAPSHOTS_MAX = 100
 SNAPSHOTS_MAX = 1000  # in one process
-AT_LIMIT = "snapshot_limit"  # the code of the error beyond either
 
 # The number and the level of each collection, or None if it cannot be read.
 Catalog = dict[str, Sequence[int] | None]
@@ -114,6 +113,6 @@ def _check_limit(holder: str, count: int, limit: int) -> None:
         raise UnavailableError(
             f"{holder} has {limit} open snapshots, which is the limit",
             "not-applied",
-            code=AT_LIMIT,
+            code="snapshot_limit",
             remedy="Close each snapshot after its last read, or share one between threads",
         )

@@ -26,6 +26,7 @@ def full_backup_then_write(d: Dataset) -> None:
 CASES = {
     "collection": Case(lambda d: d.db.collection("users").name),
     "list_collections": Case(lambda d: d.db.list_collections()),
+    "snapshot": Case(lambda d: d.db.snapshot().close() is None, needs=("snapshots",)),
     "create_collection": Case(
         lambda d: d.db.create_collection(d.new).name,
         before=lambda d: d.cleanup.callback(d.db.drop_collection, d.new),

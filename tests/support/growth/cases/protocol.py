@@ -36,6 +36,12 @@ def open_cursor(d: Dataset) -> Any:
     return call
 
 
+def open_snapshot(d: Dataset) -> Any:
+    call = session(d)
+    assert call("snapshot", None, b"client", [])
+    return call
+
+
 def read_backup(d: Dataset) -> bool:
     call = session(d)
     call("backup", None, None)
@@ -64,6 +70,9 @@ CASES = {
     "first_match": Case(lambda d: send(d, "first_match", d.users, ten(d), "n"), indexed=True),
     "open_cursor": Case(open_cursor, bounds=ONE_SLICE),
     "read_cursor": Case(lambda d: d.prepared("read_cursor", d.users, number=1), before=open_cursor),
+    "close_snapshot": Case(
+        lambda d: d.prepared("close_snapshot", None) is None, before=open_snapshot
+    ),
     "queue_put": Atomic(
         lambda d: send(d, "queue_put", d.queue.jobs, [[d.new, job_fields(1, "a", 0)]], 0, 0, 0)
     ),

@@ -451,7 +451,8 @@ class Replica:
 
         Raises UnavailableError if the current entry takes longer than the timeout.
         """
-        if not self._in_entry.acquire(timeout=bounded(self._config.timeout)):
+        seconds = min(bounded(self._config.timeout), threading.TIMEOUT_MAX)
+        if not self._in_entry.acquire(timeout=seconds):
             raise UnavailableError(
                 "this node is still applying a long write. Retry the call", "not-applied"
             )

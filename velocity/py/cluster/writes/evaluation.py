@@ -122,6 +122,7 @@ class EffectsBackend(RpcBackend):
         collection: Collection | None,
         args: Sequence[Any],
         kwargs: Mapping[str, Any],
+        session: Any = None,
     ) -> Any:
         """Read from the local replica."""
         self._begin_attempt()
