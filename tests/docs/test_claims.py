@@ -14,7 +14,6 @@ pytestmark = pytest.mark.unsampled
 # Examples near words that are not a claim about their code, with the subject of those words.
 NO_CLAIM = {
     "docs/integrations/django.md#enqueue-after-the-commit": "the name of Django's `atomic`",
-    "velocity/py/api/collection.py#find": "the lack of a snapshot",
     "velocity/py/api/open.py#open": "`share`, which the example does not pass",
     "velocity/py/api/typed/collection.py#TypedCollection": "methods that the example does not call",
 }

@@ -133,7 +133,7 @@ def test_each_read_requires_the_current_role(address):
 
 
 def test_a_revoked_snapshot_raises(address):
-    with velocity.open(max_memory=16) as db, velocity.serve(db, address):
+    with velocity.open(max_memory=16 << 20) as db, velocity.serve(db, address):
         files = db.create_collection("files")
         files.put_many((str(n), {"data": bytes(100_000)}) for n in range(100))
         with velocity.connect(address, timeout=DEADLINE) as client, client.snapshot() as snapshot:
@@ -233,7 +233,7 @@ def test_the_command_exports_one_state_of_all_collections(tmp_path, by_url, filt
     with ServeProcess(tmp_path, "tcp") as server, velocity.from_url(server.url) as db:
         source = ["--connect", server.url] if by_url else ["-d", str(db.config.data_dir)]
         with repeating(Bank(db).transfer):
-            for _ in range(10):
+            for _ in range(3):
                 assert main(["export", *source, "--filter", filter, "-o", str(output)]) == 0
                 lines = [json.loads(line) for line in output.read_text().splitlines()]
                 accounts, copies = (

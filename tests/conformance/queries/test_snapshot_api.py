@@ -8,7 +8,7 @@ from dataclasses import dataclass
 import pytest
 
 from support.threads import run_threads
-from velocity import ConfigError, DatabaseClosedError, NotFoundError, ReadOnlyError
+from velocity import DatabaseClosedError, NotFoundError, QueryError, ReadOnlyError
 from velocity.py.api.methods import Access, Target, method_names
 
 pytestmark = pytest.mark.needs("snapshots")
@@ -93,9 +93,9 @@ def test_every_write_raises(snapshot, users, tmp_path):
 
 
 def test_search_and_watch_raise(snapshot):
-    with pytest.raises(ConfigError, match="search"):
+    with pytest.raises(QueryError, match="search"):
         snapshot["users"].search("word")
-    with pytest.raises(ConfigError, match="watch"), snapshot["users"].watch():
+    with pytest.raises(QueryError, match="watch"), snapshot["users"].watch():
         pass
 
 

@@ -24,6 +24,6 @@ def one_state(collections: Iterable[Collection]) -> Iterator[dict[str, Collectio
         handles = {}
         for first, *others in parts.values():
             names = [each.name for each in others]
-            handles[first.name] = state = states.enter_context(first._one_state(names))
+            handles[first.name] = state = states.enter_context(first._one_state(names, idles=True))
             handles.update({name: state._sibling(name) for name in names})
         yield handles

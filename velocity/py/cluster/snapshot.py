@@ -105,7 +105,8 @@ class NodeSnapshot(RpcSnapshot):
 
     def _includes(self, name: str) -> bool:
         try:
-            self._in_replica(name)
+            with suppress(HistoryLostError):  # it was dropped later
+                self._in_replica(name)
         except (ConsistencyError, NotFoundError):
             return False
         return True

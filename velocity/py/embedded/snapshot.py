@@ -54,25 +54,25 @@ class SnapshotCollection(_View):
         return self._snapshot.collection(name)
 
     def _check_output(self, name: str) -> None:
-        _reject_write()
+        reject_write()
 
     def search(self, *args: Any, **kwargs: Any) -> NoReturn:
-        raise _needs_live_data("search")
+        raise needs_live_data("search")
 
     def watch(self, *args: Any, **kwargs: Any) -> NoReturn:
-        raise _needs_live_data("watch")
+        raise needs_live_data("watch")
 
 
-def _reject_write(*args: Any, **kwargs: Any) -> NoReturn:
+def reject_write(*args: Any, **kwargs: Any) -> NoReturn:
     raise ReadOnlyError("cannot write: a snapshot is read-only", remedy="Write to db[name]")
 
 
-def _needs_live_data(call: str) -> QueryError:
+def needs_live_data(call: str) -> QueryError:
     return QueryError(f"a snapshot does not support {call}", remedy="Call it on db[name]")
 
 
 for _name in method_names(target=Target.COLLECTION, access=Access.WRITE, internal=False):
-    setattr(SnapshotCollection, _name, _reject_write)
+    setattr(SnapshotCollection, _name, reject_write)
 
 
 class EmbeddedSnapshot(EngineSnapshot):

@@ -355,7 +355,7 @@ class RpcCollection(CollectionHandle):
             return False
 
     @contextmanager
-    def _one_state(self, others: Iterable[str] = ()) -> Iterator[Collection]:
+    def _one_state(self, others: Iterable[str] = (), idles: bool = False) -> Iterator[Collection]:
         snapshot = self._backend.implicit_snapshot([self, *map(self._sibling, others)])
         if snapshot is None:
             yield self

@@ -8,25 +8,24 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from velocity._core.errors import (
-    ConfigError,
     DatabaseClosedError,
     HistoryLostError,
-    ReadOnlyError,
     database_closed,
 )
 from velocity._core.loggers import logger
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import METHODS, Access, Method
 from velocity.py.config.settings import Config
+from velocity.py.embedded.snapshot import needs_live_data, reject_write
 from velocity.py.rpc.backend import DocumentCalls, RpcBackend, RpcCollection
 
 
 def check_in_snapshot(method: Method) -> None:
     """Raise unless the collections of a snapshot have this method."""
     if method.access is not Access.READ:
-        raise ReadOnlyError("a snapshot is read-only", remedy="Write through the database instead")
+        reject_write()
     if method._follows_writes or method.queue_verb:
-        raise ConfigError(f"a snapshot does not support {method.name}")
+        raise needs_live_data(method.name)
 
 
 class RpcSnapshot(RpcBackend):
@@ -135,8 +134,7 @@ class RpcSnapshotCollection(RpcCollection):
         check_in_snapshot(method)
         return super()._intercept(method, function, args, kwargs)
 
-    def _in_batches(self, name: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> int:
-        return int(self._backend.call(name, self, *args, **kwargs))
+    import_file = _in_batches = reject_write  # these bypass `_intercept`
 
 
 def token_of(collection: Collection | None) -> bytes | None:
