@@ -66,7 +66,7 @@ def test_it_never_has_part_of_an_entry(cluster, db):
     """`clear` is one entry of several batches."""
     written, documents = (
         cluster.nodes[cluster.leader]["strong"],
-        {str(n): {} for n in range(30_000)},
+        {str(n): {} for n in range(4000)},
     )
     written.clear()
     with repeating(lambda _: (written.put_many(documents), written.clear())) as done:

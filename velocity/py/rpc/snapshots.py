@@ -48,7 +48,7 @@ class ImplicitSnapshot:
 
     def __init__(self, collections: Sequence[Collection]) -> None:
         self._held, self.closed = ExitStack(), False
-        self._handles = self._held.enter_context(one_state(collections))
+        self._handles = self._held.enter_context(one_state(collections, idles=True))
 
     def close(self) -> None:
         self.closed = True
