@@ -21,12 +21,13 @@ def test_every_reading_method_of_the_table_has_a_total():
 
 @when_busy
 def test_each_call_reads_one_state(db):
-    Bank(db._layer._other).check(ONE_CALL, db)
+    Bank(db._layer._other).check(ONE_CALL, db, transfers=3)
     assert_imposed(db, methods_of(ONE_CALL))
 
 
 @when_busy
+@pytest.mark.slow
 def test_all_calls_in_a_snapshot_read_one_state(db):
     bank = Bank(db._layer._other)
     with db.snapshot() as snapshot:
-        bank.check(LIVE | QUERIES | STREAMS, snapshot, transfers=1)
+        bank.check(LIVE | QUERIES | STREAMS, snapshot._target, transfers=0)

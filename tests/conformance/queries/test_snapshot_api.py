@@ -87,8 +87,9 @@ def test_every_write_raises(snapshot, users, tmp_path):
         target=Target.COLLECTION, access=Access.WRITE, internal=False
     )
     for name, args in [*calls.items(), ("aggregate", ([{"$out": "users"}],))]:
+        options = {"id_field": "_id"} if name == "import_file" else {}
         with pytest.raises(ReadOnlyError):
-            getattr(snapshot["users"], name)(*args)
+            getattr(snapshot["users"], name)(*args, **options)
     assert {each.id: each["n"] for each in users.scan()} == {"a": 10, "c": 30, "d": 40}
 
 

@@ -106,10 +106,9 @@ class RemoteSnapshot(RpcSnapshot):
         self._check_connection()
         try:
             return self._database.send(method, collection, args, kwargs, session)
-        except DatabaseClosedError:
-            self._lose()
-            raise
-        except UnavailableError:
+        except (DatabaseClosedError, UnavailableError) as error:
+            if error.code == "snapshot_lost":  # the pool has moved to another server
+                self._lose()
             self._check_connection()
             raise
 
