@@ -918,12 +918,61 @@ def validated_fields(
 def raise_unmet(name: str, id: str | None, unmet: int) -> NoReturn:
     """Raise the exception for an unmet precondition (write/apply.h) of a document."""
 
+class SortedKeys:
+    """An ordered set of byte strings. Ranges include `low` and exclude `high`."""
+
+    def first(self, low: bytes, high: bytes) -> bytes | None: ...
+    def last(self, low: bytes, high: bytes) -> bytes | None: ...
+    def count(self, low: bytes, high: bytes) -> int: ...
+
+class TableIndex:
+    """An entry is the key of a value at each path, the sort key, and the document's position."""
+
+    entries: SortedKeys | None  # None once a document has had too many
+    paths: tuple[str, ...]
+    order: tuple[tuple[str, int], ...]
+    list_paths: set[str]  # those at which a document has had a list, as recorded by `keys_of`
+
+class DocumentTable(dict[str, Document | None]):
+    """Documents by id, with None for a deleted one. Only item assignment may change it.
+
+    Args:
+        keys_of: Returns the keys for lists and nested paths, or None if there are too many.
+    """
+
+    ids: list[str]  # in the order of their first assignments
+    positions: dict[str, int]  # in `ids`
+    undo_ids: list[str]  # of each assignment
+    undo_documents: list[Document | None]  # the value before each assignment
+
+    def __init__(
+        self,
+        documents: Iterable[tuple[str, Document | None]],
+        keys_of: Callable[[TableIndex, Document], list[bytes] | None],
+    ) -> None: ...
+    def sorted_ids(self) -> SortedKeys:
+        """Return the ids that have a document, in UTF-8."""
+    def index(self, paths: tuple[str, ...], order: tuple[tuple[str, int], ...]) -> TableIndex:
+        """Return an index, which is built on first use."""
+    def document_of(self, entry: bytes) -> Document:
+        """Return the document of an index entry, or of its end."""
+
 class TransactionBase:
     """The frequent methods of a Transaction on an embedded database."""
 
     def commit(self) -> None: ...
     def done(self, job: Any, result: Any = None) -> None: ...
     def get(self, collection: str, id: str, default: Any = None) -> Any: ...
+    def find_one(
+        self,
+        collection: str,
+        filter: Mapping[str, Any] | None = None,
+        sort: Any = None,
+        *,
+        fields: Iterable[str] | None = None,
+        timeout: float | timedelta | None = None,
+    ) -> Document | None: ...
+    def add(self, collection: str, fields: Fields, *, ttl: TimeToLive | None = None) -> str: ...
     def insert(
         self,
         collection: str,

@@ -5,10 +5,15 @@
 Both return each result as a dict. SQLite's JSON columns are not parsed, and its times are integers.
 """
 
+import random
 import re
 from collections.abc import Callable
+from contextlib import closing
 from typing import Any
 
+import velocity
+from bench.harness.data import SEED
+from bench.peers.sqlite import connect
 from bench.workloads.everyday.forms import CALLS, Forms, id_of, run, time_of
 
 LONG = 3  # calls of a form that reads many documents
@@ -376,6 +381,33 @@ def compare_transactions(forms: Forms) -> None:
     forms.compare("`find` in a transaction", ours, sqlite, number_set)
 
 
+def compare_imports(forms: Forms) -> None:
+    """One transaction looks up each row by a unique field, and inserts it if it is missing."""
+    skus = random.Random(SEED).sample(range(10**9), forms.count * 3 // 2)
+
+    def ours(_n: int) -> int:
+        with velocity.open() as db:
+            db.create_collection("products").create_index("sku", unique=True)
+            with db.transaction() as tx:
+                for sku in skus:
+                    if tx.find_one("products", {"sku": sku}) is None:
+                        tx.add("products", {"sku": sku, "stock": 1})
+            return len(db["products"])
+
+    def sqlite(_n: int) -> int:
+        with closing(connect(":memory:")) as connection:
+            execute = connection.cursor().execute
+            execute("CREATE TABLE products (id INTEGER PRIMARY KEY, sku INTEGER UNIQUE, stock)")
+            execute("BEGIN")
+            for sku in skus:
+                if execute("SELECT * FROM products WHERE sku = ?", (sku,)).fetchone() is None:
+                    execute("INSERT INTO products (sku, stock) VALUES (?, ?)", (sku, 1))
+            execute("COMMIT")
+            return execute("SELECT count(*) FROM products").fetchone()[0]
+
+    forms.compare(f"Find-or-insert of {len(skus):,} rows in a transaction", ours, sqlite, calls=1)
+
+
 def measure(forms: Forms) -> None:
     for title, form in INDEXED.items():
         calls = LONG if "300" in title else CALLS
@@ -390,6 +422,7 @@ def measure(forms: Forms) -> None:
         compare_pages(forms, f"Page {title}", *page)
     compare_other_calls(forms)
     compare_transactions(forms)
+    compare_imports(forms)
 
 
 def main(arguments: list[str] | None = None) -> None:

@@ -14,7 +14,7 @@ from support.models.serializability import NotSerializable, World
 from support.threads import repeating, run_threads
 from velocity import ConflictError, NotFoundError
 from velocity._core.engine import clock_shift
-from velocity.py.api import revalidation
+from velocity.py.api import lookup, overlay, revalidation
 
 pytestmark = pytest.mark.needs("atomic", "queries_in_transactions")
 in_this_process = pytest.mark.needs("internals")
@@ -68,6 +68,28 @@ def test_the_same_with_writes_during_the_validation(db, seed, short_count, monke
 
     monkeypatch.setattr(revalidation, "changed_since", interrupted)
     monkeypatch.setattr(revalidation, "SHORT_COUNT", short_count)
+    outcomes = world.run(2000)
+    assert outcomes["conflict"] > 5 and outcomes["beside writes"] > 5
+
+
+@in_this_process
+@pytest.mark.parametrize("seed", range(2), indirect=True)
+def test_the_same_with_the_indexes_of_a_large_transaction(db, seed, monkeypatch):
+    world, changed_since = World(db, seed), revalidation.changed_since
+
+    def interrupted(*args):
+        for _ in range(world.rng.choice([0, 1, 5]) if len(world.states) < 12 else 0):
+            world.plain_write()
+        result = changed_since(*args)
+        if len(world.states) < 12 and world.rng.random() < 0.5:
+            world.plain_write()
+        return result
+
+    monkeypatch.setattr(revalidation, "changed_since", interrupted)
+    monkeypatch.setattr(revalidation, "SHORT_COUNT", 0)
+    monkeypatch.setattr(revalidation, "FEW_SEARCHES", 0)
+    monkeypatch.setattr(lookup, "FEW", 0)
+    monkeypatch.setattr(overlay, "MANY_HIDDEN", 1)
     outcomes = world.run(2000)
     assert outcomes["conflict"] > 5 and outcomes["beside writes"] > 5
 

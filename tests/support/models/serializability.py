@@ -73,7 +73,7 @@ class Session:
         rng = self.rng
         (filter, matches), (sort, key) = rng.choice(FILTERS), rng.choice(SORTS)
         if rng.random() < 0.3:
-            found = self.tx.find_one("c", filter, sort, fields=["token"])
+            found = self.tx.find_one("c", filter, sort, fields=rng.choice([None, ["token"]]))
             limit, offset, has_more, documents = 1, 0, None, [] if found is None else [found]
         else:
             limit, offset = rng.choice([None, 0, 1, 2, 2, 3]), rng.choice([0, 0, 1, 3])

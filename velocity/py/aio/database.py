@@ -585,7 +585,10 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
         """Await a function in a transaction, with retries. See `VelocityDB.run_transaction`."""
         retries = Retries(max_attempts, timeout)
         while True:
-            tx = self.transaction()
+            if (reader := retries.reader) is None:
+                tx = self.transaction()
+            else:  # its first read opens the snapshot, which may wait
+                tx = AsyncTransaction(reader, Runner(self._runner))
             try:
                 async with tx:
                     try:
@@ -596,6 +599,9 @@ class AsyncVelocityDB(AsyncWrapper[VelocityDB]):
             except ConflictError:
                 if (delay := retries.delay(tx._sync)) is None:
                     raise
+            finally:
+                if reader is not None:
+                    await asyncio.shield(self._runner.wait(reader._release))
             await asyncio.sleep(delay)
 
     async def queue(

@@ -554,6 +554,9 @@ class VelocityDB:
         function raises an exception, the transaction is rolled back. The exception propagates,
         unless the function's reads were outdated, which counts as a conflict.
 
+        An attempt that conflicts without having written is repeated on a snapshot, even after the
+        timeout. So a function that only reads finishes in its second call.
+
         Args:
             function: Receives the transaction. It may be called several times, so it must have no
                 other side effects.
@@ -571,7 +574,8 @@ class VelocityDB:
 
         retries = Retries(max_attempts, timeout)
         while True:
-            tx = self.transaction()
+            reader = retries.reader
+            tx = reader or self.transaction()
             try:
                 with tx:
                     try:
@@ -582,6 +586,9 @@ class VelocityDB:
             except ConflictError:
                 if (delay := retries.delay(tx)) is None:
                     raise
+            finally:
+                if reader is not None:
+                    reader._release()
             time.sleep(delay)
 
     @intercepted

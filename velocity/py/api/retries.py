@@ -1,4 +1,4 @@
-"""Decides whether and when `run_transaction` retries a transaction."""
+"""Decides whether, when and how `run_transaction` retries a transaction."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from typing import TypeVar
 from velocity._core.errors import ConfigError, ConflictError, VelocityError
 from velocity.py.api.attempts import backoff
 from velocity.py.api.methods import Timeout
+from velocity.py.api.snapshot_transaction import SnapshotTransaction
 from velocity.py.api.transaction import Transaction
 from velocity.py.config.settings import seconds_setting
 
@@ -41,12 +42,15 @@ class Retries:
         self._deadline = time.monotonic() + seconds
         self._max_attempts, self._attempts = max_attempts, 0
         self._is_repeatable = True
+        self._discarded_writes = self._has_tried_snapshot = False
+        self.reader: SnapshotTransaction | None = None  # the next attempt, if it is on a snapshot
 
     def function_failed(self, tx: Transaction) -> None:
         """Raise ConflictError if the function may have failed because its reads were outdated."""
         self._is_repeatable = not tx._ended  # else the function may have committed it
         if not self._is_repeatable:
             return
+        self._discarded_writes = tx._has_writes()
         try:
             tx._validate_reads()
         except ConflictError:
@@ -59,7 +63,14 @@ class Retries:
         jobs = tx._completed or ()
         if not self._is_repeatable or any(job.lost or job._is_settled for job in jobs):
             return None
-        return self.next_delay()
+        has_written, self._discarded_writes = self._discarded_writes or tx._has_writes(), False
+        uses_snapshot = not has_written and tx._db.capabilities.snapshots
+        self.reader = SnapshotTransaction(tx._db) if uses_snapshot else None
+        delay = self.next_delay()
+        if not uses_snapshot or self._has_tried_snapshot or self._attempts == self._max_attempts:
+            return delay
+        self._has_tried_snapshot = True
+        return 0  # even after the deadline, or a reader that outlasts it would never finish
 
     def next_delay(self) -> float | None:
         """Count a failed attempt. Return the seconds until the next, or None if it was the last."""

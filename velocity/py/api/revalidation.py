@@ -1,8 +1,8 @@
 """Commits a transaction although a collection that it searched has changed.
 
 The transaction is serializable if each of its results is correct at the commit. So each search runs
-again, without a lock. That run is not a snapshot either, but it is right about every document that
-did not change during it. The others are read by id, and correct the run. The commit then requires
+again, without a lock. Those runs see different states, but are right about every document that did
+not change during them. The others are read by id, and correct the runs. The commit then requires
 the change count up to which that has been done.
 
 After a conflict only the newest changes are read, finally under the write lock. A search runs under
@@ -15,25 +15,26 @@ from __future__ import annotations
 
 import math
 import time
-from collections.abc import Callable, Mapping, Sequence
-from functools import partial
+from collections.abc import Callable, Mapping, Sequence, Set
+from functools import cached_property, partial
 from itertools import islice
 from typing import TYPE_CHECKING, Any, Protocol
 
 from velocity._core.document import Document
 from velocity._core.engine import (
     CollectionBase,
+    DocumentTable,
     QueryBase,
     before_commit_wait,
     changed_since,
     track_changes,
 )
 from velocity._core.errors import ConflictError, QueryError
-from velocity._core.filter import Filter
 from velocity._core.limits import checked, held
 from velocity.py.api.attempts import OPTIMISTIC_MAX, Attempts
 from velocity.py.api.backend import SEARCH_CONDITIONS, Op
-from velocity.py.api.overlay import Page, id_bytes, matches
+from velocity.py.api.lookup import Lookup, new_table
+from velocity.py.api.overlay import AFTER_IDS, Hidden, Page, StoredMatches, matcher
 from velocity.py.api.searches import DIGESTED_AT_ONCE, Digest
 from velocity.py.language.id_field import ID, names_id
 
@@ -42,11 +43,11 @@ if TYPE_CHECKING:
 
 ATTEMPTS_MAX = 10  # fewer than usual, because the caller can repeat the transaction
 FEW_CHANGES = 64  # a pass over more is followed by another, as long as their number halves
+FEW_SEARCHES = 8  # these test each change, and more share indexes of the changes
 LOCK_LEASE = 10.0  # seconds for which a transaction can stop the writers of what it only reads
 SHORT_COUNT = 0.002  # CPU seconds of a count that may run under the write lock
 
-Changes = Mapping[str, Document | None]  # the present state of each id that has changed
-Matching = Callable[[Changes], list[Document]]
+Changes = DocumentTable  # the present state of each id that has changed
 
 
 def revalidate(ops: Sequence[Op]) -> list[int]:
@@ -99,7 +100,7 @@ class _Searched:
         assert isinstance(fields, Mapping)
         positions = {id: at for at, id in enumerate(fields["written"])}
         self._searches = [
-            _KINDS[kind](_Hidden(positions, written), *recorded)
+            _KINDS[kind](Hidden(positions, written), *recorded)
             for kind, written, *recorded in fields["searches"]
         ]
         if not _pages_agree([each for each in self._searches if isinstance(each, _Find)]):
@@ -128,19 +129,23 @@ class _Searched:
     def _run(self) -> Changes | None:
         """Run the searches that need it. Return the changes that they may have missed, or None if
         those are unknown."""
-        collection = self.collection
+        collection, are_many = self.collection, len(self._searches) > FEW_SEARCHES
         if not isinstance(collection, CollectionBase):
             observed, self._point = collection._observed()
+            source = _Source(observed, are_many)
             for search in checked(self._searches):
-                search.run(observed)
+                search.run(source)
             counts = collection._backend.capabilities.change_count  # else the commit notices
-            return None if counts and collection.change_count != self._point else {}
+            return None if counts and collection.change_count != self._point else new_table()
         if self._point is None:
             self._point = track_changes(collection)
+        source = _Source(collection, are_many)
         for search in checked(self._outdated):
-            search.run(collection)
+            search.run(source)
         ids, self._point = changed_since(collection, self._point)
-        return None if ids is None else dict(zip(ids, collection._backend.read(collection, ids)))
+        if ids is None:
+            return None
+        return new_table(zip(ids, collection._backend.read(collection, ids)))
 
     def condition(self, is_locked: bool) -> Op:
         """The lock does not stop expiry and eviction, which are then ordered after the commit."""
@@ -151,30 +156,45 @@ class _Searched:
         return _conflict(self.collection, "a query's result in")
 
 
-class _Hidden:
-    """The ids that the transaction had written at the time of a search."""
+class _Source:
+    """A collection, for one pass over its searches in their original order."""
 
-    def __init__(self, positions: Mapping[str, int], count: int) -> None:
-        self._positions, self.count = positions, count
+    def __init__(self, collection: Collection, has_many_searches: bool) -> None:
+        self.collection, self.stored = collection, StoredMatches()
+        self._has_many_searches = has_many_searches
 
-    def __contains__(self, id: Any) -> bool:
-        return self._positions.get(id, self.count) < self.count
+    def lookup(self, filter: Mapping[str, Any]) -> Lookup:
+        """Prepare a filter for the changed documents."""
+        return Lookup(filter, _Test(self.collection, filter), self._has_many_searches)
 
 
-def _matching(collection: Collection, filter: Mapping[str, Any]) -> Matching:
-    """Return a function that selects the changed documents which match a filter."""
-    test: Callable[[Document, Filter], bool]
-    if isinstance(collection, QueryBase) and not names_id(filter):
-        test, compiled = collection._matches, collection._filter(filter)  # without decoding
-    else:
-        test, compiled = matches, Filter(filter, collection._native_types)
-    return lambda changes: [
-        each for each in changes.values() if each is not None and test(each, compiled)
-    ]
+class _Test:
+    """Tests changed documents. Most searches never need to, so it compiles the filter on demand."""
+
+    def __init__(self, collection: Collection, filter: Mapping[str, Any]) -> None:
+        self._collection, self._filter = collection, filter
+
+    @cached_property
+    def _compiled(self) -> Callable[[Document], bool]:
+        collection, filter = self._collection, self._filter
+        if isinstance(collection, QueryBase) and not names_id(filter):
+            test, compiled = collection._matches, collection._filter(filter)  # without decoding
+            return lambda document: test(document, compiled)
+        return matcher(filter, collection._native_types)
+
+    def __call__(self, document: Document) -> bool:
+        return self._compiled(document)
+
+
+def _changed(ids: Set[str], changes: Changes) -> list[str]:
+    """Return those of the ids that have changed, by iterating over the smaller set."""
+    if len(ids) < len(changes):
+        return [id for id in ids if id in changes]
+    return [id for id in changes if id in ids]
 
 
 class _Search(Protocol):
-    def run(self, collection: Collection) -> None:
+    def run(self, source: _Source) -> None:
         """Run the search on the stored documents."""
 
     def holds(self, changes: Changes) -> bool | None:
@@ -185,16 +205,17 @@ class _Count:
     """A correction requires the ids of the matches. A short count rather runs again, unless
     that fails even under the write lock, which does not stop expiry and eviction."""
 
-    def __init__(self, _: _Hidden, filter: Mapping[str, Any], total: int) -> None:
+    def __init__(self, _: Hidden, filter: Mapping[str, Any], total: int) -> None:
         self._filter, self._total = filter, total
         self._is_long = False
         self._found = self._runs = 0
         self._ids: set[str] | None = None
 
-    def run(self, collection: Collection) -> None:
+    def run(self, source: _Source) -> None:
+        collection = source.collection
         self._runs += 1
         if self._is_long and isinstance(collection, CollectionBase):
-            self._matching = _matching(collection, self._filter)
+            self._lookup = source.lookup(self._filter)
             found = collection._stream("count", self._filter, names=frozenset())
             self._ids = set(held(each.id for each in found))
         else:
@@ -208,8 +229,8 @@ class _Count:
                 self._is_long = True
                 return None if self._found == self._total else False
             return None if changes else self._found == self._total
-        self._ids.difference_update(changes)
-        self._ids.update(each.id for each in self._matching(changes))
+        self._ids.difference_update(_changed(self._ids, changes))
+        self._ids.update(each.id for each in self._lookup.find(changes))
         return len(self._ids) == self._total
 
 
@@ -221,7 +242,7 @@ class _Find:
 
     def __init__(
         self,
-        hidden: _Hidden,
+        hidden: Hidden,
         filter: Mapping[str, Any],
         order: Any,
         offset: int,
@@ -250,10 +271,12 @@ class _Find:
         entries = enumerate(self._entries, self._page.start)
         return [(at, each[0]) for at, each in entries if type(each) is not bytes]
 
-    def run(self, collection: Collection) -> None:
-        find, key = partial(collection.find, self._filter), self._page.key
-        self._matching = _matching(collection, self._filter)
-        found, self._is_complete = self._page.stored(find, self._hidden, 0)
+    def run(self, source: _Source) -> None:
+        collection, filter, key = source.collection, self._filter, self._page.key
+        self._lookup = source.lookup(filter)
+        self._horizon: bytes | None = None  # changed matches after this sort key were left out
+        find = partial(collection.find, filter)
+        found, self._is_complete = source.stored.first(find, filter, self._page, self._hidden)
         self._walked = {each.id: key(each) for each in checked(found)}  # unchanged since the run
         others = [id for id in self._stamps if id not in self._walked]  # ties, if they are intact
         read = collection.find({ID: {"$in": others}}).documents if others else []
@@ -263,14 +286,22 @@ class _Find:
         self._verdict = self._is_intact and self._compare()
 
     def holds(self, changes: Changes) -> bool | None:
-        if not self._is_intact or not self._stamps.keys().isdisjoint(changes):
+        if not changes:
+            return self._verdict
+        page, changed = self._page, changes.keys()
+        if not self._is_intact or not changed.isdisjoint(self._stamps.keys()):
             return False
-        old = [id for id in changes if id in self._walked or id in self._read]
-        new = [each for each in self._matching(changes) if each.id not in self._hidden]
+        old = (changed & self._walked.keys()) | (changed & self._read.keys())
+        if not old and not self._lookup.may_match(changes):
+            return self._verdict
+        new = self._lookup.find(changes, page.order, page.needed, self._hidden)
+        if len(new) == page.needed:
+            last = page.key(new[-1])
+            self._horizon = last if self._horizon is None else min(self._horizon, last)
         for id in old:
             self._walked.pop(id, None)
             self._read.pop(id, None)
-        self._read.update((each.id, self._page.key(each)) for each in new)
+        self._read.update((each.id, page.key(each)) for each in new)
         if old or new:
             self._verdict = self._compare()
         return self._verdict
@@ -278,11 +309,15 @@ class _Find:
     def _compare(self) -> bool | None:
         page, known = self._page, self._walked | self._read
         keys = sorted([*known.values(), *self._own_keys])
-        if not self._is_complete and page.end is not None:
-            # Every match before an unchanged document of the run is known.
+        horizons = [] if self._horizon is None else [self._horizon]
+        if not self._is_complete:  # every match before an unchanged document of the run is known
+            if page.end and not self._walked:
+                return None
+            horizons.append(max(self._walked.values(), default=b""))
+        if horizons and page.end is not None:
             if len(keys) < page.end + (self._has_more is not None):
                 return None
-            if page.end and not any(each >= keys[page.end - 1] for each in self._walked.values()):
+            if page.end and min(horizons) < keys[page.end - 1]:
                 return None
         recorded = [each if type(each) is bytes else known[each[0]] for each in self._entries]
         has_more = page.has_more(len(keys))
@@ -307,7 +342,7 @@ class _Scan:
 
     def __init__(
         self,
-        hidden: _Hidden,
+        hidden: Hidden,
         low: bytes,
         high: bytes | None,
         reverse: bool,
@@ -316,8 +351,8 @@ class _Scan:
         self._hidden, self._low, self._high = hidden, low, high
         self._reverse, self._digest = reverse, digest
 
-    def run(self, collection: Collection) -> None:
-        digest = Digest()
+    def run(self, source: _Source) -> None:
+        collection, digest = source.collection, Digest()
         self._ids: set[str] = set()
         scan = collection._backend.scan(collection, self._low, self._high, self._reverse)
         stored = (each for each in checked(scan) if each.id not in self._hidden)
@@ -327,15 +362,14 @@ class _Scan:
         self._is_intact = digest.value == self._digest
 
     def holds(self, changes: Changes) -> bool:
-        return self._is_intact and not any(
-            id in self._ids or (document is not None and self._covers(id))
-            for id, document in changes.items()
-        )
-
-    def _covers(self, id: str) -> bool:
-        key = id_bytes(id)
-        is_in_range = self._low <= key and (self._high is None or key < self._high)
-        return is_in_range and id not in self._hidden
+        if not self._is_intact or _changed(self._ids, changes):
+            return False
+        low, high = self._low, AFTER_IDS if self._high is None else self._high
+        while (id := changes.sorted_ids().first(low, high)) is not None:
+            if id.decode() not in self._hidden:
+                return False
+            low = id + b"\0"
+        return True
 
 
 _KINDS: dict[str, Callable[..., _Search]] = {"count": _Count, "find": _Find, "scan": _Scan}

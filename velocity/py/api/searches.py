@@ -7,14 +7,16 @@ docs/internals/wire-protocol.md lists their fields.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from functools import cached_property
 from hashlib import blake2b
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.document import Document
-from velocity._core.engine import document_states
+from velocity._core.engine import DocumentTable, document_states
 from velocity.py.api.backend import Op, OpKind
-from velocity.py.api.overlay import Page, id_bytes
+from velocity.py.api.lookup import new_table
+from velocity.py.api.overlay import Page, StoredMatches, id_bytes
 
 if TYPE_CHECKING:
     from velocity.py.api.collection import Collection
@@ -64,10 +66,19 @@ class Searches:
 
     def __init__(self, collection: Collection) -> None:
         self.handle, self._expected = collection._observed()
-        self._queries: list[list[Any]] = []
+        self._queries: list[Sequence[Any]] = []
         self._scans: list[ScannedRange] = []
         self._expiry = _FirstExpiry()
         self.must_repeat = False
+
+    @cached_property
+    def stored(self) -> StoredMatches:
+        return StoredMatches()
+
+    @cached_property
+    def replaced(self) -> DocumentTable:
+        """The stored states of the written documents, as far as counts have needed them."""
+        return new_table()
 
     def add_count(self, filter: Mapping[str, Any], total: int) -> None:
         """Record the number of stored matches."""
@@ -83,18 +94,29 @@ class Searches:
         result: Sequence[Document] = (),
         has_more: bool | None = None,
     ) -> None:
-        """Record a result. `own` are the written documents that match, on the page or not.
+        """Record a result. `own` are the first written documents that match, on the page or not.
         `has_more` is None if the caller does not get it."""
         entries: list[Any] = list(map(_state, result))
         first_keys: list[bytes] = []
         if own:
             keys = {each.id: page.key(each) for each in own}
             entries = [keys.get(entry[0], entry) for entry in entries]
-            first_keys = sorted(keys.values())[: None if page.end is None else page.end + 1]
+            first_keys = sorted(keys.values())
         window = [page.order, page.start, page.limit]
         self._queries.append(["find", written, filter, *window, entries, first_keys, has_more])
         self._expiry.add(result)
         self.must_repeat |= bool(page.start or has_more) and not self.handle._observes_expiry
+
+    def add_first(self, filter: Mapping[str, Any], written: int, result: Document | None) -> None:
+        """Like `add_find`, for a `find_one` without a sort."""
+        entries: Sequence[Any] = ()
+        keys: Sequence[bytes] = ()
+        if result is not None and result._stamp:
+            entries = (_state(result),)
+            self._expiry.add((result,))
+        elif result is not None:
+            entries = keys = (b"",)
+        self._queries.append(("find", written, filter, (), 0, 1, entries, keys, None))
 
     def add_scan(
         self, bounds: tuple[bytes, bytes | None], reverse: bool, written: int
@@ -117,7 +139,7 @@ class Searches:
     def described(self, kind: OpKind, written: Iterable[str]) -> Op:
         """Return the condition that all results still hold, for `revalidate`."""
         scans = [record for each in self._scans if (record := each.record()) is not None]
-        fields = {"written": list(written), "searches": self._queries + scans}
+        fields = {"written": list(written), "searches": [*self._queries, *scans]}
         return kind, self.handle, None, fields, None, None
 
 

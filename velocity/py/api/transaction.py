@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING, Any, TypeVar, overload
 from velocity._core.document import Document
 from velocity._core.engine import (
     CASResult,
+    DocumentTable,
     QueryResult,
     TransactionBase,
     WouldBlock,
@@ -37,7 +38,6 @@ from velocity._core.errors import (
     document_exists,
     document_not_found,
 )
-from velocity._core.filter import Filter
 from velocity._core.foreign import Fields, TimeToLive, plain
 from velocity._core.limits import within
 from velocity.py.api.backend import Op, OpKind
@@ -56,7 +56,7 @@ from velocity.py.values.equality import copied
 from velocity.py.values.ids import new_id
 
 if TYPE_CHECKING:
-    from velocity.py.api import overlay
+    from velocity.py.api import lookup, overlay
     from velocity.py.api.database import VelocityDB
     from velocity.py.api.queue import transactional
     from velocity.py.api.queue.job import Job
@@ -64,10 +64,13 @@ if TYPE_CHECKING:
     from velocity.py.api.searches import Searches
     from velocity.py.records.results import CASRequest
 else:
+    lookup = Deferred(globals(), "velocity.py.api.lookup")
     overlay = Deferred(globals(), "velocity.py.api.overlay")
     transactional = Deferred(globals(), "velocity.py.api.queue.transactional")
 
 T = TypeVar("T")
+
+RECENT_WRITES = 8  # a query expects that these hide some of its stored matches
 
 
 class Transaction:
@@ -103,6 +106,7 @@ class Transaction:
     _checked: Collection | None = None  # the last one whose scope was checked
     _completed: dict[Job, Any] | None = None  # the jobs that the commit completes, with results
     _enqueued: dict[tuple[str, str], Any] = {}  # by queue and id; the first job replaces this dict
+    _new_id = staticmethod(new_id)  # for TransactionBase
 
     def __init__(self, db: VelocityDB) -> None:
         self._db = db
@@ -169,6 +173,9 @@ class Transaction:
             self._ended = ""
         elif self._completed:
             transactional.report_failure(self._completed, error)
+
+    def _has_writes(self) -> bool:
+        return bool(self._ops or self._completed or self._enqueued)
 
     def _validate_reads(self) -> None:
         """End the transaction without its writes. Raises ConflictError as a commit would."""
@@ -453,9 +460,9 @@ class Transaction:
         """
         searches = self._observed(collection)
         count_max = checked_count("limit", limit)
-        own = dict(self._written.get(collection, {}))
+        own = self._buffered(collection)
         bounds = id_range(prefix, start, end)
-        ranges = partial(searches.handle._backend.scan, searches.handle)
+        ranges = partial(self._scan, searches.handle)
         scanned = searches.add_scan(bounds, reverse, len(own))
         return overlay.OverlayScan(
             ranges, bounds, reverse, count_max, own, _for_caller, self._check_active, scanned
@@ -504,32 +511,39 @@ class Transaction:
     ) -> QueryResult:
         """Implement `find`. The result's `has_more` and `total` are valid only for a page."""
         searches = self._observed(collection)
-        handle = self._db._traced(searches.handle)
+        handle = searches.handle
         filter = unshared(copied, handle._plain_filter(filter))
         own: list[Document] = []
-        if written := self._written.get(collection):
-            compiled = Filter(filter, searches.handle._native_types)
-            project = projection_of(handle._plain(fields), filter, searches.handle._native_types)
+        if has_written := bool(self._written.get(collection)):
+            written, test = self._buffered(collection), overlay.matcher(filter, handle._native_types)
+            project = projection_of(handle._plain(fields), filter, handle._native_types)
             page = overlay.Page(sort, limit, offset)
-            replaced = sum(self._read.get((collection, id), True) is not None for id in written)
-            found = page.stored(partial(handle.find, filter), written, replaced)[0]
-            own = [
-                each
-                for each in written.values()
-                if each is not None and overlay.matches(each, compiled)
-            ]
+            found = self._stored_matches(collection, filter, page)
+            own = lookup.Lookup(filter, test).find(written, page.order, page.needed)
             documents = [part_of(_for_caller(each), project) for each in page.select(found + own)]
             has_more = page.has_more(len(found) + len(own))
         else:
-            result = handle.find(filter, sort, limit, offset, fields)
+            result = self._query(handle, lambda c: c.find(filter, sort, limit, offset, fields))
             documents, has_more = result.documents, result.has_more
             page = overlay.Page(sort, limit, offset)
         self._record_find(collection, filter, page, own, documents, has_more if is_page else None)
         if not is_page or (not has_more and (documents or not page.start)):
             return QueryResult(documents, has_more, page.start + len(documents))
         # With writes, count at once: after the commit the stored matches would include them.
-        total = self._counter(collection, filter, at_once=bool(written))
+        total = self._counter(collection, filter, at_once=has_written)
         return QueryResult(documents, has_more, None, SimpleNamespace(count=lambda _: total()))
+
+    def _stored_matches(
+        self, collection: str, filter: Mapping[str, Any], page: overlay.Page
+    ) -> list[Document]:
+        searches, written = self._searched[collection], self._buffered(collection)
+
+        def find(sort: SortOrder, limit: int | None) -> QueryResult:
+            return self._query(searches.handle, lambda c: c.find(filter, sort, limit))
+
+        read, recent = self._read, written.ids[-RECENT_WRITES:]
+        spare = sum(read.get((collection, id), True) is not None for id in recent)
+        return searches.stored.first(find, filter, page, written, spare)[0]
 
     def _record_find(
         self,
@@ -589,22 +603,30 @@ class Transaction:
     ) -> Callable[[], int]:
         """Return a function for the number of matches, with the transaction's writes so far. The
         commit depends on that number only if the function is called."""
-        searches, own = self._searched[collection], 0
-        count: Callable[[], int] = partial(self._db._traced(searches.handle).count, filter)
+        searches = self._searched[collection]
+        count: Callable[[], int] = partial(self._query, searches.handle, lambda c: c.count(filter))
         if at_once:
-            count = searches.handle._frozen_count(filter, count)
-        if written := self._written.get(collection):
-            compiled = Filter(filter, searches.handle._native_types)
-            for id, document in written.items():
-                before = self._first_read(collection, id)
-                own += overlay.matches(document, compiled) - overlay.matches(before, compiled)
+            count = self._frozen_count(searches.handle, filter, count)
+        added = self._added_matches(collection, filter)
 
         def total() -> int:
             stored = count()
             searches.add_count(filter, stored)
-            return stored + own
+            return stored + added()
 
         return total
+
+    def _added_matches(self, collection: str, filter: Mapping[str, Any]) -> Callable[[], int]:
+        """Return a function for the amount by which the writes so far change a count."""
+        if not self._written.get(collection):
+            return lambda: 0
+        searches, new = self._searched[collection], self._buffered(collection)
+        count = lookup.Lookup(filter, overlay.matcher(filter, searches.handle._native_types)).count
+        old = searches.replaced
+        for id in new.ids[len(old) :]:
+            old[id] = self._first_read(collection, id)
+        new_assignments, old_assignments = len(new.undo_ids), len(old.undo_ids)
+        return lambda: count(new, new_assignments) - count(old, old_assignments)
 
     def enqueue(
         self,
@@ -675,6 +697,29 @@ class Transaction:
             self._searched[collection] = Searches(handle)
         return self._searched[collection]
 
+    def _buffered(self, collection: str) -> DocumentTable:
+        """Return a collection's writes for a search. Until the first, they are a plain dict."""
+        written = self._written.get(collection, {})
+        if not isinstance(written, DocumentTable):
+            written = self._written[collection] = lookup.new_table(written.items())
+        return written
+
+    # All reads of stored documents use the next four methods, which SnapshotTransaction overrides.
+
+    def _read_by_id(self, collection: str, read: Callable[[Collection], T]) -> T:
+        return read(self._db.collection(collection))
+
+    def _query(self, handle: Collection, read: Callable[[Collection], T]) -> T:
+        return read(self._db._traced(handle))
+
+    def _scan(self, handle: Collection, low: bytes, high: bytes | None, reverse: bool) -> Any:
+        return handle._backend.scan(handle, low, high, reverse)
+
+    def _frozen_count(
+        self, handle: Collection, filter: Mapping[str, Any], count: Callable[[], int]
+    ) -> Callable[[], int]:
+        return handle._frozen_count(filter, count)
+
     def _document(self, collection: str, id: str) -> Document | None:
         """Return a document as the transaction sees it."""
         self._check_active()
@@ -693,13 +738,13 @@ class Transaction:
         self._handle(collection)
         written = self._written.get(collection, ())
         if new := [id for id in ids if id not in written and (collection, id) not in self._read]:
-            for id, document in zip(new, self._db.collection(collection).get_many(new)):
+            for id, document in zip(new, self._read_by_id(collection, lambda c: c.get_many(new))):
                 self._read[collection, id] = document
 
     def _first_read(self, collection: str, id: str) -> Document | None:
         if (collection, id) not in self._read:
             self._handle(collection)
-            self._read[collection, id] = self._db.collection(collection).get(id)
+            self._read[collection, id] = self._read_by_id(collection, lambda c: c.get(id))
         return self._read[collection, id]
 
     def _record_read(self, collection: str, document: Document) -> None:

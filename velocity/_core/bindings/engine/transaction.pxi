@@ -1,4 +1,4 @@
-# TransactionBase: a transaction's calls by id, on encoded documents. Included by engine.pyx.
+# TransactionBase: a transaction's frequent calls, on encoded documents. Included by engine.pyx.
 #
 # It is mixed into py/api/transaction.py's Transaction. Each method handles the common case, and
 # otherwise calls the inherited one, which also raises most errors. A buffered write is a Document
@@ -334,6 +334,31 @@ cdef class TransactionBase:
                 JobBase._ended(job, True)
         return True
 
+    @cython.final
+    cdef object _find_equal(self, object name, object filter):
+        """Like `find_one`, in a collection that has been searched. Return UNSEEN to decline."""
+        cdef CollectionBase c = self._collection(name, "")
+        if c is None or not is_equality(filter):
+            return UNSEEN
+        cdef tuple tables = self._tabulate()
+        written, searches = (<dict>tables[1]).get(name, ()), (<dict>tables[2]).get(name)
+        if searches is None or searches.handle is not c:
+            return UNSEEN
+        if written and type(written) is not DocumentTable:
+            return UNSEEN
+        filter = (<dict>filter).copy()
+        document = c.find_one(filter)
+        if document is not None and document.id in written:
+            return UNSEEN
+        if document is None and written:
+            document = (<DocumentTable>written).first_equal(filter, UNSEEN)
+            if document is UNSEEN:
+                return UNSEEN
+            if document is not None:
+                document = TransactionBase.get(self, name, document.id)
+        searches.add_first(filter, len(written), document)
+        return document
+
     def __enter__(self):
         if self._ended:
             return super(TransactionBase, self).__enter__()
@@ -361,6 +386,26 @@ cdef class TransactionBase:
                     return document
                 return Document(id, document.to_dict())._as_version(document.version)
         return super(TransactionBase, self).get(collection, id, default)
+
+    @cython.embedsignature(False)
+    def find_one(self, collection, filter=None, _sort=None, *, sort=None, fields=None,
+                 timeout=None):
+        ("find_one($self, collection, filter=None, sort=None, *, fields=None, timeout=None)"
+         "\n--\n\n")
+        if _sort is not None:
+            sort = positional_sort("find_one", _sort, sort)
+        if sort is None and fields is None and timeout is None:
+            if (document := self._find_equal(collection, filter)) is not UNSEEN:
+                return document
+        return super(TransactionBase, self).find_one(collection, filter, sort=sort, fields=fields,
+                                                     timeout=timeout)
+
+    def add(self, collection, fields, *, ttl=None):
+        if type(fields) is dict and "_id" not in <dict>fields:
+            id = self._new_id()
+            self.insert(collection, id, fields, ttl=ttl)
+            return id
+        return super(TransactionBase, self).add(collection, fields, ttl=ttl)
 
     def insert(self, collection, id, fields=None, *, ttl=None):
         return (self._put("insert", REQUIRE_ABSENT, collection, id, fields, ttl)
