@@ -36,7 +36,9 @@ class Model:
 
     def document(self):
         self.token += 1
-        return self.queries.document() | {"token": self.token}
+        fields = self.queries.document() | {"token": self.token}
+        fields.pop("$x", None)
+        return fields
 
     def write(self):
         id, chance = self.rng.choice(IDS), self.rng.random()

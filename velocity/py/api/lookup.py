@@ -70,7 +70,9 @@ class Lookup:
             entries = walks[0] if len(walks) == 1 else heapq.merge(*walks)
             found = filter(self._test, _distinct(map(table.document_of, checked(entries))))
         else:
-            found = filter(self._test, (each for each in checked(table.values()) if each is not None))
+            found = filter(
+                self._test, (each for each in checked(table.values()) if each is not None)
+            )
             if order:
                 found = sorted(found, key=lambda each: sort_key(with_id(each), order))
         return list(islice((each for each in found if each.id not in hidden), limit))

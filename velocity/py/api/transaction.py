@@ -515,7 +515,10 @@ class Transaction:
         filter = unshared(copied, handle._plain_filter(filter))
         own: list[Document] = []
         if has_written := bool(self._written.get(collection)):
-            written, test = self._buffered(collection), overlay.matcher(filter, handle._native_types)
+            written, test = (
+                self._buffered(collection),
+                overlay.matcher(filter, handle._native_types),
+            )
             project = projection_of(handle._plain(fields), filter, handle._native_types)
             page = overlay.Page(sort, limit, offset)
             found = self._stored_matches(collection, filter, page)
