@@ -16,7 +16,7 @@ from velocity._core.document import Document
 from velocity._core.foreign import plain
 from velocity._core.usage import PymongoRemedies
 from velocity.py.api.attempts import Attempts
-from velocity.py.api.backend import Backend, Op, unsupported
+from velocity.py.api.backend import Backend, BackendSnapshot, Op, unsupported
 from velocity.py.api.methods import Call, Method
 from velocity.py.language.arguments import Sort, checked_filter
 from velocity.py.language.projections import Project, part_of, projection_of
@@ -85,6 +85,10 @@ class Handle(PymongoRemedies, ABC):
         """Return the scope that all collections of a transaction must share, or raise if this
         collection cannot be used in a transaction."""
         return None
+
+    def _scope_snapshot(self, database: Backend) -> BackendSnapshot:
+        """Open a snapshot of the collections that have this one's `_transaction_scope`."""
+        return database.snapshot()
 
     def _attempts(self, call: str) -> Attempts:
         """Return the retry loop of a call that writes to this collection."""

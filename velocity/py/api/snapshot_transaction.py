@@ -88,7 +88,7 @@ class _Sources:
         if handle.name not in self._views:
             try:
                 if self._snapshot is None:
-                    self._snapshot = self._backend.snapshot()
+                    self._snapshot = handle._scope_snapshot(self._backend)
                 self._views[handle.name] = self._snapshot.collection(handle.name)
             except VelocityError:  # the live read reports an error that also concerns it
                 return None

@@ -21,7 +21,7 @@ from velocity._core.errors import (
     CorruptionError,
     NotFoundError,
 )
-from velocity.py.api.backend import Backend, Capabilities, Op
+from velocity.py.api.backend import Backend, BackendSnapshot, Capabilities, Op
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import Call
@@ -77,6 +77,9 @@ class LocalCollection(EmbeddedCollection):
 
     def _transaction_scope(self) -> str:
         return "local"
+
+    def _scope_snapshot(self, database: Backend) -> BackendSnapshot:
+        return EmbeddedBackend.snapshot(self._backend)
 
     def _check_output(self, name: str) -> None:
         if self._backend._current_part_of(name) is not None:
