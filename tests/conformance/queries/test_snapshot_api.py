@@ -63,12 +63,22 @@ def test_a_later_collection_is_absent(db, snapshot):
         snapshot["later"]
 
 
-def test_typed_handles(snapshot):
+def test_typed_handles(snapshot, tmp_path):
     users = snapshot.collection("users", User, id_field="key")
     assert users.get("b") == User("b", 2)
     assert list(users.find(sort="n")) == list(users.scan()) == [User("a", 1), User("b", 2)]
-    with pytest.raises(ReadOnlyError):
-        users.update("a", {"$inc": {"n": 1}})
+    (file := tmp_path / "new.csv").write_text("key,n\nnew,1\n")
+    for write in (
+        lambda: users.put("a", User("a", 5)),
+        lambda: users.add(User("new", 5)),
+        lambda: users.update("a", {"$inc": {"n": 1}}),
+        lambda: users.update("new", {"n": 1}, upsert=True),
+        lambda: users.update_where({}, {"$mul": {"n": 2}}, batch_size=1),
+        lambda: users.find_one_and_update({"n": 7}, {"$inc": {"n": 1}}, upsert=True),
+        lambda: users.import_file(file, id_field="key"),
+    ):
+        with pytest.raises(ReadOnlyError):
+            write()
 
 
 def test_threads_share_it(snapshot):

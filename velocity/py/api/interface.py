@@ -102,6 +102,9 @@ class Handle(PymongoRemedies, ABC):
 
         return revalidate(ops)
 
+    def _check_writable(self) -> None:
+        """Raise if this handle reads a snapshot, before a write that bypasses its methods."""
+
     def _converted(self, value: Any) -> Any:
         """Convert foreign values to those that this collection holds."""
         return plain(value, self._backend.default, self._native_types)

@@ -26,10 +26,11 @@ class Snapshot:
     raise `HistoryLostError`. Threads may share a snapshot.
     """
 
-    __slots__ = ("__weakref__", "_db", "_source")
+    __slots__ = ("__weakref__", "_db", "_handles", "_source")
 
     def __init__(self, db: VelocityDB, source: BackendSnapshot) -> None:
         self._db, self._source = db, source
+        self._handles: dict[str, Collection] = {}
 
     def __enter__(self) -> Snapshot:
         return self
@@ -47,7 +48,10 @@ class Snapshot:
         )
 
     def __getitem__(self, name: str) -> Collection:
-        return self._db._traced(self._source.collection(name))
+        handle = self._handles.get(name) if isinstance(name, str) else None
+        if handle is None or self._source.closed:  # in which case the lookup raises
+            handle = self._handles[name] = self._db._traced(self._source.collection(name))
+        return handle
 
     def __contains__(self, name: object) -> bool:
         return name in self.list_collections()

@@ -53,6 +53,9 @@ class SnapshotCollection(_View):
     def _sibling(self, name: str) -> Collection:
         return self._snapshot.collection(name)
 
+    def _check_writable(self) -> None:
+        reject_write()
+
     def _check_output(self, name: str) -> None:
         reject_write()
 

@@ -134,7 +134,7 @@ class RpcSnapshotCollection(RpcCollection):
         check_in_snapshot(method)
         return super()._intercept(method, function, args, kwargs)
 
-    import_file = _in_batches = reject_write  # these bypass `_intercept`
+    _check_writable = _in_batches = reject_write  # these bypass `_intercept`
 
 
 def token_of(collection: Collection | None) -> bytes | None:

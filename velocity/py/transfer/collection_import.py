@@ -74,6 +74,7 @@ class _Target:
         self._db = VelocityDB(backend=collection._backend)
         while isinstance(collection, ProxyCollection):  # which the backend's primitives do not take
             collection = collection._inner
+        collection._check_writable()
         self._collection, self.native_types = collection, collection.native_types
 
     def find(self, name: str) -> Collection:

@@ -758,6 +758,7 @@ def _local(name: str) -> Method:
 def _run_as(name: str, collection: Collection, function: Callable[[Collection], T]) -> T:
     """Run a function in this process as a call of a method, with its checks and tracing."""
     result: T
+    collection._check_writable()
     if isinstance(collection, ProxyCollection):
         call = Call(_local(name), collection._inner, (), {}, lambda of: _run_as(name, of, function))
         result = collection._around(call)
