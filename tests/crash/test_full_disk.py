@@ -19,6 +19,7 @@ FULL = Path(__file__).with_name("full_disk.py")
 SHARED = Path(__file__).with_name("shared_disk.py")
 EMPTIED = Path(__file__).with_name("emptied_disk.py")
 LARGE = Path(__file__).with_name("large_segments.py")
+SNAPSHOTS = Path(__file__).with_name("snapshots_on_full_disk.py")
 QUEUE = Path(__file__).with_name("full_queue.py")
 
 
@@ -99,6 +100,10 @@ def test_a_file_system_full_of_live_documents(system, mode, tmp_path):
 )
 def test_a_file_system_that_another_program_fills(scenario, mode, tmp_path):
     run_on_small_disk("tmpfs", tmp_path, SHARED, scenario, mode)
+
+
+def test_a_full_file_system_revokes_snapshots_and_fails_no_write(tmp_path):
+    run_on_small_disk("tmpfs", tmp_path, SNAPSHOTS)
 
 
 @pytest.mark.slow

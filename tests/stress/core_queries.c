@@ -288,15 +288,15 @@ static vel_status scanned(worker *w) {
     vel_record r;
     bool collect = rand_r(&w->chance) % 2;
     vel_scan s = {.filter = &w->scene->filter, .limit = UINT64_MAX, .collect = collect};
-    vel_status status = VEL_OK;
+    vel_status status = view_open(w->scene->engine, w->scene->users, MODE_BLOCKING, &s.walk.view);
     while (!status && !s.walk.done) {
         status = engine_scan_next(w->scene->engine, w->scene->users, &s, &error);
         for (size_t at = 0; at < s.found.size && !status; at += vel_align8(r.size))
             CHECK(record_number(s.found.data + at, &r) > ABOVE);
         s.found.size = 0;
     }
-    buffer_free(&s.found);
-    buffer_free(&s.unsure);
+    scan_close(&s);
+    if (s.walk.view) view_free(s.walk.view);
     return status;
 }
 
@@ -310,7 +310,7 @@ static vel_status columns_read(worker *w) {
     CHECK(columns_open(&s.columns, (const uint8_t *)"n", 1) == VEL_OK);
     CHECK(columns_open(&s.columns, (const uint8_t *)"copy", 4) == VEL_OK);
     if (ids) CHECK(columns_open(&s.columns, NULL, 0) == VEL_OK);
-    vel_status status = VEL_OK;
+    vel_status status = view_open(w->scene->engine, w->scene->users, MODE_BLOCKING, &s.walk.view);
     while (!status && !s.walk.done)
         status = column_scan_next(w->scene->engine, w->scene->users, &s, &error);
     const vel_column *c = s.columns.columns;
@@ -322,6 +322,7 @@ static vel_status columns_read(worker *w) {
         CHECK(n[row + 1] == copy[row + 1] && (!s.filter || n[row + 1] > ABOVE));
     }
     column_scan_close(&s);
+    if (s.walk.view) view_free(s.walk.view);
     return status;
 }
 

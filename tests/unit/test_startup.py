@@ -90,7 +90,7 @@ MODULES_MAX = {
     "velocity.open": 44,
     "jobs = velocity.open(sys.argv[1], storage_mode='persistent')['jobs']; jobs['a']": 25,
     "jobs.find_one({'n': 1}).id": 8,
-    f"jobs.aggregate([{{'$match': {{'n': 1}}}}, {GROUP}])": 48,
+    f"jobs.aggregate([{{'$match': {{'n': 1}}}}, {GROUP}])": 49,
 }
 
 

@@ -47,7 +47,7 @@ def test_every_stat_is_exported_or_derivable(registry):
         registry.register(db.metrics())
         names = {metric.name for metric in registry.collect()}
         stats = {**vars(db.stats()), **without_aliases(db.stats().extra)}
-    parts = {"record", "table", "index", "name", "cache", "column"}
+    parts = {"record", "table", "index", "name", "cache", "column", "snapshot"}
     follow = {"memory_usage", "cache_hit_ratio", "live_bytes", "garbage_bytes", "extra"}
     shown = {of for of, _ in (*GAUGES.values(), *COUNTERS.values())}
     shown |= {f"{part}_memory" for part in parts} | {"sequence", "durable_sequence"}

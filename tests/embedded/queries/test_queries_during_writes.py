@@ -22,8 +22,7 @@ def jobs(persistent):
 
 
 @pytest.mark.parametrize("reverse", [False, True])
-def test_a_document_that_has_left_the_range_is_not_found(jobs, reverse):
-    """The index covers the filter, so each document is rechecked against the range."""
+def test_a_document_that_leaves_the_range_during_the_query_is_found_as_it_was(jobs, reverse):
     order = ["-n"] if reverse else ["n"]
     query = Held(lambda: jobs.find({"state": "waiting"}, sort=order, limit=30), anywhere=False)
     left = [f"j{n:03}" for n in ((COUNT - 5, COUNT - 6) if reverse else (5, 6))]
@@ -31,8 +30,8 @@ def test_a_document_that_has_left_the_range_is_not_found(jobs, reverse):
     jobs.delete(left[1])
     found = query.end()
     assert {each["state"] for each in found} == {"waiting"}
-    assert not {each.id for each in found} & set(left)
-    assert len(found) >= 29
+    assert {each.id for each in found} >= set(left)
+    assert len(found) == 30
     assert jobs.explain({"state": "waiting"}, sort=order, limit=30)["covered"]
 
 

@@ -18,6 +18,7 @@ VEL_INLINE void begin_change(vel_engine *e, vel_index *ix) {
 }
 
 void index_set_ready(vel_engine *e, vel_index *ix) {
+    engine_requires_lock(e);
     begin_change(e, ix);
     batch_seq_end(e);
     atomic_set_release(&ix->state, INDEX_READY);
