@@ -25,6 +25,7 @@ CALLS: dict[str, Callable[[velocity.Collection, str, dict[str, object]], object]
     "get": lambda users, id, fields: users.get(id),
     "put": lambda users, id, fields: users.put(id, fields),
     "compare_and_swap": lambda users, id, fields: users.compare_and_swap(id, {}, fields),
+    "find": lambda users, id, fields: users.find({"email": fields["email"]}),
 }
 
 
@@ -33,12 +34,17 @@ def work(settings: dict[str, object], count: int) -> None:
     documents = list(pairs(range(count)))
     with velocity.open(**settings) as database:
         users = database.create_collection("users")
-        users.put_many(documents)
+        indexed = database.create_collection("indexed")
+        indexed.create_index("email")
+        for each in users, indexed:
+            each.put_many(documents)
+        CALLS["find"](indexed, *documents[0])  # caches the plan
         database.flush()
-        for call in CALLS.values():
+        for name, call in CALLS.items():
+            collection = indexed if name == "find" else users
             os.getppid()
             for id, fields in documents:
-                call(users, id, fields)
+                call(collection, id, fields)
         os.getppid()
 
 

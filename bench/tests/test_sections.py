@@ -9,13 +9,14 @@ from bench.harness.command import ROOT
 from bench.workloads.cluster import claims
 from bench.workloads.cold import growth, reads, waits
 from bench.workloads.columns import frames
-from bench.workloads.documents import embedded, threads
+from bench.workloads.documents import embedded, snapshots, threads
 from bench.workloads.everyday import importing, pipeline_forms, query_forms, update_forms
 from bench.workloads.processes import failover, read_only, sharing_overhead
 from bench.workloads.storage import backups, commits, footprint, space
 
 ARGUMENTS = {
     backups: ["--count", "1000", "--rounds", "1"],
+    snapshots: ["--count", "1000", "--rounds", "1"],
     claims: ["--count", "100", "--rounds", "1", "--seconds", "0.01", "--against", str(ROOT)],
     commits: ["--rounds", "1", "--seconds", "0.01"],
     embedded: ["--count", "1000", "--rounds", "1"],
@@ -52,7 +53,7 @@ def test_instructions_of_the_hot_calls_are_compared(tmp_path, capsys):
     instructions.main([str(ROOT), "--count", "100", "--dir", str(tmp_path)])
     _, _, *rows = [line.split(" | ") for line in capsys.readouterr().out.splitlines()]
     counts = {title.removeprefix("| "): int(now.replace(",", "")) for title, _, now, _ in rows}
-    assert len(counts) == 6
+    assert len(counts) == 8
     for mode in ("memory-only", "default mode"):
         writes = counts[f"put, {mode}"], counts[f"compare_and_swap, {mode}"]
         assert 0 < counts[f"get, {mode}"] < min(writes)

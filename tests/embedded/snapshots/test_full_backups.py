@@ -1,0 +1,89 @@
+"""A full backup has the state at its beginning, or a later one if its snapshot cannot last."""
+
+import os
+import shutil
+from contextlib import contextmanager
+
+import pytest
+
+import velocity
+from support.threads import running
+from support.waiting import eventually
+from velocity._core.engine import write_backup
+from velocity.py.embedded.backend import engine_of
+
+COUNT = 10_000
+
+
+def contents(db):
+    return {name: {id: each["turn"] for id, each in db[name].items()} for name in db}
+
+
+def write(collection, turn, step=1):
+    for n in range(0, COUNT, step):
+        collection.put(f"d{n}", {"turn": turn, "pad": "x" * 300})
+
+
+@contextmanager
+def stalled_backup(db, file):
+    """Run the block while a backup waits for its reader, as for a slow client."""
+    source, sink = os.pipe()
+
+    def back_up():
+        with open(sink, "wb"):
+            assert write_backup(engine_of(db), sink, "pipe", None, None)
+
+    with running(back_up), open(source, "rb") as pipe, file.open("wb") as out:
+        out.write(pipe.read(1000))
+        yield
+        shutil.copyfileobj(pipe, out)
+
+
+def restored(folder):
+    velocity.restore(folder / "backup", folder / "new")
+    with velocity.open(folder / "new") as db:
+        return contents(db)
+
+
+def change(collection):
+    write(collection, 1, 3)
+    collection.delete_many(f"d{n}" for n in range(0, COUNT, 7))
+    collection.put("new", {"turn": 1})
+
+
+def test_later_writes_are_not_in_the_backup(db, tmp_path):
+    for name in "ab":
+        write(db.create_collection(name), 0)
+    before = contents(db)
+    with stalled_backup(db, tmp_path / "backup"):
+        change(db["a"])
+        change(db["b"])
+        db.create_collection("c")
+    assert restored(tmp_path) == before
+
+
+def test_a_drop_moves_the_backup_to_a_later_state(db, tmp_path):
+    for name in "ab":
+        write(db.create_collection(name), 0)
+
+    def drop():  # it frees the collection only after the backup's current step
+        eventually(lambda: "c" in db)
+        db.drop_collection("b")
+
+    with running(drop), stalled_backup(db, tmp_path / "backup"):
+        change(db["a"])
+        db.create_collection("c").put("from b", {"turn": 0})
+        eventually(lambda: "b" not in db)
+    assert restored(tmp_path) == contents(db)
+
+
+@pytest.mark.parametrize("evict", [False, True])
+def test_a_backup_near_max_memory_leaves_its_snapshot(tmp_path, evict):
+    with velocity.open(max_memory=6 << 20, evict=evict) as db:
+        write(db.create_collection("a"), 0)
+        with stalled_backup(db, tmp_path / "backup"):
+            for n in range(0, COUNT, 100):
+                db["a"].delete_many(f"d{n + i}" for i in range(100))
+                if db.health().checks["snapshots"].startswith("warning"):
+                    break
+        assert restored(tmp_path) == contents(db)
