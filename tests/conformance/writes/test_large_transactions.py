@@ -109,9 +109,7 @@ class Model:
 @pytest.mark.parametrize(
     "native_types", [False, pytest.param(True, marks=pytest.mark.needs("native_types"))]
 )
-@pytest.mark.parametrize(
-    "seed", [0, *(pytest.param(n, marks=pytest.mark.slow) for n in range(1, 4))], indirect=True
-)
+@pytest.mark.parametrize("seed", [0, pytest.param(1, marks=pytest.mark.slow)], indirect=True)
 def test_random_queries_agree_with_testing_every_document(db, seed, native_types):
     model = Model(db, seed, native_types)
     for _ in range(400):

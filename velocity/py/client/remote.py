@@ -23,7 +23,7 @@ from velocity._core.errors import (
 from velocity._core.foreign import Default
 from velocity._core.limits import remaining, timeout_error
 from velocity._core.usage import advisory, warn_of_local_default
-from velocity.py.api.backend import Admin, Capabilities, Op, no_queue_rules
+from velocity.py.api.backend import Admin, Backend, Capabilities, Op, no_queue_rules
 from velocity.py.api.batched_writes import has_progress
 from velocity.py.api.cluster import Cluster
 from velocity.py.api.collection import Collection
@@ -395,6 +395,10 @@ class RemoteCollection(RpcCollection):
             return super()._first_match(filter, sort)
         except _NoFirstMatchError:
             return None
+
+    def _scope_snapshot(self, database: Backend) -> RemoteSnapshot:
+        assert isinstance(self._backend, RemoteBackend)
+        return RemoteSnapshot(self._backend, scope=self)
 
     def _revalidate(self, ops: Sequence[Op]) -> list[int]:
         try:

@@ -30,14 +30,21 @@ _CLOSE = encoded({"method": METHODS["close_snapshot"].wire})
 class RemoteSnapshot(RpcSnapshot):
     """Keeps its own connection idle, and reads over those of the pool."""
 
-    def __init__(self, database: RemoteBackend, live: Sequence[Collection] = ()) -> None:
+    def __init__(
+        self,
+        database: RemoteBackend,
+        live: Sequence[Collection] = (),
+        scope: Collection | None = None,
+    ) -> None:
         self._holder = DedicatedConnection()
         super().__init__(database, live)
         self._pool, self._lock = database.pool, native_lock()  # which guards the idle connection
         self._is_lost = self._is_inherited = False
         reset_on_fork(self, RemoteSnapshot._disown)
         self._pool.close_with(self._holder)
-        args = self._pool.name, [[each.name, each._number] for each in live]
+        args = [self._pool.name, [[each.name, each._number] for each in live]]
+        if scope is not None:
+            args.append([[scope.name, scope._number]])
         self._catalog: Catalog
         try:
             self.token, self._catalog = database.send(

@@ -225,11 +225,19 @@ def _read_cursor(
 
 
 def _snapshot(
-    db: VelocityDB, session: Session, client: bytes, collections: list[list[Any]], /
+    db: VelocityDB,
+    session: Session,
+    client: bytes,
+    collections: list[list[Any]],
+    scope: Any = (),
+    /,
 ) -> tuple[bytes, Catalog]:
-    """Replace the session's snapshot. With `collections`, it is the implicit one of a call."""
+    """Replace the session's snapshot. With `collections`, it is the implicit one of a call.
+    With a collection in `scope`, it has those that a transaction can use together with that."""
     handles = [handle_of(db, *each) for each in collections]
     open = partial(ImplicitSnapshot, handles) if handles else db._backend.snapshot
+    if scope:
+        open = partial(db._handle(scope[0][0])._scope_snapshot, db._backend)
     snapshot = ServedSnapshot(db, client, open)
     before, session.snapshot = session.snapshot, snapshot
     if before is not None:
