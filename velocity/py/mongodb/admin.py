@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import os
 import time
+import weakref
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from velocity.py.backup.create import BackupReport, Progress
@@ -28,9 +30,20 @@ class MongoAdmin(StorageAdmin):
         self.log = CallCounts()
         self.excess = ExcessLog()
         self._logged: dict[str, Level] = {}
+        self._snapshots: dict[int, float] = {}  # when each open one was opened
+
+    def track_snapshot(self, state: object) -> Callable[[], object]:
+        """Count a snapshot as open until its state is freed or the result is called."""
+        self._snapshots[id(state)] = time.monotonic()
+        return weakref.finalize(state, self._snapshots.pop, id(state))
 
     def stats(self) -> Stats:
         counters = statistics.counters(self._backend.connection, self._backend.definitions)
+        opened, now = self._snapshots.copy().values(), time.monotonic()
+        counters |= {
+            "snapshots": len(opened),
+            "snapshot_age": now - min(opened, default=now),
+        }
         return Stats.of(counters, time.monotonic() - self._opened)
 
     def health(self) -> Health:

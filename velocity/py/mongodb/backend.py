@@ -30,17 +30,20 @@ from velocity.py.mongodb.definitions.positions import giving_way
 from velocity.py.mongodb.handle import MongoCollection
 from velocity.py.mongodb.jobs.job import MongoJob
 from velocity.py.mongodb.maintenance import unsealed
+from velocity.py.mongodb.querying import QueryingCollection
+from velocity.py.mongodb.reads.cursors import repeating
 from velocity.py.mongodb.reads.projections import Projection, filter_paths, path_of
 from velocity.py.mongodb.reads.searches import Searches
 from velocity.py.mongodb.reads.source import Source
 from velocity.py.mongodb.scans import MongoScan
+from velocity.py.mongodb.snapshot import MongoSnapshot, MongoSnapshotCollection
 from velocity.py.mongodb.streams.watch import Watches
 from velocity.py.mongodb.writes import commit, holders
 from velocity.py.mongodb.writes.rules import RulesCache
 from velocity.py.records.change_event import ChangeEvent
 from velocity.py.records.enums import Consistency
 from velocity.py.schema.definition import Schema
-from velocity.py.storage import reads, writes
+from velocity.py.storage import writes
 from velocity.py.storage.backend import StorageBackend
 from velocity.py.storage.leases import State
 from velocity.py.storage.primitives import CatalogEntry, Change, Record
@@ -54,7 +57,7 @@ class MongoBackend(StorageBackend):
     """
 
     capabilities = Capabilities(
-        change_count=False, long_batches=False, search=False, native_types=True
+        change_count=False, long_batches=False, search=False, native_types=True, snapshots=True
     )
     collection_type = MongoCollection
     has_queue_rules = True
@@ -111,9 +114,11 @@ class MongoBackend(StorageBackend):
         return Source(self.connection, self.definitions, definition)
 
     def entry_of(self, collection: Collection) -> CatalogEntry:
-        return self.current_source(collection).definition.entry
+        return _handle(collection)._current_source().definition.entry
 
     def _recent_entry(self, collection: Collection) -> CatalogEntry:
+        if isinstance(collection, MongoSnapshotCollection):
+            return self.entry_of(collection)
         return self.definitions.last_seen(collection._number).entry
 
     def _check_name(self, collection: Collection) -> None:
@@ -139,7 +144,7 @@ class MongoBackend(StorageBackend):
 
     def is_unsharded(self, collection: Collection) -> bool:
         if self.connection.is_sharded:
-            return not self.source_of(collection).definition.sharded
+            return not _handle(collection)._source.definition.sharded
         return super().is_unsharded(collection)
 
     def mark_unsharded(self, collection: Collection) -> None:
@@ -185,12 +190,14 @@ class MongoBackend(StorageBackend):
     # --- reads ---
 
     def read(self, collection: Collection, ids: list[str]) -> list[Document | None]:
-        source = self.source_of(collection)
+        handle = _handle(collection)
+        source = (handle._pinned() if len(ids) > 1 else handle)._source
         if not ids:
             self.entry_of(collection)  # raises NotFoundError if it was dropped
         for id in ids:
             Document(id, {})  # raises SchemaError for an invalid id
-        found = {record.id: record for record in reads.live(source.read(list(dict.fromkeys(ids))))}
+        records = repeating(partial(source.read_live, list(dict.fromkeys(ids))))
+        found = {record.id: record for record in records}
         documents = iter(make_documents([found[id] for id in ids if id in found]))
         return [next(documents) if id in found else None for id in ids]
 
@@ -238,6 +245,9 @@ class MongoBackend(StorageBackend):
         since: int | ChangeEvent | None,
     ) -> Watch:
         return self.watches.open(self.source_of(collection), filter, since)
+
+    def snapshot(self) -> MongoSnapshot:
+        return MongoSnapshot(self)
 
     def change_count(self, collection: Collection) -> int:
         raise unsupported("change_count")
@@ -312,5 +322,5 @@ class MongoBackend(StorageBackend):
         return None
 
 
-def _handle(collection: Collection) -> MongoCollection:
-    return cast(MongoCollection, collection)
+def _handle(collection: Collection) -> QueryingCollection:
+    return cast(QueryingCollection, collection)

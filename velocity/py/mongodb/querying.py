@@ -26,9 +26,9 @@ from velocity.py.mongodb.reads.outages import Patience
 from velocity.py.mongodb.reads.projections import Projection
 from velocity.py.mongodb.reads.queries import Query
 from velocity.py.mongodb.reads.searches import Count, Find, Ids, Searches
-from velocity.py.mongodb.reads.source import METADATA, Source
+from velocity.py.mongodb.reads.source import METADATA
 from velocity.py.storage.primitives import Record
-from velocity.py.storage.reads import is_id, live
+from velocity.py.storage.reads import is_id
 from velocity.py.values.equality import copied
 
 if TYPE_CHECKING:
@@ -44,9 +44,9 @@ class QueryingCollection(AggregatingCollection):
 
     _searches: Searches | None = None  # on a transaction's handle, its searches so far
 
-    @property
-    def _source(self) -> Source:
-        return self._backend.source_of(self)
+    def _pinned_for(self, filter: Mapping[str, Any]) -> QueryingCollection:
+        """One document needs no snapshot, for which an idle shard can take 0.1 s."""
+        return self if isinstance(filter.get(ID), str) else self._pinned()
 
     def __bool__(self) -> bool:
         return any(self._backend.scan(self, b"", None, limit=1, ids=True))
@@ -55,13 +55,13 @@ class QueryingCollection(AggregatingCollection):
         if not isinstance(id, str):
             return False
         source = self._source
-        return is_id(id) and bool(live(source.read([id], METADATA)))
+        return is_id(id) and bool(cursors.repeating(lambda: source.read_live([id], METADATA)))
 
     def _estimated_count(self) -> int:
         return estimated_count(self._source)
 
     def _count(self, filter: Mapping[str, Any]) -> int:
-        return self._counted(Query(self._source, filter), summaries.count)
+        return self._counted(Query(self._pinned_for(filter)._source, filter), summaries.count)
 
     def _frozen_count(
         self, filter: Mapping[str, Any], count: Callable[[], int]
@@ -86,7 +86,7 @@ class QueryingCollection(AggregatingCollection):
     def _find_for(
         self, fields: Any, filter: Mapping[str, Any], sort: Any, skip: int, limit: int | None
     ) -> list[Document]:
-        return self._matching(filter, sort_of(sort), skip, limit, fields)
+        return self._pinned_for(filter)._matching(filter, sort_of(sort), skip, limit, fields)
 
     def _query(
         self, fields: Any, filter: Mapping[str, Any], order: Sort, skip: int, limit: int | None
@@ -140,13 +140,13 @@ class QueryingCollection(AggregatingCollection):
         """With the size of a batch, the stream keeps a position. Otherwise it may be repeated."""
         with closing(query.stream() if batch is None else resuming.stream(query, batch)) as records:
             while documents := make_documents(list(islice(records, _ENCODED_AT_ONCE))):
-                Patience(query.source.connection).run(lambda: self._backend._check_name(self))
+                Patience(query.source.connection).run(lambda: self._source)  # checks the name
                 yield from documents
 
     def _columnar(self, call: str, filter: Filter, fields: Any) -> tuple[ColumnSource, Filter]:
         from velocity.py.api import columns
 
-        query = Query(self._source, self._plain_filter(filter))
+        query = Query(self._pinned()._source, self._plain_filter(filter))
         query.select(Projection.of_columns(fields))
 
         def matches() -> ColumnSource:
@@ -157,7 +157,9 @@ class QueryingCollection(AggregatingCollection):
 
     def _batches(self, query: Mapping[str, Any], size: Any, consistency: Level) -> Batches:
         self._check_level(consistency, False)
-        batches = cursors.CursorBatches(self, query, size)
+        pinned = self._pinned()
+        assert pinned._state is not None
+        batches = cursors.CursorBatches(pinned, query, size, pinned._state)
         return MeasuredBatches(batches, self._backend.admin.excess, self.name, query)
 
     def _repeatable(self, read: Callable[[], T]) -> T:
@@ -166,7 +168,7 @@ class QueryingCollection(AggregatingCollection):
     def _explain(
         self, filter: Mapping[str, Any], sort: Any, order: Sort, skip: int, limit: int | None
     ) -> dict[str, Any]:
-        return explain(Query(self._backend.current_source(self), filter, order, skip, limit))
+        return explain(Query(self._current_source(), filter, order, skip, limit))
 
     def _scanned(
         self, low: bytes, high: bytes | None, reverse: bool, page: Sequence[Record]

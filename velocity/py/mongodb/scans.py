@@ -11,17 +11,27 @@ from velocity.py.storage.reads import StorageScan
 
 if TYPE_CHECKING:
     from velocity.py.mongodb.backend import MongoBackend
+    from velocity.py.mongodb.pinning import PinningCollection
 
 
 class MongoScan(StorageScan):
     _backend: MongoBackend
+    _collection: PinningCollection
 
     def _records(self, size: int) -> list[Record]:
         patience = Patience(self._backend.connection, has_begun=self._taken > 0)
         return patience.run(partial(self._page_of, size))
 
+    def _is_current(self) -> bool:
+        state = self._collection._state
+        if state is None or state.is_abandoned:
+            return super()._is_current()
+        self._backend.check_open()
+        state.check_open()
+        return state.now() < self._expires
+
     def _page_of(self, size: int) -> list[Record]:
-        source = self._backend.source_of(self._collection)
+        source = self._collection._source
         page = source.page(self._low, self._high, self._reverse, size, ids=self._ids)
         if not page:
             self._backend.entry_of(self._collection)  # raises NotFoundError if it was dropped

@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from pymongo import monitoring
 
+from velocity.py.mongodb.client.read_time import note_time
 from velocity.py.mongodb.client.transfer import count_batch
 
 
@@ -56,6 +57,7 @@ class Commands(monitoring.CommandListener):
             batch = cursor.get("firstBatch") or cursor.get("nextBatch") or ()
             self.thread.received += len(batch)
             count_batch(batch)
+            note_time(cursor.get("atClusterTime"))
         if self.running:
             self.running.pop(threading.get_ident(), None)
 

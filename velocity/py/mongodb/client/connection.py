@@ -17,6 +17,7 @@ from contextlib import AbstractContextManager, contextmanager, nullcontext, supp
 from typing import Any
 
 import pymongo
+from bson import Timestamp
 from bson.errors import BSONError
 from pymongo.collection import Collection
 from pymongo.database import Database
@@ -187,6 +188,15 @@ class Connection:
             reply = database.command(command)
             errors.check_write_concern(reply)
             return reply
+
+    def cluster_time(self) -> Timestamp:
+        """Return a time that includes all acknowledged writes.
+
+        A router learns of writes through other routers from the shards, so this reaches them all.
+        """
+        with self.call():
+            latest: Timestamp = self.database.command("dbStats")["operationTime"]
+        return latest
 
     def call(self, seconds: float | None = None, *, writes: bool = False) -> MongoOperation:
         """Limit the time of the driver calls in a block, and translate their errors.

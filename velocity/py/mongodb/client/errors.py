@@ -38,6 +38,7 @@ BAD_VALUE = 2
 UNAUTHORIZED = 13
 AUTHENTICATION_FAILED = 18
 INDEX_NOT_FOUND = 27
+CURSOR_NOT_FOUND = 43
 NAMESPACE_EXISTS = 48
 CANNOT_CREATE_INDEX = 67
 WRITE_CONFLICT = 112
@@ -53,6 +54,8 @@ _DIFFERENT_CASE = 13297
 _UNSTORABLE = {15, 171}  # too deep, parallel arrays
 _TOO_LARGE = {10334, 17419, 17420}
 TRANSACTION_TOO_LARGE = {257, 388}
+SNAPSHOT_LOST = {239, 246, 250, 272}  # it is too old or unavailable, or precedes a migration
+UNSUPPORTED = {72, 115, 148, 238}  # an option, a command, a read concern or another feature
 # A write was refused because its data is moving between shards: an unsharded collection is on two
 # of them, or movePrimary or resharding is in progress.
 _MOVING = {61, 319, 338}
@@ -164,6 +167,11 @@ def code_of(error: errors.PyMongoError) -> int | None:
         return AUTHENTICATION_FAILED
     is_denied = re.search("not.allowed|not authorized|unauthorized", text, re.IGNORECASE)
     return UNAUTHORIZED if is_denied else _ATLAS
+
+
+def server_code(error: BaseException) -> int | None:
+    """Return the code of the driver's error that one of ours stands for."""
+    return getattr(error.__cause__, "code", None)
 
 
 def _wrote_nothing(error: errors.PyMongoError) -> bool:

@@ -32,6 +32,7 @@ from velocity.py.mongodb.client.connection import (
     within_limit,
 )
 from velocity.py.mongodb.client.errors import DUPLICATE_KEY, RejectedError
+from velocity.py.mongodb.client.read_time import ReadTime
 from velocity.py.mongodb.definitions import ddl, sealing
 from velocity.py.mongodb.definitions.definition import Definition, first_definition, stored_name_of
 from velocity.py.mongodb.definitions.entries import (
@@ -78,6 +79,16 @@ class Catalog:
 
     def all(self) -> list[Definition]:
         return self._read({"name": {"$exists": True}})
+
+    def snapshot(self) -> tuple[ReadTime, list[Definition]]:
+        """Return a time between all acknowledged writes and all later ones, and its collections."""
+        connection, asked = self._connection, time.time()
+        concern = ReadTime(connection.cluster_time())
+        if connection.is_sharded:
+            connection.cluster_time()  # advances the clocks of the shards that are behind that time
+        with connection.call():
+            entries = list(self._entries.with_options(read_concern=concern).find({"state": "live"}))
+        return concern, [self._remember(definition_in(entry), asked) for entry in entries]
 
     def named(self, name: str) -> Definition | None:
         return next(iter(self._read({"name": name})), None)

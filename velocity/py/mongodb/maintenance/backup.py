@@ -21,7 +21,7 @@ from velocity.py.backup.create import BackupReport, Progress, Summary, make_back
 from velocity.py.backup.staging import Staging, staging
 from velocity.py.embedded.metadata import SHARD, empty_definition, pack_definition, unpack
 from velocity.py.mongodb.client.connection import Connection
-from velocity.py.mongodb.client.errors import RejectedError
+from velocity.py.mongodb.client.errors import SNAPSHOT_LOST, RejectedError
 from velocity.py.mongodb.definitions.catalog import Catalog
 from velocity.py.mongodb.definitions.definition import Definition
 from velocity.py.mongodb.layout import Stored, decode_record
@@ -30,8 +30,6 @@ from velocity.py.storage.pending import FILLING, packed_definition
 
 BATCH = 1000  # documents per reply, and per call of `progress`
 CHECKPOINT_ATTEMPTS = 100
-# The server's error codes: SnapshotTooOld, SnapshotUnavailable and StaleChunkHistory.
-_SNAPSHOT_LOST = {239, 246, 250, 272}
 
 
 class _Checkpoint(NamedTuple):
@@ -91,7 +89,8 @@ class _Backup:
     def _checkpoint(self) -> _Checkpoint:
         definitions = self._definitions()
         for _ in range(CHECKPOINT_ATTEMPTS):
-            time, earlier, definitions = self._time(), definitions, self._definitions()
+            time = self._connection.cluster_time()
+            earlier, definitions = definitions, self._definitions()
             if definitions == earlier:
                 return _Checkpoint(time, definitions)
         raise UnavailableError(
@@ -101,12 +100,6 @@ class _Backup:
     def _definitions(self) -> dict[str, Definition]:
         definitions = sorted(self._catalog.all(), key=lambda each: each.name)
         return {each.stored_name: each for each in definitions}
-
-    def _time(self) -> Timestamp:
-        """A router does not know of writes through other routers until it has asked all shards."""
-        with self._connection.call():
-            time: Timestamp = self._connection.database.command("dbStats")["operationTime"]
-        return time
 
     def _copy(self, definition: Definition, time: Timestamp) -> None:
         for stored in self._documents(definition, time):
@@ -128,7 +121,7 @@ class _Backup:
                             last = stored["_id"]
                         return
                     except OperationFailure as error:
-                        if not self._has_snapshot or error.code not in _SNAPSHOT_LOST:
+                        if not self._has_snapshot or error.code not in SNAPSHOT_LOST:
                             raise
                         self._has_snapshot = False
             except NotFoundError:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Mapping
 from typing import Any
 
@@ -47,14 +46,14 @@ def lookup(flow: Flow, spec: Mapping[str, Any]) -> None:
     flow.compute({key: guarded(is_equatable(value.code, ANY), keys)})
     paths = {"localField": key, "foreignField": encode_path(foreign), "as": found}
     flow.stages.append({"$lookup": {"from": other.definition.stored_name, **paths}})
-    flow.stages.append({"$set": {found: _live(f"${found}")}})
+    flow.stages.append({"$set": {found: _live(f"${found}", other.now())}})
     documents = mapped(f"${found}", renamed("$$this", ID, encode_name(ID)))
     joined = {name: Term(documents, list_shape(DOCUMENT), mapped(f"${found}", "$$this._v.z"))}
     flow.stages.append({"$set": assigned(flow, joined) | {found: "$$REMOVE"}})
 
 
-def _live(documents: Code) -> Code:
-    is_live = op("gt", op("ifNull", "$$this._v.e", float("inf")), time.time_ns())
+def _live(documents: Code, now: int) -> Code:
+    is_live = op("gt", op("ifNull", "$$this._v.e", float("inf")), now)
     return {"$sortArray": {"input": filtered(documents, is_live), "sortBy": {ID: 1}}}
 
 

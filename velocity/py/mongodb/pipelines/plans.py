@@ -130,4 +130,4 @@ class Plan:
             raise InexactError from None
         for other in flow.joined:
             with other.query():  # its exit raises if a migration has replaced the collection
-                pass
+                other.confirm()

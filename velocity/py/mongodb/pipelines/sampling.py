@@ -5,8 +5,6 @@ MongoDB does that only in a first stage, which can return expired documents and 
 
 from __future__ import annotations
 
-import time
-
 from velocity.py.language.id_field import ID
 from velocity.py.mongodb.client.errors import RejectedError
 from velocity.py.mongodb.layout import Stored, unexpired
@@ -23,7 +21,7 @@ def candidates(source: Source, size: int) -> Stored:
     for drawn in (wanted, 4 * wanted, 64 * wanted) if wanted <= _IDS_MAX else ():
         pipeline: list[Stored] = [
             {"$sample": {"size": drawn}},
-            {"$match": unexpired(time.time_ns())},
+            {"$match": unexpired(source.now())},
             {"$limit": wanted},
             {"$project": {ID: 1}},
         ]

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Iterator, Mapping
 from datetime import date
 from typing import Any
@@ -31,7 +30,7 @@ def start(flow: Flow) -> None:
     query = flow.query
     definition = query.source.definition
     stored = _exact(translate_for_indexes(definition, query.filter, query.order, _condition(flow)))
-    flow.match(stored | unexpired(time.time_ns()))
+    flow.match(stored | unexpired(flow.query.source.now()))
     _fence_conditions(flow, query.filter)
     if query.order:
         sort(flow, dict(query.order))

@@ -1,15 +1,16 @@
 """Reads the results of a query in batches, without missing or repeating a document.
 
-A concurrent write can move an index entry. A query that may use an index therefore reads a
-snapshot, which MongoDB keeps for only a few minutes. If it expires on a collection below the level
-quorum, the whole call is repeated on current data. Its queries then read the index of ids, in which
-no entry moves. A `Cursor` cannot be repeated, so it keeps a position instead (resuming.py).
+The commands of a reading call share one state (states.py). Other queries, such as the searches of
+writes, read a snapshot of their own if they may use an index, because a concurrent write can move
+an entry. MongoDB keeps either for only a few minutes. If one query outlasts that on a collection
+below the level quorum, it is repeated on current data through the index of ids, in which no entry
+moves. A `Cursor` cannot be repeated, so it keeps a position instead (resuming.py).
 """
 
 from __future__ import annotations
 
 from collections import OrderedDict
-from collections.abc import Callable, Generator, Iterable, Iterator
+from collections.abc import Callable, Generator, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from contextvars import ContextVar
 from functools import partial
@@ -21,13 +22,20 @@ from pymongo.command_cursor import CommandCursor
 from pymongo.cursor import Cursor
 
 from velocity._core.errors import UnavailableError
+from velocity.py.api.collection import Collection
 from velocity.py.api.cursor import Batch, LocalBatches
 from velocity.py.language.id_field import ID
 from velocity.py.mongodb.client.connection import POLL, StoredCollection
-from velocity.py.mongodb.client.errors import RejectedError
+from velocity.py.mongodb.client.errors import (
+    CURSOR_NOT_FOUND,
+    SNAPSHOT_LOST,
+    RejectedError,
+    server_code,
+)
 from velocity.py.mongodb.layout import Stored
 from velocity.py.mongodb.reads.projections import WidenedError
 from velocity.py.mongodb.reads.source import Source
+from velocity.py.mongodb.reads.states import ReadState, StateLostError
 
 BATCH = 500  # documents in a reply; MongoDB also limits it to 16 MB
 AT_ONCE = 20  # documents that are taken from the driver in one call; a divisor of BATCH
@@ -38,9 +46,8 @@ Start = Callable[[StoredCollection, dict[str, Any]], Opened]
 
 T = TypeVar("T")
 
-# The server's error codes: a snapshot is too old or unavailable, or precedes a migration. After
-# the first batch, a router reports only that the cursor is gone.
-_EXPIRED = {43, 239, 246, 250, 272}
+# After the first batch, a router reports only that the cursor is gone.
+_EXPIRED = {CURSOR_NOT_FOUND, *SNAPSHOT_LOST}
 
 _is_repeating: ContextVar[bool] = ContextVar("is_repeating", default=False)
 # While a `Cursor` reads, the number of documents in a reply.
@@ -67,6 +74,10 @@ def drained(
     with source.query():
         cursor = start()
     try:
+        with source.query():
+            some = list(islice(cursor, AT_ONCE))
+        source.confirm()  # a later drop fails the cursor
+        yield from some
         while cursor.alive:
             if resumable and _is_down(source, cursor):
                 raise UnavailableError("the MongoDB server of the cursor is down", "not-applied")
@@ -104,7 +115,14 @@ def open_cursor(documents: StoredCollection, command: Stored, batch: int) -> Ope
 class CursorBatches(LocalBatches):
     """Tells the queries of a `Cursor` that they cannot be repeated, and how much to read ahead."""
 
+    def __init__(
+        self, collection: Collection, query: Mapping[str, Any], size: Any, state: ReadState
+    ) -> None:
+        super().__init__(collection, query, size)
+        self._state = state
+
     def fetch(self) -> Batch:
+        self._state.check_open()
         token = cursor_batch.set(min(self._size + -self._size % AT_ONCE, BATCH))
         try:
             return super().fetch()
@@ -113,7 +131,7 @@ class CursorBatches(LocalBatches):
 
 
 def has_expired(error: BaseException) -> bool:
-    return getattr(error.__cause__, "code", None) in _EXPIRED
+    return server_code(error) in _EXPIRED
 
 
 class _ExpiredError(UnavailableError):
@@ -123,7 +141,7 @@ class _ExpiredError(UnavailableError):
 def repeating(read: Callable[[], T]) -> T:
     """Call `read`, and call it again without snapshots if one of them expires."""
     try:
-        return _widening(read)
+        return _outliving_state(read)
     except _ExpiredError:
         pass
     token = _is_repeating.set(True)
@@ -131,6 +149,17 @@ def repeating(read: Callable[[], T]) -> T:
         return _widening(read)
     finally:
         _is_repeating.reset(token)
+
+
+def _outliving_state(read: Callable[[], T]) -> T:
+    try:
+        return _widening(read)
+    except StateLostError as error:
+        error.state.abandon(error.collection)
+    try:
+        return _widening(read)
+    except StateLostError as error:  # an explicit snapshot has lost a second cursor
+        raise UnavailableError(str(error), "not-applied") from error.__cause__
 
 
 def _widening(read: Callable[[], T]) -> T:
@@ -150,7 +179,21 @@ def reading(
     source: Source, paths: Iterable[str]
 ) -> Iterator[tuple[StoredCollection, dict[str, Any]]]:
     """Enclose a query that filters or sorts by `paths`. Yield its collection and its options."""
-    if source.session is not None or source.definition.is_strong or set(paths) <= {ID}:
+    if (state := source.pinned) is not None:
+        is_first = state.concern.time is None
+        try:
+            yield source.documents, {}
+        except UnavailableError as error:
+            if not has_expired(error):
+                raise
+            if not is_first:
+                raise state.lost(source.definition.name, error) from error.__cause__
+            # This query has used up the whole window, so a snapshot of its own would expire too.
+            if source.definition.is_strong:
+                raise UnavailableError(str(error), "not-applied") from error.__cause__
+            state.abandon(source.definition.name)
+            raise _ExpiredError(str(error), "not-applied") from error
+    elif source.session is not None or source.definition.is_strong or set(paths) <= {ID}:
         yield source.documents, {}
     elif _is_repeating.get():
         yield source.documents, {"hint": "_id_"}

@@ -34,7 +34,9 @@ def has_flat_index(source: Source, query: Stored, order: Sort) -> bool:
         if is_unsortable(error):
             return False
         raise
-    return not any(each["stage"] == "SORT" or each.get("isMultiKey") for each in stages)
+    if any(each["stage"] == "SORT" or each.get("isMultiKey") for each in stages):
+        return False
+    return source.state is None or source.state.has_current_indexes(source.definition)
 
 
 def shards_of(reply: Stored) -> list[Stored]:

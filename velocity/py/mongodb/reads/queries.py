@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections import deque
 from collections.abc import Callable, Generator, Iterable, Iterator, Mapping
 from contextlib import closing, suppress
@@ -116,7 +115,7 @@ class Query:
 
     @property
     def stored_filter(self) -> Stored:
-        return {**self.translation.query, **unexpired(time.time_ns())}
+        return {**self.translation.query, **unexpired(self.source.now())}
 
     @property
     def remaining(self) -> list[str]:
@@ -131,11 +130,13 @@ class Query:
 
     def count(self) -> int:
         """Return the number of matches."""
-        return repeating(self._count)
+        total = repeating(self._count)
+        self.source.confirm()
+        return total
 
     def _count(self) -> int:
         if not self.filter:
-            return self.source.count(time.time_ns())
+            return self.source.count(self.source.now())
         if not self.translation.exact:
             self.select(Projection(()))
             return sum(1 for _ in self._matches(Request()))
@@ -190,7 +191,7 @@ class Query:
             return
         request = Request(self._total_order())
         if not request.order and set(self.translation.query) <= {ID}:
-            # This reads no snapshot, so the natural order would repeat a reinserted document.
+            # Without a snapshot, the natural order would repeat a reinserted document.
             request = Request(((ID, 1),))
         if self.translation.exact:
             request = Request(request.order, self.skip, self.limit)
@@ -251,8 +252,12 @@ class Query:
 
     def _has_match(self, condition: Stored) -> bool:
         source, query = self.source, {"$and": [self.stored_filter, condition]}
-        with reading(source, query) as (documents, options), source.query():
-            return documents.find_one(query, {ID: 1}, session=source.session, **options) is not None
+
+        def first() -> Stored | None:
+            with reading(source, query) as (documents, options), source.query():
+                return documents.find_one(query, {ID: 1}, session=source.session, **options)
+
+        return repeating(first) is not None
 
     def _sorted_by_server(self, order: Sort) -> list[Record]:
         exact, limit = self.translation.exact, self.limit

@@ -1,8 +1,9 @@
 """Reads the result of a cursor, however long that takes.
 
-It reads current data in an order that ends with the id, and remembers the last document. If MongoDB
-loses its cursor, new ones continue after that document. If MongoDB's order turns out to differ from
-ours, the client sorts the keys of the remaining documents, and then reads them by id.
+It reads in an order that ends with the id, and remembers the last document. If MongoDB loses its
+cursor, new ones continue after that document: in the same state while that exists, and then on live
+data. If MongoDB's order turns out to differ from ours, the client sorts the keys of the remaining
+documents, and then reads them by id.
 """
 
 from __future__ import annotations
@@ -33,6 +34,7 @@ from velocity.py.mongodb.reads.sorts import (
     value_of,
     with_tie_breakers,
 )
+from velocity.py.mongodb.reads.source import Source
 from velocity.py.storage.primitives import Record
 
 Records = Generator[Record, None, None]
@@ -50,9 +52,13 @@ def stream(query: Query, batch: int) -> Records:
         order = _BY_ID
     with closing(_Result(query, order, batch).records()) as records:
         yield from islice(records, query.limit)
-    # For a moment, a collection that was dropped reads as empty.
-    source = query.source
-    Patience(source.connection).run(partial(source.catalog.current, source.definition.number))
+    Patience(query.source.connection).run(partial(_check_exists, query.source))
+
+
+def _check_exists(source: Source) -> None:
+    """For a moment, a collection that was dropped reads as empty."""
+    with source.call():
+        source.catalog.current(source.definition.number)
 
 
 class _Result:
@@ -106,7 +112,6 @@ class _Walk:
 
     def __init__(self, query: Query, request: Request, batch: int) -> None:
         self._query, self._request, self._order, self._batch = query, request, request.order, batch
-        self._documents = query.source.documents
         self._opened = time.time_ns()
         self.position: Record | None = None
         query.projection.require(path_of(path) for path, _ in self._order)
@@ -128,11 +133,9 @@ class _Walk:
                         return
                     is_wanted = not (is_new and record.id > self._last_id) and matches(record)
                     self.position = record
-                    if is_wanted and record.is_live(time.time_ns()):  # MongoDB's filter is older
+                    if is_wanted and record.is_live(source.now()):  # MongoDB's filter is older
                         yield record
                 return
-            # A second snapshot would expire too, and each time a sort without an index starts over.
-            self._documents = source.connection.collection(source.definition.stored_name)
 
     def _rest(self) -> Records:
         wanted = self._query.skip + 2 * self._batch
@@ -172,7 +175,8 @@ class _Walk:
             "allowDiskUse": True,
             **({"limit": request.limit} if request.limit else {}),
         }
-        start = partial(cursors.open_cursor, self._documents, command, self._batch)
+        # A second snapshot would expire too, and each time a sort without an index starts over.
+        start = partial(cursors.open_cursor, source.documents_at("majority"), command, self._batch)
         try:
             with closing(cursors.drained(source, start, resumable=True)) as found:
                 yield from map(projection.decode, found)

@@ -12,10 +12,11 @@ from pymongo.client_session import ClientSession
 
 from velocity._core.limits import check, remaining
 from velocity.py.mongodb.client.connection import Connection, StoredCollection, within_limit
-from velocity.py.mongodb.definitions.catalog import Catalog, Use
+from velocity.py.mongodb.definitions.catalog import Catalog
 from velocity.py.mongodb.definitions.definition import Definition, keys_name
 from velocity.py.mongodb.layout import Stored, decode_record, id_range, unexpired
 from velocity.py.mongodb.reads.sizes import count_live
+from velocity.py.mongodb.reads.states import ReadState
 from velocity.py.storage.primitives import Record
 
 IDS_MAX = 1000  # in one query
@@ -23,18 +24,41 @@ METADATA = {f"_v.{name}": 1 for name in "vcme"}  # the projection for a record w
 
 
 class Source(NamedTuple):
-    """A collection as one call sees it. With a session, it is part of that MongoDB transaction."""
+    """A collection as one call sees it.
+
+    With a session, it is part of that MongoDB transaction. With a state, all its reads see that.
+    """
 
     connection: Connection
     catalog: Catalog
     definition: Definition
     session: ClientSession | None = None
+    state: ReadState | None = None
+
+    @property
+    def pinned(self) -> ReadState | None:
+        """The state that the next command reads, or None for live data."""
+        return None if self.state is None or self.state.is_abandoned else self.state
 
     @property
     def documents(self) -> StoredCollection:
         """The documents, for writes and reads by id. A query gets them from cursors.py."""
-        concern = "snapshot" if self.definition.is_strong else "majority"
-        return self.connection.collection(self.definition.stored_name, concern)
+        return self.documents_at("snapshot" if self.definition.is_strong else "majority")
+
+    def documents_at(self, concern: str) -> StoredCollection:
+        """Return the documents of the state, or else the live ones with this read concern."""
+        documents = self.connection.collection(self.definition.stored_name, concern)
+        state = self.pinned
+        return documents if state is None else documents.with_options(read_concern=state.concern)
+
+    def now(self) -> int:
+        """Return the time that determines which documents have expired."""
+        return time.time_ns() if self.state is None else self.state.now()
+
+    def confirm(self) -> None:
+        """See `ReadState.confirm`. Call it before a result is used."""
+        if self.state is not None:
+            self.state.confirm(self.definition)
 
     @property
     def keys(self) -> StoredCollection:
@@ -46,11 +70,14 @@ class Source(NamedTuple):
             return self
         return self._replace(definition=self.catalog.writable(self.definition))
 
-    def call(self, seconds: float | None = None, *, writes: bool = False) -> Use:
+    def call(
+        self, seconds: float | None = None, *, writes: bool = False
+    ) -> AbstractContextManager[object]:
         """Like `Connection.call`. Raises NotFoundError if the collection was dropped."""
         if self.session is not None:
             seconds, writes = math.inf, False  # the transaction has a time limit and an outcome
-        return self.catalog.using(self.definition, self.connection.call(seconds, writes=writes))
+        use = self.catalog.using(self.definition, self.connection.call(seconds, writes=writes))
+        return use if (state := self.pinned) is None else state.reading(self.definition, use)
 
     def query(self) -> AbstractContextManager[object]:
         """Like `call`, for a query. The driver sends the time that is left as maxTimeMS."""
@@ -78,11 +105,18 @@ class Source(NamedTuple):
                 records += map(decode_record, found)
         return records
 
+    def read_live(self, ids: Sequence[str], projection: Stored | None = None) -> list[Record]:
+        """Like `read`, without expired records. The ids must be distinct."""
+        records, now = self.read(ids, projection), self.now()
+        if len(records) < len(ids):
+            self.confirm()
+        return [record for record in records if record.is_live(now)]
+
     def read_one(self, id: str, projection: Stored | None = None) -> Record | None:
         """Return a record, even if it has expired. MongoDB can linearize the read of only one."""
         concern = "linearizable" if self.definition.is_strong else "majority"
         with self.call():
-            documents = self.connection.collection(self.definition.stored_name, concern)
+            documents = self.documents_at(concern)
             stored = documents.find_one({"_id": id}, projection, session=self.session)
         return None if stored is None else decode_record(stored)
 
@@ -93,7 +127,7 @@ class Source(NamedTuple):
 
         With `ids`, they have no fields.
         """
-        query: dict[str, Any] = {"_id": id_range(low, high), **unexpired(time.time_ns())}
+        query: dict[str, Any] = {"_id": id_range(low, high), **unexpired(self.now())}
         with self.query():
             order = [("_id", -1 if reverse else 1)]
             found = self.documents.find(  # a negative limit ends the cursor after one batch
@@ -104,7 +138,9 @@ class Source(NamedTuple):
                 batch_size=limit,
                 session=self.session,
             )
-            return list(map(decode_record, found))
+            records = list(map(decode_record, found))
+        self.confirm()
+        return records
 
     def count(self, now: int) -> int:
         """Return the number of records that are live at a time."""

@@ -1,0 +1,64 @@
+"""PinningCollection: gives a reading call a handle whose commands all read one state."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from contextlib import AbstractContextManager, nullcontext
+from functools import cached_property
+from typing import TYPE_CHECKING, cast
+
+from velocity.py.api.collection import Collection
+from velocity.py.mongodb.reads.source import Source
+from velocity.py.mongodb.reads.states import ReadState
+from velocity.py.storage.handle import StorageCollection
+
+if TYPE_CHECKING:
+    from typing_extensions import Self
+
+    from velocity.py.mongodb.backend import MongoBackend
+
+
+class PinningCollection(StorageCollection):
+    """The base of `AggregatingCollection`."""
+
+    _backend: MongoBackend
+    _state: ReadState | None = None  # None reads live data
+
+    @property
+    def _source(self) -> Source:
+        source = self._backend.source_of(self)
+        return source if self._state is None else source._replace(state=self._state)
+
+    def _current_source(self) -> Source:
+        """Like `_source`, but reads the definition."""
+        return self._backend.current_source(self)._replace(state=self._state)
+
+    def _pinned(self) -> Self:
+        """Return a handle with a state. Its first command selects the time, at no further cost."""
+        return self if self._state is not None else self._in(ReadState(self._backend.definitions))
+
+    def _one_state(
+        self, others: Iterable[str] = (), idles: bool = False
+    ) -> AbstractContextManager[Collection]:
+        return nullcontext(self._pinned())  # a cluster time covers all collections
+
+    def _in(self, state: ReadState) -> Self:
+        handle = object.__new__(type(self))
+        vars(handle).update(vars(self), _state=state, _siblings=self._siblings)
+        return handle
+
+    @cached_property
+    def _siblings(self) -> dict[str, PinningCollection]:
+        return {}
+
+    def _sibling(self, name: str) -> Collection:
+        """As in `db[name]`, a name that has just been resolved needs no round trip."""
+        known = self._siblings.pop(name, None)
+        if known is None or not self._backend.definitions.is_leased(known._number, name):
+            known = cast(PinningCollection, super()._sibling(name))
+        self._siblings[name] = known
+        return known if self._state is None else known._in(self._state)
+
+
+def handle_of(collection: Collection) -> PinningCollection:
+    return cast(PinningCollection, collection)

@@ -1,0 +1,158 @@
+"""The committed state that several commands read, and what follows when MongoDB discards it.
+
+A state is only a cluster time. It holds nothing on the server, which keeps all history for
+minSnapshotHistoryWindowInSeconds.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator
+from contextlib import AbstractContextManager, contextmanager
+
+from velocity._core.errors import (
+    DatabaseClosedError,
+    HistoryLostError,
+    NotFoundError,
+    UnavailableError,
+)
+from velocity._core.loggers import logger
+from velocity.py.mongodb.client.errors import SNAPSHOT_LOST, server_code
+from velocity.py.mongodb.client.read_time import ReadTime, in_use
+from velocity.py.mongodb.definitions.catalog import Catalog
+from velocity.py.mongodb.definitions.definition import Definition
+
+_WINDOW = "the server's minSnapshotHistoryWindowInSeconds"
+
+
+class StateLostError(UnavailableError):
+    """A command could not read its state. It can be repeated after `state.abandon(collection)`."""
+
+    state: ReadState
+    collection: str
+
+
+class ReadState:
+    """The state of one call or cursor, which continues on live data if it is lost."""
+
+    def __init__(self, catalog: Catalog) -> None:
+        self._catalog = catalog
+        self.concern = ReadTime()
+        self.is_abandoned = False
+
+    def now(self) -> int:
+        """Return the time that determines which documents have expired."""
+        return time.time_ns()
+
+    def check_open(self) -> None:
+        """Raise DatabaseClosedError if the application has closed the state."""
+
+    def confirm(self, definition: Definition) -> None:
+        """Raise if the replies so far may lack documents, because their collection was dropped."""
+
+    def has_current_indexes(self, definition: Definition) -> bool:
+        """Whether MongoDB's present indexes describe the documents of this state."""
+        return True
+
+    def abandon(self, collection: str) -> None:
+        """Let later commands read live data."""
+        if not self.is_abandoned:
+            self.is_abandoned = True
+            logger.warning(
+                "a read of collection %r continues on live data, because MongoDB has discarded its "
+                "snapshot. It may see part of a batch. Finish it sooner, or raise %s",
+                collection,
+                _WINDOW,
+            )
+
+    def lost(self, collection: str, error: Exception) -> StateLostError:
+        lost = StateLostError(str(error), "not-applied")
+        lost.state, lost.collection = self, collection
+        return lost
+
+    @contextmanager
+    def reading(
+        self, definition: Definition, call: AbstractContextManager[object]
+    ) -> Iterator[None]:
+        """Enter a call whose commands have this state's read concern."""
+        token = in_use.set(self.concern)
+        try:
+            with call:
+                yield
+        except UnavailableError as error:
+            if server_code(error) not in SNAPSHOT_LOST:
+                raise
+            self._catalog.current(definition.number)  # a router reports a drop in the same way
+            raise self.lost(definition.name, error) from error.__cause__
+        finally:
+            in_use.reset(token)
+
+
+class SnapshotState(ReadState):
+    """The state of `VelocityDB.snapshot`, whose reads raise HistoryLostError if it is lost."""
+
+    def __init__(self, catalog: Catalog) -> None:
+        super().__init__(catalog)
+        self.concern, definitions = catalog.snapshot()
+        self.definitions = {each.name: each for each in definitions}
+        self._opened = time.time_ns()
+        self.closed = False
+
+    def now(self) -> int:
+        return self._opened
+
+    def check_open(self) -> None:
+        if self.closed:
+            raise DatabaseClosedError("the snapshot is closed")
+
+    def definition(self, name: str) -> Definition:
+        """Return the definition that a collection had, if it can still be read."""
+        self.check_open()
+        definition = self.definitions[name]
+        if not self._catalog.is_leased(definition.number, name):
+            self.confirm(definition)
+        return definition
+
+    def confirm(self, definition: Definition) -> None:
+        self._current(definition)
+
+    def has_current_indexes(self, definition: Definition) -> bool:
+        """An index that was built later has no trace of the lists that were removed before."""
+        is_built = len(definition.indexes) == len(definition.stored_indexes)
+        return is_built and self._current(definition).generation == definition.generation
+
+    def abandon(self, collection: str) -> None:
+        """Keep the time. Only a cursor is known to be lost, and the repetition tests the rest."""
+
+    @contextmanager
+    def reading(
+        self, definition: Definition, call: AbstractContextManager[object]
+    ) -> Iterator[None]:
+        self.check_open()
+        try:
+            with super().reading(definition, call):
+                yield
+        except NotFoundError:
+            raise _removed(definition) from None
+        except StateLostError as error:
+            raise HistoryLostError(
+                f"MongoDB has discarded the snapshot's state of collection {definition.name!r}",
+                remedy=f"Open a new snapshot. To keep one for longer, raise {_WINDOW}",
+            ) from error
+
+    def _current(self, definition: Definition) -> Definition:
+        try:
+            current = self._catalog.current(definition.number)
+        except NotFoundError:
+            raise _removed(definition) from None
+        if current.name != definition.name:
+            raise _removed(definition)
+        return current
+
+
+def _removed(definition: Definition) -> HistoryLostError:
+    return HistoryLostError(
+        f"collection {definition.name!r} was dropped, renamed or migrated after the snapshot was "
+        "opened",
+        remedy="Open a new snapshot",
+    )
