@@ -140,7 +140,8 @@ def items(db):
 def test_a_call_reads_the_state_of_its_first_command(db, name):
     with before_each_read(lambda: advance(db)) as written:
         found = READS[name](db["left"])
-    assert len(written) > 1 and is_round(found, written[0])
+    rejected = int(name == "distinct")  # MongoDB does not compare objects, and selects no time
+    assert len(written) > rejected + 1 and is_round(found, written[rejected])
 
 
 def test_a_count_reads_the_state_of_its_first_command(items):

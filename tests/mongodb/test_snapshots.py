@@ -130,7 +130,7 @@ def test_a_query_finds_each_document_once_while_its_entry_moves(db, other, name)
 
 @pytest.mark.parametrize("stage", [{"$count": "n"}, {"$group": {"_id": None, "n": {"$sum": 1}}}])
 def test_a_summary_by_the_server_reads_a_snapshot_or_the_index_of_ids(db, monkeypatch, stage):
-    things, started, sent = filled(db), Commands.started, []
+    things, started, sent = filled(db)._pinned(), Commands.started, []
 
     def record(self, event):
         if event.command_name == "aggregate":
@@ -140,6 +140,7 @@ def test_a_summary_by_the_server_reads_a_snapshot_or_the_index_of_ids(db, monkey
     def summarize():
         assert things.aggregate([{"$match": ALL}, stage])[0]["n"] == COUNT
         if len(sent) == 1:
+            things._state.abandon(things.name)
             raise cursors._ExpiredError("expired", "not-applied")
 
     monkeypatch.setattr(Commands, "started", record)

@@ -115,7 +115,10 @@ def report_raises(error):
 
 
 CHECKS = {
-    "`get`": {"Atomic batches": atomic_batches},
+    "`get`": {
+        "Atomic batches": atomic_batches,
+        "Per document": each_document(lambda accounts: filter(None, map(accounts.get, IDS[:20]))),
+    },
     "Queries": {
         "One state": one_state(QUERIES),
         "Per document": each_document(lambda accounts: accounts.find()),

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Any, NoReturn
+from typing import TYPE_CHECKING, Any
 
-from velocity._core.errors import ConfigError, QueryError, ReadOnlyError, collection_not_found
+from velocity._core.errors import ConfigError, collection_not_found
 from velocity.py.api.collection import Collection
 from velocity.py.api.methods import Access, Method
+from velocity.py.embedded.snapshot import needs_live_data, reject_write
 from velocity.py.mongodb.client.errors import UNSUPPORTED, RejectedError
 from velocity.py.mongodb.querying import QueryingCollection
 from velocity.py.mongodb.reads.source import Source
@@ -102,14 +103,9 @@ class MongoSnapshotCollection(QueryingCollection):
     ) -> Any:
         self._snapshot.check_open()
         if method.access is not Access.READ:
-            self._reject()
+            reject_write()
         if method._follows_writes:
-            raise QueryError(
-                f"a snapshot does not support {method.name}", remedy="Call it on db[name]"
-            )
+            raise needs_live_data(method.name)
         return super()._intercept(method, function, args, kwargs)
 
-    def _reject(self, *_: Any, **__: Any) -> NoReturn:
-        raise ReadOnlyError("cannot write: a snapshot is read-only", remedy="Write to db[name]")
-
-    import_file = _in_batches = _check_output = _reject  # these are not intercepted
+    import_file = _in_batches = _check_output = reject_write  # these are not intercepted

@@ -9,6 +9,7 @@ moves. A `Cursor` cannot be repeated, so it keeps a position instead (resuming.p
 
 from __future__ import annotations
 
+import time
 from collections import OrderedDict
 from collections.abc import Callable, Generator, Iterable, Iterator, Mapping
 from contextlib import contextmanager
@@ -180,19 +181,8 @@ def reading(
 ) -> Iterator[tuple[StoredCollection, dict[str, Any]]]:
     """Enclose a query that filters or sorts by `paths`. Yield its collection and its options."""
     if (state := source.pinned) is not None:
-        is_first = state.concern.time is None
-        try:
+        with _in_state(source, state):
             yield source.documents, {}
-        except UnavailableError as error:
-            if not has_expired(error):
-                raise
-            if not is_first:
-                raise state.lost(source.definition.name, error) from error.__cause__
-            # This query has used up the whole window, so a snapshot of its own would expire too.
-            if source.definition.is_strong:
-                raise UnavailableError(str(error), "not-applied") from error.__cause__
-            state.abandon(source.definition.name)
-            raise _ExpiredError(str(error), "not-applied") from error
     elif source.session is not None or source.definition.is_strong or set(paths) <= {ID}:
         yield source.documents, {}
     elif _is_repeating.get():
@@ -204,3 +194,21 @@ def reading(
             if not has_expired(error):
                 raise
             raise _ExpiredError(str(error), "not-applied") from error
+
+
+@contextmanager
+def _in_state(source: Source, state: ReadState) -> Iterator[None]:
+    """If the state is lost, the query gets a snapshot of its own, unless that would expire too."""
+    name, is_first, began = source.definition.name, state.concern.time is None, time.monotonic()
+    try:
+        yield
+    except UnavailableError as error:
+        if not has_expired(error):
+            raise
+        if source.definition.is_strong:
+            if is_first:
+                raise UnavailableError(str(error), "not-applied") from error.__cause__
+        elif is_first or time.monotonic() - began > began - state.created:  # most of the window
+            state.abandon(name)
+            raise _ExpiredError(str(error), "not-applied") from error
+        raise state.lost(name, error) from error.__cause__

@@ -37,7 +37,7 @@ class ReadState:
 
     def __init__(self, catalog: Catalog) -> None:
         self._catalog = catalog
-        self.concern = ReadTime()
+        self.concern, self.created = ReadTime(), time.monotonic()
         self.is_abandoned = False
 
     def now(self) -> int:
