@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import asyncio
 import gc
 import json
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass
+from functools import partial
 
 import pytest
 
@@ -15,7 +15,7 @@ import velocity
 import velocity.aio
 from support.mongodb import TIMEOUT, new_database, new_servers
 from support.mongodb_traffic import exchanged
-from support.waiting import eventually
+from support.waiting import eventually, run_async
 from velocity.py.api.methods import METHODS, Access, Target
 from velocity.py.mongodb.client.commands import Commands
 
@@ -97,12 +97,13 @@ def is_round(found, round):
 
 @contextmanager
 def before_each_read(action):
-    """Call `action` before each command that reads documents. Yield its results so far."""
+    """Call `action` before each command that reads documents or a time. Yield its results."""
     started, results, busy = Commands.started, [], []
 
     def interrupted(self, event):
-        is_read = event.command_name in ("find", "aggregate", "getMore")
-        if is_read and not busy and event.command.get("find") != "velocity.catalog":
+        names = ("ping",) if event.database_name == "admin" else ("find", "aggregate", "getMore")
+        is_read = event.command_name in names and event.command.get("find") != "velocity.catalog"
+        if is_read and not busy:
             busy.append(True)
             with ThreadPoolExecutor(1) as pool:  # outside the context of the running call
                 results.append(pool.submit(action).result(TIMEOUT))
@@ -140,7 +141,8 @@ def items(db):
 def test_a_call_reads_the_state_of_its_first_command(db, name):
     with before_each_read(lambda: advance(db)) as written:
         found = READS[name](db["left"])
-    rejected = int(name == "distinct")  # MongoDB does not compare objects, and selects no time
+    # MongoDB does not compare objects, and a rejected command selects no time.
+    rejected = int(name == "distinct" and not db._backend.connection.is_sharded)
     assert len(written) > rejected + 1 and is_round(found, written[rejected])
 
 
@@ -167,19 +169,24 @@ def test_a_scan_stays_live(db):
         assert len(set(rounds(db["left"].scan()))) > 1
 
 
-def test_a_small_read_is_one_command(db):
+def test_the_commands_of_small_reads(db):
     left, few = db["left"], {"_id": {"$in": MARKED}}
-    for read in (
-        lambda: left.get_many(MARKED),
-        lambda: left.find(few),
-        lambda: left.count(few),
-        lambda: left.distinct("n", few),
-        lambda: list(left.cursor(few)),
-        lambda: left.aggregate([{"$match": few}, JOIN]),
+    pipeline = ["ping", "aggregate"] * db._backend.connection.is_sharded + ["aggregate"]
+    for read, names in (
+        (lambda: left.get_many(MARKED), ["find"]),
+        (lambda: left.find(few), ["find"]),
+        (lambda: list(left.cursor(few)), ["find"]),
+        (lambda: left.count(few), pipeline),
+        (lambda: left.distinct("n", few), pipeline),
+        (lambda: left.aggregate([{"$match": few}, JOIN]), pipeline),
     ):
-        with exchanged() as seen:
-            read()
-        assert len(seen.names) == 1 and seen.concerns == {"snapshot"}
+        eventually(partial(sends, read, names))  # it polls while other tests commit
+
+
+def sends(read, names):
+    with exchanged() as seen:
+        read()
+    return seen.names == names and seen.concerns - {None} == {"snapshot"}
 
 
 @pytest.mark.parametrize("name", SNAPSHOT_READS)
@@ -345,7 +352,7 @@ def test_asyncio_and_typed_handles(url):
                 await items.put("a", {"n": 2})
                 assert (await snapshot["items"].get("a"))["n"] == 1
 
-    asyncio.run(main())
+    run_async(main())
     with velocity.connect(url, timeout=TIMEOUT) as db, db.snapshot() as snapshot:
         db["items"].delete("a")
         assert list(snapshot.collection("items", Item).find()) == [Item(2)]
@@ -416,6 +423,51 @@ def test_a_call_outlasts_the_history_window(own, name, caplog):
     with before_each_read(lambda: len(sent) == 1 and discard_history(*own)) as sent:
         assert len(READS[name](own[0]["left"])) in (len(MARKED), 2 * len(MARKED))
     assert caplog.text.count("continues on live data") == 1
+
+
+COMMITTING = {
+    "pipeline": lambda db: db["left"].aggregate([{"$match": {"n": SIZE - 1}}, {"$unset": "n"}])[0],
+    "count": lambda db: db["left"].count({"late": True}) and db["left"].get_many(IDS[-2:])[-1],
+    "cursor": lambda db: list(db["left"].cursor(batch_size=20))[-1],
+    "snapshot": lambda db: list(db.snapshot()["left"].cursor(batch_size=20))[-1],
+}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("own", ["sharded"], indirect=True)
+@pytest.mark.parametrize("name", COMMITTING)
+def test_a_read_waits_for_a_commit_that_the_shards_have_not_applied(own, name, monkeypatch):
+    (db, admins), started, polls = own, Commands.started, []
+
+    def hang(mode):
+        for each in admins:
+            each.command("configureFailPoint", "hangBeforeSendingCommit", mode=mode)
+
+    def is_decided():
+        decided = {"twoPhaseCommitCoordinator.state": {"$regex": "^waitingForDecisionAck"}}
+        stages = [{"$currentOp": {"allUsers": True, "idleSessions": True}}, {"$match": decided}]
+        return list(db._backend.connection.client.admin.aggregate(stages))
+
+    def release_at_the_second_poll(self, event):
+        if event.command.get("aggregate") == 1:
+            polls.append(event)
+            if len(polls) == 2:
+                hang("off")
+        started(self, event)
+
+    mark = partial(db["left"].update_where, {"_id": {"$in": IDS[-30:]}})
+    mark({"late": False})
+    eventually(lambda: not is_decided())
+    with ThreadPoolExecutor(1) as pool:
+        hang("alwaysOn")
+        try:
+            write = pool.submit(mark, {"late": True})
+            eventually(is_decided)
+            monkeypatch.setattr(Commands, "started", release_at_the_second_poll)
+            last = COMMITTING[name](db)
+        finally:
+            hang("off")
+    assert write.result(TIMEOUT) == 30 and last and last["late"]
 
 
 @pytest.mark.slow

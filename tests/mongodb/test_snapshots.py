@@ -133,7 +133,7 @@ def test_a_summary_by_the_server_reads_a_snapshot_or_the_index_of_ids(db, monkey
     things, started, sent = filled(db)._pinned(), Commands.started, []
 
     def record(self, event):
-        if event.command_name == "aggregate":
+        if event.command_name == "aggregate" and event.database_name != "admin":
             sent.append((event.command["readConcern"]["level"], event.command.get("hint")))
         started(self, event)
 

@@ -18,7 +18,7 @@ def received():
 
     def observed(self, event):
         cursor = event.reply.get("cursor", {})
-        if not cursor.get("ns", "").endswith("catalog"):
+        if not cursor.get("ns", "").endswith(("catalog", "admin.$cmd.aggregate")):
             documents.extend(cursor.get("firstBatch") or cursor.get("nextBatch") or ())
         succeeded(self, event)
 

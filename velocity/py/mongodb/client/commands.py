@@ -11,6 +11,8 @@ from pymongo import monitoring
 from velocity.py.mongodb.client.read_time import note_time
 from velocity.py.mongodb.client.transfer import count_batch
 
+_OPERATIONS = "admin.$cmd.aggregate"  # the cursor of $currentOp, which has no documents
+
 
 class Running(NamedTuple):
     """A command that has no reply yet, and the monotonic time at which it was sent."""
@@ -53,7 +55,7 @@ class Commands(monitoring.CommandListener):
             self.running[threading.get_ident()] = Running(event, time.monotonic())
 
     def succeeded(self, event: monitoring.CommandSucceededEvent) -> None:
-        if cursor := event.reply.get("cursor"):
+        if (cursor := event.reply.get("cursor")) and cursor.get("ns") != _OPERATIONS:
             batch = cursor.get("firstBatch") or cursor.get("nextBatch") or ()
             self.thread.received += len(batch)
             count_batch(batch)

@@ -25,6 +25,7 @@ from velocity.py.api.attempts import Attempts
 from velocity.py.api.outcomes import finishing, preparing
 from velocity.py.embedded.metadata import pack_definition
 from velocity.py.mongodb.client import transactions
+from velocity.py.mongodb.client.commits import await_commits
 from velocity.py.mongodb.client.connection import (
     Connection,
     MongoOperation,
@@ -86,6 +87,7 @@ class Catalog:
         concern = ReadTime(connection.cluster_time())
         if connection.is_sharded:
             connection.cluster_time()  # advances the clocks of the shards that are behind that time
+            await_commits(connection)
         with connection.call():
             entries = list(self._entries.with_options(read_concern=concern).find({"state": "live"}))
         return concern, [self._remember(definition_in(entry), asked) for entry in entries]

@@ -14,6 +14,7 @@ import bson
 from velocity._core.errors import SchemaError
 from velocity._core.limits import held
 from velocity.py.language.expressions.values import Fields
+from velocity.py.mongodb.client.connection import StoredCollection
 from velocity.py.mongodb.client.errors import RejectedError
 from velocity.py.mongodb.expressions.operators import OPERATORS
 from velocity.py.mongodb.expressions.terms import UntranslatableError
@@ -24,7 +25,7 @@ from velocity.py.mongodb.pipelines.dependencies import Step, needed_fields
 from velocity.py.mongodb.pipelines.flow import Flow
 from velocity.py.mongodb.pipelines.rows import CODEC, InexactError, decode_row
 from velocity.py.mongodb.pipelines.stages import add_step, finish
-from velocity.py.mongodb.reads.cursors import BATCH, results
+from velocity.py.mongodb.reads.cursors import BATCH, Opened, results
 from velocity.py.mongodb.reads.queries import Query
 from velocity.py.mongodb.reads.source import Source
 from velocity.py.platform.temporary import temporary_directory
@@ -114,13 +115,14 @@ class Plan:
     def _stored(self) -> Generator[Stored, None, None]:
         query, flow = self._query, self.flow
         paths = [*query.translation.query, *dict(query.order), *["$lookup"] * flow.needs_snapshot]
-        cursor = results(
-            query.source,
-            paths,
-            lambda documents, options: documents.with_options(CODEC).aggregate(
+
+        def start(documents: StoredCollection, options: Stored) -> Opened:
+            query.source.settle(even_unsharded=bool(flow.joined))
+            return documents.with_options(CODEC).aggregate(
                 flow.stages, batchSize=2 * BATCH, allowDiskUse=True, **options
-            ),
-        )
+            )
+
+        cursor = results(query.source, paths, start)
         try:
             with closing(cursor):
                 for row in cursor:

@@ -78,6 +78,8 @@ def drained(
         with source.query():
             some = list(islice(cursor, AT_ONCE))
         source.confirm()  # a later drop fails the cursor
+        if cursor.cursor_id:
+            source.settle(even_unsharded=True)
         yield from some
         while cursor.alive:
             if resumable and _is_down(source, cursor):

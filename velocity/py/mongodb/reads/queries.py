@@ -143,6 +143,7 @@ class Query:
         source = self.source
         snapshot = reading(source, self.translation.query)
         with snapshot as (documents, options), source.query():
+            source.settle()
             return documents.count_documents(self.stored_filter, source.session, **options)
 
     def find(self) -> list[Record]:

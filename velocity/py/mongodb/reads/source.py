@@ -55,6 +55,13 @@ class Source(NamedTuple):
         """Return the time that determines which documents have expired."""
         return time.time_ns() if self.state is None else self.state.now()
 
+    def settle(self, even_unsharded: bool = False) -> None:
+        """Prepare for a read that takes several replies from a shard. See `ReadState.settle`."""
+        spans_shards = self.definition.sharded or (even_unsharded and self.connection.is_sharded)
+        if spans_shards and (state := self.pinned) is not None and not state.is_settled:
+            with self.query():
+                state.settle(self.connection)
+
     def confirm(self) -> None:
         """See `ReadState.confirm`. Call it before a result is used."""
         if self.state is not None:
@@ -144,6 +151,7 @@ class Source(NamedTuple):
 
     def count(self, now: int) -> int:
         """Return the number of records that are live at a time."""
+        self.settle()
         with self.query():
             if self.session is None:
                 return count_live(self.documents, now)

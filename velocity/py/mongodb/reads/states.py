@@ -16,7 +16,10 @@ from velocity._core.errors import (
     NotFoundError,
     UnavailableError,
 )
+from velocity._core.limits import check
 from velocity._core.loggers import logger
+from velocity.py.mongodb.client.commits import await_commits, router_time
+from velocity.py.mongodb.client.connection import Connection
 from velocity.py.mongodb.client.errors import SNAPSHOT_LOST, server_code
 from velocity.py.mongodb.client.read_time import ReadTime, in_use
 from velocity.py.mongodb.definitions.catalog import Catalog
@@ -38,7 +41,7 @@ class ReadState:
     def __init__(self, catalog: Catalog) -> None:
         self._catalog = catalog
         self.concern, self.created = ReadTime(), time.monotonic()
-        self.is_abandoned = False
+        self.is_abandoned = self.is_settled = False
 
     def now(self) -> int:
         """Return the time that determines which documents have expired."""
@@ -53,6 +56,16 @@ class ReadState:
     def has_current_indexes(self, definition: Definition) -> bool:
         """Whether MongoDB's present indexes describe the documents of this state."""
         return True
+
+    def settle(self, connection: Connection) -> None:
+        """Select the time, and wait for the commits before it (client/commits.py)."""
+        self.concern.time = self.concern.time or router_time(connection)
+        try:
+            await_commits(connection)
+        except UnavailableError as error:  # the read may not need the shard that is down
+            check()
+            logger.warning("a read can see part of a batch that is committing: %s", error)
+        self.is_settled = True
 
     def abandon(self, collection: str) -> None:
         """Let later commands read live data."""
@@ -96,7 +109,7 @@ class SnapshotState(ReadState):
         self.concern, definitions = catalog.snapshot()
         self.definitions = {each.name: each for each in definitions}
         self._opened = time.time_ns()
-        self.closed = False
+        self.closed, self.is_settled = False, True
 
     def now(self) -> int:
         return self._opened
