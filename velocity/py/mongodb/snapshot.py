@@ -108,4 +108,5 @@ class MongoSnapshotCollection(QueryingCollection):
             raise needs_live_data(method.name)
         return super()._intercept(method, function, args, kwargs)
 
-    import_file = _in_batches = _check_output = reject_write  # these are not intercepted
+    # These are not intercepted.
+    import_file = _in_batches = _check_output = _check_writable = reject_write
