@@ -78,12 +78,9 @@ def test_a_drop_moves_the_backup_to_a_later_state(db, tmp_path):
 
 
 @pytest.mark.parametrize("evict", [False, True])
-def test_a_backup_near_max_memory_leaves_its_snapshot(tmp_path, evict):
+def test_a_backup_beyond_max_memory_leaves_its_snapshot(tmp_path, evict):
     with velocity.open(max_memory=6 << 20, evict=evict) as db:
         write(db.create_collection("a"), 0)
         with stalled_backup(db, tmp_path / "backup"):
-            for n in range(0, COUNT, 100):
-                db["a"].delete_many(f"d{n + i}" for i in range(100))
-                if db.health().checks["snapshots"].startswith("warning"):
-                    break
+            db["a"].delete_many(f"d{n}" for n in range(10, COUNT))
         assert restored(tmp_path) == contents(db)

@@ -92,6 +92,23 @@ def test_stats_and_health_show_what_is_held(persistent, small_segments):
     assert segment_bytes(persistent.path) <= size - held["snapshot_disk"]
 
 
+@pytest.mark.parametrize("read_only", [False, True])
+def test_an_old_snapshot_keeps_one_generation_of_files(persistent, read_only):
+    db = persistent.open()
+    jobs = filled(db)
+    reader = velocity.open(**persistent.settings(read_only=read_only))
+    with reader, reader.snapshot() as snapshot:
+        sizes = []
+        for turn in range(6):
+            jobs.delete_many(f"j{n}" for n in range(turn, COUNT, 50))
+            reader.refresh()
+            db.compact()
+            eventually(lambda: reader.stats().segments == db.stats().segments)
+            sizes.append(held_by_snapshots(reader)["snapshot_disk"])
+        assert 0 < sizes[2] == sizes[-1]
+        assert snapshot["jobs"].count({"turn": 0}) == COUNT
+
+
 def test_retained_files_restore_nothing_after_a_crash(persistent, small_segments, tmp_path):
     db = persistent.open()
     jobs = filled(db)

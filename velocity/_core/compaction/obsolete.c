@@ -35,18 +35,8 @@ vel_status obsolete_add(vel_engine *e, uint32_t from, uint32_t to, vel_segment *
     return VEL_OK;
 }
 
-/* Whether the next segment and the next output of compaction may not fit. */
-static bool is_short_of_space(vel_engine *e) {
-    pthread_mutex_lock(&e->commit_lock);
-    uint64_t needed = 2 * log_segment_size(&e->log);
-    pthread_mutex_unlock(&e->commit_lock);
-    return file_system_free(e->directory->fd) < needed;
-}
-
 void obsolete_delete(vel_engine *e, int64_t *reclaimed) {
-    uint64_t freed = log_free_retired(&e->log, &e->commit_lock);
-    if (atomic_get_seq(&e->log.retired_bytes) && is_short_of_space(e))
-        freed += retention_free_disk(e);
+    uint64_t freed = retention_trim_disk(e);
     *reclaimed += (int64_t)freed;
     (void)directory_sync(e->directory, NULL);  /* the next open removes a file that reappears */
     log_fit_reserve(&e->log, &e->commit_lock);

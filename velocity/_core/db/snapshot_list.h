@@ -16,8 +16,9 @@ typedef struct {
     pthread_mutex_t lock;
     struct vel_snapshot *newest;
     uint64_t next_serial;  /* of the next version */
+    uint64_t markers_end;  /* atomic: all markers have lower serials */
     uint64_t versions;     /* the number of retained ones */
-    uint64_t tolerated;    /* atomic: `memory` that running calls hold beyond the cache's share */
+    uint64_t tolerated;    /* atomic: `memory` that running calls hold beyond the limit */
     uint64_t revoked;      /* snapshots since open */
     uint32_t draining;     /* snapshots that have ended, but still retain versions */
     uint32_t waiters;      /* atomic: threads that wait for `lock` */

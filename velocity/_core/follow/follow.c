@@ -8,7 +8,7 @@
 #include "follow/resync.h"
 #include "follow/transition.h"
 #include "keydir/prune.h"
-#include "log/retired.h"
+#include "snapshot/retention.h"
 
 #include <unistd.h>
 
@@ -80,7 +80,7 @@ static vel_status poll_locked(vel_follower *f, int64_t end, vel_error *error) {
         f->adopt_at = clock_monotonic_ns() + ADOPT_RETRY;
         status = adopt_segments(f, error);
     }
-    if (atomic_get_seq(&e->log.retired_bytes)) log_free_retired(&e->log, &e->commit_lock);
+    if (atomic_get_seq(&e->log.retired_bytes)) retention_trim_disk(e);
     if (!status && engine_next_expiry(e) <= clock_wall_ns()) {
         pthread_mutex_lock(&e->commit_lock);
         reap_follow(e, clock_wall_ns());

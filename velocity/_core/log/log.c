@@ -72,6 +72,7 @@ static vel_log_map *map_new(vel_log *log, uint32_t count) {
 
 static void map_segment(vel_log *log, vel_log_map *map, uint32_t i) {
     map->items[i] = (log_item){log->list[i]->first, log->list[i]};
+    if (i && !log->list[i - 1]->end) log->list[i - 1]->end = log->list[i]->first;
     if (i && segment_is_compressed(log->list[i - 1]->kind, log->list[i - 1]->salt))
         log->compressed_end = log->list[i]->first;
 }

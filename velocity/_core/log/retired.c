@@ -39,3 +39,10 @@ uint64_t log_free_retired(vel_log *log, pthread_mutex_t *commit_lock) {
     }
     return bytes;
 }
+
+vel_segment *log_segment_to_retain(const vel_log *log, uint64_t address) {
+    log_requires_lock(log);
+    for (vel_segment *s = log->retired; s; s = s->next_obsolete)
+        if (s->first <= address && address < s->end && atomic_get_relaxed(&s->retained)) return s;
+    return log_segment(log, address);
+}

@@ -32,6 +32,7 @@ typedef struct {
 struct vel_segment {
     uint64_t id, salt, base_seq, last_seq;
     uint64_t first;           /* log address of its first byte (log.h) */
+    uint64_t end;             /* of its addresses, once another segment follows it; commit_lock */
     uint32_t kind;
     int fd;                   /* see segment_hold */
     uint8_t *map;             /* NULL once it is sealed */

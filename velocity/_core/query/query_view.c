@@ -9,6 +9,7 @@
 #include "base/radix.h"
 #include "snapshot/sorted_keys.h"
 
+#define FEW_ENTRIES 64u  /* usually need no malloc */
 #define BOUND_MAX (INDEX_KEY_MAX + INDEX_ENTRY_MAX + 1)
 
 void query_isolate(vel_query *q, vel_view *view, vel_sort *order) {
@@ -161,6 +162,10 @@ vel_status query_view_merge(vel_query *q, const query_source *s, query_key start
     if (status) return status == VEL_END ? VEL_OK : status;
     index_cursor *c = &q->cursor;
     merger m = {.q = q, .source = s, .mode = mode, .error = error};
+    uint8_t few_entries[FEW_ENTRIES * 64];
+    radix_item few_items[2 * FEW_ENTRIES];
+    buffer_borrow(&m.entries, few_entries, sizeof few_entries);
+    buffer_borrow(&m.items, (uint8_t *)few_items, sizeof few_items);
     const query_range current = {c->from, c->to, c->from_size, c->to_size, 0};
     c->done = c->done || !scanned->count;
     for (size_t i = 0; i < (s->merged ? s->range_count : 1) && !status; i++)

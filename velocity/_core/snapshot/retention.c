@@ -49,11 +49,10 @@ static vel_snapshot *largest_holder(const vel_engine *e, bool in_log) {
     return holder;
 }
 
-static vel_snapshot *memory_holder(vel_engine *e) { return largest_holder(e, false); }
 static vel_snapshot *disk_holder(vel_engine *e) { return largest_holder(e, true); }
 
-static vel_snapshot *cache_holder(vel_engine *e) {
-    vel_snapshot *s = memory_holder(e);
+static vel_snapshot *memory_holder(vel_engine *e) {
+    vel_snapshot *s = largest_holder(e, false);
     if (!s || !(s->flags & SNAPSHOT_BRIEF)) return s;
     uint64_t memory = atomic_get_relaxed(&e->snapshots.memory);
     atomic_set_relaxed(&e->snapshots.tolerated, memory + memory / HEADROOM_SHARE);
@@ -63,9 +62,9 @@ static vel_snapshot *cache_holder(vel_engine *e) {
 /* Returns whether a snapshot was revoked. One that is still draining spares the others. */
 static bool revoke_one(vel_engine *e) {
     uint64_t memory = atomic_get_relaxed(&e->snapshots.memory);
+    if (memory <= atomic_get_relaxed(&e->snapshots.tolerated)) return false;
     if (memory > max_memory_limit(e)) return snapshots_revoke(e, memory_holder, REVOKED_MAX_MEMORY);
-    return memory > cache_limit(e) && memory > atomic_get_relaxed(&e->snapshots.tolerated) &&
-           snapshots_revoke(e, cache_holder, REVOKED_CACHE_SIZE);
+    return memory > cache_limit(e) && snapshots_revoke(e, memory_holder, REVOKED_CACHE_SIZE);
 }
 
 void retention_enforce(vel_engine *e) {
@@ -80,6 +79,21 @@ uint64_t retention_free_disk(vel_engine *e) {
         snapshots_drain(e, DRAIN_NS);
         freed += log_free_retired(&e->log, &e->commit_lock);
     }
+    return freed;
+}
+
+/* Whether the next segment and the next output of compaction may not fit. */
+static bool is_short_of_space(vel_engine *e) {
+    pthread_mutex_lock(&e->commit_lock);
+    uint64_t needed = 2 * log_segment_size(&e->log);
+    pthread_mutex_unlock(&e->commit_lock);
+    return file_system_free(e->directory->fd) < needed;
+}
+
+uint64_t retention_trim_disk(vel_engine *e) {
+    uint64_t freed = log_free_retired(&e->log, &e->commit_lock);
+    if (atomic_get_seq(&e->log.retired_bytes) && is_short_of_space(e))
+        freed += retention_free_disk(e);
     return freed;
 }
 
@@ -104,7 +118,7 @@ static vel_status add_record(vel_engine *e, vel_collection *c, hashed_id id,
         return versions_add_copy(&e->snapshots, &c->versions, id.hash, block_record(e, block));
     uint64_t header = block_header(block);
     return versions_add_reference(&e->snapshots, &c->versions, id, change.old_stamp,
-                                  log_segment(&e->log, header & BLOCK_ADDRESS), header);
+                                  log_segment_to_retain(&e->log, header & BLOCK_ADDRESS), header);
 }
 
 /* Older views see a live record only if the newest one does. */

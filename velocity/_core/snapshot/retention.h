@@ -42,5 +42,7 @@ VEL_INLINE bool retention_is_large(const vel_engine *e) {
 /* Revoke the snapshots that keep the files of retired segments, and delete these. Returns their
  * size. Requires: without commit_lock and the GIL. */
 uint64_t retention_free_disk(vel_engine *e);
+/* Likewise, but it revokes snapshots only if the disk is nearly full. */
+uint64_t retention_trim_disk(vel_engine *e);
 
 #endif

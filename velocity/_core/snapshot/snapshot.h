@@ -26,7 +26,7 @@
 
 enum {
     SNAPSHOT_IMPLICIT = 1,  /* once it is revoked, its views read live data instead of failing */
-    SNAPSHOT_BRIEF = 2      /* it ends with a running call, and may exceed its share of the cache */
+    SNAPSHOT_BRIEF = 2      /* it ends with a running call, and is not revoked for its memory */
 };
 
 typedef enum {
@@ -116,6 +116,12 @@ VEL_INLINE int64_t view_time(const vel_view *v) {
 /* Whether the count, the indexes and the ids may include documents that have expired. */
 VEL_INLINE bool view_is_due(const vel_view *v) {
     return v->next_expiry <= v->snapshot->now || snapshot_has_ended(v->snapshot);
+}
+/* Whether the view certainly has a live record that was read, which then needs no second step. */
+VEL_INLINE bool view_has_record(const vel_view *v, const uint8_t *record) {
+    const vel_snapshot *s = v->snapshot;
+    return record_stamp(record) <= s->horizon.stamp && !snapshot_has_ended(s) &&
+           atomic_get_acquire(&s->e->snapshots.markers_end) <= s->horizon.serial;
 }
 /* Begin the second step of a read. Returns VEL_OK, after which the caller calls view_leave; VEL_END
  * if the result of the first step stands; or an error of snapshot_status. */

@@ -135,6 +135,7 @@ vel_status versions_add_reference(vel_snapshot_list *list, vel_versions **x, has
                         .id_size = (uint16_t)id.size};
     vel_version *v = add(list, x, &head);
     if (!v) return VEL_E_NOMEM;
+    if (version_is_marker(v)) atomic_set_release(&list->markers_end, list->next_serial);
     store_u64(v->data, header);
     memcpy(v->data + v->id_at, id.bytes, id.size);
     return VEL_OK;

@@ -19,6 +19,10 @@ static vel_status append_version(const vel_view *v, const vel_version *version, 
 
 /* --- by id ------------------------------------------------------------------------------------ */
 
+VEL_INLINE bool is_correct(const vel_view *v, const vel_key *key, const vel_buffer *arena) {
+    return key->at && view_has_record(v, arena->data + key->at - 1);
+}
+
 static vel_status correct_key(vel_view *v, vel_key *key, call_mode mode, vel_buffer *arena,
                               vel_error *error) {
     vel_snapshot *s = v->snapshot;
@@ -41,10 +45,10 @@ vel_status view_read_many(vel_engine *e, vel_collection *c, vel_view *v, vel_key
                           vel_buffer *arena, read_counts *counts, vel_error *error) {
     read_options options = {mode, admission, view_time(v)};
     vel_status status = engine_read_many(e, c, keys, count, options, arena, counts, error);
-    if (status || !v) return status;
+    if (status || !v || (count == 1 && is_correct(v, keys, arena))) return status;
     if ((status = view_enter(v, error))) return status == VEL_END ? VEL_OK : status;
     for (size_t i = 0; i < count && !status; i++)
-        status = correct_key(v, &keys[i], mode, arena, error);
+        if (!is_correct(v, &keys[i], arena)) status = correct_key(v, &keys[i], mode, arena, error);
     view_leave(v);
     return status;
 }

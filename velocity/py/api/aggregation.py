@@ -167,7 +167,7 @@ class _Collections:
 
     def size(self, name: str) -> int:
         collection = self.existing(name)
-        return 0 if collection is None else len(collection)
+        return 0 if collection is None else collection._estimated_count()
 
     @property
     def join_batch(self) -> int:

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.document import Document
-from velocity._core.engine import AFTER, DeclinedError, Evaluator, Index
+from velocity._core.engine import AFTER, DeclinedError, Evaluator, Index, IndexGone
 from velocity._core.errors import NotFoundError
 from velocity._core.limits import check
 from velocity.py.language.expressions.values import MISSING, Fields, value_at
@@ -27,16 +27,15 @@ def distinct_values(
     if not filter:
         for each in collection._current_indexes()[1]:
             if each.fields[0] == (path, 1) and each.where is None and type(each.index) is Index:
-                groups = _skipped(each.index, path.split("."))
-                if groups is not None and collection._sees_index(each.index):
+                if (groups := _skipped(collection, each.index, path.split("."))) is not None:
                     return groups
                 break
     return _scanned(collection, path, filter) if collection._prefers_scan(filter) else None
 
 
-def _skipped(index: Index, parts: list[str]) -> list[Fields] | None:
+def _skipped(collection: EmbeddedQueries, index: Index, parts: list[str]) -> list[Fields] | None:
     """Read one document for each leading value of an index (a skip scan). Return None if the index
-    has lists or many values, or a write interferes.
+    has lists or many values.
     """
     groups: list[Fields] = []
     low = b""
@@ -47,17 +46,14 @@ def _skipped(index: Index, parts: list[str]) -> list[Fields] | None:
             if extra > 0 and extra * _SKIP_COST > index.count_range(b"", low):
                 break
             check()
-            found = index.documents(low, None, False, 1)
-            if not found:
-                return groups if index.multikey_fields == state else None
-            value = value_at(found[0].get(parts[0]), parts, 1)
+            found = collection._first_from(index, state, low)
+            if found is None:
+                return groups
+            value = value_at(found.get(parts[0]), parts, 1)
             value = None if value is MISSING else value
-            key = index.key([value])
-            if key < low or index.count_range(low, key):  # the document has left its entry
-                return None
             groups.append({ID: value})
-            low = key + AFTER
-    except NotFoundError:  # the index was dropped
+            low = index.key([value]) + AFTER
+    except (IndexGone, NotFoundError):  # the index was dropped, or has got a list
         pass
     return None
 

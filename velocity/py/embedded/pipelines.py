@@ -93,7 +93,7 @@ def _may_scan(collection: EmbeddedQueries, input: PipelineInput, native: NativeS
     if input.is_sliced or names_id(input.filter):
         return False
     if not input.filter:  # the alternative is id order
-        return not native.result.is_ordered and len(collection) >= _SCANNED_MIN
+        return not native.result.is_ordered and collection._size >= _SCANNED_MIN
     if native.result.is_ordered:  # keep the order of an index
         return collection._plan_of(input.filter, None).kind == "scan"
     return collection._prefers_scan(input.filter)
@@ -155,7 +155,7 @@ class _Foreign:
         self._looked_up += len(values)
         # $in could take an object for operators, and does not see the lists that a path builds.
         has_containers = not _CONTAINERS.isdisjoint(map(type, values))
-        if has_containers or self._looked_up * _LOOKUP_COST >= len(other):
+        if has_containers or self._looked_up * _LOOKUP_COST >= other._estimated_count():
             return _Whole(self._input, name)
         if database.has_native and not are_operands(database, name, values):
             return _Whole(self._input, name)

@@ -33,6 +33,9 @@ class _View(EmbeddedCollection):
     ) -> AbstractContextManager[Collection]:
         return nullcontext(self)
 
+    def _estimated_count(self) -> int:
+        return self._size
+
     def _current_indexes(self) -> tuple[int, list[UsableIndex]]:
         return self._present()._current_indexes()
 

@@ -102,7 +102,6 @@ cdef extern from "query/query.h" nogil:
     vel_status query_entries_count(vel_engine *e, vel_collection *c, const vel_view *view,
                                    const query_source *s, call_mode mode, uint64_t *count,
                                    vel_error *error)
-    bint index_changed_since(const vel_index *ix, uint64_t seen)
     bint query_is_isolated(const vel_query *q)
     void query_isolate(vel_query *q, vel_view *view, vel_sort *order)
     bint query_range_is_point(const query_range *r)

@@ -252,11 +252,21 @@ cdef class QueryExecutor(ColumnsBase):
         self._walk(q, NULL)
         return q.found
 
-    def _sees_index(self, Index index not None):
-        """Return whether an index still has exactly the entries of this handle's snapshot."""
-        return (self.view != NULL and not view_is_due(self.view)
-                and not collection_is_due_now(self.e, self.c)
-                and not index_changed_since(index.ix, self.view.batch_seq))
+    def _first_from(self, Index index not None, uint64_t multikey, bytes low not None):
+        """Return the first document whose key in an index is at least `low`, or None. Raises
+        IndexGone, also unless `multikey` is still the index's `multikey_fields`.
+        """
+        cdef vel_query q
+        cdef query_range keys
+        cdef query_source source = query_source(index.ix, &keys, 1, False, multikey)
+        range_set(&keys, low, AFTER)
+        query_clear(&q)
+        q.sources, q.source_count, q.recheck, q.limit = &source, 1, True, 1
+        try:
+            self._walk(&q, NULL)
+            return next(iter(self._found(&q)), None)
+        finally:
+            query_close(&q)
 
     def _count_ranges(self, plan):
         """Return `_count_entries` for a covering plan."""

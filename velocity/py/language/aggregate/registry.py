@@ -63,7 +63,7 @@ class Database(Protocol):
         """Return whether an index of a collection supports lookups by this path."""
 
     def size(self, name: str) -> int:
-        """Return the number of documents in a collection."""
+        """Estimate the number of documents in a collection."""
 
     @property
     def join_batch(self) -> int:
