@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 from concurrent.futures import ThreadPoolExecutor
+from itertools import chain
 
 import pytest
 
@@ -62,17 +63,19 @@ def test_it_has_only_quorum_and_strong_collections(db):
             snapshot[".replica"]
 
 
-def test_it_never_has_part_of_an_entry(cluster, db):
-    """`clear` is one entry of several batches."""
-    written, documents = (
-        cluster.nodes[cluster.leader]["strong"],
-        {str(n): {} for n in range(4000)},
-    )
-    written.clear()
-    with repeating(lambda _: (written.put_many(documents), written.clear())) as done:
-        for _ in repeat_until(lambda: len(done) > 4):
+def test_it_never_has_part_of_an_entry(cluster):
+    """`clear` is one entry of many batches. With several writers, one follows a read barrier."""
+    db, documents = cluster.nodes[cluster.follower], {str(n): {} for n in range(4000)}
+
+    def refilling(node):
+        written = cluster.nodes[node].create_collection(node, consistency="strong")
+        return repeating(lambda _: (written.put_many(documents), written.clear()))
+
+    with refilling("n1"), refilling("n2"), refilling("n3") as done:
+        rounds = (repeat_until(lambda n=n: len(done) > n) for n in range(11))  # a deadline for each
+        for _ in chain.from_iterable(rounds):
             with db.snapshot() as snapshot:
-                assert len(snapshot["strong"]) in (0, len(documents))
+                assert {len(snapshot[name]) for name in cluster.nodes} <= {0, len(documents)}
 
 
 def test_its_reads_need_no_majority(cluster, db):
