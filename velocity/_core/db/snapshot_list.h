@@ -12,7 +12,7 @@
 #define SNAPSHOT_YIELDS_MAX 100
 
 typedef struct {
-    uint64_t memory;       /* atomic: bytes of the retained versions and of their sorted keys */
+    uint64_t memory;       /* bytes of the versions and of their sorted keys; read relaxed */
     pthread_mutex_t lock;
     struct vel_snapshot *newest;
     uint64_t next_serial;  /* of the next version */
@@ -24,6 +24,11 @@ typedef struct {
     uint32_t waiters;      /* atomic: threads that wait for `lock` */
     bool closed;           /* with the engine */
 } vel_snapshot_list;
+
+/* Add to `memory`, modulo 2^64. Requires the lock. */
+VEL_INLINE void snapshot_list_charge(vel_snapshot_list *list, uint64_t bytes) {
+    atomic_set_relaxed(&list->memory, list->memory + bytes);
+}
 
 VEL_INLINE void snapshot_list_lock(vel_snapshot_list *list) {
     if (!pthread_mutex_trylock(&list->lock)) return;

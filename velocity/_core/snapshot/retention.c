@@ -129,7 +129,9 @@ static vel_status add_versions(vel_engine *e, vel_collection *c, hashed_id id,
     if (!view || atomic_get_relaxed(&is_switched_off)) return VEL_OK;
     vel_horizon newest = view->snapshot->horizon, markers = {newest.serial, MARKER_STAMP};
     vel_status status = VEL_OK;
-    if (change.old && change.old_stamp <= newest.stamp && !versions_find(c->versions, newest, id))
+    bool has_markers = e->snapshots.markers_end > newest.serial;
+    if (change.old && change.old_stamp <= newest.stamp &&
+        !(has_markers && versions_find(c->versions, newest, id)))
         status = add_record(e, c, id, change);
     if (!status && change.new_stamp <= newest.stamp && !versions_find(c->versions, markers, id))
         status = versions_add_reference(&e->snapshots, &c->versions, id, MARKER_STAMP, NULL, 0);

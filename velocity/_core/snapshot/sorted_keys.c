@@ -20,10 +20,18 @@ struct sorted_keys {
     size_t starts[SORTED_RUNS_MAX + 1];  /* of each run, and of the unsorted items */
 };
 
+static void set_charge(vel_snapshot_list *list, sorted_keys *x, uint64_t bytes) {
+    if (bytes == x->charged) return;
+    snapshot_list_lock(list);
+    snapshot_list_charge(list, bytes - x->charged);
+    pthread_mutex_unlock(&list->lock);
+    x->charged = bytes;
+}
+
 void sorted_keys_free(vel_snapshot_list *list, sorted_keys *x) {
     for (sorted_keys *next; x; x = next) {
         next = x->next;
-        atomic_add_relaxed(&list->memory, -x->charged);
+        set_charge(list, x, 0);
         buffer_free(&x->strings);
         buffer_free(&x->items);
         free(x);
@@ -109,10 +117,7 @@ static vel_status sort_new_items(sorted_keys *x, call_mode mode) {
 
 static vel_status update(vel_view *v, sorted_keys *x, const key_search *search) {
     vel_status status = add_new_versions(v, x, search);
-    uint64_t bytes = x->strings.size + x->items.size;
-    if (bytes != x->charged)
-        atomic_add_relaxed(&v->snapshot->e->snapshots.memory, bytes - x->charged);
-    x->charged = bytes;
+    set_charge(&v->snapshot->e->snapshots, x, x->strings.size + x->items.size);
     return status ? status : sort_new_items(x, search->mode);
 }
 

@@ -66,7 +66,7 @@ static void append(vel_versions *x, vel_version *v) {
 
 static void free_tables(vel_snapshot_list *list, vel_versions *x) {
     if (!x) return;
-    atomic_add_relaxed(&list->memory, -(uint64_t)(x->capacity * ITEM_BYTES));
+    snapshot_list_charge(list, -(uint64_t)(x->capacity * ITEM_BYTES));
     free(x);
 }
 
@@ -87,7 +87,7 @@ static vel_status resize(vel_snapshot_list *list, vel_versions **at) {
             __builtin_prefetch(old->journal[i + PREFETCH_DISTANCE].version, 1);
         if (old->journal[i].version) append(x, old->journal[i].version);
     }
-    atomic_add_relaxed(&list->memory, capacity * ITEM_BYTES);
+    snapshot_list_charge(list, capacity * ITEM_BYTES);
     free_tables(list, old);
     *at = x;
     return VEL_OK;
@@ -99,7 +99,7 @@ static bool account(vel_snapshot_list *list, vel_versions *x, const vel_version 
     x->count += step;
     x->bytes += bytes;
     list->versions += step;
-    atomic_add_relaxed(&list->memory, bytes);
+    snapshot_list_charge(list, bytes);
     if (!v->segment) return false;
     x->logged += step;
     return !__atomic_add_fetch(&v->segment->retained, step, __ATOMIC_SEQ_CST);
@@ -108,6 +108,7 @@ static bool account(vel_snapshot_list *list, vel_versions *x, const vel_version 
 /* Add a version like `head`, whose data the caller fills. Returns NULL if out of memory. */
 static vel_version *add(vel_snapshot_list *list, vel_versions **x, const vel_version *head) {
     if ((!*x || (*x)->used == (*x)->capacity) && resize(list, x)) return NULL;
+    __builtin_prefetch(bucket_of(*x, head->hash), 1);
     vel_version *v = malloc(sizeof *v + head->size);
     if (!v) return NULL;
     *v = *head;
@@ -160,12 +161,21 @@ static bool remove_item(vel_snapshot_list *list, vel_versions *x, journal_item *
     return releases;
 }
 
+/* Prefetch a later version, and the bucket of one that has already arrived. */
+static void prefetch_ahead(const vel_versions *x, size_t i) {
+    if (i + PREFETCH_DISTANCE >= x->used) return;
+    __builtin_prefetch(x->journal[i + PREFETCH_DISTANCE].version);
+    const vel_version *near = x->journal[i + PREFETCH_DISTANCE / 2].version;
+    if (near) __builtin_prefetch(bucket_of(x, near->hash), 1);
+}
+
 bool versions_sweep(vel_snapshot_list *list, vel_versions **at, const vel_horizon *older,
                     uint64_t *serial, uint64_t end) {
     vel_versions *x = *at;
     bool releases = false;
     size_t i = versions_seek(x, *serial), stop = i + SWEPT_MAX;
     for (; i < stop && i < x->used && x->journal[i].serial < end; i++) {
+        prefetch_ahead(x, i);
         const vel_version *v = x->journal[i].version;
         if (v && !(older && is_needed(x, v, *older)))
             releases |= remove_item(list, x, &x->journal[i]);

@@ -85,6 +85,9 @@ static vel_status keep_live(const vel_view *v, const vel_version *const *version
 vel_status view_correct_hash(vel_view *v, uint64_t hash, call_mode mode, vel_buffer *arena,
                              size_t *at, uint32_t *count, vel_error *error) {
     vel_snapshot *s = v->snapshot;
+    /* Only with a narrow hash is a deleted document likely to have had the same one. */
+    bool is_only = *count == 1 && !~s->e->hash_mask;
+    if (is_only && view_has_record(v, arena->data + *at)) return VEL_OK;
     const vel_version *few[2];
     vel_buffer found;
     buffer_borrow(&found, (uint8_t *)few, sizeof few);

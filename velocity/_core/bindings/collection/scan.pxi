@@ -100,7 +100,8 @@ cdef class Scan:
         """Return whether nothing has changed since the item was read."""
         cdef CollectionBase c = self.collection
         if c.view != NULL:
-            c._check()
+            if snapshot_has_ended(c.view.snapshot) or c._engine._limits or c._is_gone():
+                c._check()
             return True
         if collection_changes(c.c) != self.changes or c._is_gone():
             return False
