@@ -11,8 +11,9 @@ import statistics
 import sys
 from collections import deque
 from collections.abc import Callable
-from contextlib import nullcontext
+from contextlib import ExitStack
 from pathlib import Path
+from typing import Any
 
 import velocity
 from bench.harness.command import add_rounds, parser_for, progress, temporary_directory
@@ -26,18 +27,22 @@ Run = Callable[[], object]
 Ratios = dict[str, float]
 
 
-def ratio(run: Run, baseline: Run, rounds: int) -> float:
-    times = interleaved({"run": run, "baseline": baseline}, rounds)
+def ratio(run: Run, baseline: Run, rounds: int, **options: Any) -> float:
+    times = interleaved({"run": run, "baseline": baseline}, rounds, **options)
     return statistics.median(a / b for a, b in zip(times["run"], times["baseline"]))
 
 
 def write_ratios(db: velocity.VelocityDB, numbers: list[int], rounds: int) -> Ratios:
-    put, documents = db["users"].put, list(pairs(numbers))
+    put, documents, opened = db["users"].put, list(pairs(numbers)), ExitStack()
 
-    def puts(opened: Callable[[], object] = nullcontext) -> None:
-        with opened():
-            for id, fields in documents:
-                put(id, fields)
+    def puts() -> None:
+        for id, fields in documents:
+            put(id, fields)
+
+    def prepare(name: str) -> None:
+        opened.close()
+        if name == "run":
+            opened.enter_context(db.snapshot())
 
     def open_and_close() -> None:
         for _ in documents:
@@ -46,7 +51,10 @@ def write_ratios(db: velocity.VelocityDB, numbers: list[int], rounds: int) -> Ra
 
     return {
         "Opening and closing, to `put`": ratio(open_and_close, puts, rounds),
-        "`put`, and freeing the old version": ratio(lambda: puts(db.snapshot), puts, rounds),
+        "`put`": ratio(puts, puts, rounds, before=prepare),
+        "Freeing a retained record, to `put`": ratio(
+            opened.close, puts, rounds, before=lambda name: (prepare(name), puts())
+        ),
     }
 
 

@@ -1,12 +1,22 @@
 # DocumentTable: documents outside a collection, such as a transaction's writes, with indexes that
 # are built on first use. py/api/lookup.py plans the queries. Included by engine.pyx.
 
-from bisect import bisect_left, insort
-
 DEF CHUNK_KEYS = 256  # a chunk of SortedKeys is split at twice this size
 DEF TABLE_INDEXES_MAX = 32
 
 cdef bytes AFTER_KEY = b"\xfe"  # sorts after all that can follow the key of a value in an entry
+
+
+cdef Py_ssize_t bisect_left(list keys, bytes key) except -1:
+    """As in the module `bisect`, whose import would slow down that of the engine."""
+    cdef Py_ssize_t middle, low = 0, high = len(keys)
+    while low < high:
+        middle = (low + high) // 2
+        if keys[middle] < key:
+            low = middle + 1
+        else:
+            high = middle
+    return low
 
 
 @cython.final
@@ -31,7 +41,7 @@ cdef class SortedKeys:
             self._chunks[at].append(key)
             self._lasts[at] = key
         else:
-            insort(self._chunks[at], key)
+            self._chunks[at].insert(self._below(at, key), key)
         cdef list chunk = self._chunks[at]
         if len(chunk) == 2 * CHUNK_KEYS:
             self._chunks[at:at + 1] = chunk[:CHUNK_KEYS], chunk[CHUNK_KEYS:]
