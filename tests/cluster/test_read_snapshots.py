@@ -5,12 +5,14 @@ from __future__ import annotations
 import json
 import os
 from concurrent.futures import ThreadPoolExecutor
-from itertools import chain
+from itertools import chain, cycle
 
 import pytest
 
 import velocity
 from support.cluster.clusters import Cluster
+from support.cluster.deployment import Deployment
+from support.cluster.partitions import Balancer
 from support.threads import repeating
 from support.waiting import DEADLINE, eventually, repeat_until
 from velocity.py.cli import main
@@ -113,6 +115,25 @@ def test_it_does_not_fail_over(cluster):
         assert client["strong"].count() == 1
         with pytest.raises(velocity.DatabaseClosedError, match="server has changed"):
             strong.count()
+
+
+def test_its_reads_find_its_node_behind_a_load_balancer(tmp_path):
+    with Deployment(tmp_path) as nodes, Balancer(cycle(nodes.addresses.values())) as balancer:
+        nodes.start()
+        with velocity.connect(balancer.address, timeout=DEADLINE) as db:
+            live = db.create_collection("strong", consistency="strong")
+            live.put_many({"a": {}, "b": {}, "c": {}})
+            strong = db.snapshot()["strong"]
+            live.clear()
+            assert [each.id for each in strong.get_many(iter("ab"))] == ["a", "b"]
+            cursors = [strong.cursor(batch_size=1) for _ in range(3)]
+            assert [len(list(each)) for each in cursors] == [3, 3, 3]
+
+        drained, *others = nodes.addresses.values()
+        balancer.targets = chain([drained], cycle(others))
+        with velocity.connect(balancer.address, timeout=DEADLINE) as db, db.snapshot() as snapshot:
+            with pytest.raises(velocity.DatabaseClosedError, match="server has changed"):
+                snapshot["strong"].count()
 
 
 def test_all_levels_are_exported_together(cluster, tmp_path):

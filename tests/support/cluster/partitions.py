@@ -58,6 +58,27 @@ class Relay(socketserver.ThreadingTCPServer):
             _forward(itertools.chain([framed(*first)], _chunks(here)), there, passes)
 
 
+class Balancer(socketserver.ThreadingTCPServer):
+    """Forwards each connection to the next address of the iterator `targets`."""
+
+    daemon_threads, request_queue_size = True, 128
+
+    def __init__(self, targets):
+        super().__init__(("127.0.0.1", 0), None)
+        self.address, self.targets = f"127.0.0.1:{self.server_address[1]}", targets
+        threading.Thread(target=self.serve_forever, daemon=True).start()
+
+    def __exit__(self, *error):
+        self.shutdown()
+        self.server_close()
+
+    def finish_request(self, here, _):
+        with socket.create_connection(next(self.targets).split(":"), DEADLINE) as there:
+            there.settimeout(None)
+            threading.Thread(target=_forward, args=(_chunks(there), here), daemon=True).start()
+            _forward(_chunks(here), there)
+
+
 class PartitionedDeployment(Deployment):
     """Clients reach every node during a partition."""
 

@@ -74,6 +74,12 @@ class DedicatedConnection:
         if self._closed:
             connection.close()
 
+    @property
+    def address(self) -> str | None:
+        """That of the connection, or None if there is no idle one."""
+        connection = self._connection
+        return None if connection is None else connection.text
+
     def has_ended(self) -> bool:
         """Whether the connection, which must be idle, has been closed by either side."""
         connection = self._connection
@@ -224,6 +230,10 @@ class Pool:
             connection = self._connect(time.monotonic() + self.timeout if end is None else end)
             self.left.discard(connection.text)
         return connection
+
+    @property
+    def idle_count(self) -> int:
+        return len(self._idle)
 
     def take_idle(self, check: bool = True) -> Connection | None:
         """Like `take`, but return None if no connection is idle."""

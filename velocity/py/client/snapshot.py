@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.engine import detect_fork
@@ -14,6 +15,7 @@ from velocity.py.client.connection import SILENCE, RequestFailed
 from velocity.py.client.conversation import RemoteConversation
 from velocity.py.client.pool import DedicatedConnection
 from velocity.py.rpc.backend import Conversation
+from velocity.py.rpc.requests import with_lists
 from velocity.py.rpc.snapshot_backend import RpcSnapshot, RpcSnapshotCollection
 from velocity.py.rpc.snapshots import Catalog, lost_snapshot
 from velocity.py.runtime.forks import reset_on_fork
@@ -23,6 +25,8 @@ from velocity.py.wire.values import encoded
 
 if TYPE_CHECKING:
     from velocity.py.client.remote import RemoteBackend
+
+NEW_CONNECTIONS_MAX = 64  # that one read opens in search of its snapshot's server
 
 _CLOSE = encoded({"method": METHODS["close_snapshot"].wire})
 
@@ -111,13 +115,39 @@ class RemoteSnapshot(RpcSnapshot):
         session: Any,
     ) -> Any:
         self._check_connection()
+        send = partial(self._database.send, method, collection, *with_lists(args, kwargs))
         try:
-            return self._database.send(method, collection, args, kwargs, session)
+            return self._on_own_server(send, session)
         except (DatabaseClosedError, UnavailableError) as error:
             if error.code == "snapshot_lost":  # the pool has moved to another server
                 self._lose()
             self._check_connection()
             raise
+
+    def _on_own_server(
+        self, send: Callable[[DedicatedConnection], Any], session: DedicatedConnection | None
+    ) -> Any:
+        """Try connections until one reaches the snapshot's server. Behind a load balancer or a DNS
+        name, those to the same address can lead to different nodes."""
+        route, tried = session or DedicatedConnection(), []
+        try:
+            for _ in range(self._pool.idle_count + NEW_CONNECTIONS_MAX):
+                try:
+                    return send(route)
+                except DatabaseClosedError as error:
+                    if error.code != "snapshot_lost" or route.address != self._holder.address:
+                        raise
+                self._check_connection()
+                if connection := route.take():
+                    tried.append(connection)
+            while tried:
+                tried.pop().close()
+            raise lost_snapshot()
+        finally:
+            if session is None and (connection := route.take()):
+                tried.append(connection)  # last, so that the next read takes it first
+            for connection in tried:
+                self._pool.keep(connection)
 
     def _check_connection(self) -> None:
         with self._lock:
