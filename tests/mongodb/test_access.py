@@ -257,6 +257,32 @@ def test_errors_name_the_least_roles_on_a_sharded_cluster(tmp_path, monkeypatch)
     assert granted == ROLES | {"create": ("enableSharding", "enableSharding")}
 
 
+@pytest.mark.slow
+def test_a_snapshot_of_shards_requires_the_privilege_to_list_commits(tmp_path, caplog):
+    def report(tx):
+        attempts.append(tx.get("users", "a")["n"])
+        if len(attempts) < 3:
+            users.update("a", {"$inc": {"n": 1}})
+        return attempts[-1], tx.count("users")
+
+    with SecureServers(tmp_path) as servers:
+        servers.sharded_cluster()
+        roles = ["readWrite", {"role": "enableSharding", "db": "admin"}]
+        servers.administer("shop", "createUser", "ada", pwd=PASSWORD, roles=roles)
+        with velocity.connect(servers.url(), timeout=TIMEOUT) as db:
+            users, attempts = db.create_collection("users"), []
+            users.put("a", {"n": 0})
+            assert len(users) == len(users) == caplog.text.count("part of a batch") == 1
+            with pytest.raises(PermissionDeniedError, match=r"inprog.*clusterMonitor"):
+                db.snapshot()
+            assert db.run_transaction(report, timeout=TIMEOUT) == (2, 1)  # each was validated
+            monitor = {"role": "clusterMonitor", "db": "admin"}
+            servers.administer("shop", "grantRolesToUser", "ada", roles=[monitor])
+            attempts.clear()
+            assert db.run_transaction(report, timeout=TIMEOUT) == (3, 1)
+            assert db.snapshot()["users"]["a"]["n"] == 4
+
+
 def test_declaring_an_index_that_an_earlier_version_left_out_needs_no_privileges(secure):
     with velocity.connect(
         secure.url("root:root@", "old", authSource="admin"), timeout=TIMEOUT

@@ -171,14 +171,16 @@ def test_a_scan_stays_live(db):
 
 def test_the_commands_of_small_reads(db):
     left, few = db["left"], {"_id": {"$in": MARKED}}
-    pipeline = ["ping", "aggregate"] * db._backend.connection.is_sharded + ["aggregate"]
+    visit = ["count"] * db._backend.connection.is_sharded
+    pipeline = [*visit, *["ping", "aggregate"] * len(visit), "aggregate"]
     for read, names in (
-        (lambda: left.get_many(MARKED), ["find"]),
-        (lambda: left.find(few), ["find"]),
-        (lambda: list(left.cursor(few)), ["find"]),
+        (lambda: left.get_many(MARKED), [*visit, "find"]),
+        (lambda: left.find({"n": 1}), ["find"]),
+        (lambda: left.find(few), [*visit, "find"]),
+        (lambda: list(left.cursor(few)), [*visit, "find"]),
         (lambda: left.count(few), pipeline),
         (lambda: left.distinct("n", few), pipeline),
-        (lambda: left.aggregate([{"$match": few}, JOIN]), pipeline),
+        (lambda: left.aggregate([{"$match": few}, JOIN]), visit + pipeline),
     ):
         eventually(partial(sends, read, names))  # it polls while other tests commit
 
@@ -186,7 +188,15 @@ def test_the_commands_of_small_reads(db):
 def sends(read, names):
     with exchanged() as seen:
         read()
-    return seen.names == names and seen.concerns - {None} == {"snapshot"}
+    return seen.names == names and seen.concerns - {None, "local"} == {"snapshot"}
+
+
+def test_reads_that_are_validated_take_no_snapshot(db, items):
+    """An idle shard would delay it."""
+    with db.transaction() as tx, exchanged() as seen:
+        assert all(tx.get_many("items", MARKED))
+        assert tx.count("items") == len(tx.find("items", {"_id": {"$in": MARKED}}))
+    assert seen.concerns == {"majority"}
 
 
 @pytest.mark.parametrize("name", SNAPSHOT_READS)
@@ -485,8 +495,9 @@ def test_a_server_without_snapshot_reads(own):
             each.command("configureFailPoint", "failCommand", mode="off")
 
 
-@pytest.mark.slow
-def test_a_snapshot_separates_the_writes_through_another_router():
+@pytest.fixture(scope="module")
+def routers():
+    """Two clients of a database, each with its own router."""
     with new_servers() as servers:
         first = servers.sharded_cluster()
         config = servers.processes[int(first.partition(":")[2])].args[-1]
@@ -495,12 +506,49 @@ def test_a_snapshot_separates_the_writes_through_another_router():
             velocity.connect(f"mongodb://{first}/shop", timeout=TIMEOUT) as writer,
             velocity.connect(f"mongodb://127.0.0.1:{second}/shop", timeout=TIMEOUT) as reader,
         ):
-            items = writer.create_collection("items")
-            for n, id in enumerate(MARKED):
-                items.put(id, {})
-                with reader.snapshot() as snapshot:
-                    items.put(f"later{n}", {})
-                    assert id in snapshot["items"] and len(snapshot["items"]) == 2 * n + 1
+            yield writer, reader
+
+
+@pytest.mark.slow
+def test_a_snapshot_separates_the_writes_through_another_router(routers):
+    writer, reader = routers
+    items = writer.create_collection("items")
+    for n, id in enumerate(MARKED):
+        items.put(id, {})
+        with reader.snapshot() as snapshot:
+            items.put(f"later{n}", {})
+            assert id in snapshot["items"] and len(snapshot["items"]) == 2 * n + 1
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("level", "shard"), [("local", True), ("strong", True), ("local", False)])
+def test_reads_include_the_writes_through_another_router(routers, level, shard):
+    writer, reader = routers
+    for name in writer.list_collections():
+        writer.drop_collection(name)
+    left, right = (
+        writer.create_collection(name, consistency=level, shard=shard) for name in ("left", "right")
+    )
+    left.put_many((id, {"n": 1, "key": {"n": 1}}) for id in MARKED)
+    few = {"_id": {"$in": MARKED}}
+    reads = READS | {
+        "get_many": lambda c: rounds(filter(None, c.get_many(IDS))),
+        "short get_many": lambda c: rounds(c.get_many(MARKED)),
+        "short find": lambda c: rounds(c.find(few)),
+        "short cursor": lambda c: rounds(c.cursor(few)),
+    }
+    eventually(lambda: reader["left"]._number == left._number)
+    view, stale = reader["left"], set()
+    for round, (name, read) in enumerate(3 * list(reads.items())):
+        id, target = MARKED[round % len(MARKED)], right if name in ("join", "union") else left
+        target.put(id, {"n": 1, "key": {"n": 1}, "round": round, "mark": {"round": round}})
+        if round not in read(view):
+            stale.add(name)
+    for n in range(1, 5):
+        left.add({})
+        if len(view) != len(MARKED) + n:
+            stale.add("len")
+    assert not stale
 
 
 @pytest.mark.slow

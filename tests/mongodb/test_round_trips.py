@@ -91,7 +91,6 @@ def swap(users, *args, **kwargs):
 CALLS = {
     "get": (lambda c: c.get("a")["n"], 1),
     "get of a missing id": (lambda c: c.get("new"), None),
-    "get_many": (lambda c: [bool(each) for each in c.get_many(["a", "new"])], [True, False]),
     "put": (lambda c: c.put("a", {"n": 2, "at": AT, "a.b": {"$c": [1]}}), 2),
     "put of a new id": (lambda c: c.put("new", {"n": 2}, ttl=3600), 1),
     "insert": (lambda c: c.insert("new", {"n": 2}), 1),
@@ -115,6 +114,12 @@ def test_a_call_takes_one_round_trip(users, name):
     with RECORDER.recording() as commands:
         assert call(users) == expected
     assert len(commands) == 1, commands
+
+
+def test_get_many_first_learns_the_time_of_its_shards(users):
+    with RECORDER.recording() as commands:
+        assert [bool(each) for each in users.get_many(["a", "new"])] == [True, False]
+    assert commands == ["count", "find"]
 
 
 def test_a_deletion_takes_three_round_trips(users):

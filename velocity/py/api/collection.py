@@ -1538,7 +1538,7 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
 
     def _first_match(self, filter: Filter, sort: SortOrder) -> Document | None:
         """Return the document that a claim writes."""
-        return self.find_one(filter, sort)
+        return self._unpinned().find_one(filter, sort)
 
     def _candidate_ids(self, filter: Mapping[str, Any]) -> Iterator[str]:
         """Yield the id of every document that matches until the end, possibly with duplicates and

@@ -354,7 +354,7 @@ def _inserts(
     except ConflictError:
         return None
     except (DuplicateKeyError, UniqueError):
-        if insert[1].find_one(filter) is None:
+        if insert[1]._unpinned().find_one(filter) is None:
             raise
         return None  # a match was inserted in the meantime
 

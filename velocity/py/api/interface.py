@@ -181,6 +181,11 @@ class QueryExecutor(Handle):
         siblings `others`. `idles`: it may outlast the call. By default, the handle is this one."""
         return nullcontext(cast("Collection", self))
 
+    def _unpinned(self) -> Collection:
+        """Return a handle for a caller that validates its reads, or uses each document alone. It
+        does without one state where that is expensive."""
+        return cast("Collection", self)
+
     def _projector(
         self, fields: Any, filter: Mapping[str, Any]
     ) -> Callable[[Document], Document] | None:

@@ -741,7 +741,8 @@ class Transaction:
         self._handle(collection)
         written = self._written.get(collection, ())
         if new := [id for id in ids if id not in written and (collection, id) not in self._read]:
-            for id, document in zip(new, self._read_by_id(collection, lambda c: c.get_many(new))):
+            found = self._read_by_id(collection, lambda c: c._unpinned().get_many(new))
+            for id, document in zip(new, found):
                 self._read[collection, id] = document
 
     def _first_read(self, collection: str, id: str) -> Document | None:

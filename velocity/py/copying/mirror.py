@@ -321,7 +321,7 @@ class Mirror:
 
     def write_changed(self) -> None:
         for ids in read_batches(self.changed):
-            found = zip(ids, self.source.get_many(ids))
+            found = zip(ids, self.source._unpinned().get_many(ids))
             documents = {id: deletion(id) if each is None else each for id, each in found}
             for rejected in self._store(list(documents.values())):
                 del documents[rejected.id]
@@ -338,4 +338,5 @@ class Mirror:
         return Comparison(self._keeps_modified).differences(compared)
 
     def _read(self, ids: list[str]) -> Iterator[Pair]:
-        return zip(ids, self.source.get_many(ids), self.target.get_many(ids))
+        source, target = self.source._unpinned(), self.target._unpinned()
+        return zip(ids, source.get_many(ids), target.get_many(ids))

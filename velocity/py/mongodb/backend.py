@@ -191,12 +191,15 @@ class MongoBackend(StorageBackend):
 
     def read(self, collection: Collection, ids: list[str]) -> list[Document | None]:
         handle = _handle(collection)
-        source = (handle._pinned() if len(ids) > 1 else handle)._source
+        source = handle._source
         if not ids:
             self.entry_of(collection)  # raises NotFoundError if it was dropped
         for id in ids:
             Document(id, {})  # raises SchemaError for an invalid id
-        records = repeating(partial(source.read_live, list(dict.fromkeys(ids))))
+        if len(distinct := list(dict.fromkeys(ids))) > 1:
+            source = handle._pinned()._source
+            source.catch_up({"$in": distinct})
+        records = repeating(partial(source.read_live, distinct))
         found = {record.id: record for record in records}
         documents = iter(make_documents([found[id] for id in ids if id in found]))
         return [next(documents) if id in found else None for id in ids]

@@ -61,7 +61,7 @@ class MongoCollection(QueryingCollection):
 
     def _observed(self) -> tuple[Collection, Any]:
         handle = MongoCollection(self._backend, self._source.definition.entry)
-        handle._searches = []
+        handle._searches, handle._is_unpinned = [], True
         return handle, handle._searches
 
     def _upsert_lock(self) -> None:

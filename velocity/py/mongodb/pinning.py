@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from contextlib import AbstractContextManager, nullcontext
+from contextlib import AbstractContextManager, nullcontext, suppress
 from functools import cached_property
 from typing import TYPE_CHECKING, cast
 
+from velocity._core.errors import NotFoundError
 from velocity.py.api.collection import Collection
 from velocity.py.mongodb.reads.source import Source
 from velocity.py.mongodb.reads.states import ReadState
@@ -23,6 +24,7 @@ class PinningCollection(StorageCollection):
 
     _backend: MongoBackend
     _state: ReadState | None = None  # None reads live data
+    _is_unpinned = False  # whether its calls do without a state
 
     @property
     def _source(self) -> Source:
@@ -34,15 +36,28 @@ class PinningCollection(StorageCollection):
         return self._backend.current_source(self)._replace(state=self._state)
 
     def _pinned(self) -> Self:
-        """Return a handle with a state. Its first command selects the time, at no further cost."""
-        return self if self._state is not None else self._in(ReadState(self._backend.definitions))
+        """Return a handle with a state, whose first command selects the time."""
+        if self._state is not None or self._is_unpinned:
+            return self
+        return self._in(ReadState(self._backend.definitions))
+
+    def _unpinned(self) -> Self:
+        handle = self._in(self._state)
+        handle._is_unpinned = True
+        return handle
 
     def _one_state(
         self, others: Iterable[str] = (), idles: bool = False
     ) -> AbstractContextManager[Collection]:
-        return nullcontext(self._pinned())  # a cluster time covers all collections
+        pinned = self._pinned()  # a cluster time covers all collections
+        if self._backend.connection.is_sharded:
+            pinned._source.catch_up()
+            for name in set(others) - {self.name}:
+                with suppress(NotFoundError):
+                    handle_of(pinned._sibling(name))._source.catch_up()
+        return nullcontext(pinned)
 
-    def _in(self, state: ReadState) -> Self:
+    def _in(self, state: ReadState | None) -> Self:
         handle = object.__new__(type(self))
         vars(handle).update(vars(self), _state=state, _siblings=self._siblings)
         return handle

@@ -77,6 +77,8 @@ class QueryingCollection(AggregatingCollection):
 
     def _counted(self, query: Query, count: Callable[[Query], int]) -> int:
         began, filter = time.monotonic(), query.filter
+        if not query.filters_by_fields:
+            query.catch_up()
         subject = Subject(self.name, "count", filter)
         total = self._backend.admin.excess.measure(subject, lambda: count(query))
         if self._searches is not None:
@@ -105,6 +107,8 @@ class QueryingCollection(AggregatingCollection):
         fields: Any = None,
     ) -> list[Document]:
         began, query = time.monotonic(), self._query(fields, filter, order, skip, limit)
+        if not query.filters_by_fields:  # the usual search takes one round trip, and can lag
+            query.catch_up()
         subject = Subject(self.name, "find", filter, list(order) or None)
         records = self._backend.admin.excess.measure(subject, query.find)
         if self._searches is not None:
@@ -138,6 +142,7 @@ class QueryingCollection(AggregatingCollection):
 
     def _documents(self, query: Query, batch: int | None) -> Generator[Document, None, None]:
         """With the size of a batch, the stream keeps a position. Otherwise it may be repeated."""
+        query.catch_up()
         with closing(query.stream() if batch is None else resuming.stream(query, batch)) as records:
             while documents := make_documents(list(islice(records, _ENCODED_AT_ONCE))):
                 Patience(query.source.connection).run(lambda: self._source)  # checks the name
@@ -158,7 +163,6 @@ class QueryingCollection(AggregatingCollection):
     def _batches(self, query: Mapping[str, Any], size: Any, consistency: Level) -> Batches:
         self._check_level(consistency, False)
         pinned = self._pinned()
-        assert pinned._state is not None
         batches = cursors.CursorBatches(pinned, query, size, pinned._state)
         return MeasuredBatches(batches, self._backend.admin.excess, self.name, query)
 

@@ -144,7 +144,7 @@ def stamps(
     return {
         (name, document.id): document._stamp
         for name, collection in collections.items()
-        for document in collection.get_many(ids[name])
+        for document in collection._unpinned().get_many(ids[name])
         if document is not None
     }
 

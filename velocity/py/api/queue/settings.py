@@ -74,7 +74,8 @@ def resume(jobs: Collection, topic: str | None) -> bool:
 
 
 def is_paused(jobs: Collection, topic: str | None) -> bool:
-    return any(each is not None for each in jobs.get_many([PAUSED, PAUSED + (topic or "")]))
+    pauses = jobs._unpinned().get_many([PAUSED, PAUSED + (topic or "")])
+    return any(each is not None for each in pauses)
 
 
 def paused_topics(jobs: Collection) -> list[str]:

@@ -204,7 +204,7 @@ class QueueState(QueueStateBase):
         doubtful = [job[0] for is_applied, job in zip(applied, jobs) if not is_applied]
         if not doubtful:
             return applied
-        found = self.jobs.find({"_id": {"$in": doubtful}}, fields=["state", "token"])
+        found = self.jobs._unpinned().find({"_id": {"$in": doubtful}}, fields=["state", "token"])
         stored = {job.id: job for job in found}
         return [
             is_applied or _was_applied(event, stored.get(id), token, duration)

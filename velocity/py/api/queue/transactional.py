@@ -200,7 +200,7 @@ def _completions(
     ops = []
     for queue, jobs in by_queue.items():
         store = queue._state.store
-        documents, now = store.jobs.get_many([job.id for job in jobs]), store.time()
+        documents, now = store.jobs._unpinned().get_many([job.id for job in jobs]), store.time()
         read.setdefault(store, []).extend(documents)
         for job, document in zip(jobs, documents):
             change = completion(job._result_fields(results[job]), job._keep)

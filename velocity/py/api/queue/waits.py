@@ -87,7 +87,7 @@ def _await_finished(store: JobStore, ids: list[str], end: float) -> list[str]:
 def _finished(store: JobStore, ids: Collection[str], last_leases: dict[str, float]) -> list[str]:
     """Return the ids of the finished jobs, and update `last_leases` for the others."""
     unfinished = set()
-    for job in store.jobs.find({"_id": {"$in": list(ids)}}, fields=DUE_FIELDS):
+    for job in store.jobs._unpinned().find({"_id": {"$in": list(ids)}}, fields=DUE_FIELDS):
         last_leases.pop(job.id, None)
         if job["state"] == "held" and (when_due(job) or {}).get("state") in (None, "dead"):
             if (info := current_info(store, job.id)) is None or info.state in FINAL:

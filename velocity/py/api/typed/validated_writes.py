@@ -136,11 +136,11 @@ def _matches(
     collection: Collection, write: FilteredWrite
 ) -> AbstractContextManager[Iterable[Document]]:
     try:
-        return collection.cursor(write.filter, limit=write.limit)
+        return collection._unpinned().cursor(write.filter, limit=write.limit)
     except QueryError as error:
         if error.code != "unsupported_method":  # a server of release 0.1.0 has no cursors
             raise
-        return nullcontext(collection.find(write.filter, limit=write.limit))
+        return nullcontext(collection._unpinned().find(write.filter, limit=write.limit))
 
 
 def _has_missed(collection: Collection, write: FilteredWrite, ids: list[str]) -> bool:

@@ -8,12 +8,9 @@ reads all results of a pipeline or a count from later replies.
 from __future__ import annotations
 
 import time
-from weakref import WeakSet
 
 from bson import Timestamp
 
-from velocity._core.errors import PermissionDeniedError
-from velocity._core.loggers import logger
 from velocity.py.mongodb.client.connection import POLL, Connection
 from velocity.py.mongodb.layout import Stored
 
@@ -25,8 +22,6 @@ _COMMITTING: list[Stored] = [
     {"$project": {"session": f"${_COORDINATOR}.lsid", "number": f"${_COORDINATOR}.txnNumber"}},
 ]
 _PAUSE_MAX = 0.05  # seconds
-
-_unprivileged: WeakSet[Connection] = WeakSet()
 
 
 def router_time(connection: Connection) -> Timestamp:
@@ -40,20 +35,15 @@ def await_commits(connection: Connection) -> None:
     """Wait until all shards have applied the commits up to the latest time that this client knows.
 
     The first command carries that time to the shards, so that commits which it does not list get a
-    later one. Raises UnavailableError after the database's timeout.
+    later one. Raises UnavailableError after the database's timeout, and PermissionDeniedError
+    without the privilege inprog.
     """
-    if connection in _unprivileged:
-        return
-    try:
-        with connection.call():
-            waiting, pause = _committing(connection), POLL
-            while waiting:
-                time.sleep(pause)
-                pause = min(2 * pause, _PAUSE_MAX)
-                waiting &= _committing(connection)
-    except PermissionDeniedError as error:
-        _unprivileged.add(connection)
-        logger.warning("reads can see part of a batch that is committing across shards: %s", error)
+    with connection.call():
+        waiting, pause = _committing(connection), POLL
+        while waiting:
+            time.sleep(pause)
+            pause = min(2 * pause, _PAUSE_MAX)
+            waiting &= _committing(connection)
 
 
 def _committing(connection: Connection) -> set[str]:

@@ -119,13 +119,14 @@ class CursorBatches(LocalBatches):
     """Tells the queries of a `Cursor` that they cannot be repeated, and how much to read ahead."""
 
     def __init__(
-        self, collection: Collection, query: Mapping[str, Any], size: Any, state: ReadState
+        self, collection: Collection, query: Mapping[str, Any], size: Any, state: ReadState | None
     ) -> None:
         super().__init__(collection, query, size)
         self._state = state
 
     def fetch(self) -> Batch:
-        self._state.check_open()
+        if self._state is not None:
+            self._state.check_open()
         token = cursor_batch.set(min(self._size + -self._size % AT_ONCE, BATCH))
         try:
             return super().fetch()

@@ -128,6 +128,15 @@ class Query:
             if not translate_for_indexes(self.source.definition, {name: each}, ()).exact
         ] or list(map(str, self.filter))
 
+    def catch_up(self) -> None:
+        """See `Source.catch_up`."""
+        self.source.catch_up(self.translation.query.get(ID))
+
+    @property
+    def filters_by_fields(self) -> bool:
+        """Whether MongoDB evaluates a condition on anything but the id."""
+        return not set(self.translation.query) <= {ID}
+
     def count(self) -> int:
         """Return the number of matches."""
         total = repeating(self._count)
@@ -191,7 +200,7 @@ class Query:
             yield from self.find()
             return
         request = Request(self._total_order())
-        if not request.order and set(self.translation.query) <= {ID}:
+        if not request.order and not self.filters_by_fields:
             # Without a snapshot, the natural order would repeat a reinserted document.
             request = Request(((ID, 1),))
         if self.translation.exact:

@@ -6,6 +6,7 @@ import math
 import time
 from collections.abc import Sequence
 from contextlib import AbstractContextManager
+from itertools import islice
 from typing import Any, NamedTuple
 
 from pymongo.client_session import ClientSession
@@ -54,6 +55,21 @@ class Source(NamedTuple):
     def now(self) -> int:
         """Return the time that determines which documents have expired."""
         return time.time_ns() if self.state is None else self.state.now()
+
+    def catch_up(self, ids: Any = None) -> None:
+        """Make a new state include all acknowledged writes to the documents that it will read.
+
+        A router selects the latest time that it or this client knows, and learns of writes through
+        other routers only from a shard's reply. `ids` is the stored condition on the id, if any.
+        """
+        state, name = self.pinned, self.definition.stored_name
+        if state is None or not self.connection.is_sharded or not state.may_lack_writes(name):
+            return
+        options = {"query": {"_id": ids}, "limit": 1} if _lists_ids(ids) else {}
+        with self.query():
+            self.connection.collection(name, "local").estimated_document_count(**options)
+        if not options:
+            state.visited.add(name)
 
     def settle(self, even_unsharded: bool = False) -> None:
         """Prepare for a read that takes several replies from a shard. See `ReadState.settle`."""
@@ -109,6 +125,9 @@ class Source(NamedTuple):
                     batch_size=len(some) + 1,
                     session=self.session,
                 )
+                records += map(decode_record, islice(found, 1))
+                if found.cursor_id:  # the documents exceed the size of a reply
+                    self.settle()
                 records += map(decode_record, found)
         return records
 
@@ -156,3 +175,10 @@ class Source(NamedTuple):
             if self.session is None:
                 return count_live(self.documents, now)
             return self.documents.count_documents(unexpired(now), session=self.session)
+
+
+def _lists_ids(condition: Any) -> bool:
+    """Whether a condition names a few ids, so that other shards need not be available."""
+    if not isinstance(condition, dict):
+        return isinstance(condition, str)
+    return "$eq" in condition or ("$in" in condition and len(condition["$in"]) <= IDS_MAX)

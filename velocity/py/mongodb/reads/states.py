@@ -9,11 +9,13 @@ from __future__ import annotations
 import time
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager
+from weakref import WeakSet
 
 from velocity._core.errors import (
     DatabaseClosedError,
     HistoryLostError,
     NotFoundError,
+    PermissionDeniedError,
     UnavailableError,
 )
 from velocity._core.limits import check
@@ -26,6 +28,8 @@ from velocity.py.mongodb.definitions.catalog import Catalog
 from velocity.py.mongodb.definitions.definition import Definition
 
 _WINDOW = "the server's minSnapshotHistoryWindowInSeconds"
+
+_unprivileged: WeakSet[Connection] = WeakSet()  # they may not list running commits
 
 
 class StateLostError(UnavailableError):
@@ -42,6 +46,11 @@ class ReadState:
         self._catalog = catalog
         self.concern, self.created = ReadTime(), time.monotonic()
         self.is_abandoned = self.is_settled = False
+        self.visited: set[str] = set()  # the collections whose shards have reported their times
+
+    def may_lack_writes(self, stored_name: str) -> bool:
+        """Whether the time is yet to be selected, and could precede writes to a collection."""
+        return self.concern.time is None and stored_name not in self.visited
 
     def now(self) -> int:
         """Return the time that determines which documents have expired."""
@@ -59,9 +68,14 @@ class ReadState:
 
     def settle(self, connection: Connection) -> None:
         """Select the time, and wait for the commits before it (client/commits.py)."""
+        if connection in _unprivileged:
+            return
         self.concern.time = self.concern.time or router_time(connection)
         try:
             await_commits(connection)
+        except PermissionDeniedError as error:
+            _unprivileged.add(connection)
+            logger.warning("reads can see part of a batch that is committing: %s", error)
         except UnavailableError as error:  # the read may not need the shard that is down
             check()
             logger.warning("a read can see part of a batch that is committing: %s", error)
