@@ -57,7 +57,15 @@ def test_every_method_has_an_async_counterpart():
         (velocity.VelocityDB, velocity.aio.AsyncVelocityDB),
         (velocity.Collection, velocity.aio.AsyncCollection),
     ]
-    not_awaited = {"aggregate_cursor", "cursor", "lock", "memoize", "transaction", "watch"}
+    not_awaited = {
+        "aggregate_cursor",
+        "cursor",
+        "lock",
+        "memoize",
+        "snapshot",
+        "transaction",
+        "watch",
+    }
     for sync, mirror in pairs:
         names = {name for name in dir(sync) if not name.startswith("_")}
         assert names <= set(dir(mirror)), names - set(dir(mirror))

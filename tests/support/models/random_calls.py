@@ -51,6 +51,7 @@ NOT_COMPARED = {
     "migrate_types": "is optional; tests/conformance/documents/test_migrate_types.py covers it",
     "owner": "describes the backend",
     "rename_collection": "is optional; tests/conformance/documents/test_rename.py covers it",
+    "close_snapshot": "a step of snapshot",
     "snapshot": "is optional; tests/conformance/queries/test_snapshot_api.py covers it",
     "run_transaction": "takes a function, and calls only transaction",
     "slow_queries": "reports timings",

@@ -52,7 +52,7 @@ def test_asyncio_has_each_method(kind, mirror):
     for name in sorted(methods(kind) - {"memoize", "transaction", "in_transaction"}):
         method = getattr(mirror, name)
         is_async = inspect.iscoroutinefunction(method) or inspect.isasyncgenfunction(method)
-        assert is_async or name in ("watch", "cursor", "aggregate_cursor", "lock"), name
+        assert is_async or name in ("watch", "cursor", "aggregate_cursor", "lock", "snapshot"), name
         own = list(method_signature(getattr(kind, name), first=("self",)).parameters)
         assert parameters(method) == own, name
         assert method.__name__ == name

@@ -58,7 +58,6 @@ typedef struct vel_collection {
     uint32_t metadata_size;
     uint8_t *metadata;        /* malloc'ed or NULL; the Python layer's; also needs manifest_lock */
     uint64_t metadata_changes;  /* atomic: count since open; a change invalidates cached plans */
-    uint64_t checked_changes;  /* atomic: change_count when columns were last considered */
     uint64_t change_count;    /* incremented by each applied operation */
     vel_seqlock batch_seq;    /* see batch_seq.h */
     struct vel_collection *next_in_batch;
@@ -88,6 +87,7 @@ typedef struct vel_collection {
     struct column_cache *columns;  /* columns_lock; NULL: none */
     uint32_t *changed_tags;   /* [changed_mask + 1]; NULL: not tracked */
     uint32_t changed_mask;
+    uint32_t checked_changes; /* atomic: low bits of change_count when columns were considered */
     vel_expiry *expiry;       /* commit_lock; owned until expiry_close */
     int64_t next_expiry;      /* atomic: no document expires earlier (expiry.h) */
     queue_state *queue;       /* commit_lock; owned; NULL until a call uses it as a queue */

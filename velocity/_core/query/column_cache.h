@@ -51,8 +51,8 @@ void column_cache_leave(vel_collection *c);
 /* Whether columns beat an index: few documents have changed since the previous call, so refreshing
  * the columns costs less than it saves. */
 VEL_INLINE bool column_cache_is_worthwhile(vel_collection *c) {
-    uint64_t changes = collection_changes(c);
-    uint64_t before = __atomic_exchange_n(&c->checked_changes, changes, __ATOMIC_RELAXED);
+    uint32_t changes = (uint32_t)collection_changes(c);
+    uint32_t before = __atomic_exchange_n(&c->checked_changes, changes, __ATOMIC_RELAXED);
     return changes - before <= collection_count(c) / 32;
 }
 

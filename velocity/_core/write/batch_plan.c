@@ -498,6 +498,7 @@ bool plan_has_new_names(const vel_engine *e, const write_plan *p, const vel_coll
 }
 
 void plan_retain(vel_engine *e, const vel_write *w, const write_plan *p) {
+    engine_requires_lock(e);
     retained_change change = {.old = p->was_written ? 0 : p->old.ref, .old_stamp = p->stored_stamp,
                               .new_stamp = p->deletes ? INT64_MAX : p->record.modified};
     retention_add(e, w, change);

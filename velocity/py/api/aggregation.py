@@ -85,6 +85,8 @@ class _Collections:
 
     def isolate(self, idles: bool) -> None:
         """Read one state of all collections from now on. `idles` is as for `_one_state`."""
+        if self._isolated is not None:
+            return
         live = self.source
         state = live._one_state(self._native_types, idles)
         self.source = state.__enter__()
@@ -233,7 +235,9 @@ class _Pipeline:
             raise
 
     def output(self) -> Iterable[Fields]:
-        rows, rest = self.input.start(self._database.source)
+        if self._database._native_types:  # it names other collections
+            self._database.isolate(self.input.is_lazy)
+        rows, rest = self.input.start(self._database.source, isolates=True)
         if not rest:
             return rows
         results = run_stages(rest, rows)
@@ -284,7 +288,6 @@ def aggregate(collection: Collection, pipeline: Any) -> list[Fields]:
     compiled = _acquire(collection, pipeline)
     try:
         compiled.input.is_lazy = False
-        compiled.input.database.isolate(False)
         return collection._repeatable(compiled.results)
     finally:
         compiled.release()
@@ -301,7 +304,6 @@ def stream(collection: Collection, pipeline: Any) -> Generator[Fields, None, Non
     compiled = _acquire(collection, pipeline, converted=True)
     try:
         compiled.input.is_lazy = True
-        compiled.input.database.isolate(True)
         yield from compiled.output()
     finally:
         compiled.release()
@@ -349,8 +351,11 @@ class PipelineInput:
         self.is_lazy = True  # whether the reader of the output may stop early
         self.explain: Callable[[dict[str, Any]], None] | None = None  # adds a server's stages
 
-    def start(self, collection: Collection) -> PushedDown:
-        """Let the collection run the stages that it can. A count or a group is computed at once."""
+    def start(self, collection: Collection, isolates: bool = False) -> PushedDown:
+        """Let the collection run the stages that it can. A count or a group is computed at once.
+
+        With `isolates`, the collection is the source, which is isolated unless one read suffices.
+        """
         stages = self.stages
         self.filter = filter = {} if self._match is None else self._match.filter.value
         self.skip, self.limit = skip, limit = self._skip.value, self._limit.value
@@ -364,6 +369,9 @@ class PipelineInput:
         except VelocityError:
             self.validate()
             raise
+        if self.few is None and isolates:
+            self.database.isolate(self.is_lazy)
+            collection = self.database.source
         if self.few is None:  # else the filter has the shape of a valid one, and valid values
             self.validate()
         pushed = collection._push_down(self, stages) if stages else None

@@ -555,7 +555,7 @@ class VelocityDB:
         unless the function's reads were outdated, which counts as a conflict.
 
         An attempt that conflicts without having written is repeated on a snapshot, even after the
-        timeout. So a function that only reads finishes in its second call.
+        timeout. So a function that only reads normally finishes in its second call.
 
         Args:
             function: Receives the transaction. It may be called several times, so it must have no

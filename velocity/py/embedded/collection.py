@@ -91,11 +91,13 @@ class EmbeddedCollection(MatchWriter, EmbeddedQueries, Collection):  # type: ign
 
     def _sibling(self, name: str) -> Collection:
         """Return the handle of an earlier pipeline if it is still valid, since it has plans."""
+        siblings: dict[str, EmbeddedCollection] = getattr(self, "_siblings", {})
+        kept = siblings.get(name)
+        if kept is not None and self._backend.whole is None and not kept._stale:
+            return kept
         found = self._backend.sibling(name)
         if not isinstance(found, EmbeddedCollection):
             return found
-        siblings: dict[str, EmbeddedCollection] = getattr(self, "_siblings", {})
-        kept = siblings.get(name)
         if kept is not None and kept._backend is found._backend and not kept._stale:
             return kept
         self._siblings = {**siblings, name: found} if len(siblings) < _SIBLINGS_MAX else {}

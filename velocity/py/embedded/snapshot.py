@@ -88,9 +88,7 @@ class EmbeddedSnapshot(EngineSnapshot):
     backend: EmbeddedBackend
 
     def collection(self, name: str) -> SnapshotCollection:
-        handle = self._handle(SnapshotCollection, self.live_handle(name))
-        handle._backend = self.backend
-        return handle
+        return self._handle(SnapshotCollection, self.live_handle(name))
 
     def live_handle(self, name: str) -> EmbeddedCollection:
         """Return a handle of the collection that had this name, preferably one that has plans."""
@@ -130,28 +128,23 @@ class _ImplicitView(_View):
 def one_state(live: EmbeddedCollection, names: Iterable[str], idles: bool) -> _ImplicitView:
     """Implement `Collection._one_state`."""
     others: dict[str, Collection] = {}
+    own: dict[str, EmbeddedCollection] = {}  # those in this engine
     for name in names:
-        with suppress(NotFoundError):
-            others[name] = live._sibling(name)
-    own: dict[str, EmbeddedCollection] = {}
-    for name, other in others.items():
+        try:
+            others[name] = other = live._sibling(name)
+        except NotFoundError:
+            continue
         if isinstance(other, EmbeddedCollection) and other._engine.root is live._engine.root:
             own[name] = other
     if not idles:
         live._reap_some()
     snapshot = EngineSnapshot(live._engine, [live, *own.values()], idles)
-    view = _implicit_view(snapshot, live)
-    view._others = others
+    view = snapshot._handle(_ImplicitView, live)
+    view._others, view._foreign = others, None
     for name, other in others.items():
         if name in own:
-            others[name] = _implicit_view(snapshot, own[name])
+            others[name] = snapshot._handle(_ImplicitView, own[name])
         else:
             view._foreign = view._foreign or ExitStack()
             others[name] = view._foreign.enter_context(other._one_state((), idles))
-    return view
-
-
-def _implicit_view(snapshot: EngineSnapshot, live: EmbeddedCollection) -> _ImplicitView:
-    view = snapshot._handle(_ImplicitView, live)
-    view._backend, view._foreign = live._backend, None
     return view

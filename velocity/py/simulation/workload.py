@@ -23,6 +23,8 @@ EXEMPT = {
     "first_match": "a step of a typed claim",
     "open_cursor": "a step of cursor",
     "read_cursor": "a step of cursor",
+    "snapshot": "reads the replica between two entries, and adds none",
+    "close_snapshot": "a step of snapshot",
     "commit": "a step of transaction",
     "revalidate": "a step of a transaction with queries",
     **dict.fromkeys(["queue", "lock"], "queue_workload.py and job_ledger.py draw their calls"),

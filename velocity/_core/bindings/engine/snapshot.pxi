@@ -155,7 +155,9 @@ cdef class EngineSnapshot:
                 of.view = &self.s.views[i]
         if of.view == NULL:
             raise collection_not_found(live.name)
-        return kind.__new__(kind, self.engine, of)
+        handle = kind.__new__(kind, self.engine, of)
+        handle._backend = live._backend
+        return handle
 
 
 def snapshot_statistics(Engine engine not None):
