@@ -17,7 +17,7 @@ vel_status walk_next(vel_engine *e, vel_collection *c, vel_walk *walk, logged_vi
                    .error = error};
     vel_status status = walk_reads_log(e, walk) ? step_in_log_order(&s) : step_in_table_order(&s);
     if (status || walk->done) walk_close(walk);
-    step_close(&s);
+    step_free(&s);
     return status;
 }
 
@@ -44,7 +44,7 @@ vel_status view_visit_tag(vel_view *view, uint64_t tag, record_visit visit, void
     walk_step s = {.e = e, .c = view->c, .walk = &walk, .visit = visit_unexpired, .context = &v,
                    .error = error};
     vel_status status = step_visit_tag(&s, tag);
-    step_close(&s);
+    step_free(&s);
     return status;
 }
 

@@ -6,7 +6,7 @@
 
 #define PREFETCH_RECORDS 16   /* prefetch distance */
 
-void step_close(walk_step *s) {
+void step_free(walk_step *s) {
     buffer_free(&s->slots);
     buffer_free(&s->listed);
     buffer_free(&s->selected);

@@ -22,7 +22,7 @@ typedef struct {
     vel_buffer cold;       /* a record that was read from the log */
 } walk_step;
 
-void step_close(walk_step *s);
+void step_free(walk_step *s);
 VEL_INLINE uint64_t walk_end(const vel_walk *walk) { return walk->end ? walk->end : TABLE_TAGS; }
 
 /* All of these return VEL_OK, the visitor's status, or an error. */
