@@ -22,7 +22,7 @@ static uint64_t needed_size(const segment_reader *r) {
     if (!r->ops_left) return FRAME_HEADER_SIZE;
     uint64_t size = unparsed_size(r) < OP_HEADER_SIZE ? 0 : load_u32(unparsed(r));
     if (size < OP_HEADER_SIZE || size > OP_SIZE_MAX) size = OP_HEADER_SIZE;
-    return size < r->frame_end - r->at ? size : r->frame_end - r->at;
+    return size < r->frame_limit - r->at ? size : r->frame_limit - r->at;
 }
 
 static vel_status move_window(segment_reader *r, vel_error *error) {
@@ -50,7 +50,7 @@ static const char *parse_frame_header(segment_reader *r) {
     if (!length) return "a frame is missing";
     if (length < FRAME_HEADER_SIZE || length > r->segment->tail - r->at)
         return "invalid frame length";
-    r->frame_end = r->at + length;
+    r->frame_limit = r->at + length;
     r->stored_checksum = load_u32(p + 4);
     r->seq = load_u64(p + 8);
     r->ops_left = load_u32(p + 16);
@@ -74,7 +74,7 @@ static const char *parse_operation(segment_reader *r, op_group *out) {
 }
 
 static const char *check_frame_end(const segment_reader *r) {
-    if (r->at != r->frame_end) return "the frame is longer than its operations";
+    if (r->at != r->frame_limit) return "the frame is longer than its operations";
     return r->stored_checksum == (uint32_t)r->checksum ? NULL : "frame checksum mismatch";
 }
 

@@ -24,7 +24,7 @@ typedef struct {
     uint64_t from, at;        /* offsets of the window, and of the next byte to parse */
     uint64_t next;            /* see op_address */
     /* The current frame: */
-    uint64_t seq, frame_at, frame_end, checksum;
+    uint64_t seq, frame_at, frame_limit, checksum;
     uint32_t stored_checksum, ops_left;
 } segment_reader;
 
