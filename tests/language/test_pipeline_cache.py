@@ -219,8 +219,8 @@ REPEATED = {
     "computed": (lambda n: [{"$project": {"v": {"$multiply": ["$n", n / 2]}}}], 45),
     "later filter": (lambda n: [{"$unwind": "$tags"}, {"$match": {"tags": n}}, TOTAL], 45),
     "dotted": (lambda n: [{"$set": {"a.b": "$n"}}, {"$project": {"a.b": 1}}], 45),
-    "join": (lambda n: [BUYER, {"$project": {"buyer.rank": 1}}], 55),
-    "join by expression": (lambda n: [OWNER], 55),
+    "join": (lambda n: [BUYER, {"$project": {"buyer.rank": 1}}], 57),
+    "join by expression": (lambda n: [OWNER], 57),
 }
 
 

@@ -95,21 +95,24 @@ class _Collections:
             self._found.clear()
 
     def _end_isolation(self) -> None:
-        if self._isolated is not None:
-            (self.source, state), self._isolated = self._isolated, None
-            state.__exit__(None, None, None)
+        assert self._isolated is not None
+        (self.source, state), self._isolated = self._isolated, None
         self._found.clear()
+        state.__exit__(None, None, None)
 
     def release(self) -> None:
         if self._streams is not None:
             for each in list(self._streams):  # a later stage failed, or stopped early
                 each.close()
             self._streams = None
-        self._end_isolation()
+        if self._isolated is not None:
+            self._end_isolation()
+        self._found.clear()
         del self.source
 
     def target(self, name: str) -> Collection | None:
-        self._end_isolation()
+        if self._isolated is not None:
+            self._end_isolation()
         return self.existing(name)
 
     def existing(self, name: str) -> Collection | None:
