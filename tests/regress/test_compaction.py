@@ -46,6 +46,7 @@ def test_retained_tombstones_count_towards_the_segment_size(segment_size_set, pe
         db["users"].put(id, {"data": bytes(20_000)})
         db["users"].delete(id)
     compact_in_background(db)
+    db.close()  # compaction may still be removing files
     _, *sizes = [path.stat().st_size for path in segments(persistent.path)]
     assert len(sizes) < 50  # of 100
     assert sum(sizes) > 300_000
