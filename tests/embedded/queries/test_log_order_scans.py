@@ -77,7 +77,9 @@ def test_the_log_is_read_in_large_pieces(db, scan, compacted):
     assert 0 < len(reads) < COUNT / 100
 
 
-def test_a_scan_loads_neither_records_nor_the_keydir(db):
+@pytest.mark.parametrize("hash_mask", [0xFFFF_F000_FFFF_FFFF], indirect=True)
+def test_a_scan_loads_neither_records_nor_the_keydir(hash_mask, db):
+    """Some documents share their tag, as in any large collection."""
     before = db.stats().extra["record_memory"]
     assert db["jobs"].count({"kind": 5}) == COUNT // 100
     assert db.stats().extra["record_memory"] == before

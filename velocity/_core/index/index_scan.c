@@ -198,7 +198,8 @@ static vel_status read_anywhere(hash_reader *r, bool locked) {
     const index_read *read = r->read;
     r->cold = 0;
     r->in_memory = false;
-    vel_status status = partitions_visit(r->e, r->c, read->hash, locked, read_block, r, r->error);
+    visit_mode mode = locked ? VISIT_LOCKED : VISIT_CACHING;
+    vel_status status = partitions_visit(r->e, r->c, read->hash, mode, read_block, r, r->error);
     r->in_memory = true;
     if (!status && !locked && r->cold && read->count == 1)
         engine_admit(r->e, r->c, read->hash, r->cold, r->arena->data + read->at);

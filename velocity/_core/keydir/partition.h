@@ -117,12 +117,17 @@ vel_status partitions_fault_in_all(vel_engine *e, vel_collection *c, vel_error *
 
 /* --- partition_read.c: for readers. Without the GIL, not pinned, and without commit_lock. ----- */
 
+typedef enum {
+    VISIT_CACHING,  /* a tag that is read from the keydir may stay in the table */
+    VISIT_ONCE,     /* it does not, so that a scan displaces nothing */
+    VISIT_LOCKED    /* the caller does hold commit_lock */
+} visit_mode;
 /* Call `visit`, pinned, for the block of each document with the tag of `hash`, until it returns a
- * status other than VEL_OK. A cold block may be a copy. Set `locked` if the caller does hold
- * commit_lock; otherwise the call waits for it only to repair the runs (lookup.h). Returns that
- * status, VEL_OK, or an error of engine_readable or partitions_fault_in. */
+ * status other than VEL_OK. A cold block may be a copy. The call waits for commit_lock only to
+ * repair the runs (lookup.h). Returns that status, VEL_OK, or an error of engine_readable or
+ * partitions_fault_in. */
 typedef vel_status (*block_visit)(void *context, const uint8_t *block);
-vel_status partitions_visit(vel_engine *e, vel_collection *c, uint64_t hash, bool locked,
+vel_status partitions_visit(vel_engine *e, vel_collection *c, uint64_t hash, visit_mode mode,
                             block_visit visit, void *context, vel_error *error);
 /* Count reads of tags that the table lacks. Returns whether packed runs can answer them. Requires:
  * pinned. */

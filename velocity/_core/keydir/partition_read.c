@@ -54,8 +54,8 @@ bool partitions_count_lookups(vel_engine *e, const vel_collection *c, uint64_t c
 
 /* Find a tag that the table lacks. Unless the runs are packed, the keyspaces' reader is faster than
  * a run view, because it caches pages and loads whole partitions. Requires: pinned. */
-static vel_status find_missing(tag_search *s, vel_error *error) {
-    bool has_lock = !partitions_count_lookups(s->e, s->c, 1) && run_view_try_lock(s->e);
+static vel_status find_missing(tag_search *s, bool caches, vel_error *error) {
+    bool has_lock = caches && !partitions_count_lookups(s->e, s->c, 1) && run_view_try_lock(s->e);
     if (!has_lock && !partitions_rebuilding(s->c)) {
         vel_status status = keydir_lookup(s->e, s->c, s->hash, &s->found);
         if (status == VEL_MISMATCH) return list_blocks(s->c, s->hash, &s->found);
@@ -78,8 +78,9 @@ void partitions_offer(vel_engine *e, vel_collection *c, uint64_t hash, const vel
     pthread_mutex_unlock(&e->commit_lock);
 }
 
-vel_status partitions_visit(vel_engine *e, vel_collection *c, uint64_t hash, bool locked,
+vel_status partitions_visit(vel_engine *e, vel_collection *c, uint64_t hash, visit_mode mode,
                             block_visit visit, void *context, vel_error *error) {
+    bool locked = mode == VISIT_LOCKED, caches = mode == VISIT_CACHING;
     uint8_t few[8 * sizeof(vel_ref)];
     tag_search s = {.e = e, .c = c, .hash = hash, .pin = epoch_pin_take()};
     buffer_borrow(&s.found, few, sizeof few);
@@ -88,14 +89,14 @@ vel_status partitions_visit(vel_engine *e, vel_collection *c, uint64_t hash, boo
     if (!status) status = list_blocks(c, hash, &s.found);
     if (!status && !partitions_probe_complete(c, hash, seen_seq, s.found.size != 0)) {
         if (locked) epoch_pin_give(s.pin);
-        status = locked ? fault_in_blocks(&s, true, error) : find_missing(&s, error);
+        status = locked ? fault_in_blocks(&s, true, error) : find_missing(&s, caches, error);
     }
     for (size_t at = 0; !status && at < s.found.size; at += sizeof(uint64_t)) {
         uint64_t found = load_u64(s.found.data + at), cold = found | BLOCK_COLD;
         status = visit(context, s.looked_up ? (const uint8_t *)&cold : slab_at(&e->slab, found));
     }
     epoch_pin_give(s.pin);
-    if (s.looked_up) partitions_offer(e, c, hash, &s.found, changes);
+    if (s.looked_up && caches) partitions_offer(e, c, hash, &s.found, changes);
     buffer_free(&s.found);
     return status;
 }

@@ -270,7 +270,7 @@ static vel_status read_anywhere(vel_engine *e, vel_collection *c, vel_key *key, 
     vel_status status = VEL_MISMATCH;
     if (overlay_may_have(e, c) && at == READ_PRESENT) status = visit_overlay(&s, c);
     if (status == VEL_MISMATCH)
-        status = partitions_visit(e, c, key->hash, false, copy_if_match, &s, error);
+        status = partitions_visit(e, c, key->hash, VISIT_CACHING, copy_if_match, &s, error);
     if (status != VEL_END) return status;
     key->at = s.at + 1;
     if (s.cold && admits) engine_admit(e, c, key->hash, s.cold, out->data + s.at);

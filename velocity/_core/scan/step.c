@@ -127,7 +127,7 @@ vel_status step_visit_tag(walk_step *s, uint64_t tag) {
     tag_copies live = {.s = s};
     buffer_borrow(&live.records, (uint8_t *)stack, sizeof stack);
     vel_status status =
-        partitions_visit(s->e, s->c, table_hash(tag), false, copy_block, &live, s->error);
+        partitions_visit(s->e, s->c, table_hash(tag), VISIT_ONCE, copy_block, &live, s->error);
     if (!status) status = visit_copies(s, tag, &live.records);
     buffer_free(&live.records);
     return status;

@@ -56,7 +56,7 @@ static vel_status add_if_expired(void *context, const uint8_t *block) {
 static vel_status find_expired(reaper *r, expiry_entry entry) {
     r->sought = entry;
     vel_status status =
-        partitions_visit(r->e, r->c, entry.hash, false, add_if_expired, r, r->error);
+        partitions_visit(r->e, r->c, entry.hash, VISIT_CACHING, add_if_expired, r, r->error);
     return status == VEL_NOT_FOUND ? VEL_OK : status;  /* the collection was dropped */
 }
 
