@@ -60,10 +60,8 @@ class ExpectedDatabase:
         first = MODES.index(self.manifest["mode"])
         modes = MODES[first:] + MODES[:first]
         steps = self.check_and_write, self.check_and_compact, self._check_after_compaction
-        # The archived changes are older than the default, so compaction could remove them.
-        settings = {"history_age": 10**9, **self.manifest.get("settings", {})}
         for mode, step in zip(modes, steps):
-            with velocity.open(path, storage_mode=mode, **settings) as db:
+            with velocity.open(path, storage_mode=mode, **self.manifest.get("settings", {})) as db:
                 step(db)
         verify(path)
 

@@ -111,9 +111,24 @@ static view view_of(const space_state *state) {
 /* --- the rules, in order of precedence -----------------------------------------------------------
  * Each returns a zeroed range if it does not apply. */
 
-static bool is_dead(const view *v, uint32_t i, int64_t clean) {
-    return is_eligible(v, i) && v->at[i].form != FORM_ACTIVE &&
-           garbage_of(&v->at[i], clean) == content_of(&v->at[i]);
+/* The cost of a step's syncs and checkpoint, in bytes. */
+static uint64_t step_cost(const view *v) { return v->state->output_size / 16; }
+
+static bool is_worth_a_step(const view *v, uint64_t bytes) {
+    return v->state->demand || bytes > smaller(GARBAGE_MIN, v->state->disk_free / 4);
+}
+
+/* Whether there is too little garbage to discard history for it. A consumer may still want to
+ * resume after the retention, such as that of a small database that was closed for days. */
+static bool spares_history(const view *v) {
+    uint64_t gain = v->garbage + v->blocked;
+    return !is_worth_a_step(v, gain) && gain < smaller(step_cost(v), v->state->history_size);
+}
+
+static bool is_removable(const view *v, uint32_t i, int64_t clean) {
+    if (!is_eligible(v, i) || v->at[i].form == FORM_ACTIVE) return false;
+    if (has_history(&v->at[i]) && spares_history(v)) return false;
+    return garbage_of(&v->at[i], clean) == content_of(&v->at[i]);
 }
 
 /* Removing them needs no output, so it also works on a full disk. */
@@ -121,7 +136,7 @@ static range dead_segments(const view *v) {
     int64_t clean = INT64_MAX;
     for (uint32_t i = 0; i < v->end; clean = clean_after(&v->at[i++], clean)) {
         uint32_t end = i;
-        while (is_dead(v, end, clean)) end++;
+        while (is_removable(v, end, clean)) end++;
         if (end > i) return (range){i, end};
     }
     return (range){0};
@@ -164,10 +179,6 @@ static range longest_merge(const view *v) {
     return best;
 }
 
-static bool is_worth_a_step(const view *v, uint64_t bytes) {
-    return v->state->demand || bytes > smaller(GARBAGE_MIN, v->state->disk_free / 4);
-}
-
 /* The input also counts against the limit of an output, so that space returns in short steps. */
 static uint64_t weight_of(const space_segment *s) {
     return surviving(s) > content_of(s) / 8 ? surviving(s) : content_of(s) / 8;
@@ -199,14 +210,13 @@ static range emptiest(const view *v) {
     if (!is_worth_a_step(v, v->garbage)) return (range){0};
     bool excessive = (double)(v->content - v->live) > v->tolerated * (double)v->content;
     double least = excessive || v->state->demand ? v->tolerated : SHARE_CHEAP, best_gain = 0;
-    uint64_t step_cost = v->state->output_size / 16;  /* of its syncs and its checkpoint */
     uint32_t best = 0;
     int64_t clean = INT64_MAX;
     for (uint32_t i = 0; i < v->end; clean = clean_after(&v->at[i++], clean)) {
         const space_segment *s = &v->at[i];
         if (!is_eligible(v, i) || share_of(s, clean) <= least) continue;
         if (s->form == FORM_ACTIVE && !is_worth_a_step(v, garbage_of(s, clean))) continue;
-        double gain = (double)garbage_of(s, clean) / (double)(content_of(s) + step_cost + 1);
+        double gain = (double)garbage_of(s, clean) / (double)(content_of(s) + step_cost(v) + 1);
         if (gain <= best_gain) continue;
         best_gain = gain;
         best = i;
