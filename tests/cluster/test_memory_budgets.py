@@ -27,4 +27,18 @@ def test_a_node_applies_writes_that_exceed_its_own_query_memory(tmp_path):
                 small["users"].update_where(few, {"seen": False})
             assert users.count({"seen": False}) == 0
             assert small["users"].update_where(few, {"seen": False}, batch_size=10) == 100
+            some = {"n": {"$lt": 10}}
+            copies = {"$map": {"input": {"$range": [0, "$copies"]}, "in": "$x"}}
+            grow = [{"$set": {"more": copies}}]
+            users.update_where(some, {"copies": 0})
+            for id in "059":  # only this one grows
+                users.update(id, {"copies": 100})
+                assert small["users"].get(id)["copies"] == 100
+                with pytest.raises(velocity.MemoryLimitError, match="batch_size"):
+                    small["users"].update_where(some, grow)
+                users.update(id, {"copies": 0})
+            assert small["users"].update_where(some, grow) == 10
+            users.update("9", {"tags": ["x" * 30_000]})
+            with pytest.raises(velocity.MemoryLimitError, match="batch_size"):
+                small["users"].update_where(some, {"$push": {"tags": "new"}})
         cluster.agree()

@@ -756,11 +756,26 @@ def write_ids(
     Raises EditDeclinedError, or ConflictError if the collection was written after `point`.
     """
 
+def write_computed(c: CollectionBase, ops: Iterable[Any]) -> list[int]:
+    """Like `Engine.apply`, but the batch counts against the call's memory budget."""
+
+def match_memory() -> int:
+    """Return the bytes with which a match counts against that budget, without its records."""
+
+def update_memory(c: CollectionBase, document: Document, change: Any) -> int:
+    """Return the bytes with which a batch would count the update of a stored document.
+
+    `change` is an edit program, or all new fields. Raises EditDeclinedError or SchemaError.
+    """
+
 def add_stamps(stamps: dict[str, int], documents: list[Document]) -> None:
     """Store the commit timestamp of each document under its id."""
 
-def read_ids(c: CollectionBase, ids: list[str]) -> list[Document | None]:
-    """Like `get_many`, but not counted as a call."""
+def read_ids(c: CollectionBase, ids: list[str], start: int) -> list[Document | None]:
+    """Read the documents of some ids from index `start`: at least one, and fewer if they are large.
+
+    A missing one is None. The read is not counted as a call.
+    """
 
 def prefetch_capacity(c: CollectionBase) -> int:
     """Return the most ids that `prefetch_ids` should get at once."""

@@ -17,6 +17,7 @@ enum {
     APPLY_HEADROOM = 32,     /* at max_memory, use half of the headroom (headroom.h) */
     APPLY_NO_QUEUE = 64,     /* return VEL_BUSY instead of waiting for a write lock */
     APPLY_DRAINS = 128,      /* likewise, all of it */
+    APPLY_BUDGETED = 256,    /* report the batch's size to limits_hold (batch_plan.h) */
     APPLY_ATTACHED = APPLY_NONBLOCK | APPLY_HAS_GIL
 };
 VEL_INLINE int apply_flags(call_mode mode) {

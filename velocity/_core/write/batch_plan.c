@@ -3,6 +3,7 @@
  * `previous`. */
 #include "write/batch_plan.h"
 
+#include "base/limits.h"
 #include "db/rules.h"
 #include "index/index.h"
 #include "keydir/partition.h"
@@ -452,8 +453,17 @@ static void prefetch_ahead(const vel_engine *e, const vel_write *writes, size_t 
     prefetch_records(e, writes, i + PREFETCH_GROUP, count);
 }
 
+/* Add a planned operation to the bytes of its batch, and check them against the budget. */
+static vel_status hold_plan(const write_plan *p, uint64_t *held) {
+    if (!p->writes) return VEL_OK;
+    bool is_first = !*held;
+    *held += p->deletes ? plan_memory(0, 0) : plan_memory(p->old.size, p->record.size);
+    return is_first ? VEL_OK : limits_hold(*held);
+}
+
 VEL_INLINE vel_status plan_all(planner *b, batch_index *index, size_t count, int flags) {
     vel_status status = VEL_OK;
+    uint64_t held = 0;
     for (size_t i = 0; !status && i < count; i++) {
         plan_begin(&b->plans[i]);
         if (count > 1 && b->writes[i].kind != WRITE_UNCHANGED) {
@@ -467,6 +477,7 @@ VEL_INLINE vel_status plan_all(planner *b, batch_index *index, size_t count, int
         if (count > 1) prefetch_ahead(b->e, b->writes, i, count);
         size_t scratch_size = b->e->scratch.size;
         status = plan_one(b, i, flags);
+        if (count > 1 && flags & APPLY_BUDGETED && !status) status = hold_plan(&b->plans[i], &held);
         /* A delete no longer needs the cold record that it has read. */
         if (count > 1 && b->plans[i].deletes) b->e->scratch.size = scratch_size;
         if (count > 1 && flags & APPLY_SEQUENTIAL) b->stamp = ++b->now;

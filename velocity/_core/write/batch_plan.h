@@ -24,8 +24,15 @@ typedef struct write_plan {
     bool present;              /* the document exists after the operation */
 } write_plan;
 
+/* The bytes with which one operation counts against the call's memory budget: its bookkeeping and,
+ * unless both sizes are 0, the old record, and the new one in scratch and in its block. */
+VEL_INLINE uint64_t plan_memory(uint64_t old_size, uint64_t new_size) {
+    return 400 + old_size + 2 * new_size;
+}
+
 /* Check the preconditions, and fill in `plans` and the open `index`, which one operation does
- * not need. No document is changed. */
+ * not need. No document is changed. With APPLY_BUDGETED, it returns VEL_E_STOPPED as soon as the
+ * plan_memory of the writes exceeds the budget, unless there is only one. */
 vel_status plan_batch(vel_engine *e, vel_write *writes, write_plan *plans, size_t count,
                       batch_index *index, int64_t now, int flags, vel_outcome *outcome,
                       vel_error *error);

@@ -8,30 +8,32 @@ are any, the last of those tests and the commit happen under the collection's wr
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from functools import partial
 from itertools import islice
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.document import Document
 from velocity._core.engine import (
+    EditDeclinedError,
     add_stamps,
     changed_since,
+    match_memory,
     prefetch_capacity,
     prefetch_ids,
     read_ids,
     track_changes,
+    update_memory,
+    write_computed,
     write_few,
     write_ids,
 )
 from velocity._core.errors import ConflictError, MemoryLimitError, QueryError, SchemaError
-from velocity._core.limits import Meter, check, hold
+from velocity._core.limits import hold
 from velocity.py.api.attempts import Attempts
 from velocity.py.api.backend import Op
 from velocity.py.api.batched_writes import all_ids, next_batch
 from velocity.py.api.filtered_writes import EDIT_FAILURES, CompiledUpdate, FilteredWrite
-from velocity.py.config.settings import Config
-from velocity.py.platform.cgroup import memory_limit
 
 if TYPE_CHECKING:
     from velocity.py.embedded.collection import EmbeddedCollection
@@ -40,9 +42,6 @@ Filter = Mapping[str, Any]
 
 OPTIMISTIC_MAX = 128  # matches; a larger batch is too expensive to build twice
 COLLECT_AFTER = 64  # changes during a search; far fewer than the core remembers
-READ_STEP = 32  # documents that are in memory at once
-MATCH_BYTES = 400  # of one match, here and in the batch
-REWRITE_COPIES = 3  # of each updated document that are in memory during the commit
 
 
 class ChangesLostError(Exception):
@@ -77,18 +76,12 @@ class Matches:
     """
 
     def __init__(
-        self,
-        collection: EmbeddedCollection,
-        filter: Filter,
-        limit: int | None,
-        locked: bool,
-        measured: CompiledUpdate | None,
+        self, collection: EmbeddedCollection, filter: Filter, limit: int | None, locked: bool
     ) -> None:
         self._collection, self._filter, self._limit = collection, filter, limit
         self._changes, self._locked = Changes(collection), locked
         self._stamps: dict[str, int] = {}
-        self._steps: Iterator[bool] | None
-        self._steps = collect_matches(self._stamps, collection, filter, limit, measured)
+        self._steps: Iterator[bool] | None = _collect(self._stamps, collection, filter, limit)
         self.is_contended = False
 
     def __len__(self) -> int:
@@ -136,67 +129,64 @@ class Matches:
             self._stamps[document.id] = document._stamp
 
 
-def measures_updates(config: Config) -> bool:
-    """Whether the size of updated documents counts. That costs a read of each, so it does not with
-    the large default budget outside containers."""
-    return Meter().active and bool(config.query_memory or memory_limit())
-
-
-def hold_matches(count: int, rewritten: int = 0) -> None:
-    """Raise MemoryLimitError unless a batch may have so many matches, and rewrite so many bytes."""
+@contextmanager
+def _reporting_size() -> Iterator[None]:
+    """Give the error of an exceeded memory budget the wording for a write."""
     try:
-        hold(count * MATCH_BYTES + rewritten * REWRITE_COPIES)
+        yield
     except MemoryLimitError as error:
-        error.amend(
-            problem=error.problem.replace("a sort, group or result of the query", "the write"),
-            remedy="Write fewer at a time with batch_size, or increase query_memory",
-        )
+        if error.code == "query_memory_limit":
+            error.amend(
+                problem=error.problem.replace("a sort, group or result of the query", "the write"),
+                remedy="Write fewer at a time with batch_size, or increase query_memory",
+            )
         raise
 
 
-def collect_matches(
-    stamps: dict[str, int],
-    collection: EmbeddedCollection,
-    filter: Filter,
-    limit: int | None,
-    measured: CompiledUpdate | None,
+def _hold_matches(count: int) -> None:
+    if count > 1:  # otherwise there is no smaller batch
+        hold(count * match_memory())
+
+
+def _collect(
+    stamps: dict[str, int], collection: EmbeddedCollection, filter: Filter, limit: int | None
 ) -> Iterator[bool]:
     """Add matches to `stamps` as long as one batch may write them. Yields True after each step."""
-    size = 0
     for step in collection._match_steps(filter, limit):
-        before = len(stamps)
         add_stamps(stamps, step)
-        count = len(stamps) if limit is None else min(len(stamps), limit)
-        if measured:  # the search may have omitted their fields, and repeats ids
-            added = islice(reversed(stamps), len(stamps) - count, len(stamps) - before)
-            size += _rewritten_size(collection, added, measured)
-        if count > 1:  # otherwise there is no smaller batch
-            hold_matches(count, size)
+        _hold_matches(len(stamps) if limit is None else min(len(stamps), limit))
         yield True
 
 
-def _rewritten_size(
-    collection: EmbeddedCollection, ids: Iterable[str], update: CompiledUpdate
+def hold_matches(count: int) -> None:
+    """Raise MemoryLimitError unless a batch may have so many matches."""
+    with _reporting_size():
+        _hold_matches(count)
+
+
+def hold_updates(
+    collection: EmbeddedCollection, filter: Filter, update: CompiledUpdate, limit: int | None
+) -> None:
+    """Raise MemoryLimitError if the batch of this update would, without writing anything."""
+    shared, size = update.edit_program(), 0
+    with _reporting_size():
+        for number, document in enumerate(collection._stream("update_where", filter, (), 0, limit)):
+            size += _update_memory(collection, document, update, shared)
+            if number:
+                hold(size)
+
+
+def _update_memory(
+    collection: EmbeddedCollection, document: Document, update: CompiledUpdate, program: Any
 ) -> int:
-    """Estimate the bytes of the updated documents, as if each grew as much as the first."""
-    size, growth = 0, None
-    for _, document in _documents(collection, ids):
-        if document is not None:
-            size += document.__sizeof__() - Document.__basicsize__
-            if growth is None:
-                growth = _growth(document, update)
-            size += growth
-    return size
-
-
-def _growth(document: Document, update: CompiledUpdate) -> int:
-    from velocity.py.wire.values import encoded
-
-    old = document.to_dict()
+    if (program := program or update.edit_program(document)) is not None:
+        with suppress(EditDeclinedError):
+            return update_memory(collection, document, program)
     try:
-        return max(0, len(encoded(update.change().apply(old, document.id))) - len(encoded(old)))
+        fields = update.change().apply(document.fields, document.id)
+        return update_memory(collection, document, fields)
     except (QueryError, SchemaError):  # the write reports it, if the document still matches
-        return 0
+        return match_memory()
 
 
 def matching(
@@ -247,10 +237,11 @@ def first_match(
 def _documents(
     collection: EmbeddedCollection, ids: Iterable[str]
 ) -> Iterator[tuple[str, Document | None]]:
-    rest = iter(ids)
-    while some := list(islice(rest, READ_STEP)):
-        check()
-        yield from zip(some, read_ids(collection, some))
+    wanted, at = list(ids), 0
+    while at < len(wanted):
+        some = read_ids(collection, wanted, at)
+        yield from zip(wanted[at : at + len(some)], some)
+        at += len(some)
 
 
 def _commit_matches(
@@ -259,7 +250,6 @@ def _commit_matches(
     filter: Filter,
     limit: int | None,
     commit: Callable[[Matches], int | None],
-    measured: CompiledUpdate | None = None,
 ) -> int:
     """Return the result of `commit`, which is None after a conflict."""
     matches = None
@@ -267,7 +257,7 @@ def _commit_matches(
         while attempts.begin():
             try:
                 if matches is None:
-                    matches = Matches(collection, filter, limit, attempts.locked, measured)
+                    matches = Matches(collection, filter, limit, attempts.locked)
                 matches.refresh()
                 if matches.is_contended or len(matches) > OPTIMISTIC_MAX:
                     attempts.escalate()
@@ -298,14 +288,16 @@ def write_matches(collection: EmbeddedCollection, write: FilteredWrite) -> int:
         if in_core:
             with suppress(*EDIT_FAILURES):
                 return write_ids(*given, matches.stamps(), matches.point, required)
-        results = collection._backend.apply(_computed(collection, write, matches, required))
+        ops = _computed(collection, write, matches, required)
+        apply = partial(write_computed, collection) if write.update else collection._backend.apply
+        results = apply(ops)
         return len(results) - results.count(0)
 
     def attempt(matches: Matches) -> int | None:
         return write.commit(len(matches), partial(commit, matches))
 
-    measured = write.update if measures_updates(collection._backend.config) else None
-    return _commit_matches(collection, write.name, write.filter, write.limit, attempt, measured)
+    with _reporting_size():
+        return _commit_matches(collection, write.name, write.filter, write.limit, attempt)
 
 
 def _computed(

@@ -232,7 +232,7 @@ cdef class _Batch:
         self.seq = outcome.seq
         return status
 
-    cdef size_t run(self) except? 0:
+    cdef size_t run(self, int flags=0) except? 0:
         """Apply the batch and return the number of operations."""
         cdef size_t count = self.count(), i = 0
         cdef vel_write *w = <vel_write *>self.writes.data
@@ -245,7 +245,7 @@ cdef class _Batch:
         self.engine._check(i < count)
         if not count:
             return 0
-        cdef vel_status status = self.apply(now, 0, &outcome, &error)
+        cdef vel_status status = self.apply(now, flags, &outcome, &error)
         if status == VEL_BUSY:
             raise WouldBlock()
         if e.calls != NULL:
@@ -259,9 +259,9 @@ cdef class _Batch:
             raise_status(e, status, &error)
         return count
 
-    cdef list commit(self):
+    cdef list commit(self, int flags=0):
         """Apply the batch. Return each operation's version; for a delete, 1 if it existed."""
-        cdef size_t count = self.run(), i
+        cdef size_t count = self.run(flags), i
         cdef vel_write *w = <vel_write *>self.writes.data
         return [w[i].existed if w[i].kind == WRITE_DELETE
                 else w[i].version if w[i].kind != WRITE_CHECK else 0

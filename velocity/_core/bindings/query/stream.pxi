@@ -261,6 +261,33 @@ def reread(CollectionBase collection not None, list headers not None, size_t sta
         buffer_free(&arena)
 
 
+cpdef list read_ids(CollectionBase c, list ids, size_t start):
+    cdef index_read reads[ROUND]
+    cdef vel_buffer arena
+    cdef const char *id
+    cdef const uint8_t *record
+    cdef Py_ssize_t size
+    cdef list documents = []
+    cdef size_t i, count = min(<size_t>len(ids) - start, <size_t>ROUND)
+    c._check()
+    check_limits()
+    for i in range(count):
+        id = id_bytes(ids[start + i], &size)
+        reads[i].hash = engine_hash(c.e, id, size)
+    memset(&arena, 0, sizeof(arena))
+    try:
+        count = read_some(c, reads, count, &arena)
+        hold = c._hold()
+        for i in range(count):
+            id = id_bytes(ids[start + i], &size)
+            record = record_with_id(<const uint8_t *>id, size, arena.data + reads[i].at,
+                                    reads[i].count)
+            documents.append(None if record == NULL else document_new(hold, c.c.names, record))
+        return documents
+    finally:
+        buffer_free(&arena)
+
+
 cdef size_t read_some(CollectionBase c, index_read *reads, size_t count,
                       vel_buffer *arena) except? 0:
     """Read the documents of the first requests, up to the size of a step. Return how many."""
@@ -287,13 +314,22 @@ cdef const uint8_t *record_of(const uint8_t *header, const uint8_t *record, size
     is another document, which may have a header of its own.
     """
     cdef vel_record old, now
-    cdef size_t i
     record_read(header, &old)
+    record = record_with_id(old.id, old.id_size, record, count)
+    if record == NULL:
+        return NULL
+    record_read(record, &now)
+    return record if now.created <= old.created else NULL
+
+
+cdef const uint8_t *record_with_id(const uint8_t *id, size_t id_size, const uint8_t *record,
+                                   size_t count) noexcept:
+    """Find a document among consecutive records."""
+    cdef size_t i
     for i in range(count):
-        record_read(record, &now)
-        if record_has_id(record, old.id, old.id_size):
-            return record if now.created <= old.created else NULL
-        record += vel_align8(now.size)
+        if record_has_id(record, id, id_size):
+            return record
+        record += vel_align8(record_size(record))
     return NULL
 
 

@@ -9,10 +9,13 @@ DEF FEW_ENTRIES = 512
 DEF FEW_BYTES = 1048576
 DEF KNOWN_BYTES = 33554432     # of records that a batch may keep, or a quarter of the cache
 DEF KNOWN_BYTES_MAX = 1073741824  # their offsets must fit in 32 bits
-DEF KNOWN_STEP = 32            # records that are read at a time
 
 cdef extern from "db/write.h" nogil:
     enum: REQUIRE_KNOWN
+
+cdef extern from "write/batch_plan.h" nogil:
+    enum: APPLY_BUDGETED
+    uint64_t plan_memory(uint64_t old_size, uint64_t new_size)
 
 cdef extern from "value/edit.h" nogil:
     vel_status body_edit(const uint8_t *base, size_t base_size, const uint8_t *edits,
@@ -26,12 +29,12 @@ cdef extern from "db/engine.h" nogil:
     """
     bint engine_has_cold(const vel_engine *e)
 
-from velocity._core.errors import DuplicateKeyError
+from velocity._core.errors import DuplicateKeyError, MemoryLimitError
 from velocity._core.limits cimport limits_check
 
 # Nothing was written. The general path retries, or determines the error to report.
 cdef tuple NOT_WRITTEN = (ConflictError, DuplicateKeyError, EditDeclinedError, IndexGone,
-                          SchemaError, UniqueError)
+                          MemoryLimitError, SchemaError, UniqueError)
 
 
 cdef int encode_update(CollectionBase c, object update, vel_buffer *out) except -1:
@@ -138,11 +141,12 @@ cdef class _MatchBatch:
             self.batch.ids.append(id := document.id)
             bytes = id_bytes(id, &size)
             self.add(bytes, size, record_stamp(document._record), required, at)
+            hold_bodies(self.batch)
         return 0
 
     cdef Py_ssize_t run(self) except -1:
         """Apply the batch, and return the number of documents written."""
-        cdef size_t i, count = self.batch.run()
+        cdef size_t i, count = self.batch.run(APPLY_BUDGETED)
         cdef const vel_write *w = <vel_write *>self.batch.writes.data
         cdef Py_ssize_t written = 0
         for i in range(1, count):
@@ -150,32 +154,38 @@ cdef class _MatchBatch:
         return written
 
 
+cdef int hold_bodies(_Batch batch) except -1:
+    """Stop a batch whose bodies alone exceed the budget. A condition and one write never do."""
+    return check_held(batch.bodies.size) if batch.count() > 2 else 0
+
+
 cdef vel_status read_known(vel_engine *e, vel_write *w, size_t count, vel_buffer *records,
                            vel_error *error) noexcept nogil:
     """Read the records that writes of one collection replace, up to a limit, so that the batch
     need not read them from the disk under the commit lock.
     """
-    cdef vel_key keys[KNOWN_STEP]
-    cdef read_counts counts = read_counts(0, 0)
+    cdef index_read reads[ROUND]
     cdef uint64_t point = collection_changes(w.collection)
     cdef size_t most = max(<size_t>KNOWN_BYTES, <size_t>e.options.cache_size // 4)
     cdef size_t i, step, done = 0
     cdef vel_status status = VEL_OK
     most = min(most, <size_t>KNOWN_BYTES_MAX)
     while not status and done < count and records.size < most:
-        step = min(count - done, <size_t>KNOWN_STEP)
+        step = min(count - done, <size_t>ROUND)
         for i in range(step):
-            keys[i].id, keys[i].id_size = w[done + i].id, w[done + i].id_size
+            reads[i].hash = w[done + i].hash
         status = <vel_status>limits_check()
         if not status:
-            status = view_read_many(e, w.collection, NULL, keys, step, MODE_BLOCKING, ADMIT_ALL,
-                                    records, &counts, error)
+            status = engine_read_hashes_within(e, w.collection, NULL, reads, &step, most,
+                                               MODE_BLOCKING, False, records, error)
         if not status:
             for i in range(step):
-                w[done + i].expected_size = <uint32_t>keys[i].at
+                if reads[i].count == 1:  # otherwise the batch reads it
+                    w[done + i].expected_size = <uint32_t>reads[i].at + 1
             done += step
     for i in range(done):  # only now has the buffer stopped moving
-        if w[i].expected_size:
+        if w[i].expected_size and record_has_id(records.data + w[i].expected_size - 1, w[i].id,
+                                                w[i].id_size):
             w[i].expected = records.data + w[i].expected_size - 1
             w[i].expected_version, w[i].require = point, REQUIRE_KNOWN
     return status
@@ -184,16 +194,16 @@ cdef vel_status read_known(vel_engine *e, vel_write *w, size_t count, vel_buffer
 cdef int add_current(_MatchBatch matches, dict stamps, bint required) except -1:
     """Read the documents a few at a time, and add them with their resolved updates."""
     cdef list ids = list(stamps), some, documents
-    cdef Py_ssize_t at
-    for at in range(0, len(ids), KNOWN_STEP):
-        check_limits()
-        some, documents = ids[at:at + KNOWN_STEP], []
-        for id, document in zip(some, read_ids(matches.collection, some)):
+    cdef Py_ssize_t at = 0
+    while at < len(ids):
+        some, documents = read_ids(matches.collection, ids, at), []
+        for id, document in zip(ids[at:at + len(some)], some):
             if document is not None and record_stamp((<Document>document)._record) == stamps[id]:
                 documents.append(document)
             elif document is not None or required:
                 raise_unmet(matches.collection.name, id, UNMET_UNCHANGED)
         matches.add_resolved(documents, required)
+        at += len(some)
     return 0
 
 
@@ -235,15 +245,41 @@ def write_ids(CollectionBase c not None, filter, update, array_filters, dict sta
         buffer_free(&records)
 
 
+def write_computed(CollectionBase c not None, ops):
+    cdef _Batch batch = _Batch.__new__(_Batch, c._engine)
+    for kind, collection, id, fields, ttl, expected in ops:
+        batch.add_op(kind, collection, id, fields, ttl, expected)
+        hold_bodies(batch)
+    return batch.commit(APPLY_BUDGETED)
+
+
+def match_memory():
+    return plan_memory(0, 0)
+
+
+def update_memory(CollectionBase c not None, Document document not None, change):
+    cdef vel_record r
+    cdef vel_buffer body
+    cdef uint8_t stack[BODY_STACK_BYTES]
+    cdef bytes code
+    record_read(document._record, &r)
+    buffer_borrow(&body, stack, sizeof(stack))
+    try:
+        if type(change) is not EditProgram:
+            document_encode(c, document.id, change, &body)
+        else:
+            code = (<EditProgram>change).code
+            if body_edit(r.body, r.body_size, code, len(code), c.c.names, clock_wall_ns(), &body):
+                raise EditDeclinedError
+        return plan_memory(r.size, r.size - r.body_size + body.size)
+    finally:
+        buffer_free(&body)
+
+
 def add_stamps(dict stamps not None, list documents not None):
     cdef Document document
     for document in documents:
         stamps[document.id] = record_stamp(document._record)
-
-
-cpdef list read_ids(CollectionBase c, list ids):
-    c._check()
-    return c._read_many(NULL, ids)
 
 
 cdef inline bint can_write_few(QueryBase c) noexcept:

@@ -12,6 +12,7 @@ from typing import Any
 
 from velocity._core.document import Document
 from velocity._core.errors import ConflictError, NotFoundError, SchemaError, UnavailableError
+from velocity._core.limits import Meter
 from velocity.py.api import filtered_writes
 from velocity.py.api.backend import SEARCH_CONDITIONS, Admin, Capabilities, Op
 from velocity.py.api.collection import Collection, Filter, Objects
@@ -30,14 +31,10 @@ from velocity.py.cluster.writes.proposer import Proposer, named
 from velocity.py.config.settings import Config
 from velocity.py.embedded.backend import engine_of
 from velocity.py.embedded.collection import direct
-from velocity.py.embedded.filtered_writes import (
-    collect_matches,
-    find_unless_none,
-    hold_matches,
-    measures_updates,
-)
+from velocity.py.embedded.filtered_writes import find_unless_none, hold_matches, hold_updates
 from velocity.py.language.arguments import sort_of
 from velocity.py.language.id_field import ID
+from velocity.py.platform.cgroup import memory_limit
 from velocity.py.rpc.backend import RpcBackend, first_match
 from velocity.py.rpc.deadline import extended
 from velocity.py.rpc.dispatch import WireCall, execute
@@ -185,8 +182,6 @@ class EffectsBackend(RpcBackend):
         are deterministic. Returns None if the call must be evaluated here after all."""
         count = self.count(collection, filter)
         hold_matches(count)
-        if update is not None and measures_updates(self.config):
-            self._hold_rewritten(collection, filter, update)
         head = {"method": WRITE_MATCHES, "collections": [collection.name]}
         try:
             message = call_encoder(head, None, CALL_MAX)((named(collection), filter, update), {})
@@ -201,17 +196,20 @@ class EffectsBackend(RpcBackend):
             written: int = self.proposer.propose(message, [collection.name], self._attempts.holder)
         return written
 
-    def _hold_rewritten(
-        self, collection: Collection, filter: Mapping[str, Any], update: Any
-    ) -> None:
-        """Apply the call's memory limit now, since no node may refuse an entry of the Raft log."""
+    def hold_rewritten(self, collection: Collection, write: filtered_writes.FilteredWrite) -> None:
+        """Apply the call's memory limit now, since no node may refuse an entry of the Raft log.
+        That costs a read of each match, so it is skipped with the large default outside containers.
+        """
+        update = write.update
+        if update is None or not (Meter().active and (self.config.query_memory or memory_limit())):
+            return
 
         def search(db: Any) -> None:
             local = direct(handle_of(db, *named(collection)))
-            measured = filtered_writes.CompiledUpdate(local, update, filter, None)
-            for _ in collect_matches({}, local, filter, None, measured):
-                pass
+            compiled = filtered_writes.CompiledUpdate(local, *update.given)
+            hold_updates(local, write.filter, compiled, write.limit)
 
+        self._begin_attempt()
         self.proposer.node.replica.reading(search)
 
     def _storable(self, op: Op) -> Op:
@@ -320,6 +318,7 @@ class EffectsCollection(CollectionHandle):
     def _write_matches(self, write: filtered_writes.FilteredWrite) -> int:
         backend = self._backend
         update, _, array_filters = write.update.given if write.update else (None, None, None)
+        backend.hold_rewritten(self, write)
         if (
             write.limit is None
             and (write.update is None or type(update) is dict)
