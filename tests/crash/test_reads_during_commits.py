@@ -5,17 +5,16 @@ from __future__ import annotations
 import errno
 import random
 import threading
-from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 import velocity
 from support.faults import fault
+from support.held import during_commit
 from support.threads import run_threads
 from support.waiting import DEADLINE, attempts, eventually
 from velocity import DatabaseClosedError, NotFoundError, StorageError
 from velocity._core import engine
-from velocity._core.engine import with_commit_lock
 
 CACHE = 0.1  # MB
 MANY = 5000
@@ -26,12 +25,6 @@ def write_buffer_size(request):
     engine.write_buffer_size_set(request.param)
     yield
     engine.write_buffer_size_set(0)
-
-
-def during_commit(db, read):
-    """Run `read` while another thread holds the commit lock. It times out if it needs the lock."""
-    with ThreadPoolExecutor(1) as pool:
-        return with_commit_lock(db._backend.engine, lambda: pool.submit(read).result(DEADLINE))
 
 
 def evict_all(db):

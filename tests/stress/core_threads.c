@@ -88,14 +88,16 @@ static vel_status apply(const scene *s, vel_write *writes, size_t count) {
     vel_outcome outcome = {0};
     vel_error error;
     int64_t now = clock_wall_ns();
+    int flags = writes->flags & WRITE_IF_VERSION ? APPLY_WANT_CURRENT : 0;  /* as a swap has */
     vel_status status = VEL_BUSY;
     if (!e->options.sync_writes)
-        status = engine_apply(e, writes, count, now, APPLY_ATTACHED, &outcome, &error);
-    if (status != VEL_BUSY) return status;
-    if ((status = engine_enter(e))) return status;
-    status = engine_apply(e, writes, count, now, 0, &outcome, &error);
-    if (!status) status = engine_wait_synced(e, outcome.seq, &error);
-    engine_leave(e);
+        status = engine_apply(e, writes, count, now, APPLY_ATTACHED | flags, &outcome, &error);
+    if (status == VEL_BUSY && !(status = engine_enter(e))) {
+        status = engine_apply(e, writes, count, now, flags, &outcome, &error);
+        if (!status) status = engine_wait_synced(e, outcome.seq, &error);
+        engine_leave(e);
+    }
+    buffer_free(&outcome.current);
     return status;
 }
 

@@ -47,3 +47,21 @@ def test_a_batch_appears_at_one_moment(store, read_only):
         for _ in repeat_until(lambda: len(turns) > 30):  # queries may wait, and so are separate
             assert second.find_one({"turn": {"$lt": check(first, second)}}) is None
             assert len(second) == SIZE + 1
+
+
+def test_a_failed_swap_never_reports_part_of_a_batch(db):
+    first, second = db.create_collection("first"), db.create_collection("second")
+    second.create_index("turn")
+    write_turn(db, 0)
+
+    def reported(collection, id):
+        result = collection.compare_and_swap(id, {"turn": -1}, {})
+        assert not result
+        return result.current_value
+
+    with repeating(lambda number: write_turn(db, number + 1)) as turns:
+        for _ in repeat_until(lambda: len(turns) > 20):
+            turn = reported(first, "d0")["turn"]
+            assert reported(second, LAST)["turn"] >= turn
+            assert reported(second, f"only {turn - 1}") is None
+            time.sleep(0)

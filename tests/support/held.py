@@ -10,6 +10,7 @@ import sys
 import threading
 import traceback
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from typing import Any
 
@@ -63,6 +64,14 @@ class Held:
         self._go.set()
         join(self._thread)
         return self._result
+
+
+def during_commit(db, call):
+    """Run `call` while another thread holds the commit lock. It times out if it needs the lock."""
+    with ThreadPoolExecutor(1) as pool:
+        return engine.with_commit_lock(
+            db._backend.engine, lambda: pool.submit(call).result(DEADLINE)
+        )
 
 
 @contextmanager

@@ -3,7 +3,8 @@
  *
  * Threads and locks (see also docs/guides/concurrency.md):
  *   - Readers take no lock. They pin an epoch (epoch.h), probe, copy the record out and unpin. For
- *     data on disk they only try `commit_lock`, and otherwise read a run view (run_view.h).
+ *     data on disk they only try `commit_lock`, and otherwise read a run view (run_view.h). A
+ *     compare-and-swap whose comparison fails is such a reader (write/compare.h).
  *   - Writers hold `commit_lock` for the short part of engine_apply that checks conditions, appends
  *     to the log and publishes. Documents are published in log order. A thread that holds the GIL
  *     only tries the lock (APPLY_ATTACHED); on VEL_BUSY it releases the GIL and retries. No thread

@@ -179,6 +179,14 @@ vel_status engine_has(vel_engine *e, vel_collection *c, uint64_t hash, const uin
     return status;
 }
 
+vel_status engine_find_resident(vel_engine *e, const vel_write *w, const uint8_t **block) {
+    vel_ref ref;
+    vel_status status =
+        find_resident(e, w->collection, w->hash, w->id, w->id_size, READ_PRESENT, &ref);
+    if (!status) *block = slab_at(&e->slab, ref);
+    return status;
+}
+
 vel_status engine_put_in_memory(vel_engine *e, vel_collection *c, uint64_t hash, uint64_t header,
                                 const uint8_t *record) {
     engine_requires_lock(e);

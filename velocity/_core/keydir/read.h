@@ -101,6 +101,9 @@ vel_status logged_put_check(const vel_segment *s, uint64_t offset, const uint8_t
  * closing the engine. Returns VEL_BUSY if the document has no large block or is cold. */
 vel_status engine_read_held(vel_engine *e, vel_collection *c, uint64_t hash, const uint8_t *id,
                             size_t id_size, const uint8_t **record, slab_mapping **held);
+/* Find the block of an operation's document, as engine_read does. Returns VEL_OK, VEL_NOT_FOUND or
+ * VEL_BUSY. Requires: pinned, and engine_readable. */
+vel_status engine_find_resident(vel_engine *e, const vel_write *w, const uint8_t **block);
 /* Record a read of a block for the cache. Requires: pinned. */
 void engine_mark_visited(const vel_engine *e, const uint8_t *block);
 /* Install a record that was read from disk in memory, if the document's block still has this

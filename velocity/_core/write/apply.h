@@ -10,7 +10,7 @@
 
 enum {
     APPLY_NONBLOCK = 1,      /* return VEL_BUSY instead of waiting for a lock or the disk */
-    APPLY_WANT_CURRENT = 2,
+    APPLY_WANT_CURRENT = 2,  /* see vel_outcome, and compare.h */
     APPLY_NO_WAIT = 4,       /* never wait for compaction, so fail at once on a full disk */
     APPLY_SEQUENTIAL = 8,    /* deterministic engines: operation i happens at now + i */
     APPLY_HAS_GIL = 16,

@@ -11,7 +11,7 @@
 #include "snapshot/retention.h"
 #include "value/checksum.h"
 #include "value/edit.h"
-#include "value/unknown_tags.h"
+#include "write/conditions.h"
 #include "write/ids.h"
 
 #define PREFETCH_GROUP 4u  /* operations whose slots, then records, are prefetched together */
@@ -126,19 +126,16 @@ VEL_INLINE vel_status load_current(planner *b, const vel_write *w, write_plan *p
     return VEL_OK;
 }
 
+VEL_INLINE document_state planned_state(const planner *b, const write_plan *p) {
+    if (!p->present) return (document_state){.stamp = p->old_stamp};
+    return (document_state){true, p->old_stamp, p->record.version, plan_body(b->e, p),
+                            p->record.body_size};
+}
+
 VEL_INLINE vel_unmet unmet_condition(planner *b, const vel_write *w, const write_plan *p) {
-    if ((w->flags & WRITE_IF_STAMP) && p->old_stamp != w->expected_stamp) return UNMET_SAME;
     if ((w->flags & WRITE_IF_EXPIRY) && (!p->old.ref || p->record.expiry != w->expected_stamp))
         return UNMET_SAME;
-    if (w->require == REQUIRE_ABSENT && p->present) return UNMET_PRESENT;
-    if (w->require == REQUIRE_PRESENT && !p->present) return UNMET_ABSENT;
-    if ((w->flags & (WRITE_IF_VERSION | WRITE_IF_MATCHES)) && !p->present) return UNMET_ABSENT;
-    if ((w->flags & WRITE_IF_VERSION) && p->record.version != w->expected_version)
-        return UNMET_SAME;
-    if ((w->flags & WRITE_IF_MATCHES) &&
-        !body_matches(plan_body(b->e, p), p->record.body_size, w->expected, w->expected_size))
-        return UNMET_SAME;
-    return UNMET_NONE;
+    return conditions_unmet(w, planned_state(b, p));
 }
 
 static const uint8_t *given_body(const planner *b, const given_fields *given) {
@@ -399,8 +396,7 @@ VEL_INLINE vel_status plan_one(planner *b, size_t i, int flags) {
         unmet = unmet_condition(b, w, p);
     }
     if (unmet) {
-        if (unmet == UNMET_SAME && (w->flags & WRITE_IF_MATCHES) && p->present &&
-            unknown_tag_was_in(plan_body(b->e, p), p->record.body_size))
+        if (conditions_met_unknown_tag(w, planned_state(b, p), unmet))
             return unknown_tag_error(b->error);
         bool optional = w->require == REQUIRE_PRESENT_OR_SKIP || w->require == REQUIRE_KNOWN;
         bool skip = optional && unmet == UNMET_SAME && !p->present;

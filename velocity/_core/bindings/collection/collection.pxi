@@ -688,7 +688,8 @@ cdef class CollectionBase:
         if self._engine._limits:
             return VEL_E_CLOSED if self._engine._limits & HANDLE_CLOSED else VEL_E_READ_ONLY
         yield_gil()
-        engine_prefetch_record(e, w.collection, w.hash)
+        if not flags & APPLY_WANT_CURRENT:  # which begins by reading the record
+            engine_prefetch_record(e, w.collection, w.hash)
         if not waits_for_sync(e):
             status = engine_apply(e, w, 1, now, APPLY_ATTACHED | flags, outcome, error)
             if status == VEL_BUSY and self._declines_waits() and preload_nowait(e, w):
