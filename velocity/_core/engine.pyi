@@ -79,6 +79,7 @@ class Engine:
         soft_limit: bool = False,
         history_size: int = 0,
         history_age: float = 0,
+        container_limit: int = 0,
     ) -> None: ...
     def check_changeable(self) -> None:
         """Raise unless this thread may change the database through this handle."""
@@ -101,6 +102,9 @@ class Engine:
     def closed(self) -> bool: ...
     @property
     def reads_may_wait(self) -> bool: ...
+    @property
+    def outgrown_limit(self) -> int:
+        """The container's limit if a memory-first engine has begun to evict, and otherwise 0."""
     @property
     def writes_may_wait(self) -> bool: ...
     @property

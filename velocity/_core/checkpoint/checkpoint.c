@@ -289,12 +289,13 @@ static bool fault_in_some(vel_engine *e, uint32_t collection, uint32_t index, bt
     vel_status status = VEL_END;
     pthread_mutex_lock(&e->commit_lock);
     vel_collection *c = collection < e->alive_count ? e->alive[collection] : NULL;
-    if (c && !c->dropped && !atomic_get_relaxed(&e->closing)) {
+    if (c && !c->dropped && !atomic_get_relaxed(&e->closing) && !engine_evicts(e)) {
         vel_index *ix = index && c->indexes && index <= c->indexes->count
                             ? c->indexes->at[index - 1] : NULL;
         if (ix) status = keyspaces_fault_in_some(e, &ix->tree, &ix->latch, at, &error);
         else if (!index && c->ids.root)
             status = keyspaces_fault_in_some(e, &c->ids, &c->ids_latch, at, &error);
+        evict_if_needed(e);
     }
     pthread_mutex_unlock(&e->commit_lock);
     return !status;

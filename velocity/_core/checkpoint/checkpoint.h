@@ -20,6 +20,7 @@
 #define TAIL_READS_FULL 80000u
 /* In the bounded modes, a writer flushes the buffer itself above this size. */
 #define WRITE_BUFFER_LIMIT (WRITE_BUFFER_FULL / 5 * 8)
+#define WRITE_BUFFER_SHARE 64u  /* in memory-first mode, above this part of a larger container */
 /* Memory for the active and immutable write buffers, sorting, Bloom filters and the page cache. */
 #define CHECKPOINT_MEMORY ((uint64_t)36 << 20)
 

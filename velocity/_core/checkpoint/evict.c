@@ -1,5 +1,6 @@
 /* evict.c: chooses the trees, tables and expiries to evict. See keydir/evict.h. */
 #include "checkpoint/checkpoint.h"
+#include "db/cache_growth.h"
 #include "index/index.h"
 #include "keydir/evict.h"
 #include "keydir/expiries.h"
@@ -61,7 +62,7 @@ static void survey_collection(survey *s, vel_collection *c) {
         vel_index *ix = c->indexes->at[n];
         survey_tree(s, &ix->tree, &ix->latch);
     }
-    if (!atomic_get_acquire(&c->partition_pins) &&
+    if (!atomic_get_seq(&c->partition_pins) &&
         should_evict(s, (c->table.used - c->cached) * COLD_ENTRY_BYTES))
         partitions_evict(s->e, c, (uint64_t)excess(s));
 }
@@ -81,11 +82,15 @@ static bool may_evict(const vel_engine *e) {
 void checkpoint_evict(vel_engine *e) {
     engine_requires_lock(e);
     const vel_cache *cache = &e->cache;
+    (void)cache_grow(e, cache_budget_for(e->slab.memory + e->slab.charged));
     uint64_t step = cache->budget / STEP_SHARE;
     step = step < STEP_MIN ? STEP_MIN : step > STEP_MAX ? STEP_MAX : step;
     survey s = {.e = e, .threshold = UINT64_MAX};
     s.limit = cache->budget + cache->budget / EVICT_SHARE;
-    if (excess(&s) > 0 && may_evict(e)) survey_all(&s);
+    if (excess(&s) > 0 && may_evict(e)) {
+        cache_outgrow(e);
+        survey_all(&s);
+    }
     s.limit += s.building;
     /* Leave half a step for the next check, because tables release their slots late. */
     while (excess(&s) > (int64_t)step / 2 && s.largest >= EVICTED_MIN) {
@@ -99,7 +104,8 @@ void checkpoint_evict(vel_engine *e) {
 void checkpoint_evict_all(vel_engine *e) {
     if (!e->options.bounded || !e->directory || engine_enter(e)) return;
     pthread_mutex_lock(&e->commit_lock);
-    cache_evict(e, e->cache.budget);
+    cache_outgrow(e);
+    cache_evict(e, UINT64_MAX / 2);
     if (e->keyspaces.read && may_evict(e)) survey_all(&(survey){.e = e});
     pthread_mutex_unlock(&e->commit_lock);
     engine_leave(e);

@@ -80,7 +80,7 @@ static void await_flush(grower *g, bool completely) {
     vel_engine *e = g->e;
     const vel_keyspaces *s = &e->keyspaces;
     if (checkpoint_buffer_full(e)) background_wake_checkpointer(e);
-    for (; e->options.bounded; g->flush_polls++) {
+    for (; engine_evicts(e); g->flush_polls++) {
         bool flushing = completely && atomic_get_acquire(&s->storing_manifest);
         if (!flushing && !keyspaces_should_flush(s)) break;
         if (g->flush_polls == FLUSH_POLLS || atomic_get_relaxed(&e->closing)) return;

@@ -7,13 +7,13 @@
 
 /* The most that the copies may take: three quarters of the cache, less the cached columns. */
 static bool fits(const vel_engine *e, uint64_t bytes) {
-    return bytes + atomic_get_relaxed(&e->column_memory) <= e->cache.budget / 4 * 3;
+    return bytes + atomic_get_relaxed(&e->column_memory) <= cache_budget(&e->cache) / 4 * 3;
 }
 
 /* A lookup on disk costs about three quarters of a cache miss. Hits are assumed to be proportional
  * to the size of the cache. */
 static bool is_worthwhile(const vel_engine *e, uint64_t bytes, uint64_t lookups, uint64_t hits) {
-    double cache = (double)e->cache.budget - (double)e->keyspaces.packed_memory;
+    double cache = (double)cache_budget(&e->cache) - (double)e->keyspaces.packed_memory;
     return (double)hits * (double)bytes < 0.75 * (double)lookups * cache;
 }
 

@@ -1,7 +1,9 @@
 /* warm_up.c: see warm_up.h. */
 #include "checkpoint/warm_up.h"
 
+#include "db/cache_growth.h"
 #include "db/wake.h"
+#include "keydir/evict.h"
 #include "keydir/partition.h"
 #include "keydir/read.h"
 #include "scan/scan.h"
@@ -16,6 +18,7 @@ static vel_status add_record(void *context, const uint8_t *record, uint64_t head
 }
 
 static bool exceeds_limit(const vel_engine *e) {
+    if (engine_evicts(e)) return true;
     return e->slab.budget && !e->options.soft_limit && slab_in_use(&e->slab) > e->slab.budget;
 }
 
@@ -32,9 +35,20 @@ static vel_status install_batch(vel_engine *e, vel_collection *c, const vel_buff
             if (!status && exceeds_limit(e)) status = VEL_E_MEMORY_LIMIT;
             at += sizeof header + vel_align8(record_size(record));
         }
+        evict_if_needed(e);
         background_unlock_filled(e);
     }
     return status;
+}
+
+/* Whether the collection's documents could fit, so that its hash table may be loaded at once. */
+static bool may_fit(vel_engine *e, const vel_collection *c) {
+    if (!e->options.container_limit) return true;
+    pthread_mutex_lock(&e->commit_lock);
+    uint64_t least = COLD_ENTRY_BYTES + e->record_offset + RECORD_HEADER_SIZE;
+    if (!c->dropped && !cache_grow_for(e, (c->documents - c->cached) * least)) cache_outgrow(e);
+    pthread_mutex_unlock(&e->commit_lock);
+    return !engine_evicts(e);
 }
 
 static vel_status warm_up_collection(vel_engine *e, vel_collection *c,
@@ -42,8 +56,9 @@ static vel_status warm_up_collection(vel_engine *e, vel_collection *c,
     vel_walk walk = {0};
     vel_buffer loaded = {0};
     uint64_t end;
+    if (!may_fit(e, c)) return VEL_E_MEMORY_LIMIT;
     vel_status status = partitions_pin(e, c, 0, UINT64_MAX, &end, error);
-    partitions_unpin(c);  /* this mode evicts nothing */
+    partitions_unpin(c);  /* warm-up ends when eviction begins */
     while (!status && !walk.done) {
         loaded.size = 0;
         status = walk_next(e, c, &walk, add_record, &loaded, error);
@@ -79,6 +94,8 @@ vel_status warm_up_all(vel_engine *e, void (*periodic)(vel_engine *e), vel_error
     pthread_mutex_unlock(&e->commit_lock);
     if (!settled) return VEL_OK;  /* warm-up remains due */
     epoch_wait();  /* for readers that still use a cold block */
-    atomic_set_release(&e->has_cold, 0);
+    pthread_mutex_lock(&e->commit_lock);
+    if (!engine_evicts(e)) atomic_set_release(&e->has_cold, 0);
+    pthread_mutex_unlock(&e->commit_lock);
     return VEL_OK;
 }

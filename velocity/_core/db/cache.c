@@ -2,7 +2,7 @@
 #include "db/cache.h"
 
 #include "db/block.h"
-#include "db/engine.h"
+#include "db/cache_growth.h"
 
 /* Bits of a block's `state`, above the queue slot. */
 #define IN_MAIN ((uint64_t)1 << 63)  /* otherwise in the small queue */
@@ -12,6 +12,7 @@
 #define HEADROOM_MAX ((uint64_t)16 << 10)  /* bytes that may be freed beyond the need */
 #define SLOT_BYTES 16u      /* hash table bytes per record, at half load */
 #define GHOST_SET 32u       /* ghosts per set: one cache line */
+#define GHOST_ALIGNMENT ((uintptr_t)64)
 #define GHOST_MAIN 31u      /* index of the main queue's single ghost in a set */
 #define BYTES_PER_SET 6144u  /* bytes of budget per ghost set */
 #define GHOST_SETS_MAX (1u << 23)
@@ -31,14 +32,14 @@ static cache_queue *queue_of(vel_cache *c, const cached *block) {
     return block->state & IN_MAIN ? &c->main : &c->small;
 }
 
-vel_status cache_open(vel_cache *c, uint64_t budget) {
+vel_status cache_open(vel_cache *c, uint64_t budget, uint64_t most) {
     memset(c, 0, sizeof *c);
-    uint64_t sets = budget / BYTES_PER_SET;
+    uint64_t sets = most / BYTES_PER_SET;
     sets = sets < 4 ? 4 : sets > GHOST_SETS_MAX ? GHOST_SETS_MAX : sets;
     uint64_t bytes = sets * GHOST_SET * sizeof *c->ghosts;
-    c->ghosts = aligned_alloc(64, bytes);
-    if (!c->ghosts) return VEL_E_NOMEM;
-    memset(c->ghosts, 0, bytes);
+    c->ghost_memory = calloc(1, bytes + GHOST_ALIGNMENT);  /* its pages are mapped on first use */
+    if (!c->ghost_memory) return VEL_E_NOMEM;
+    c->ghosts = (uint16_t *)(((uintptr_t)c->ghost_memory + GHOST_ALIGNMENT) & -GHOST_ALIGNMENT);
     c->ghost_sets = (uint32_t)sets;
     c->budget = budget > 2 * bytes ? budget - bytes : budget / 2;
     c->small_target = c->budget / 64;
@@ -46,8 +47,8 @@ vel_status cache_open(vel_cache *c, uint64_t budget) {
 }
 
 void cache_close(vel_cache *c) {
-    free(c->ghosts);
-    c->ghosts = NULL;
+    free(c->ghost_memory);
+    c->ghost_memory = c->ghosts = NULL;
 }
 
 uint64_t cache_memory(const vel_cache *c) {
@@ -196,7 +197,7 @@ static vel_ref queue_oldest(const vel_engine *e, cache_queue *q) {
 void cache_insert(vel_engine *e, vel_collection *of, vel_ref ref, uint64_t hash) {
     engine_requires_lock(e);
     vel_cache *c = &e->cache;
-    bool ghost_hit = ghost_take(c, hash, slab_block_size(&e->slab, ref));
+    bool ghost_hit = e->evicts && ghost_take(c, hash, slab_block_size(&e->slab, ref));
     queue_push(e, ghost_hit ? &c->main : &c->small, ref,
                table_slot_value(hash, (uint64_t)of->index + 1));
     of->cached++;
@@ -318,7 +319,8 @@ static uint32_t next_candidates(vel_engine *e, bool main, cache_queue **q, candi
 /* Bytes that count against the budget. */
 static uint64_t memory_used(const vel_engine *e) {
     const vel_cache *c = &e->cache;
-    uint64_t versions = atomic_get_relaxed(&e->snapshots.memory), share = cache_versions_share(c);
+    uint64_t versions = atomic_get_relaxed(&e->snapshots.memory);
+    uint64_t share = e->evicts ? cache_versions_share(c) : UINT64_MAX;
     return cache_memory(c) + (c->small.count + c->main.count) * SLOT_BYTES + e->column_memory +
            e->keyspaces.packed_memory + (versions < share ? versions : share);
 }
@@ -328,9 +330,15 @@ bool cache_has_space(const vel_engine *e, uint64_t more) {
     return memory_used(e) + more <= e->cache.budget;
 }
 
+bool cache_grow_for(vel_engine *e, uint64_t more) {
+    return cache_has_space(e, more) || cache_grow(e, memory_used(e) + more);
+}
+
 void cache_evict(vel_engine *e, uint64_t more) {
     engine_requires_lock(e);
     vel_cache *c = &e->cache;
+    if (cache_grow_for(e, more)) return;
+    cache_outgrow(e);
     /* Evict small records in batches, so that the next writes find free space. */
     uint64_t headroom = c->budget / 64 < HEADROOM_MAX ? c->budget / 64 : HEADROOM_MAX;
     unsigned chances = CHANCES;

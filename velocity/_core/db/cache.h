@@ -39,24 +39,34 @@ typedef struct {
 } cache_queue;
 
 #define CACHE_CHUNK_SIZE 512u  /* bytes per queue chunk */
+#define EVICT_SHARE 4u  /* tables and trees may exceed the budget by this part (keydir/evict.h) */
 #define CACHE_BATCH 16u       /* eviction candidates per batch */
 
 typedef struct {
     uint64_t budget;          /* bytes for blocks and chunks, after deducting the ghosts */
+    int64_t grows_at;         /* monotonic ns: not before then (cache_growth.h) */
     cache_queue small, main;
     uint64_t small_target;    /* target size of the small queue in bytes */
+    void *ghost_memory;       /* owned */
     uint16_t *ghosts;         /* sets of a few hashes each; 0 is an empty entry */
     uint32_t ghost_sets;
 } vel_cache;
 
-/* Returns VEL_OK or VEL_E_NOMEM. cache_close frees the ghosts; the blocks belong to the slab. */
-vel_status cache_open(vel_cache *c, uint64_t budget);
+/* `most` is the largest that `budget` can become. Returns VEL_OK or VEL_E_NOMEM. cache_close frees
+ * the ghosts; the blocks belong to the slab. */
+vel_status cache_open(vel_cache *c, uint64_t budget, uint64_t most);
 void cache_close(vel_cache *c);
+/* Takes no lock. */
+VEL_INLINE uint64_t cache_budget(const vel_cache *c) { return atomic_get_relaxed(&c->budget); }
+/* The budget under which records, tables and trees together may take `memory` bytes. */
+VEL_INLINE uint64_t cache_budget_for(uint64_t memory) {
+    return memory / (EVICT_SHARE + 1) * EVICT_SHARE;
+}
 /* Bytes used by the queues and their records. */
 uint64_t cache_memory(const vel_cache *c);
 
 /* The most bytes of records that are evicted for the versions that snapshots retain. */
-VEL_INLINE uint64_t cache_versions_share(const vel_cache *c) { return c->budget / 2; }
+VEL_INLINE uint64_t cache_versions_share(const vel_cache *c) { return cache_budget(c) / 2; }
 /* Whether `more` bytes fit without evicting anything. */
 bool cache_has_space(const struct vel_engine *e, uint64_t more);
 
@@ -74,7 +84,9 @@ void cache_remove(struct vel_engine *e, struct vel_collection *of, vel_ref ref);
 bool cache_has(const struct vel_engine *e, const struct vel_collection *c, uint64_t slot);
 /* Call `move` for each queue chunk. */
 void cache_move(struct vel_engine *e, block_mover move, void *context);
-/* Evict records until `more` bytes fit in the budget. Small records are evicted in batches. */
+/* Make space for `more` bytes if the cache can grow, and return whether there is space. */
+bool cache_grow_for(struct vel_engine *e, uint64_t more);
+/* Failing that, evict records until `more` bytes fit. Small ones are evicted in batches. */
 void cache_evict(struct vel_engine *e, uint64_t more);
 /* In cache mode (engine_is_cache), select the next documents to delete: at least one if there are
  * any, and at most CACHE_BATCH. Deleting a document also removes it from its queue. With `main`,

@@ -14,13 +14,14 @@ void cached_column_clear(cached_column *column) {
 bool column_cache_charge(vel_engine *e, column_cache *x, uint64_t memory) {
     vel_slab *s = &e->slab;
     pthread_mutex_lock(&e->commit_lock);
-    bool reserved = memory <= x->memory, cached = e->options.bounded && e->directory;
+    bool reserved = memory <= x->memory, cached = engine_evicts_to_log(e);
     if (!reserved) {
         uint64_t all = e->column_memory + memory - x->memory;
         reserved = all <= (cached ? e->cache.budget / 2 : s->used) &&
                (!cached || all + e->keyspaces.packed_memory <= e->cache.budget) &&
                (!s->budget ||
-                s->memory + s->charged + memory - x->memory <= s->budget - s->budget / 8);
+                s->memory + s->charged + memory - x->memory <= s->budget - s->budget / 8) &&
+               (cached || !e->options.container_limit || cache_grow_for(e, memory - x->memory));
     }
     if (reserved) reserved = !slab_charge(s, (int64_t)(memory - x->memory));
     if (reserved) {

@@ -37,7 +37,8 @@
  * Ordering: engine_enter raises `busy` and loads `closed`, and close does the reverse, all
  * sequentially consistent, so one sees the other. A pinned reader loads `closed` relaxed, because
  * close calls epoch_wait after storing it. It loads `has_cold` relaxed, because that is cleared
- * only after epoch_wait has outlasted the readers of cold blocks.
+ * only after epoch_wait has outlasted the readers of cold blocks, and is set before a slot releases
+ * one.
  */
 #ifndef VEL_ENGINE_H
 #define VEL_ENGINE_H
@@ -99,8 +100,9 @@ struct vel_engine {
     uint64_t fork_generation_at_open;
     int64_t pid;              /* of the process that opened it */
     uint32_t record_offset;
-    uint32_t has_cold;        /* atomic: some documents are cold: in bounded modes, or until warm-up
-                               * completes (checkpoint/warm_up.h) */
+    uint32_t has_cold;        /* atomic: some documents are cold: if it evicts to its log, or until
+                               * warm-up completes (checkpoint/warm_up.h) */
+    bool evicts;              /* atomic: see engine_evicts */
     bool warm_up_failed;      /* a document could not be loaded */
     struct vel_write *marker;  /* owned by the caller; may be NULL (write/deterministic.h) */
     const void *applier;      /* atomic: the thread that may change a replica; NULL: none */
@@ -217,9 +219,19 @@ VEL_INLINE const vel_histogram *engine_sync_times(const vel_engine *e) {
 VEL_INLINE bool engine_is_cache(const vel_engine *e) {
     return e->options.bounded && !e->directory;
 }
-/* Whether hash tables and trees are evicted as well as records (keydir/evict.h). */
-VEL_INLINE bool engine_evicts_tables(const vel_engine *e) {
+/* Whether the cache evicts records. A bounded engine does so from the start, or once it has outgrown
+ * its container (cache_growth.h). */
+VEL_INLINE bool engine_evicts(const vel_engine *e) { return atomic_get_relaxed(&e->evicts); }
+/* Whether it also has a log, from which it reads them again. */
+VEL_INLINE bool engine_evicts_to_log(const vel_engine *e) {
+    return engine_evicts(e) && e->directory;
+}
+/* Whether the memory of hash tables and trees is bounded as well (keydir/evict.h). */
+VEL_INLINE bool engine_bounds_tables(const vel_engine *e) {
     return e->options.bounded && e->directory && !e->options.keeps_tables;
+}
+VEL_INLINE bool engine_evicts_tables(const vel_engine *e) {
+    return engine_evicts(e) && engine_bounds_tables(e);
 }
 /* Whether reads of the runs include the write buffers (keyspaces.h). The memtables need memory that
  * a max_memory limit could deny. */

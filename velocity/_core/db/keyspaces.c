@@ -114,7 +114,7 @@ void keyspaces_adopted(vel_engine *e, uint32_t collection) {
     if (waiting) return;
     buffer_free(&s->manifest.data);
     background_wake_flusher(e);  /* documents may have expired */
-    if (!e->options.bounded) background_wake_checkpointer(e);  /* to start warm-up */
+    if (!engine_evicts(e)) background_wake_checkpointer(e);  /* to start warm-up */
 }
 
 static vel_status open_runs(vel_keyspaces *s, vel_runs *runs, merge_iter *in) {
@@ -193,7 +193,7 @@ vel_status keyspaces_repair(vel_engine *e, vel_status status, vel_error *error) 
 }
 
 bool keyspaces_tree_is_large(const vel_engine *e, const vel_btree *t) {
-    return engine_evicts_tables(e) && t->count * KEY_BYTES > e->cache.budget / 4;
+    return engine_evicts_tables(e) && t->count * KEY_BYTES > cache_budget(&e->cache) / 4;
 }
 
 static vel_status fault_in(vel_engine *e, vel_btree *t, vel_latch *latch,
@@ -213,7 +213,7 @@ static vel_status fault_in(vel_engine *e, vel_btree *t, vel_latch *latch,
         status = btree_fill(t, unloaded, &range.range);
         latch_open(latch);
     }
-    if (!e->options.bounded && !s->load_all_requested) {
+    if (!engine_evicts(e) && !s->load_all_requested) {
         atomic_set_relaxed(&s->load_all_requested, true);
         background_wake_checkpointer(e);
     }

@@ -19,6 +19,9 @@ typedef struct {
     bool soft_limit;          /* max_memory rejects only new writes (write/soft_limit.h) */
     bool monotonic_stamps;    /* timestamps never rewind, because other nodes compare them */
     uint64_t cache_size, max_memory;  /* bytes; max_memory 0: unlimited */
+    /* Memory-first mode: the container's limit, to which a bounded engine's cache grows instead of
+     * having cache_size (db/cache_growth.h). 0: none. */
+    uint64_t container_limit;
     int64_t flush_interval;   /* ns */
     uint64_t history_size;    /* the retention of change history: bytes */
     int64_t history_age;      /* and ns */

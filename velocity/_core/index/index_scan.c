@@ -269,7 +269,7 @@ vel_status engine_read_hashes_within(vel_engine *e, vel_collection *c, struct ve
             status = read_cold_group(&r, reads, &i, end, bytes);
         }
     }
-    if (e->options.bounded && e->directory) {
+    if (engine_evicts_to_log(e)) {
         counter_add(&e->cache_hits, r.hits);
         counter_add(&e->cache_misses, r.misses);
     }

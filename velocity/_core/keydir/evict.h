@@ -12,8 +12,6 @@
 
 #include "db/engine.h"
 
-#define EVICT_SHARE 4u  /* the extra share is the cache's budget divided by this */
-
 /* Bytes in use, excluding retired blocks, which are reclaimed anyway. */
 VEL_INLINE uint64_t evict_memory_used(const vel_engine *e) {
     return e->slab.used + e->slab.charged - e->limbo.bytes;
@@ -26,7 +24,7 @@ VEL_INLINE void evict_if_needed(vel_engine *e) {
 /* Make the next evict_if_needed run an eviction check even if memory has not grown. */
 VEL_INLINE void evict_request(vel_engine *e) {
     engine_requires_lock(e);
-    if (e->keyspaces.read && engine_evicts_tables(e)) e->keyspaces.evict_at = 0;
+    if (e->keyspaces.read && engine_bounds_tables(e)) e->keyspaces.evict_at = 0;
 }
 
 #endif

@@ -59,8 +59,8 @@ void partitions_end(vel_engine *e) {
         if (!resident) continue;
         epoch_wait();  /* for readers that probed before the last partition was loaded */
         pthread_mutex_lock(&e->commit_lock);
-        ended = c->partitions;
-        atomic_set_release(&c->partitions, NULL);
+        ended = engine_evicts_tables(e) ? NULL : c->partitions;
+        if (ended) atomic_set_release(&c->partitions, NULL);
         pthread_mutex_unlock(&e->commit_lock);
         epoch_wait();
         free(ended);

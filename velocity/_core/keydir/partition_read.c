@@ -107,17 +107,28 @@ static uint64_t catch_up_tags(const vel_collection *c, vel_pace *pace) {
     return pace_catch_up(pace, documents, PACE_GAIN) * TABLE_TAGS / (documents + 1);
 }
 
+/* Pin a table that has all its documents, without commit_lock. An engine that begins to evict sets
+ * `evicts` before it loads the pins, and this does the reverse, so one sees the other. */
+static bool pin_resident(const vel_engine *e, vel_collection *c) {
+    __atomic_add_fetch(&c->partition_pins, 1, __ATOMIC_SEQ_CST);
+    bool evicts = atomic_get_seq(&e->evicts) && engine_bounds_tables(e);
+    if (!evicts && !atomic_get_acquire(&c->partitions)) return true;
+    partitions_unpin(c);
+    return false;
+}
+
 vel_status partitions_pin(vel_engine *e, vel_collection *c, uint64_t cursor, uint64_t count,
                           uint64_t *end, vel_error *error) {
     uint64_t documents = collection_count(c), from = cursor >> 32;
     uint64_t target = count < documents ? from + count * TABLE_TAGS / documents : TABLE_TAGS;
-    bool evicts = engine_evicts_tables(e), locks = evicts || atomic_get_acquire(&c->partitions);
+    *end = TABLE_TAGS;
+    if (pin_resident(e, c)) return VEL_OK;
     vel_status status = VEL_OK;
     vel_pace pace = {.writes = documents};
-    if (locks) pthread_mutex_lock(&e->commit_lock);
-    if (evicts) evict_if_needed(e);
+    pthread_mutex_lock(&e->commit_lock);
+    evict_if_needed(e);
     atomic_add_relaxed(&c->partition_pins, 1);
-    *end = locks && c->partitions ? from : TABLE_TAGS;
+    if (c->partitions) *end = from;
     uint64_t step_end = from + catch_up_tags(c, &pace);
     while (!status && *end <= target && *end < TABLE_TAGS) {
         if (*end > step_end) {
@@ -131,7 +142,7 @@ vel_status partitions_pin(vel_engine *e, vel_collection *c, uint64_t cursor, uin
         else if (!status) status = partitions_fault_in_next(e, c, end, error);
         if (status == VEL_BUSY) status = VEL_OK;
     }
-    if (locks) pthread_mutex_unlock(&e->commit_lock);
+    pthread_mutex_unlock(&e->commit_lock);
     return status;
 }
 

@@ -11,7 +11,7 @@
 #define STEP_TAGS 256u     /* per acquisition of commit_lock */
 
 uint64_t prefetch_capacity(const vel_engine *e) {
-    uint64_t capacity = e->cache.budget / EVICT_SHARE / CAPACITY_SHARE / COLD_ENTRY_BYTES;
+    uint64_t capacity = cache_budget(&e->cache) / EVICT_SHARE / CAPACITY_SHARE / COLD_ENTRY_BYTES;
     return capacity < STEP_TAGS ? STEP_TAGS : capacity;
 }
 

@@ -78,7 +78,7 @@ void publish_delete(vel_engine *e, vel_collection *c, uint64_t hash, const vel_p
 void publish_prefetch(const vel_engine *e, const vel_collection *c, uint64_t hash) {
     engine_requires_lock(e);
     table_prefetch(&c->table, hash);
-    if (!e->options.bounded) return;
+    if (!engine_evicts(e)) return;
     cache_prefetch(&e->cache, hash);
     tag_filter_prefetch(c->filter, table_tag(hash));
 }

@@ -22,7 +22,7 @@ bool engine_is_expired(const vel_engine *e, int64_t expiry) {
 }
 
 void engine_mark_visited(const vel_engine *e, const uint8_t *block) {
-    if (e->options.bounded && !(block_header(block) & BLOCK_VISITED))
+    if (engine_evicts(e) && !(block_header(block) & BLOCK_VISITED))
         __atomic_fetch_or((uint64_t *)(void *)(uintptr_t)block, BLOCK_VISITED, __ATOMIC_RELAXED);
 }
 
@@ -30,7 +30,7 @@ void engine_mark_visited(const vel_engine *e, const uint8_t *block) {
 
 VEL_INLINE void prefetch_home(const vel_engine *e, const vel_collection *c, uint64_t hash) {
     table_prefetch(&c->table, hash);
-    if (e->options.bounded) cache_prefetch(&e->cache, hash);
+    if (engine_evicts(e)) cache_prefetch(&e->cache, hash);
 }
 
 VEL_INLINE void prefetch_block(const vel_engine *e, const vel_collection *c, uint64_t hash) {
@@ -119,7 +119,7 @@ vel_status engine_readable(const vel_engine *e, const vel_collection *c) {
 
 /* In cache mode, a read of an absent id counts as a miss. */
 VEL_INLINE void count_read(vel_engine *e, vel_status status) {
-    if (!e->options.bounded) return;
+    if (!engine_evicts(e)) return;
     if (!status) counter_add(&e->cache_hits, 1);
     else if (status == VEL_NOT_FOUND && engine_is_cache(e)) counter_add(&e->cache_misses, 1);
 }
@@ -214,7 +214,7 @@ vel_status engine_put_in_memory(vel_engine *e, vel_collection *c, uint64_t hash,
 void engine_admit(vel_engine *e, vel_collection *c, uint64_t hash, uint64_t header,
                   const uint8_t *record) {
     uint64_t size = e->record_offset + (uint64_t)record_size(record);
-    if (e->options.bounded && size > e->cache.budget / ADMITTED_SHARE) return;
+    if (engine_evicts(e) && size > cache_budget(&e->cache) / ADMITTED_SHARE) return;
     if (pthread_mutex_trylock(&e->commit_lock)) return;
     if (!engine_usable(e)) (void)engine_put_in_memory(e, c, hash, header, record);
     evict_if_needed(e);
@@ -282,7 +282,7 @@ static vel_status read_anywhere(vel_engine *e, vel_collection *c, vel_key *key, 
     if (status != VEL_END) return status;
     key->at = s.at + 1;
     if (s.cold && admits) engine_admit(e, c, key->hash, s.cold, out->data + s.at);
-    if (e->options.bounded) counter_add(s.cold ? &e->cache_misses : &e->cache_hits, 1);
+    if (engine_evicts(e)) counter_add(s.cold ? &e->cache_misses : &e->cache_hits, 1);
     return VEL_OK;
 }
 
@@ -350,7 +350,7 @@ static vel_status read_group(vel_engine *e, vel_collection *c, vel_key *keys, si
 
 /* Whether a scan can cache records without displacing others. */
 static bool scan_admits(vel_engine *e) {
-    if (!e->options.bounded) return true;
+    if (!engine_evicts(e)) return true;
     if (pthread_mutex_trylock(&e->commit_lock)) return false;
     bool admits = cache_has_space(e, e->cache.budget / ADMITTED_SHARE);
     pthread_mutex_unlock(&e->commit_lock);

@@ -40,7 +40,7 @@ typedef struct {
 } read_counts;
 /* Add them once a call is complete: after VEL_BUSY, it repeats its lookups. */
 VEL_INLINE void engine_count_reads(vel_engine *e, const read_counts *counts) {
-    if (!e->options.bounded) return;
+    if (!engine_evicts(e)) return;
     counter_add(&e->cache_hits, counts->hits);
     counter_add(&e->cache_misses, counts->misses);
 }

@@ -41,7 +41,7 @@ static void find_headers(batch *b) {
     size_t positions[READ_BATCH_KEYS], count = 0;
     for (size_t i = 0; i < b->count; i++) {
         bool missing;
-        if (b->options.admission && b->e->options.bounded)
+        if (b->options.admission && engine_evicts(b->e))
             cache_prefetch(&b->e->cache, b->keys[i]->hash);
         b->headers[i] = probe_table(b, b->keys[i]->hash, &missing);
         hashes[count] = b->keys[i]->hash;

@@ -43,7 +43,7 @@ vel_status engine_read_nowait(vel_engine *e, vel_collection *c, uint64_t hash, c
             !engine_is_expired(e, record_expiry(out->data + at));
     if (found) {
         engine_admit(e, c, hash, header, out->data + at);
-        if (e->options.bounded) counter_add(&e->cache_misses, 1);
+        if (engine_evicts(e)) counter_add(&e->cache_misses, 1);
         out->size = record_size(out->data + at);
         memmove(out->data, out->data + at, out->size);
     }

@@ -6,6 +6,7 @@
 #include "checkpoint/checkpoint.h"
 #include "checkpoint/warm_up.h"
 #include "compaction/compaction.h"
+#include "db/cache_growth.h"
 #include "db/catalog.h"
 #include "db/engine.h"
 #include "db/wake.h"
@@ -64,6 +65,18 @@ static void start_change_counts(vel_engine *e) {
     for (uint32_t i = 0; i < e->collection_count; i++) e->collections[i]->change_count = now;
 }
 
+static bool has_documents(const vel_engine *e) {
+    uint32_t i = 0;
+    while (i < e->collection_count && !e->collections[i]->documents) i++;
+    return i < e->collection_count;
+}
+
+static vel_status open_cache(vel_engine *e, uint64_t size) {
+    uint64_t limit = e->options.container_limit;
+    if (!limit) return cache_open(&e->cache, size, size);
+    return cache_open(&e->cache, cache_growth_first(limit), cache_growth_most(limit));
+}
+
 static vel_status open_parts(vel_engine *e, vel_error *error) {
     const vel_options *o = &e->options;
     vel_status status = random_bytes(&e->hash_seed, sizeof e->hash_seed, error);
@@ -75,9 +88,10 @@ static vel_status open_parts(vel_engine *e, vel_error *error) {
     bool is_cache = engine_is_cache(e);
     if (!status) status = slab_open(&e->slab, o->bounded && !is_cache ? 0 : budget);
     e->slab.soft = o->soft_limit;
-    if (!status && o->bounded) status = cache_open(&e->cache, is_cache ? budget : o->cache_size);
+    if (!status && o->bounded) status = open_cache(e, is_cache ? budget : o->cache_size);
     if (!status && is_cache) status = slab_charge(&e->slab, (int64_t)(budget - e->cache.budget));
     if (!status && e->directory) status = open_directory(e, error);
+    if (!status && o->container_limit && !has_documents(e)) e->has_cold = 0;  /* nothing to load */
     e->recovered_seq = e->log.seq;
     start_change_counts(e);
     if (!status) status = background_start(e, error);
@@ -109,7 +123,9 @@ static void reserve_write_buffer(vel_engine *e) {
 static void enable_memtables(vel_engine *e) {
     if (!engine_uses_memtables(e)) return;
     pthread_mutex_lock(&e->commit_lock);
-    if (engine_evicts_tables(e)) e->keyspaces.buffer_limit = WRITE_BUFFER_LIMIT;
+    uint64_t share = e->options.container_limit / WRITE_BUFFER_SHARE;
+    if (engine_bounds_tables(e))
+        e->keyspaces.buffer_limit = share > WRITE_BUFFER_LIMIT ? share : WRITE_BUFFER_LIMIT;
     write_buffer_publish(&e->keyspaces.write_buffer);  /* the keys of a rebuild from the log */
     e->keyspaces.read = !e->keyspaces.lost;
     evict_request(e);
@@ -172,6 +188,7 @@ static vel_status open_once(const vel_options *options, char *refused, vel_engin
     e->directory = options->data_dir ? calloc(1, sizeof *e->directory) : NULL;
     if (e->directory) e->directory->fd = -1;
     e->lock_fd = -1;
+    e->evicts = e->options.bounded && !options->container_limit;
     e->has_cold = e->options.bounded && e->directory;
     e->pid = getpid();
     e->next_collection_id = 1;

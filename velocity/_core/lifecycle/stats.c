@@ -53,7 +53,7 @@ void engine_stats(vel_engine *e, vel_stats *out) {
                          keyspaces_memtable_memory(&e->keyspaces);
     out->index_memory += e->expiry.memory;
     out->table_memory += e->keyspaces.packed_memory;
-    out->cache_memory = cache_memory(&e->cache);
+    out->cache_memory = engine_evicts(e) ? cache_memory(&e->cache) : 0;
     out->column_memory = e->column_memory;
     if (engine_evicts_tables(e))
         out->memory_overhead = e->cache.budget / EVICT_SHARE + CHECKPOINT_MEMORY;

@@ -60,7 +60,7 @@ static vel_status read_memory(vel_engine *e, vel_collection *c, vel_column_scan 
     epoch_slot *slot = epoch_pin_take();
     size_t count = 0;
     vel_status status = engine_readable(e, c);
-    if (!status) status = memory_mark(c, &s->marks, &s->walk, &count, error);
+    if (!status) status = memory_mark(e, c, &s->marks, &s->walk, &count, error);
     if (!status) status = columns_begin(&s->columns, c->names, count);
     if (!status) status = memory_read(e, &s->marks, read_records, s);
     if (!status) columns_end(&s->columns);

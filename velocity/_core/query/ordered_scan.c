@@ -96,7 +96,7 @@ static void skip_empty_tags(vel_engine *e, vel_collection *c, scan_round *r) {
 static vel_status begin_round(vel_engine *e, vel_collection *c, vel_scan *s) {
     scan_round *r = s->round;
     double documents = (double)(s->walk.view ? s->walk.view->documents : collection_count(c)) + 1;
-    if (e->options.bounded && e->directory && s->examined == r->examined &&
+    if (engine_evicts_to_log(e) && s->examined == r->examined &&
         expected(r->end - r->begin, documents) > FIRST_ROUND / 2)
         skip_empty_tags(e, c, r);
     if (r->end == TABLE_TAGS) return VEL_END;

@@ -70,7 +70,7 @@ static vel_status read_memory(vel_engine *e, vel_collection *c, vel_pipeline_sca
     size_t count;
     epoch_slot *slot = epoch_pin_take();
     vel_status status = engine_readable(e, c);
-    if (!status) status = memory_mark(c, &marks, &s->walk, &count, s->error);
+    if (!status) status = memory_mark(e, c, &marks, &s->walk, &count, s->error);
     if (!status) status = memory_read(e, &marks, read_records, &r);
     epoch_pin_give(slot);
     memory_marks_free(&marks);

@@ -60,16 +60,20 @@ static vel_status replace_slots(memory_marks *m, view_tags *t, uint64_t *slots, 
     return status;
 }
 
-vel_status memory_mark(const vel_collection *c, memory_marks *m, vel_walk *walk, size_t *count,
-                       vel_error *error) {
+vel_status memory_mark(const vel_engine *e, const vel_collection *c, memory_marks *m,
+                       vel_walk *walk, size_t *count, vel_error *error) {
     uint64_t slots[TABLE_WALK_MIN];
     size_t target = collection_count(c) / SLICES_MAX;
     if (target < SLICE_MIN) target = SLICE_MIN;
     *count = 0;
     m->retained.size = 0;
     while (!walk->done && *count < target && m->retained.size < RETAINED_MAX) {
-        uint64_t from = walk_reached(walk);
-        size_t found = table_walk(&c->table, &walk->cursor, slots, TABLE_WALK_MIN, &walk->done);
+        uint64_t from = walk_reached(walk), cursor = walk->cursor;
+        bool done;
+        size_t found = table_walk(&c->table, &cursor, slots, TABLE_WALK_MIN, &done);
+        if (engine_evicts_to_log(e)) break;  /* it has just outgrown its memory */
+        walk->cursor = cursor;
+        walk->done = done;
         view_tags t;
         vel_status status = view_tags_open(&t, walk->view, from, walk_reached(walk), error);
         if (!status && t.count) status = replace_slots(m, &t, slots, &found, error);
@@ -152,7 +156,7 @@ vel_status memory_visit_next(vel_engine *e, vel_collection *c, vel_walk *walk, r
     size_t count;
     epoch_slot *slot = epoch_pin_take();
     status = engine_readable(e, c);
-    if (!status) status = memory_mark(c, &marks, walk, &count, error);
+    if (!status) status = memory_mark(e, c, &marks, walk, &count, error);
     if (!status) status = memory_read(e, &marks, visit_each, &v);
     epoch_pin_give(slot);
     memory_marks_free(&marks);

@@ -25,9 +25,10 @@ typedef struct {
 void memory_marks_free(memory_marks *m);
 
 /* Mark the next documents of a walk: about a million, or a fixed fraction of a large collection.
- * *count receives at least their number. Requires: pinned. Returns VEL_OK or VEL_E_*. */
-vel_status memory_mark(const vel_collection *c, memory_marks *m, vel_walk *walk, size_t *count,
-                       vel_error *error);
+ * It stops earlier if memory_order_is_faster has ceased to hold. *count receives at least their
+ * number. Requires: pinned. Returns VEL_OK or VEL_E_*. */
+vel_status memory_mark(const vel_engine *e, const vel_collection *c, memory_marks *m,
+                       vel_walk *walk, size_t *count, vel_error *error);
 
 /* Call `visit` for the marked records, including expired ones, a few hundred at a time. The visitor
  * may modify the array. A status other than VEL_OK stops the scan and is returned. Requires: pinned

@@ -21,7 +21,7 @@ static uint64_t max_memory_limit(const vel_engine *e) {
 }
 
 static uint64_t cache_limit(const vel_engine *e) {
-    if (!e->options.bounded || !e->directory) return UINT64_MAX;
+    if (!engine_evicts_to_log(e)) return UINT64_MAX;
     uint64_t share = cache_versions_share(&e->cache);
     uint64_t least = budget_of(CACHE_LIMIT_MIN, PROCESS_SHARE);
     return share > least ? share : least;
@@ -106,7 +106,7 @@ void retention_switch_off(bool off) { atomic_set_relaxed(&is_switched_off, off);
 static bool is_copied(const vel_engine *e, const uint8_t *block) {
     if (!e->directory) return true;
     if (block_is_cold(e, block)) return false;
-    uint64_t budget = e->options.bounded ? e->cache.budget : e->options.max_memory;
+    uint64_t budget = engine_evicts(e) ? e->cache.budget : e->options.max_memory;
     uint64_t memory = atomic_get_relaxed(&e->snapshots.memory);
     return !budget || memory + record_size(block_record(e, block)) <= budget / COPIES_SHARE;
 }

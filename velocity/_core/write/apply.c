@@ -102,7 +102,7 @@ VEL_INLINE vel_status alloc_block(vel_engine *e, uint64_t size, vel_ref *out) {
 
 /* Block size for a record. A record that is too large for a bounded cache stays cold. */
 static uint64_t block_size(const vel_engine *e, uint32_t size) {
-    if (e->options.bounded && e->directory && size > e->cache.budget / 8) return sizeof(uint64_t);
+    if (engine_evicts_to_log(e) && size > e->cache.budget / 8) return sizeof(uint64_t);
     return e->record_offset + (uint64_t)size;
 }
 
@@ -239,7 +239,7 @@ VEL_INLINE void write_operation(vel_engine *e, const vel_write *write, write_pla
     uint8_t *block = slab_at(&e->slab, p->ref);
     uint64_t header = block_header_make(p->address, r->size, r->expiry != 0);
     s->put_bytes += block_bytes(header);
-    bool cold = e->options.bounded &&
+    bool cold = engine_evicts(e) &&
                 slab_block_size(&e->slab, p->ref) < e->record_offset + (uint64_t)r->size;
     store_u64(block, cold ? header | BLOCK_COLD : header);
     if (!cold) memcpy(block + e->record_offset, rest + 8, r->size);

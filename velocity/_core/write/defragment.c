@@ -80,7 +80,7 @@ static void release_moved(vel_engine *e, bool raced) {
 }
 
 bool defragment_is_due(const vel_engine *e) {
-    uint64_t budget = e->options.bounded ? e->cache.budget : e->slab.budget;
+    uint64_t budget = e->options.bounded ? cache_budget(&e->cache) : e->slab.budget;
     uint64_t needed = atomic_get_relaxed(&e->slab.used) + atomic_get_relaxed(&e->idle_memory);
     return atomic_get_relaxed(&e->slab.memory) >= needed + budget / IDLE_SHARE;
 }

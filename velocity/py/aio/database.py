@@ -339,6 +339,8 @@ def _database_runner(db: VelocityDB, runner: Runner, loops: LoopPools) -> Runner
         runner = RemoteRunner(runner, loops, db._backend, db)
     if db._backend.default is None:  # else an attempt on the loop could consume an iterator
         runner.reads_may_wait = db.capabilities.reads_may_wait
+        if isinstance(db._backend, EmbeddedBackend):
+            runner.engine = db._backend.engine
         # An attempt that is declined would leave a second span.
         runner.writes_may_wait = db.capabilities.writes_may_wait or db._tracer is not None
     return runner

@@ -194,7 +194,8 @@ def _inline_first(method: Callable[Concatenate[S, P], T], may_wait: str | None) 
         runner = self._runner
         handle = runner.inline
         if handle is None and may_wait and not getattr(runner, may_wait):
-            handle = self._sync
+            if runner.engine is None or not runner.engine.reads_may_wait:
+                handle = self._sync
         if (
             handle is not None
             and not runner.barriers

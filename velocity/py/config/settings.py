@@ -463,11 +463,14 @@ class Config:
         cache_size = min(int(self.cache_size * MEGABYTE), CACHE_SIZE_MAX)
         if not self.storage_mode.bounded and self.cache_size == CACHE_SIZE:
             cache_size = cgroup.memory_limit() // 8  # 0 is unlimited
+        has_no_limit = self.storage_mode.durable and not bounded and self.max_memory is None
+        container_limit = cgroup.memory_limit() if has_no_limit else 0
         return {
             "data_dir": self.data_dir,
             "create": self.create,
             "read_only": self.read_only,
-            "bounded": bounded or self.evict,
+            "bounded": bounded or self.evict or bool(container_limit),
+            "container_limit": container_limit,
             "cache_size": cache_size if bounded else 0,
             "max_memory": self.max_memory or 0,
             "sync_writes": self.sync_writes,

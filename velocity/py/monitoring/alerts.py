@@ -71,6 +71,18 @@ def memory_limit_alert() -> str | None:
     return None
 
 
+def outgrown_alert(engines: Iterable[Engine]) -> str | None:
+    """Return an alert if a memory-first engine has outgrown its container."""
+    limit = max(engine.outgrown_limit for engine in engines)
+    if not limit:
+        return None
+    return (
+        f"warning: the database does not fit in the container's memory limit of {shown(limit)}. "
+        "It keeps part of its data in memory, and reads the rest from disk. Raise the limit and "
+        "restart, or use storage_mode 'hybrid'"
+    )
+
+
 def memory_alert(replicated: Iterable[Engine], limit: int) -> str | None:
     """Return an alert if the writes of other nodes have taken an engine beyond max_memory."""
     try:

@@ -21,6 +21,7 @@ from velocity.py.monitoring.alerts import (
     lag_alert,
     log_changes,
     memory_limit_alert,
+    outgrown_alert,
     snapshots_check,
 )
 from velocity.py.monitoring.call_stats import SLOW_KEPT, calls_of
@@ -100,7 +101,7 @@ class Monitoring:
     def _alerts(self, checks: Mapping[str, str]) -> dict[str, str | None]:
         now = datetime.now(timezone.utc)
         alerts = {"clock": clock_alert(checks["clock"], now) or self._clock.alert()}
-        alerts["memory"] = memory_limit_alert()
+        alerts["memory"] = memory_limit_alert() or outgrown_alert(self.engines())
         alerts["snapshots"] = snapshots_check(self.engines())
         directory = getattr(self._engine.root, "data_dir", None) or self._config.data_dir
         if directory is not None:

@@ -16,7 +16,8 @@ class StorageMode(str, Enum):
 
     Attributes:
         MEMORY_ONLY: All documents are in memory, and nothing is written to disk.
-        MEMORY_FIRST: All documents are in memory and in a write-ahead log on disk.
+        MEMORY_FIRST: All documents are in memory and in a write-ahead log on disk. Those that do
+            not fit in a container's memory limit are read from the disk.
         HYBRID: Behaves like `PERSISTENT`.
         PERSISTENT: Documents are on disk, with a cache of `cache_size` in memory.
     """

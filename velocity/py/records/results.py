@@ -159,7 +159,7 @@ class Stats:
         disk_usage: The disk space in use, in bytes.
         uptime: Seconds since the database was opened.
         cache_hits: The number of reads that found the document in memory, in the `hybrid` and
-            `persistent` modes and with `evict=True`.
+            `persistent` modes, with `evict=True`, and once `memory-first` has outgrown a container.
         cache_misses: The number of reads that went to disk or, with `evict=True`, found nothing.
         cache_hit_ratio: Hits as a fraction of hits and misses, or 0 if there were none.
         garbage_ratio: The fraction of the write-ahead log that is garbage.

@@ -60,6 +60,7 @@ class Runner:
         self.calls_left = CHECK_CALLS
         self.reads_may_wait = True
         self.writes_may_wait = True
+        self.engine: Any = None  # whose reads begin to wait if it outgrows its memory
         self._ended = False  # only the event loop's thread changes it
         _runners.add(self)
 

@@ -8,6 +8,10 @@ def set_memory_limit(uint64_t limit):
     budget_set_limit(limit)
 
 
+cdef extern from "db/engine.h" nogil:
+    bint engine_evicts_to_log(const vel_engine *e)
+
+
 cdef extern from "platform/files.h" nogil:
     enum: PLATFORM_PATH_MAX
     int platform_directory_path(int fd, char *out)
@@ -26,6 +30,8 @@ cdef class Engine:
             engine closes with the last one.
         read_only: Reject writes through this handle.
         bounded: Keep documents on disk and cache `cache_size` bytes (hybrid, persistent).
+        container_limit: With `bounded`, keep everything in memory while it fits in a container of
+            this many bytes, instead of using `cache_size`.
         max_memory: The memory limit in bytes, or 0 for none.
         sync_writes: Sync each write before it returns.
         deterministic, monotonic_stamps: See replication/apply.pxi.
@@ -51,7 +57,7 @@ cdef class Engine:
                   bint bounded=False, cache_size=0, max_memory=0, bint sync_writes=False,
                   double flush_interval=0.05, bint deterministic=False,
                   bint monotonic_stamps=False, bint replica=False, bint soft_limit=False,
-                  history_size=0, double history_age=0):
+                  history_size=0, double history_age=0, container_limit=0):
         cdef vel_options options
         cdef vel_error error
         cdef vel_status status
@@ -73,6 +79,7 @@ cdef class Engine:
         options.replica, options.soft_limit = replica, soft_limit
         options.cache_size = cache_size
         options.max_memory = max_memory
+        options.container_limit = container_limit
         options.flush_interval = <int64_t>(flush_interval * 1e9)
         options.history_size = history_size
         options.history_age = <int64_t>(history_age * 1e9)
@@ -177,7 +184,11 @@ cdef class Engine:
 
     @property
     def reads_may_wait(self):
-        return self.e.options.bounded and self.e.options.data_dir != NULL
+        return engine_evicts_to_log(self.e)
+
+    @property
+    def outgrown_limit(self):
+        return self.e.options.container_limit if engine_evicts_to_log(self.e) else 0
 
     @property
     def writes_may_wait(self):

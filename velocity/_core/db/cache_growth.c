@@ -1,0 +1,42 @@
+/* cache_growth.c: see cache_growth.h. */
+#include "db/cache_growth.h"
+
+/* The container keeps this part of its limit and these bytes free, for buffers, compaction and the
+ * results of calls. */
+#define FREE_SHARE 8u
+#define FREE_BYTES ((uint64_t)64 << 20)
+#define STEP_SHARE 64u                     /* of the limit */
+#define RETRY_NS ((int64_t)1000000000)     /* between measurements, once a step was refused */
+
+/* The budget of an engine to which `available` bytes of a container are open. */
+static uint64_t budget_within(uint64_t available, uint64_t limit) {
+    uint64_t kept_free = limit / FREE_SHARE + FREE_BYTES;
+    return available > kept_free ? cache_budget_for(available - kept_free) : 0;
+}
+
+uint64_t cache_growth_most(uint64_t limit) {
+    uint64_t most = budget_within(limit, limit), first = cache_growth_first(limit);
+    return most > first ? most : first;
+}
+
+bool cache_grow(vel_engine *e, uint64_t needed) {
+    engine_requires_lock(e);
+    vel_cache *c = &e->cache;
+    uint64_t limit = e->options.container_limit;
+    if (needed <= c->budget) return true;
+    if (!limit || (e->evicts && clock_monotonic_ns() < c->grows_at)) return false;
+    uint64_t budget = needed + limit / STEP_SHARE, most = budget_within(limit, limit);
+    if (budget > most) {
+        budget = most;
+        c->grows_at = clock_monotonic_ns() + RETRY_NS;
+    }
+    if (budget > c->budget) atomic_set_relaxed(&c->budget, budget);
+    return needed <= c->budget;
+}
+
+void cache_outgrow(vel_engine *e) {
+    engine_requires_lock(e);
+    if (e->evicts) return;
+    atomic_set_seq(&e->has_cold, 1);
+    atomic_set_seq(&e->evicts, true);
+}

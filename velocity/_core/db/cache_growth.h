@@ -1,0 +1,32 @@
+/* cache_growth.h: sizes the cache of the memory-first mode in a container.
+ *
+ * Such an engine keeps its records in the cache's queues, but evicts nothing at first. It raises the
+ * cache's budget in steps instead, for as long as the container has the memory. Until then it runs
+ * as it does without a container: warm-up loads everything, scans read in memory order, and reads
+ * leave no trace in the cache. When a step is refused it has *outgrown* its memory, and runs as in
+ * the persistent mode until it is closed. The budget can still rise, and never falls.
+ *
+ * The container's memory is measured at each step, so the application, other databases and other
+ * processes all count.
+ *
+ * Threads: commit_lock.
+ *
+ * Ordering: `has_cold` and `evicts` are set before the first eviction releases a slot. A reader that
+ * assumes that nothing is evicted therefore loads `evicts` after it has acquired the slots.
+ */
+#ifndef VEL_CACHE_GROWTH_H
+#define VEL_CACHE_GROWTH_H
+
+#include "db/engine.h"
+
+/* The budget at open, and the most that it can become, in a container of `limit` bytes. */
+VEL_INLINE uint64_t cache_growth_first(uint64_t limit) { return limit / 8; }
+uint64_t cache_growth_most(uint64_t limit);
+
+/* Raise the budget to at least `needed` bytes, or as far as possible. Returns whether it is that
+ * large. Other engines keep their budget. */
+bool cache_grow(vel_engine *e, uint64_t needed);
+/* Begin to evict. Call it before anything is evicted. */
+void cache_outgrow(vel_engine *e);
+
+#endif
