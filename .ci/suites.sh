@@ -7,8 +7,8 @@
 keep_going=true
 export PYTEST_ADDOPTS=--durations=20
 stages=(
-    debug releases cluster procedures upgrade crash conformance conditions growth replicated
-    mongodb mongodb_shared asan tsan oldest freethreaded
+    debug releases cluster procedures upgrade crash conformance conditions growth container
+    replicated mongodb mongodb_shared asan tsan oldest freethreaded
 )
 
 programs=(tools/with-chromium.sh tools/with-postgres.sh)
@@ -28,7 +28,7 @@ stage_debug() {
     run make .venv/.dev
     run tools/install-debian.sh fish libssl-dev zsh
     run "${programs[@]}" tools/test-build.sh debug -q --modes=rest "$(sample 4)" \
-        --ignore=tests/{cluster,conditions,crash,growth,procedures,releases} "$no_differential" \
+        --ignore=tests/{cluster,conditions,container,crash,growth,procedures,releases} "$no_differential" \
         --ignore=tests/unit/test_{build,stages}.py
 }
 
@@ -73,6 +73,13 @@ stage_conditions() {
 stage_growth() {
     prepare
     suite tests/growth
+}
+
+# One process, because each would create the database of 1 GB.
+stage_container() {
+    prepare
+    suite -n 0 tests/container/test_refusals.py
+    suite -n 0 tests/container/test_every_method.py "$(sample 6)"
 }
 
 stage_replicated() {

@@ -10,19 +10,11 @@ from support.backends import MONGODB
 from support.growth.cases import CASES, protocol
 from support.growth.controls import CONTROLS
 from support.growth.counts import CONSTANT, LINEAR, SIZES, excessive
-from support.growth.expectations import expected_on, is_cluster
+from support.growth.expectations import expected_on, is_cluster, packages_of
 from support.growth.meter import SEES_PYTHON_MEMORY
 
 ATTEMPTS = 5
 STATES = "cached", "cold"
-PACKAGES = {
-    "column": ["numpy"],
-    "metrics": ["prometheus_client"],
-    "put_arrow": ["pyarrow"],
-    "search": ["tantivy"],
-    "to_arrow": ["numpy", "pyarrow"],
-    "to_pandas": ["pandas", "pyarrow"],
-}
 
 
 def applies(name, backend, state):
@@ -89,7 +81,7 @@ def check_case(worker, name):
 def check(worker, state, name):
     if not applies(name, worker.backend, state):
         pytest.skip(f"{worker.backend.name} lacks this method or count")
-    for package in PACKAGES.get(name.partition(" ")[0], ()):
+    for package in packages_of(name):
         if find_spec(package) is None:
             pytest.skip(f"{package} is not installed")
     if name in CONTROLS:

@@ -27,7 +27,7 @@ EXPECTED = (
     r"^without its hooks, ",
     # It requires privileges, which no stage can install.
     r"^needs root,? to switch users",
-    r"^cannot (create namespaces|mount .*) on this machine",
+    r"^cannot (create (namespaces|a memory cgroup)|mount .*) on this machine",
 )
 
 

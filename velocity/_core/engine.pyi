@@ -979,6 +979,7 @@ class DocumentTable(dict[str, Document | None]):
 class TransactionBase:
     """The frequent methods of a Transaction on an embedded database."""
 
+    def _check_growth(self) -> None: ...
     def commit(self) -> None: ...
     def done(self, job: Any, result: Any = None) -> None: ...
     def get(self, collection: str, id: str, default: Any = None) -> Any: ...
@@ -1069,8 +1070,11 @@ def file_watch(
     It runs on the calling thread, which may hold engine locks. None removes it.
     """
 
-def set_memory_limit(limit: int) -> None:
-    """Scale the core's buffers to the memory limit of the process, in bytes. 0 means none."""
+def set_memory_limit(limit: int, groups: Iterable[bytes]) -> None:
+    """Scale the core's buffers to the memory limit of the process, in bytes. 0 means none.
+
+    `groups` are the directories of the cgroups whose memory bounds every call.
+    """
 
 def segment_size_set(size_min: int) -> None:
     """For tests: set the minimum segment size of every log in the process. 0 restores it."""

@@ -221,7 +221,7 @@ class BackupError(VelocityError, ValueError):
 
 
 class MemoryLimitError(VelocityError, MemoryError):
-    """An operation would exceed `max_memory`, or a server's `query_memory`.
+    """An operation would exceed `max_memory`, a server's `query_memory` or a container's limit.
 
     Nothing was changed. Also a `MemoryError`.
     """

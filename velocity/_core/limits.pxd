@@ -7,7 +7,7 @@ cdef extern from "base/limits.h" nogil:
     ctypedef unsigned long pthread_key_t
     enum:
         VEL_E_STOPPED
-        LIMIT_NONE, LIMIT_TIME, LIMIT_CANCELLED, LIMIT_MEMORY
+        LIMIT_NONE, LIMIT_TIME, LIMIT_CANCELLED, LIMIT_MEMORY, LIMIT_CONTAINER
     const int64_t LIMITS_NO_DEADLINE
     const uint64_t LIMITS_NO_BUDGET
     ctypedef struct vel_limits:
@@ -17,13 +17,24 @@ cdef extern from "base/limits.h" nogil:
         void **running
         const void *owner
         int exceeded
+        bint must_complete
         uint32_t cancelled
+    ctypedef struct vel_pressure:
+        pass
+    ctypedef struct vel_growth:
+        uint64_t most_left, entries
+    void pressure_use_state(vel_pressure *shared)
+    bint pressure_is_on()
     void limits_use_key(pthread_key_t key)
     vel_limits *limits_current()
     int limits_check()
     int limits_hold(uint64_t bytes)
+    int limits_fit(uint64_t held, uint64_t more)
+    int limits_fit_growth(vel_growth *growth)
 
 cdef pthread_key_t shared_key() noexcept
+cdef vel_pressure *shared_pressure() noexcept
+cpdef bint is_bounded() noexcept
 # Raise the exception for VEL_E_STOPPED.
 cdef int raise_stopped() except -1
 
@@ -31,6 +42,7 @@ cdef int raise_stopped() except -1
 cdef inline void limits_attach() noexcept:
     """Call this while a module is imported, if it checks limits in C or Cython."""
     limits_use_key(shared_key())
+    pressure_use_state(shared_pressure())
 
 
 cdef inline int check_limits() except -1:
@@ -41,3 +53,17 @@ cdef inline int check_limits() except -1:
 
 cdef inline int check_held(uint64_t bytes) except -1:
     return raise_stopped() if limits_hold(bytes) else 0
+
+
+cdef inline int check_fit(uint64_t held, uint64_t more) except -1:
+    return raise_stopped() if limits_fit(held, more) else 0
+
+
+cdef inline int check_growth(vel_growth *growth) except -1:
+    return raise_stopped() if limits_fit_growth(growth) else 0
+
+
+cdef inline int check_entry(vel_growth *growth) except -1:
+    """Like check_growth, in a step that may add an entry to a dict or a set."""
+    growth.entries += 1
+    return check_growth(growth)

@@ -1,7 +1,7 @@
 """The limits of the running call: a timeout, cancellation and a memory budget.
 
-They apply to the thread, task or greenlet that entered them. Without limits, the functions here do
-nothing.
+They apply to the thread, task or greenlet that entered them. In a container, every call is also
+bounded by the memory that is left (base/pressure.h). With neither, the functions here do nothing.
 """
 
 from collections.abc import Callable, Iterable
@@ -54,11 +54,21 @@ class Meter:
 
     @property
     def active(self) -> bool:
-        """Whether there is a budget. Otherwise `add` does nothing."""
+        """Whether there is a budget. Otherwise `add` is only a check of `Growth`."""
     def add(self, value: object) -> None: ...
+
+@final
+class Growth:
+    """Watches the container's memory during a loop that does not know how much is kept."""
+
+    def check(self) -> None:
+        """Raise MemoryLimitError if the loop has taken most of what was left."""
 
 def is_limited() -> bool:
     """Return whether the running call has limits."""
+
+def is_bounded() -> bool:
+    """Return whether the running call has limits, or the process is in a container."""
 
 def is_cancelled() -> bool:
     """Return whether the running call was cancelled."""
@@ -80,11 +90,20 @@ def check() -> None:
 def hold(size: int) -> None:
     """Raise MemoryLimitError if one structure may not have this many bytes."""
 
-def unlimited() -> Limits:
-    """Return a context manager that suspends the limits, for steps that must complete."""
+def expect(size: int) -> None:
+    """Raise MemoryLimitError if the container has no room for an allocation of this many bytes."""
+
+def cgroup_used(group: bytes) -> int | None:
+    """Return the bytes of a cgroup that the kernel cannot discard, or None if that is unknown."""
+
+def unlimited(*, must_complete: bool = False) -> Limits:
+    """Return a context manager that suspends the limits, for steps that a timeout must not stop.
+
+    With `must_complete`, the container's memory does not stop them either.
+    """
 
 def checked(items: Iterable[_T]) -> Iterable[_T]:
-    """Call `check` before each item. Without limits, return `items` itself."""
+    """Check the limits and a `Growth` at each item. Without limits, return `items` itself."""
 
 def held(items: Iterable[_T]) -> Iterable[_T]:
     """Like `checked`, for items that the caller keeps: they also count against the budget."""

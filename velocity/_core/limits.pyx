@@ -16,8 +16,13 @@ cdef extern from "base/limits.h" nogil:
     void limits_begin(vel_limits *l)
     int limits_enter(vel_limits *l)
     void limits_leave(vel_limits *l)
+    bint limits_must_complete()
     void limits_cancel(vel_limits *l)
     int64_t clock_monotonic_ns()
+    vel_pressure *pressure_state
+
+cdef extern from "platform/cgroup.h" nogil:
+    bint platform_cgroup_used(const char *group, uint64_t *bytes)
 
 cdef extern from "Python.h":
     """
@@ -46,6 +51,10 @@ cdef pthread_key_t shared_key() noexcept:
     return key
 
 
+cdef vel_pressure *shared_pressure() noexcept:
+    return pressure_state
+
+
 cdef Limits current():
     """Return the innermost Limits. Limits that C code has entered never enclose Python code."""
     cdef Scope *scope = <Scope *>limits_current()
@@ -68,7 +77,7 @@ cdef class Limits:
     cdef object context      # keeps the address in `owner` from being reused
     cdef double seconds
     cdef str remedy
-    cdef bint nested, entered
+    cdef bint nested, must_complete, entered
     cdef unsigned long thread  # that has entered them
     cdef list callbacks
 
@@ -91,6 +100,7 @@ cdef class Limits:
         own.outer = NULL if self.outer is None else &self.outer.scope.limits
         if own.outer != NULL:
             own.memory = min(own.memory, own.outer.memory)
+        own.must_complete = self.must_complete or limits_must_complete()
         own.running = running_context()
         if own.running[0] == NULL:
             PyContext_CopyCurrent()  # creates the context
@@ -173,6 +183,12 @@ def timeout_error():
 
 cdef int raise_stopped() except -1:
     cdef vel_limits *limits = limits_current()
+    if pressure_is_on() if limits == NULL else limits.exceeded == LIMIT_CONTAINER:
+        raise MemoryLimitError(
+            "the call needs more memory than is left in the container (cgroup)",
+            code="container_memory_limit", effect=NOTHING_CHANGED,
+            remedy="Read with a filter, a limit or a cursor, and keep fewer results. Write in "
+                   "smaller batches or with batch_size. Otherwise raise the container's limit")
     if limits != NULL and limits.exceeded == LIMIT_MEMORY:
         raise MemoryLimitError(
             f"a sort, group or result of the query exceeds the server's query_memory "
@@ -186,6 +202,10 @@ cdef int raise_stopped() except -1:
 
 def is_limited():
     return limits_current() != NULL
+
+
+cpdef bint is_bounded() noexcept:
+    return limits_current() != NULL or pressure_is_on()
 
 
 def is_cancelled():
@@ -213,16 +233,38 @@ def check():
 
 
 def hold(size):
-    check_held(min(size, LIMITS_NO_BUDGET))
+    cdef uint64_t held = min(size, LIMITS_NO_BUDGET // 2)
+    check_held(held)
+    check_fit(held, held // 8)  # a dict or a list copies its table when it grows
 
 
-def unlimited():
-    return Limits(nested=False)
+def expect(size):
+    check_fit(0, min(size, LIMITS_NO_BUDGET // 2))
+
+
+def unlimited(*, bint must_complete=False):
+    cdef Limits limits = Limits(nested=False)
+    limits.must_complete = must_complete
+    return limits
+
+
+def cgroup_used(bytes group not None):
+    cdef uint64_t used
+    return used if platform_cgroup_used(group, &used) else None
+
+
+@cython.final
+cdef class Growth:
+    cdef vel_growth growth
+
+    def check(self):
+        check_entry(&self.growth)
 
 
 @cython.final
 cdef class Meter:
     cdef uint64_t size, next_check
+    cdef vel_growth growth
     cdef readonly bint active
 
     def __cinit__(self):
@@ -230,6 +272,7 @@ cdef class Meter:
         self.active = limits != NULL and limits.memory != LIMITS_NO_BUDGET
 
     cpdef add(self, value):
+        check_entry(&self.growth)
         if self.active:
             self.size += 8
             self.next_check = self.size + CHECKED_BYTES
@@ -269,6 +312,7 @@ cdef class Meter:
 cdef class _Checked:
     cdef object items
     cdef Meter meter
+    cdef vel_growth growth
 
     def __iter__(self):
         return self
@@ -278,11 +322,13 @@ cdef class _Checked:
         item = next(self.items)
         if self.meter is not None:
             self.meter.add(item)
+        else:
+            check_entry(&self.growth)
         return item
 
 
 cdef object checking(object items, bint metered):
-    if limits_current() == NULL:
+    if not is_bounded():
         return items
     cdef _Checked found = _Checked.__new__(_Checked)
     found.items, found.meter = iter(items), Meter() if metered else None

@@ -24,6 +24,20 @@ SEALING = "drop_index", "rename_collection"
 # MongoDB limits a transaction, so `clear` takes a step for each 20,000 documents.
 TWO_STEPS = {"wire_bytes": 24 << 10, "round_trips": 24, "python_calls": LARGE // 2}
 
+PACKAGES = {
+    "column": ["numpy"],
+    "metrics": ["prometheus_client"],
+    "put_arrow": ["pyarrow"],
+    "search": ["tantivy"],
+    "to_arrow": ["numpy", "pyarrow"],
+    "to_pandas": ["pandas", "pyarrow"],
+}
+
+
+def packages_of(name: str) -> list[str]:
+    """Return the optional packages that a case imports."""
+    return PACKAGES.get(name.partition(" ")[0], [])
+
 
 def is_cluster(backend: Backend) -> bool:
     return backend.has_engine and "single_node" in backend.lacks

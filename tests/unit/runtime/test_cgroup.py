@@ -2,9 +2,14 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
+
 import pytest
 
 import velocity
+from support.waiting import DEADLINE
+from velocity._core.engine import set_memory_limit
+from velocity._core.limits import unlimited
 from velocity.py.platform import cgroup
 from velocity.py.server.limits import query_memory
 
@@ -31,6 +36,7 @@ def enter(tmp_path, monkeypatch):
 
     monkeypatch.setattr(cgroup, "PROCESS", str(tmp_path))
     yield enter
+    set_memory_limit(0, [])
     cgroup.memory_limit.cache_clear()
 
 
@@ -175,6 +181,45 @@ def test_health_warns_of_unreclaimable_memory_in_an_ancestor(enter, counters, wa
         assert db.health().ok and db.health().checks["memory"].startswith("warning") == warns
         enter({"memory.max": 2000}, "0::/a")
         assert db.health().checks["memory"] == "ok"
+
+
+def usage_v2(current):
+    return {"memory.current": current, "memory.stat": statistics(inactive_file=10)}
+
+
+def usage_v1(rss):
+    counters = statistics(
+        total_rss=rss, hierarchical_memory_limit=256, hierarchical_memsw_limit=256
+    )
+    return {"memory.stat": counters}, "4:memory:/", V1
+
+
+FULL = {"memory.max": 256, "memory.swap.max": "0\n"}
+USAGE = {
+    "v2 full": (False, usage_v2(260) | FULL),
+    "v2 with space": (True, usage_v2(200) | FULL),
+    "v2 full ancestor": (False, usage_v2(260) | FULL | {"a/memory.max": 500}, "0::/a"),
+    "v2 page cache": (True, usage_v2(256) | FULL | {"memory.stat": statistics(inactive_file=99)}),
+    "v2 high": (True, usage_v2(260) | {"memory.max": "max\n", "memory.high": 256}),
+    "v2 without usage": (True, FULL),
+    "v1 full": (False, *usage_v1(250)),
+    "v1 with space": (True, *usage_v1(190)),
+}
+
+
+@pytest.mark.parametrize("case", USAGE)
+def test_a_large_batch_requires_memory_that_is_left(enter, case):
+    fits, *tree = USAGE[case]
+    enter(*tree)
+    pairs = [(str(n), {"text": "x" * 10_000}) for n in range(800)]
+    with velocity.open() as db:
+        pages = db.create_collection("pages")
+        with nullcontext() if fits else pytest.raises(velocity.MemoryLimitError, match="container"):
+            pages.put_many(pairs)
+        assert len(pages) == len(pairs) * fits
+        assert pages.put_many(pairs[:10]) == 10
+        with unlimited(must_complete=True):
+            assert pages.put_many(pairs, timeout=DEADLINE) == len(pairs)
 
 
 def test_usage_in_v1(enter):

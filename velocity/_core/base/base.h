@@ -243,6 +243,9 @@ void buffers_enable_pool(void);
 /* Free the pooled arrays that have not been used since the last call. */
 void buffers_trim(void);
 
+/* realloc for an array of `used` bytes that grows. realloc may hold two copies for a moment. If the
+ * container has no memory for that, the array is moved piece by piece. */
+void *array_resize(void *array, size_t used, size_t size);
 /* Double a malloc'ed array until it can hold `needed` items of `size` bytes. *capacity is in items;
  * if it is 0, growth starts at `least`. Returns the array, or NULL if out of memory. */
 void *array_grow(void *array, size_t needed, size_t *capacity, size_t least, size_t size)

@@ -8,7 +8,10 @@
 
 #include <sys/mman.h>
 
+#include "base/pressure.h"
+
 #define PAGE_MAX ((uintptr_t)64 << 10)
+#define MOVE_STEP ((size_t)1 << 20)  /* bytes */
 #define POOL_COUNT 8
 #define POOL_BYTES_MAX ((size_t)32 << 20)  /* total size of the pool */
 
@@ -26,12 +29,34 @@ void buffers_enable_pool(void) {
 #endif
 }
 
+static void release_pages(uint8_t *data, size_t size) {
+    uintptr_t from = ((uintptr_t)data + PAGE_MAX - 1) & ~(PAGE_MAX - 1);
+    uintptr_t to = ((uintptr_t)data + size) & ~(PAGE_MAX - 1);
+    if (from < to) (void)madvise((void *)from, to - from, MADV_DONTNEED);
+}
+
 /* Release the pages explicitly: malloc may keep them in the arena of the allocating thread. */
 static void array_release(array x) {
-    uintptr_t from = ((uintptr_t)x.data + PAGE_MAX - 1) & ~(PAGE_MAX - 1);
-    uintptr_t to = ((uintptr_t)x.data + x.capacity) & ~(PAGE_MAX - 1);
-    if (from < to) (void)madvise((void *)from, to - from, MADV_DONTNEED);
+    release_pages(x.data, x.capacity);
     free(x.data);
+}
+
+/* Whether the container has the memory for a second copy of these bytes. */
+static bool may_copy(size_t used) {
+    return used < PRESSURE_MIN || !pressure_is_on() || pressure_admits(0, used);
+}
+
+void *array_resize(void *old, size_t used, size_t size) {
+    if (may_copy(used)) return realloc(old, size);
+    uint8_t *from = old, *to = malloc(size);
+    if (!to) return NULL;
+    for (size_t at = 0, step; at < used; at += step) {
+        step = used - at < MOVE_STEP ? used - at : MOVE_STEP;
+        memcpy(to + at, from + at, step);
+        release_pages(from + at, step);
+    }
+    free(old);
+    return to;
 }
 
 static array pool_remove(size_t at) {
@@ -88,7 +113,7 @@ vel_status buffer_grow(vel_buffer *b, size_t more) {
     if (more > SIZE_MAX / 2 - b->size) return VEL_E_NOMEM;
     size_t capacity = b->capacity ? b->capacity : 256;
     while (capacity < b->size + more) capacity *= 2;
-    array x = array_take(capacity);
+    array x = may_copy(b->size) ? array_take(capacity) : (array){0};
     if (x.data) {
         if (b->size) memcpy(x.data, b->data, b->size);
         size_t size = b->size;
@@ -96,7 +121,7 @@ vel_status buffer_grow(vel_buffer *b, size_t more) {
         *b = (vel_buffer){.data = x.data, .size = size, .capacity = x.capacity};
         return VEL_OK;
     }
-    uint8_t *data = realloc(b->borrowed ? NULL : b->data, capacity);
+    uint8_t *data = b->borrowed ? malloc(capacity) : array_resize(b->data, b->capacity, capacity);
     if (!data) return VEL_E_NOMEM;
     if (b->borrowed) memcpy(data, b->borrowed, b->size);
     b->borrowed = NULL;
@@ -117,7 +142,8 @@ vel_status buffer_copy(vel_buffer *b, const void *data, size_t size) {
 void *array_grow(void *array, size_t needed, size_t *capacity, size_t least, size_t size) {
     size_t new_capacity = *capacity ? *capacity : least;
     while (new_capacity < needed) new_capacity *= 2;
-    void *grown = new_capacity <= SIZE_MAX / 2 / size ? realloc(array, new_capacity * size) : NULL;
+    if (new_capacity > SIZE_MAX / 2 / size) return NULL;
+    void *grown = array_resize(array, *capacity * size, new_capacity * size);
     if (grown) *capacity = new_capacity;
     return grown;
 }

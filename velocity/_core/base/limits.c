@@ -68,7 +68,28 @@ vel_status limits_check(void) {
 
 vel_status limits_hold(uint64_t bytes) {
     vel_limits *l = limits_current();
-    if (vel_likely(!l || bytes <= l->memory)) return VEL_OK;
+    if (vel_likely(!l || bytes <= l->memory)) return limits_fit(bytes, 0);
     l->exceeded = LIMIT_MEMORY;
     return VEL_E_STOPPED;
+}
+
+bool limits_must_complete(void) {
+    const vel_limits *l = limits_current();
+    return l && l->must_complete;
+}
+
+static bool container_applies(void) { return pressure_is_on() && !limits_must_complete(); }
+
+static vel_status container_exceeded(void) {
+    vel_limits *l = limits_current();
+    if (l) l->exceeded = LIMIT_CONTAINER;
+    return VEL_E_STOPPED;
+}
+
+vel_status limits_fit_large(uint64_t held, uint64_t more) {
+    return container_applies() && !pressure_admits(held, more) ? container_exceeded() : VEL_OK;
+}
+
+vel_status limits_fit_growth(vel_growth *growth) {
+    return container_applies() && !pressure_admits_growth(growth) ? container_exceeded() : VEL_OK;
 }

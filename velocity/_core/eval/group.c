@@ -60,8 +60,9 @@ static vel_status start_group(vel_group *g, uint32_t group, const vel_vector *ke
     if (group == g->capacity) {
         uint32_t capacity = g->capacity;
         if (array_reserve(g->ids, group, capacity, 1, 16)) return VEL_E_NOMEM;
-        size_t count = (size_t)capacity * g->field_count + 1;
-        group_state *states = realloc(g->states, count * sizeof *states);
+        size_t count = (size_t)capacity * g->field_count + 1, used = (size_t)group * g->field_count;
+        group_state *states =
+            array_resize(g->states, used * sizeof *states, count * sizeof *states);
         if (!states) return VEL_E_NOMEM;
         g->states = states;
         g->capacity = capacity;

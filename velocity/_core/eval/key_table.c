@@ -1,6 +1,8 @@
 /* key_table.c: see key_table.h. */
 #include "eval/key_table.h"
 
+#include "base/limits.h"
+
 #include "base/xxh3.h"
 
 #define SLOTS_MIN 256u
@@ -60,7 +62,9 @@ bool key_table_find(const key_table *t, const uint8_t *key, size_t size, uint32_
 static vel_status grow(key_table *t) {
     if (t->mask >= UINT32_MAX / 2) return VEL_E_TOO_LARGE;
     uint32_t count = t->slots ? 2 * (t->mask + 1) : SLOTS_MIN;
-    key_entry *entries = realloc(t->entries, count / SPARSITY * sizeof *entries);
+    if (limits_fit(0, count * sizeof *t->slots)) return VEL_E_STOPPED;
+    key_entry *entries =
+        array_resize(t->entries, t->count * sizeof *entries, count / SPARSITY * sizeof *entries);
     if (!entries) return VEL_E_NOMEM;
     t->entries = entries;
     uint32_t *slots = calloc(count, sizeof *slots);

@@ -24,7 +24,7 @@ void key_table_free(key_table *t);
 uint64_t key_table_memory(const key_table *t);
 bool key_table_find(const key_table *t, const uint8_t *key, size_t size, uint32_t *number);
 /* Find a key or add it. A new key gets the previous count as its number.
- * Returns VEL_OK, VEL_E_NOMEM or VEL_E_TOO_LARGE. */
+ * Returns VEL_OK, VEL_E_NOMEM, VEL_E_STOPPED or VEL_E_TOO_LARGE. */
 vel_status key_table_add(key_table *t, const uint8_t *key, size_t size, uint32_t *number);
 
 #endif

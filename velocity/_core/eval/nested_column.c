@@ -1,6 +1,7 @@
 /* nested_column.c: see nested_column.h. */
 #include "eval/nested_column.h"
 
+#include "base/limits.h"
 #define DECLINED VEL_NOT_FOUND
 #define EXACT_INT_MAX ((int64_t)1 << 53)
 #define ARROW_DIGITS 38
@@ -218,6 +219,7 @@ static vel_status finish(nested_node *n, size_t count) {
 vel_status nested_build(const vel_column *c, const vel_names *names, nested_node *root) {
     vel_status status = VEL_OK;
     int64_t at = 0;
+    vel_growth growth = {0};
     for (size_t row = 0; !status && row < c->types.size; row++) {
         if (c->types.data[row] != COLUMN_OTHER) continue;
         const uint8_t *value = c->text.data + at;
@@ -225,6 +227,7 @@ vel_status nested_build(const vel_column *c, const vel_names *names, nested_node
         /* A duplicate field in a malformed body leaves text that belongs to no row. */
         if (value_skip(value, c->text.data + at) != c->text.data + at) return DECLINED;
         status = add_value(root, row, value, names, 0);
+        if (!status) status = limits_fit_growth(&growth);
     }
     return status ? status : finish(root, c->types.size);
 }

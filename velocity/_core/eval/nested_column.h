@@ -33,8 +33,8 @@ typedef struct nested_node {
 } nested_node;
 
 /* Build the tree of a column into a zeroed *root. Requires: the column has only COLUMN_OTHER and
- * COLUMN_NULL rows. Returns VEL_OK, VEL_E_NOMEM, or VEL_NOT_FOUND if the column is declined or
- * malformed. Call nested_close in any case. */
+ * COLUMN_NULL rows. Returns VEL_OK, VEL_E_NOMEM, VEL_E_STOPPED, or VEL_NOT_FOUND if the column is
+ * declined or malformed. Call nested_close in any case. */
 vel_status nested_build(const vel_column *c, const vel_names *names, nested_node *root);
 void nested_close(nested_node *root);
 

@@ -149,6 +149,9 @@ static bool is_past_cutoff(const vel_sort *s, size_t key, uint64_t order) {
 vel_status sort_end(vel_sort *s) {
     uint64_t count = sort_count(s), kept = count < s->wanted ? count : s->wanted;
     sort_entry *entries = (sort_entry *)(void *)s->entries.data;
+    /* The items, half of them again for merging, and copies of those that are kept. */
+    uint64_t copies = kept < count ? (s->records.size + s->keys.size) / count * kept : 0;
+    if (limits_fit(0, count * sizeof(sort_item) * 3 / 2 + copies)) return VEL_E_STOPPED;
     sort_item *all = malloc((count + 1) * sizeof *all);
     if (!all) return VEL_E_NOMEM;
     for (uint64_t i = 0; i < count; i++)

@@ -5,9 +5,19 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#ifdef __GLIBC__
+#include <malloc.h>
+#endif
+
 size_t platform_page_ceil(size_t bytes) {
     size_t page = (size_t)getpagesize();
     return (bytes + page - 1) & ~(page - 1);
+}
+
+void platform_trim_heap(void) {
+#ifdef __GLIBC__
+    malloc_trim(0);
+#endif
 }
 
 #ifdef __linux__

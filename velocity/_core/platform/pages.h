@@ -16,6 +16,8 @@ void platform_advise_huge(void *at, size_t size, bool huge);
 /* Return pages of a private anonymous mapping to the system. They stay mapped, and read as zeros.
  * Returns false if they were kept. */
 bool platform_discard(void *at, size_t size);
+/* Return the free pages of malloc's heap to the system, where malloc keeps them. */
+void platform_trim_heap(void);
 /* Grow an anonymous mapping, which may move. Returns NULL if it was left as it is. */
 void *platform_remap(void *at, size_t old_size, size_t size);
 /* Leave a mapping out of forked children. Returns 0, or -1 with errno. */

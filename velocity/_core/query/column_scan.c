@@ -52,6 +52,7 @@ static vel_status filter_records(vel_column_scan *s, const uint8_t **records, si
 static vel_status read_records(void *context, const uint8_t **records, size_t count) {
     vel_column_scan *s = context;
     vel_status status = s->filter ? filter_records(s, records, &count) : VEL_OK;
+    if (!status) status = limits_fit_growth(&s->growth);
     return status ? status : columns_add(&s->columns, records, count);
 }
 
@@ -106,6 +107,7 @@ static vel_status take_columns(vel_column_scan *s, const column_request *r,
                    count * sizeof *from->values);
         }
         x->rows += found;
+        if (!status) status = limits_fit_growth(&s->growth);
     }
     return status;
 }
@@ -150,7 +152,7 @@ static vel_status read_record(void *context, vel_engine *e, const uint8_t *recor
 
 static vel_status scan_step(vel_engine *e, vel_collection *c, vel_column_scan *s,
                             vel_error *error) {
-    if (limits_check()) return VEL_E_STOPPED;
+    if (limits_check() || limits_fit_growth(&s->growth)) return VEL_E_STOPPED;
     s->columns.now = walk_time(e, &s->walk);
     vel_status status = s->walk.cursor ? VEL_NOT_FOUND : read_cached(c, s);
     if (status != VEL_NOT_FOUND) return status;

@@ -10,6 +10,7 @@
 #ifndef VEL_COLUMN_SCAN_H
 #define VEL_COLUMN_SCAN_H
 
+#include "base/pressure.h"
 #include "db/engine.h"
 #include "eval/column.h"
 #include "eval/filter.h"
@@ -21,6 +22,7 @@ typedef struct {
     vel_walk walk;
     memory_marks marks;
     vel_buffer unsure;         /* undecided records, 8-aligned, for Python to evaluate */
+    vel_growth growth;
 } vel_column_scan;
 
 /* Read the next slice of documents: begin with all fields zero but `columns` and `filter`, and

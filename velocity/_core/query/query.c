@@ -88,6 +88,7 @@ static bool set_add(hash_set *s, uint64_t hash) {
 /* Reserve capacity for one slice. */
 static vel_status set_reserve(hash_set *s) {
     if (s->count + QUERY_SLICE <= s->mask / 2) return VEL_OK;
+    if (limits_fit(0, 4 * s->mask * sizeof *s->slots)) return VEL_E_STOPPED;
     hash_set larger = {calloc(4 * s->mask + 4, sizeof *s->slots), 4 * s->mask + 3, 0};
     if (!larger.slots) return VEL_E_NOMEM;
     for (uint64_t i = 0; i <= s->mask; i++)

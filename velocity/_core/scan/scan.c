@@ -1,6 +1,7 @@
 /* scan.c: see scan.h. */
 #include "scan/scan.h"
 
+#include "base/limits.h"
 #include "db/scan_marks.h"
 #include "scan/step.h"
 
@@ -74,7 +75,7 @@ static vel_status collect_id(void *context, vel_engine *e, const uint8_t *record
     memcpy(list->arena->data + list->arena->size, id, size);
     list->ids[list->count++] = (vel_id){list->arena->size, size};
     list->arena->size += size;
-    return VEL_OK;
+    return limits_fit(list->arena->size + list->count * sizeof *list->ids, 0);
 }
 
 /* Sort by an 8-byte prefix stored with each id, and compare the full bytes only on ties. */
@@ -87,6 +88,7 @@ static int compare_keys(const void *a, const void *b) {
 }
 
 static vel_status sort_ids(id_list *list) {
+    if (limits_fit(0, 2 * list->count * sizeof(sort_key))) return VEL_E_STOPPED;  /* with qsort's */
     sort_key *keys = malloc((list->count + 1) * sizeof *keys);
     if (!keys) return VEL_E_NOMEM;
     for (size_t i = 0; i < list->count; i++) {

@@ -18,6 +18,7 @@ enum {
     APPLY_NO_QUEUE = 64,     /* return VEL_BUSY instead of waiting for a write lock */
     APPLY_DRAINS = 128,      /* likewise, all of it */
     APPLY_BUDGETED = 256,    /* report the batch's size to limits_hold (batch_plan.h) */
+    APPLY_FITTED = 1024,     /* stop unless the batch fits the container (batch_plan.h) */
     APPLY_ATTACHED = APPLY_NONBLOCK | APPLY_HAS_GIL
 };
 VEL_INLINE int apply_flags(call_mode mode) {

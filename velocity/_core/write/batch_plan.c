@@ -15,6 +15,7 @@
 #include "write/ids.h"
 
 #define PREFETCH_GROUP 4u  /* operations whose slots, then records, are prefetched together */
+#define PUBLISHED_BYTES 128u  /* of an operation in the write buffer, the tables and the trees */
 
 /* Whether an operation has brought the record of the cold block at which a probe has stopped. */
 static bool is_known(const vel_write *w, table_probe rest) {
@@ -457,9 +458,17 @@ static vel_status hold_plan(const write_plan *p, uint64_t *held) {
     return is_first ? VEL_OK : limits_hold(*held);
 }
 
+/* Add operation i to the bytes that committing its batch will allocate, and check that the
+ * container has them, in addition to what the plans have taken. */
+static vel_status fit_plan(const planner *b, size_t i, uint64_t *more) {
+    const write_plan *p = &b->plans[i];
+    if (p->writes) *more += PUBLISHED_BYTES + (p->deletes ? 0 : slab_class_size(p->record.size));
+    return limits_fit(b->e->scratch.size + i * sizeof *p, *more);
+}
+
 VEL_INLINE vel_status plan_all(planner *b, batch_index *index, size_t count, int flags) {
     vel_status status = VEL_OK;
-    uint64_t held = 0;
+    uint64_t held = 0, more = 0;
     for (size_t i = 0; !status && i < count; i++) {
         plan_begin(&b->plans[i]);
         if (count > 1 && b->writes[i].kind != WRITE_UNCHANGED) {
@@ -474,6 +483,7 @@ VEL_INLINE vel_status plan_all(planner *b, batch_index *index, size_t count, int
         size_t scratch_size = b->e->scratch.size;
         status = plan_one(b, i, flags);
         if (count > 1 && flags & APPLY_BUDGETED && !status) status = hold_plan(&b->plans[i], &held);
+        if (count > 1 && flags & APPLY_FITTED && !status) status = fit_plan(b, i, &more);
         /* A delete no longer needs the cold record that it has read. */
         if (count > 1 && b->plans[i].deletes) b->e->scratch.size = scratch_size;
         if (count > 1 && flags & APPLY_SEQUENTIAL) b->stamp = ++b->now;

@@ -32,7 +32,8 @@ VEL_INLINE uint64_t plan_memory(uint64_t old_size, uint64_t new_size) {
 
 /* Check the preconditions, and fill in `plans` and the open `index`, which one operation does
  * not need. No document is changed. With APPLY_BUDGETED, it returns VEL_E_STOPPED as soon as the
- * plan_memory of the writes exceeds the budget, unless there is only one. */
+ * plan_memory of the writes exceeds the budget, unless there is only one. With APPLY_FITTED, it
+ * does so if limits_fit refuses the memory that they need. */
 vel_status plan_batch(vel_engine *e, vel_write *writes, write_plan *plans, size_t count,
                       batch_index *index, int64_t now, int flags, vel_outcome *outcome,
                       vel_error *error);

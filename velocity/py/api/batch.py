@@ -397,7 +397,7 @@ def transact(
     """Run `then` when every comparison holds, else `otherwise`. Retries after a conflict."""
     if not isinstance(compare, Iterable):
         raise QueryError(f"compare must be an iterable, got {type(compare).__name__}")
-    conditions = [checked_condition(item, at, db) for at, item in enumerate(compare)]
+    conditions = [checked_condition(item, at, db) for at, item in enumerate(interruptible(compare))]
     branches = checked(otherwise, BRANCH_KINDS, db), checked(then, BRANCH_KINDS, db)
     operations = branches[0] + branches[1]
     items: list[BatchOperation | Compare] = [*conditions, *operations]

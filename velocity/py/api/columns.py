@@ -15,6 +15,7 @@ from typing import Any, Protocol
 from velocity._core.document import Document
 from velocity._core.engine import ColumnData, ColumnsBase, Engine, nested_column, put_rows
 from velocity._core.errors import QueryError, SchemaError
+from velocity._core.limits import expect
 from velocity._core.usage import warn_application
 from velocity.py.api.arrow_types import array_of
 from velocity.py.api.backend import load
@@ -247,7 +248,9 @@ def arrow_array(numpy: Any, pyarrow: Any, data: ColumnData) -> Any:
         tree = nested_column(data)
         if tree is not None:
             return nested_array(numpy, pyarrow, tree)
-        return array_of(pyarrow, data.name, data.objects())
+        objects = data.objects()
+        expect(memoryview(data.text).nbytes + 16 * data.count)  # pyarrow copies the values
+        return array_of(pyarrow, data.name, objects)
     valid = None
     if data.met & NULL:
         valid = bitmap(numpy, pyarrow, numpy.frombuffer(data.types, numpy.uint8) != NULL)

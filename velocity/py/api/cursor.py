@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 from velocity._core.engine import decoded_size, detect_fork
 from velocity._core.errors import QueryError
 from velocity._core.foreign import plain
-from velocity._core.limits import check, within
+from velocity._core.limits import Growth, check, within
 from velocity.py.language.arguments import checked_count, sort_of
 from velocity.py.runtime.deferred import Deferred
 from velocity.py.runtime.threads import released_on_fork
@@ -61,7 +61,7 @@ class Cursor(Iterator[T]):
         self._batches, self._timeout = batches, timeout
         self._ready: deque[Any] = deque()
         self._more, self._failed, self._abandoned = True, False, False
-        self._released = False
+        self._released, self._growth = False, Growth()  # the caller may keep the results
         self._lock = released_on_fork(threading.RLock())  # held during a fetch
         self._fill()
 
@@ -124,6 +124,7 @@ class Cursor(Iterator[T]):
                 raise QueryError("the cursor has failed before its last result. Open a new one")
             if self._ready or not self._more:
                 return bool(self._ready)
+            self._growth.check()
             self._failed = True  # set first, so that an interrupt cannot lose a batch unnoticed
             try:
                 results, more = within(self._timeout, self._batches.fetch)

@@ -33,7 +33,7 @@ def distinct(collection: Collection, field: Any, filter: Mapping[str, Any] | Non
             if (key := order_key(item)) not in found:
                 found[key] = item
                 meter.add((key, item))
-    return [copied(found[key]) for key in sorted(found)]
+    return [copied(found[key]) for key in checked(sorted(found))]
 
 
 @lru_cache(maxsize=256)

@@ -37,10 +37,13 @@ def validate_ops(engine: AppliesBatches, *ops: tuple[Any, ...]) -> None:
 
 
 def validate_documents(name: str, documents: Mapping[str, Any], native_types: bool) -> None:
-    """Like `validate_ops`, for documents by id in a collection that does not exist yet."""
+    """Raise the error that a batch of these documents, by id, would raise in a new collection.
+
+    They are stored in a temporary engine, so the batch also takes the memory of the real one.
+    """
     metadata = load("velocity.py.embedded.metadata:empty_definition")(native_types)
     with closing(Engine()) as scratch:
         scratch.create_collection(name, 0, metadata)
         collection = CollectionBase(scratch, name)
         puts = (("put", collection, id, fields, None, None) for id, fields in documents.items())
-        validate_ops(scratch, *puts)
+        scratch.apply(puts)

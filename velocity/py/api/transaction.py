@@ -39,7 +39,7 @@ from velocity._core.errors import (
     document_not_found,
 )
 from velocity._core.foreign import Fields, TimeToLive, plain
-from velocity._core.limits import within
+from velocity._core.limits import Growth, checked, within
 from velocity.py.api.backend import Op, OpKind
 from velocity.py.api.bulk import id_and_fields
 from velocity.py.api.collection import Collection
@@ -116,6 +116,7 @@ class Transaction:
         self._written: dict[str, dict[str, Document | None]] = {}
         self._searched: dict[str, Searches] = {}
         self._ops: list[Op] = []
+        self._growth = Growth()
 
     def __enter__(self) -> Transaction:
         self._check_active()
@@ -157,7 +158,7 @@ class Transaction:
         try:
             for searches in self._searched.values():
                 ops += searches.expiry_check()
-            for (name, id), document in self._read.items():
+            for (name, id), document in checked(self._read.items()):
                 stamp = 0 if document is None else document._stamp
                 ops.append(("check", self._db._handle(name), id, None, None, stamp))
             if self._completed or self._enqueued:
@@ -242,8 +243,8 @@ class Transaction:
         """
         if isinstance(ids, str) or not isinstance(ids, Iterable):
             raise SchemaError(f"get_many requires an iterable of ids, got {type(ids).__name__}")
-        self._prefetch(collection, ids := list(ids))
-        found = (self._document(collection, id) for id in ids)
+        self._prefetch(collection, ids := list(checked(ids)))
+        found = (self._document(collection, id) for id in checked(ids))
         return [None if each is None else _for_caller(each) for each in found]
 
     def contains(self, collection: str, id: str) -> bool:
@@ -690,6 +691,10 @@ class Transaction:
         if self._ended:
             raise VelocityError(f"the transaction {self._ended}. Start a new one")
 
+    def _check_growth(self) -> None:
+        """Call it before a read or a write is added. Raises MemoryLimitError."""
+        self._growth.check()
+
     def _observed(self, collection: str) -> Searches:
         """Return the record of a collection's searches. Call it before each."""
         self._check_active()
@@ -742,11 +747,12 @@ class Transaction:
         written = self._written.get(collection, ())
         if new := [id for id in ids if id not in written and (collection, id) not in self._read]:
             found = self._read_by_id(collection, lambda c: c._unpinned().get_many(new))
-            for id, document in zip(new, found):
+            for id, document in checked(zip(new, found)):
                 self._read[collection, id] = document
 
     def _first_read(self, collection: str, id: str) -> Document | None:
         if (collection, id) not in self._read:
+            self._check_growth()
             self._handle(collection)
             self._read[collection, id] = self._read_by_id(collection, lambda c: c.get(id))
         return self._read[collection, id]
@@ -754,6 +760,7 @@ class Transaction:
     def _record_read(self, collection: str, document: Document) -> None:
         """Add a document to the read set. Raises ConflictError if another version was read."""
         self._check_active()
+        self._check_growth()
         read = self._read.setdefault((collection, document.id), document)
         if read is None or read._stamp != document._stamp:
             raise ConflictError(
@@ -782,6 +789,7 @@ class Transaction:
         handle = self._handle(collection)
         if isinstance(ttl, timedelta):  # a server's core decodes only numbers
             ttl = ttl.total_seconds()
+        self._check_growth()
         own = handle._backend.validate((kind, handle, id, self._object(handle, fields), ttl, None))
         self._ops.append((kind, handle, id, own, ttl, None))
         self._written.setdefault(collection, {})[id] = Document(id, own)._as_version(version)

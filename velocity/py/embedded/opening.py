@@ -43,7 +43,7 @@ from velocity.py.embedded.copies import drop_copies
 from velocity.py.embedded.evolve import make_ready
 from velocity.py.embedded.indexes import build_all
 from velocity.py.monitoring.call_stats import SLOW_KEPT
-from velocity.py.platform.cgroup import memory_limit
+from velocity.py.platform.cgroup import limited_groups, memory_limit
 from velocity.py.runtime.shutdown import close_at_exit
 from velocity.py.runtime.threads import native_lock
 
@@ -293,7 +293,7 @@ def _open_engine(config: Config, entry: _Directory) -> OpenEngine:
     warn_of_unit("cache_size", config.cache_size, "MiB", config.cache_size * MEGABYTE)
     warn_of_unit("max_memory", config.max_memory or 0, "bytes", config.max_memory or 0)
     started = time.monotonic()
-    set_memory_limit(memory_limit())
+    set_memory_limit(memory_limit(), limited_groups())
     engine = OpenEngine(**config.engine_settings())
     engine.config, engine.entry, engine.owner_pid = config, entry, os.getpid()
     keeps_files = config.data_dir and not config.read_only

@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from functools import cache
 
 from velocity._core.interrupts import reraise_interrupt
+from velocity._core.limits import cgroup_used
 
 PROCESS = "/proc/self"
 UNLIMITED = 1 << 62  # v1 shows the absence of a limit as 2**63 less a page
@@ -31,14 +32,13 @@ def memory_limit() -> int:
 def memory_usage() -> Iterator[tuple[int, int]]:
     """Yield the unreclaimable bytes and the current limit of each group that has a limit."""
     for group, limit in _limits():
-        # The counters `file` and `cache` include tmpfs, which the kernel cannot discard.
-        if used := _number(_read(f"{group}/memory.current")):
-            reclaimable = _statistic(group, "active_file", "inactive_file", "slab_reclaimable")
-            if reclaimable is not None:
-                yield max(used - reclaimable, 0), limit
-        # The total of v1 includes kernel caches, and does not show which are reclaimable.
-        elif anonymous := _statistic(group, "total_rss", "total_shmem"):
-            yield anonymous, limit
+        if (used := cgroup_used(os.fsencode(group))) is not None:
+            yield used, limit
+
+
+def limited_groups() -> list[bytes]:
+    """Return the directories of the groups that have a limit."""
+    return [os.fsencode(group) for group, _ in _limits()] if memory_limit() else []
 
 
 def _limits() -> Iterator[tuple[str, int]]:
@@ -52,7 +52,7 @@ def _limits() -> Iterator[tuple[str, int]]:
         else:
             found = [_number(_read(f"{group}/memory.limit_in_bytes"))]
             if group == groups[0]:  # this includes ancestors that are not mounted
-                found.append(_statistic(group, "hierarchical_memory_limit") or 0)
+                found.append(_statistic(group, "hierarchical_memory_limit"))
         if (limit := min(filter(None, found), default=UNLIMITED)) < UNLIMITED:
             yield group, limit
 
@@ -97,11 +97,10 @@ def _parts(path: str) -> list[str]:
     return list(filter(None, path.split("/")))
 
 
-def _statistic(group: str, *names: str) -> int | None:
-    """Return the sum of these counters, or None if the group has none of them."""
+def _statistic(group: str, wanted: str) -> int:
+    """Return a counter, or 0 if the group lacks it."""
     lines = (line.partition(" ") for line in _read(f"{group}/memory.stat").split("\n"))
-    values = [_number(value) for name, _, value in lines if name in names]
-    return sum(values) if values else None
+    return next((_number(value) for name, _, value in lines if name == wanted), 0)
 
 
 def _number(text: str) -> int:

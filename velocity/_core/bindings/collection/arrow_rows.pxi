@@ -33,6 +33,7 @@ cdef extern from "eval/key_table.h" nogil:
 cdef enum:
     IDS_REMEMBERED = 1000000  # limits the memory for finding a repeated id
     ROWS_TOGETHER = 4096  # small enough for other writers to run between batches
+    ROWS_BYTES = 4194304  # a batch ends with the row that exceeds this
 
 
 @cython.final
@@ -78,11 +79,12 @@ cdef class _Rows:
     cdef int check_repeat(self, const vel_write *w, int64_t row) except -1:
         cdef uint64_t hash = xxh3_64(w.id, w.id_size, 0)
         cdef uint32_t count = self.seen.count, number = count
+        cdef vel_status status
         if count == IDS_REMEMBERED:
             if not key_table_find(&self.seen, <const uint8_t *>&hash, sizeof(hash), &number):
                 return 0
-        elif key_table_add(&self.seen, <const uint8_t *>&hash, sizeof(hash), &number):
-            raise MemoryError()
+        elif status := key_table_add(&self.seen, <const uint8_t *>&hash, sizeof(hash), &number):
+            raise_status(NULL, status, NULL)
         if number < count:
             report, self.on_repeat = self.on_repeat, None
             report((<const char *>w.id)[:w.id_size].decode(), number + 1, row)
@@ -115,7 +117,7 @@ def put_rows(CollectionBase c, object stream, ids, bint keep_id, east_us, on_rep
     cdef vel_error error
     cdef vel_status status
     cdef const char *name = NULL
-    cdef int64_t count = 0, at, east = 0 if east_us is None else east_us
+    cdef int64_t count = 0, at = 0, east = 0 if east_us is None else east_us
     if callable(ids):
         rows.new_id = ids
     else:
@@ -129,15 +131,22 @@ def put_rows(CollectionBase c, object stream, ids, bint keep_id, east_us, on_rep
         if status:
             raise_rows(c, status, &error)
         while rows.next():
-            for at in range(0, rows.array.length, ROWS_TOGETHER):
-                put_slice(c, rows, at, min(at + ROWS_TOGETHER, rows.array.length), count)
+            at = 0
+            while at < rows.array.length:
+                at = put_slice(c, rows, at, min(at + ROWS_TOGETHER, rows.array.length), count)
             count += rows.array.length
         return count
+    except MemoryLimitError as refusal:
+        if count or at:
+            refusal.amend(effect="Earlier rows may have been stored")
+        raise
     finally:
         rows.close()
 
 
-cdef int put_slice(CollectionBase c, _Rows rows, int64_t at, int64_t end, int64_t before) except -1:
+cdef int64_t put_slice(CollectionBase c, _Rows rows, int64_t at, int64_t end,
+                       int64_t before) except -1:
+    """Store the rows from `at` to `end`, or fewer if they are large. Return the next row."""
     cdef _Batch batch = _Batch.__new__(_Batch, c._engine)
     cdef vel_error error
     cdef vel_status status = VEL_OK
@@ -150,7 +159,7 @@ cdef int put_slice(CollectionBase c, _Rows rows, int64_t at, int64_t end, int64_
     batch.expect(<size_t>(end - at))
     error.path[0] = error.what[0] = 0
     with nogil:
-        while at < end and not status:
+        while at < end and batch.bodies.size < ROWS_BYTES and not status:
             id_at = batch.bodies.size
             if has_ids:
                 status = arrow_id(rows.plan, &rows.array, at, &batch.bodies, &error)
@@ -179,7 +188,7 @@ cdef int put_slice(CollectionBase c, _Rows rows, int64_t at, int64_t end, int64_
             rows.check_repeat(&w[i], first + <int64_t>i)
         w[i].hash = engine_hash(c.e, w[i].id, w[i].id_size)
     batch.run()
-    return 0
+    return at
 
 
 cdef int raise_rows(CollectionBase c, vel_status status, vel_error *error, str row="") except -1:
@@ -228,8 +237,8 @@ def nested_column(ColumnData data not None):
     try:
         with nogil:
             status = nested_build(&column, names, &root)
-        if status == VEL_E_NOMEM:
-            raise MemoryError()
+        if status == VEL_E_NOMEM or <int>status == VEL_E_STOPPED:
+            raise_status(NULL, status, NULL)
         return None if status else take_node(&root)
     finally:
         nested_close(&root)

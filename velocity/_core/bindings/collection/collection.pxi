@@ -43,11 +43,14 @@ cdef vel_status read_blocks(vel_engine *e, vel_collection *c, vel_view *view, ve
     cdef vel_buffer arena
     cdef vel_status status = VEL_OK
     cdef read_counts counts = read_counts(0, 0)
-    cdef size_t i, step
+    cdef size_t i, step, held = 0
     buffer_borrow(&arena, stack, sizeof(stack))
     for i in range(0, count, READ_TOGETHER):
         arena.size, step = 0, min(count - i, <size_t>READ_TOGETHER)
         status = view_read_many(e, c, view, keys + i, step, mode, admission, &arena, &counts, error)
+        held += arena.size
+        if not status:  # the documents of a large block are copies
+            status = <vel_status>limits_fit(held, arena.size)
         buffer_free(&blocks[i // READ_TOGETHER])  # left by an attempt that hit a cold record
         if not status and arena.size > SHARED_MAX:
             blocks[i // READ_TOGETHER] = arena
@@ -454,7 +457,7 @@ cdef class CollectionBase:
         if consistency is not None:
             self._check_level(consistency, False)
         # Copy the list: the id bytes must stay alive while the GIL is released.
-        id_list = list(ids if type(ids) is list else each(ids, "get", "ids"))
+        id_list = list(ids if type(ids) is list else checked(each(ids, "get", "ids")))
         self._check()
         start = clock_wall_ns() if self.e.calls != NULL else 0
         if self.view == NULL and len(id_list) <= READ_AT_ONCE:
@@ -477,8 +480,11 @@ cdef class CollectionBase:
         cdef vel_key keys[READ_AT_ONCE]
         cdef Py_ssize_t id_size
         cdef size_t at, i, count
+        cdef vel_growth growth = vel_growth(0, 0)
         cdef list documents = []
         for at in range(0, <size_t>len(ids), READ_AT_ONCE):
+            if at:
+                check_growth(&growth)
             count = min(<size_t>len(ids) - at, <size_t>READ_AT_ONCE)
             yield_gil()
             for i in range(count):
@@ -543,6 +549,18 @@ cdef class CollectionBase:
             else:
                 documents.append(document_new(self._hold(), self.c.names,
                                               records.bytes.data + keys[i].at - 1))
+        return 0
+
+    @cython.final
+    cdef inline int _add_copies(self, vel_buffer *records, list documents) except -1:
+        """Like document_new_many, for any number of records."""
+        cdef size_t at = 0
+        hold = self._hold()
+        while at < records.size:
+            check_fit(records.size, 0)
+            documents.append(document_new(hold, self.c.names, records.data + at))
+            at += vel_align8(record_size(records.data + at))
+        records.size = 0
         return 0
 
     def __len__(self):
@@ -664,7 +682,7 @@ cdef class CollectionBase:
                 if documents is not None:
                     held += s.found.size
                     check_held(held + s.count * DOCUMENT_SIZE)
-                    document_new_many(self._hold(), self.c.names, &s.found, documents)
+                    self._add_copies(&s.found, documents)
                 elif order != NULL:
                     status = sort_records(order, &s.found, &error)
                     if status:

@@ -101,7 +101,9 @@ cdef class ColumnData:
         cdef int64_t start, at = 0
         cdef size_t i
         cdef uint8_t type
+        cdef vel_growth growth = vel_growth(0, 0)
         for i in range(self.count):
+            check_growth(&growth)
             type, start = types[i], at
             if type == COLUMN_STRING or type == COLUMN_BYTES or type == COLUMN_OTHER:
                 at = values[i + 1]
@@ -127,6 +129,7 @@ cdef class ColumnData:
         cdef size_t size = self.count * width * 4
         if size == 0:
             return out
+        check_fit(0, size)
         if buffer_reserve(&out.b, size):
             raise MemoryError()
         out.b.size = size

@@ -30,6 +30,7 @@ cdef class Scan:
     cdef uint64_t left         # remaining limit
     cdef uint64_t passed       # ids without a document; slices grow with them despite a limit
     cdef read_admission admission
+    cdef vel_growth growth     # for check_growth: the caller may keep the items
 
     def __init__(self, CollectionBase collection not None, bytes low not None, bytes high,
                  bint reverse=False, limit=None, bint ids=False):
@@ -166,6 +167,8 @@ cdef class Scan:
         cdef bint as_documents = not self.ids or c._is_due()
         cdef uint64_t changes = collection_changes(c.c), ids_added = collection_ids_added(c.c)
         c._check()
+        if before:
+            check_growth(&self.growth)
         range_begin(&r, low, high)
         memset(&arena, 0, sizeof(arena))
         try:

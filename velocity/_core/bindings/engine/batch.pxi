@@ -4,6 +4,11 @@ cdef extern from "db/write.h" nogil:
     enum:
         REQUIRE_PRESENT_OR_SKIP, REQUIRE_UNWRITTEN
 
+cdef extern from "write/batch_plan.h" nogil:
+    enum: APPLY_FITTED
+    ctypedef struct write_plan:
+        pass
+
 cdef extern from "queue/events.h" nogil:
     enum:
         WRITE_DONE, WRITE_ENQUEUE, UNMET_LEASE
@@ -46,8 +51,9 @@ cdef class _Batch:
         buffer_free(&self.writes)
         buffer_free(&self.bodies)
 
-    cdef int expect(self, size_t count) except -1:
+    cdef inline int expect(self, size_t count) except -1:
         """Reserve capacity for `count` operations."""
+        check_fit(self.writes.size + self.bodies.size, count * sizeof(vel_write))
         if buffer_reserve(&self.writes, count * sizeof(vel_write)):
             raise MemoryError()
         return 0
@@ -97,8 +103,7 @@ cdef class _Batch:
         if kind != WRITE_UNCHANGED:
             bytes = id_bytes(id, &size)
             self.ids.append(id)
-        if buffer_reserve(&self.writes, sizeof(vel_write)):
-            raise MemoryError()
+        self.expect(1)
         w = <vel_write *>(self.writes.data + self.writes.size)
         write_begin(w, c.c, c._name, engine_hash(self.engine.e, bytes, size) if size else 0, bytes,
                     size, kind, require)
@@ -245,7 +250,8 @@ cdef class _Batch:
         self.engine._check(i < count)
         if not count:
             return 0
-        cdef vel_status status = self.apply(now, flags, &outcome, &error)
+        check_fit(0, count * sizeof(write_plan))
+        cdef vel_status status = self.apply(now, flags | APPLY_FITTED, &outcome, &error)
         if status == VEL_BUSY:
             raise WouldBlock()
         if e.calls != NULL:

@@ -4,8 +4,17 @@ cdef extern from "base/budget.h" nogil:
     void budget_set_limit(uint64_t bytes)
 
 
-def set_memory_limit(uint64_t limit):
+cdef extern from "base/pressure.h":
+    void pressure_open(const char *groups, uint64_t limit)
+
+cdef dict known_groups = {}  # keeps every argument of pressure_open alive
+
+
+def set_memory_limit(uint64_t limit, groups):
+    cdef bytes joined = b"".join([group + b"\0" for group in groups])
+    joined = known_groups.setdefault(joined, joined)
     budget_set_limit(limit)
+    pressure_open(<const char *>joined if joined else NULL, limit)
 
 
 cdef extern from "db/engine.h" nogil:

@@ -1,7 +1,8 @@
 # Conversion of the core's statuses to exceptions. Included by engine.pyx.
 
 from velocity._core.limits cimport (
-    VEL_E_STOPPED, check_held, check_limits, limits_attach, limits_current, raise_stopped,
+    VEL_E_STOPPED, check_entry, check_fit, check_growth, check_held, check_limits, limits_attach,
+    limits_current, limits_fit, raise_stopped, vel_growth,
 )
 from velocity._core.limits import checked, within
 
@@ -16,6 +17,7 @@ cdef extern from "db/engine.h":
     bint engine_is_superseded(const vel_engine *e)
 
 DEF DOCUMENT_SIZE = 128  # bytes that a Document in a result needs in addition to its record
+DEF STRING_SIZE = 64     # likewise, a str in a list in addition to its characters
 
 limits_attach()
 pyinterrupt_init()

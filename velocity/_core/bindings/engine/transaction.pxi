@@ -120,6 +120,10 @@ cdef class TransactionBase:
     cdef _Step _first, _last
     cdef uint32_t _step_count
     cdef tuple _tables  # (_read, _written, _searched, _ops), which replace the steps; or None
+    cdef vel_growth _growth
+
+    def _check_growth(self):
+        check_entry(&self._growth)
 
     @property
     def _read(self):
@@ -156,6 +160,8 @@ cdef class TransactionBase:
         cdef _Step step = _Step.__new__(_Step)
         step.kind, step.collection, step.name, step.id = kind, c, <str>name, <str>id
         step.document, step.ttl = document, ttl
+        if self._tables is not None:
+            check_entry(&self._growth)
         with cython.critical_section(self):
             if self._tables is not None or self._step_count == TRANSACTION_STEPS_MAX:
                 return enter_step(self._tabulate(), step)

@@ -324,6 +324,7 @@ cdef class Evaluator:
         """Return a dict for each group, in order of first occurrence."""
         cdef vel_cell cell
         cdef uint32_t group, field
+        cdef vel_growth growth = vel_growth(0, 0)
         cdef list found = []
         try:
             for group in range(self.p.group.keys.count):
@@ -332,6 +333,7 @@ cdef class Evaluator:
                     self.check(group_result(&self.p.group, group, field, &cell))
                     result[self.fields[field]] = self.decoded(cell)
                 found.append(result)
+                check_growth(&growth)
                 if group % PIPELINE_BATCH == PIPELINE_BATCH - 1:
                     check_limits()
         except ValueError as error:

@@ -61,7 +61,7 @@ cdef class QueryExecutor(ColumnsBase):
     cdef list _found(self, vel_query *q):
         cdef list documents = []
         check_held(q.records.size)
-        document_new_many(self._hold(), self.c.names, &q.records, documents)
+        self._add_copies(&q.records, documents)
         return documents
 
     cdef int _sort_end(self, vel_sort *order) except -1:
@@ -78,13 +78,18 @@ cdef class QueryExecutor(ColumnsBase):
         return 0
 
     cdef list _sorted(self, vel_sort *order, uint64_t skip, uint64_t limit):
-        cdef uint64_t i, end
+        cdef uint64_t i, end, held = 0
+        cdef list documents = []
         self._sort_end(order)
         end = sort_count(order)
         if limit < end - min(skip, end):
             end = skip + limit
         hold = self._hold()
-        return [document_new(hold, self.c.names, sort_record(order, i)) for i in range(skip, end)]
+        for i in range(skip, end):
+            held += record_size(sort_record(order, i)) + DOCUMENT_SIZE
+            check_fit(held, 0)
+            documents.append(document_new(hold, self.c.names, sort_record(order, i)))
+        return documents
 
     cdef int _bind(self, vel_query *q, _Sources sources, object plan, Filter filter) except -1:
         """Set up a query from a plan."""

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Generic, NoReturn, overload
 
 from velocity._core.engine import QueueBase, QueueCalls, Renewer, check_write, make_jobs, new_job_id
 from velocity._core.errors import QueryError, SchemaError, UnavailableError
-from velocity._core.limits import Limits
+from velocity._core.limits import Limits, checked
 from velocity._core.plurals import counted
 from velocity._core.usage import forwarder
 from velocity._core.waiting import steady_clock
@@ -179,7 +179,7 @@ class Queue(Generic[Body]):
         check_write(self._jobs)
         bodies = checked_bodies(bodies)
         fields, times = job_fields(None, topic, priority, key), timing(delay, at, ttl)
-        jobs: list[list[Any]] = [[new_job_id(), {**fields, "body": body}] for body in bodies]
+        jobs: list[list[Any]] = [[new_job_id(), {**fields, "body": b}] for b in checked(bodies)]
         if key is not None:
             self._state.require_rules("key", keys=True)
         if jobs:

@@ -25,7 +25,7 @@ from velocity._core.errors import (
     SchemaError,
     VelocityError,
 )
-from velocity._core.limits import check, on_cancel
+from velocity._core.limits import check, checked, on_cancel
 from velocity.py.api.attempts import ATTEMPTS_MAX, Attempts
 from velocity.py.api.methods import METHODS
 from velocity.py.api.queue import events
@@ -109,7 +109,8 @@ class JobStore:
         if replace:
             self.enable("replace", False)
         now = self.time()
-        new = [(id, self.new_job(each, now, delay, at, n)) for n, (id, each) in enumerate(jobs)]
+        numbered = enumerate(checked(jobs))
+        new = [(id, self.new_job(each, now, delay, at, n)) for n, (id, each) in numbered]
         try:
             if len(new) == 1:
                 self.jobs.insert(*new[0], ttl=ttl / SECOND or None)

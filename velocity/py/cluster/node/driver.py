@@ -14,7 +14,7 @@ from collections.abc import Callable
 from typing import Any
 
 from velocity._core.engine import unthrottled
-from velocity._core.limits import is_limited, unlimited
+from velocity._core.limits import unlimited
 from velocity._core.waiting import Wait, steady_clock
 from velocity.py.cluster.raft.consensus import Consensus
 
@@ -96,7 +96,7 @@ class Driver(ABC):
                 self._applier_wakeup.wait(-1)
                 continue
             try:
-                with self._apply_lock:
+                with self._apply_lock, unlimited(must_complete=True):  # as on every other node
                     unthrottled(applier.run_next)
             except Exception as error:
                 self._on_error(error)
@@ -118,7 +118,9 @@ class Driver(ABC):
             try:
                 was_idle, last_tick = self._idle, self._last_tick
                 for _ in range(STEPS_MAX):
-                    unthrottled(self._step)
+                    # The limits of this thread's own call must not affect the log.
+                    with unlimited(must_complete=True):
+                        unthrottled(self._step)
                     if not self._work_pending:
                         break
                 if was_idle or last_tick != self._last_tick:
@@ -129,10 +131,6 @@ class Driver(ABC):
                 self._driver_wakeup.end()
 
     def _step(self) -> None:
-        if is_limited():  # the limits of this thread's own call must not affect the log
-            with unlimited():
-                self._step()
-            return
         self._work_pending = False
         if tick_due := self._tick_due:
             self._tick_due = False

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any
 
-from velocity._core.limits import check, checked, hold
+from velocity._core.limits import check, checked, expect, hold
 from velocity.py.language.expressions.registry import Expression, Scope, form, operator
 from velocity.py.language.expressions.sort import Sort
 from velocity.py.language.expressions.values import (
@@ -38,6 +38,12 @@ def checked_integer(location: str, value: Any, what: str, least: int | None = No
         minimum = "" if least is None else f" of at least {least}"
         fail(location, f"{what} must be an integer{minimum}, got {value!r:.80}")
     return int(number)
+
+
+def _hold_new(size: int) -> None:
+    """Raise MemoryLimitError unless a list of this many bytes may be created."""
+    hold(size)
+    expect(size)
 
 
 @operator("$isArray", nulls=False)
@@ -75,7 +81,7 @@ def element_at(location: str, items: Any, position: Any) -> Any:
 @operator("$concatArrays")
 def concatenate(location: str, *values: Any) -> Any:
     """Concatenates lists."""
-    hold(sum(len(checked_list(location, value)) for value in values) * REFERENCE_SIZE)
+    _hold_new(sum(len(checked_list(location, value)) for value in values) * REFERENCE_SIZE)
     return [item for value in values for item in value]
 
 
@@ -123,7 +129,7 @@ def numbers(location: str, start: Any, end: Any, step: Any = 1) -> list[int]:
     if len(made) > RANGE_MAX:
         fail(location, f"the range must have at most {RANGE_MAX:,} elements, got {len(made):,}")
     check()
-    hold(len(made) * (REFERENCE_SIZE + INTEGER_SIZE))
+    _hold_new(len(made) * (REFERENCE_SIZE + INTEGER_SIZE))
     return list(made)
 
 

@@ -9,7 +9,7 @@ from itertools import chain, islice, repeat
 from typing import Any, TypeVar
 
 from velocity._core.document import EMPTY_LIST_KEY
-from velocity._core.limits import check, held, is_limited
+from velocity._core.limits import Growth, check, held, is_bounded
 from velocity.py.language.expressions.values import (
     MISSING,
     Fields,
@@ -61,10 +61,12 @@ class Sort:
 def sorted_first(items: Iterable[T], key: Callable[[T], bytes], limit: int | None) -> list[T]:
     """Return the first `limit` items in the order of their keys, within the limits of the call."""
     key_of = key
-    if is_limited():
+    if is_bounded():
+        growth = Growth()
 
         def key_of(item: T) -> bytes:
             check()
+            growth.check()
             return key(item)
 
         rest = iter(items)
