@@ -186,7 +186,8 @@ static vel_status read_many(worker *w, bool attached) {
     }
     vel_status status = attached ? VEL_OK : engine_enter(e);
     if (status) return status;
-    read_options options = {attached ? MODE_ATTACHED : MODE_BLOCKING, ADMIT_ALL, READ_PRESENT};
+    read_options options = {attached ? MODE_ATTACHED : MODE_BLOCKING, ADMIT_ALL, READ_PRESENT,
+                            SIZE_MAX};
     status = engine_read_many(e, w->scene->users, keys, MANY, options, &arena, &(read_counts){0},
                               &error);
     if (!attached) engine_leave(e);

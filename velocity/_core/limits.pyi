@@ -70,6 +70,17 @@ def is_limited() -> bool:
 def is_bounded() -> bool:
     """Return whether the running call has limits, or the process is in a container."""
 
+def size_of(value: object) -> int:
+    """Return the bytes that a `Meter` counts for a value, also if there is no budget."""
+
+def fill(kept: list[_T], items: Iterable[_T], memory: float) -> bool:
+    """Append items until they exceed `memory`, which is below the budget or else infinite. Return
+    whether all of them fit.
+    """
+
+def budget() -> float:
+    """Return the bytes that one structure of the running call may have, or infinity."""
+
 def is_cancelled() -> bool:
     """Return whether the running call was cancelled."""
 

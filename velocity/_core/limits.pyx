@@ -93,6 +93,12 @@ cdef class Limits:
             self.scope.limits.memory = min(memory, LIMITS_NO_BUDGET)
 
     def __enter__(self):
+        return self.enter()
+
+    def __exit__(self, kind, error, trace):
+        self.leave()
+
+    cdef Limits enter(self):
         cdef vel_limits *own = &self.scope.limits
         if self.entered:
             raise RuntimeError("the limits are already in use")
@@ -111,13 +117,14 @@ cdef class Limits:
         Py_INCREF(self)  # the thread's list points into it
         return self
 
-    def __exit__(self, kind, error, trace):
+    cdef int leave(self) except -1:
         if self.entered:
             if self.thread != PyThread_get_thread_ident():  # that thread's list still has them
                 raise RuntimeError("limits must be left by the thread that entered them")
             limits_leave(&self.scope.limits)
             self.entered, self.context = False, None
             Py_DECREF(self)
+        return 0
 
     def run(self, function, /, *args, **kwargs):
         with self:
@@ -134,6 +141,16 @@ cdef class Limits:
     @property
     def cancelled(self):
         return self.scope.limits.cancelled != 0
+
+
+cdef object enter_budget(uint64_t memory):
+    cdef Limits limits = Limits.__new__(Limits)
+    limits.scope.limits.memory = memory
+    return limits.enter()
+
+
+cdef int leave_budget(object limits) except -1:
+    return (<Limits>limits).leave()
 
 
 @cython.final
@@ -306,6 +323,33 @@ cdef class Meter:
         else:
             self.size += <uint64_t>getsizeof(<object>value)
         return 0
+
+
+def size_of(value):
+    cdef Meter meter = Meter.__new__(Meter)
+    meter.size, meter.next_check = 8, CHECKED_BYTES
+    meter.measure(<PyObject *>value, 0)
+    return meter.size
+
+
+def fill(list kept not None, items, double memory):
+    cdef Meter meter = Meter.__new__(Meter)
+    if memory == INFINITY:
+        kept.extend(held(items))
+        return True
+    for item in checked(items):
+        kept.append(item)
+        meter.size += 8
+        meter.next_check = meter.size + CHECKED_BYTES
+        meter.measure(<PyObject *>item, 0)
+        if meter.size > memory:
+            return False
+    return True
+
+
+def budget():
+    cdef vel_limits *limits = limits_current()
+    return INFINITY if limits == NULL or limits.memory == LIMITS_NO_BUDGET else limits.memory
 
 
 @cython.final

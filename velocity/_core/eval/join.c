@@ -15,14 +15,24 @@ vel_status join_open(vel_join *j, const uint8_t *dotted, size_t size) {
     return path_compile(&j->path, dotted, size);
 }
 
-void join_close(vel_join *j) {
-    path_free(&j->path);
+void join_clear(vel_join *j) {
     buffer_free(&j->documents);
     buffer_free(&j->scratch);
     key_table_free(&j->keys);
     free(j->last);
     free(j->matches);
+    *j = (vel_join){.path = j->path, .exact = j->exact};
+}
+
+void join_close(vel_join *j) {
+    join_clear(j);
+    path_free(&j->path);
     *j = (vel_join){0};
+}
+
+uint64_t join_memory(const vel_join *j) {
+    return j->documents.size + key_table_memory(&j->keys) +
+           j->match_count * (uint64_t)(sizeof *j->matches + sizeof *j->last);
 }
 
 /* --- building --------------------------------------------------------------------------------- */
@@ -94,9 +104,7 @@ vel_status join_add(vel_join *j, const vel_names *names, const uint8_t *record) 
     if (cell_is_list(value) && !j->exact)
         for (cell_items it = cell_items_begin(value); !status && cell_items_next(&it, &item);)
             status = add_key(j, names, item, document);
-    if (status) return status;
-    return limits_hold(j->documents.size + key_table_memory(&j->keys) +
-                       j->match_count * (uint64_t)(sizeof *j->matches + sizeof *j->last));
+    return status ? status : limits_hold(join_memory(j));
 }
 
 /* --- probing ---------------------------------------------------------------------------------- */

@@ -27,6 +27,10 @@ typedef struct {
 /* Returns as path_compile does. Call join_close in each case. */
 vel_status join_open(vel_join *j, const uint8_t *dotted, size_t size);
 void join_close(vel_join *j);  /* a zeroed join may be closed, too */
+/* Remove all documents. Their cells become invalid. */
+void join_clear(vel_join *j);
+/* The bytes of the documents and their keys. */
+uint64_t join_memory(const vel_join *j);
 
 /* Add a foreign document. Returns VEL_OK; VEL_MISMATCH if only Python can join it, as when the path
  * crosses a list; VEL_E_NOMEM, VEL_E_TOO_LARGE, VEL_E_CORRUPT or VEL_E_STOPPED. After a failure the

@@ -23,7 +23,7 @@ void sort_open(vel_sort *s, const vel_names *names, uint64_t wanted, uint64_t ha
 }
 
 void sort_clear(vel_sort *s) {
-    s->records.size = s->keys.size = s->entries.size = s->cutoff.size = 0;
+    s->records.size = s->keys.size = s->entries.size = s->cutoff.size = s->spills = 0;
 }
 
 void sort_close(vel_sort *s) {
@@ -117,9 +117,7 @@ static vel_status add_key(vel_sort *s, const vel_record *r) {
 
 /* --- order ---------------------------------------------------------------------------------- */
 
-typedef struct { const uint8_t *key, *record; sort_entry entry; } sort_item;
-
-static int compare_items(const void *a, const void *b) {
+int sort_compare(const void *a, const void *b) {
     const sort_item *x = a, *y = b;
     int order = bytes_order(x->key, x->entry.key_size, y->key, y->entry.key_size);
     if (order) return order;
@@ -154,10 +152,8 @@ vel_status sort_end(vel_sort *s) {
     if (limits_fit(0, count * sizeof(sort_item) * 3 / 2 + copies)) return VEL_E_STOPPED;
     sort_item *all = malloc((count + 1) * sizeof *all);
     if (!all) return VEL_E_NOMEM;
-    for (uint64_t i = 0; i < count; i++)
-        all[i] = (sort_item){s->keys.data + entries[i].key, s->records.data + entries[i].record,
-                             entries[i]};
-    vel_status status = merge_sort(all, count, sizeof *all, compare_items);
+    for (uint64_t i = 0; i < count; i++) all[i] = sort_item_at(s, i);
+    vel_status status = merge_sort(all, count, sizeof *all, sort_compare);
     if (status) {
         free(all);
         return status;
@@ -192,6 +188,28 @@ vel_status sort_end(vel_sort *s) {
     return status;
 }
 
+static uint64_t held_bytes(const vel_sort *s) {
+    return s->records.size + s->keys.size + s->entries.size;
+}
+
+/* Includes the two arrays that sort_end allocates. */
+static uint64_t peak_bytes(const vel_sort *s) {
+    return held_bytes(s) + 2 * sort_count(s) * sizeof(sort_item);
+}
+
+/* Drop the records that are not needed, and spill the others unless few remain. */
+static vel_status make_room(vel_sort *s) {
+    vel_status status = sort_end(s);
+    if (status || peak_bytes(s) <= s->memory / 2) return status;
+    if (s->spill(s->spill_context)) {
+        s->records.size = s->keys.size = s->entries.size = 0;
+        s->spills++;
+    } else {
+        s->spill = NULL;
+    }
+    return VEL_OK;
+}
+
 static vel_status add_record(vel_sort *s, const uint8_t *record, vel_error *error) {
     size_t key = s->keys.size, at = s->records.size;
     vel_record r;
@@ -216,7 +234,8 @@ static vel_status add_record(vel_sort *s, const uint8_t *record, vel_error *erro
     uint64_t count = sort_count(s);
     uint64_t slack = s->records.size < TRIM_BYTES ? TRIM_SLACK : 0;
     if (s->wanted < UINT64_MAX / 4 && count >= 2 * s->wanted + slack) return sort_end(s);
-    return limits_hold(s->records.size + s->keys.size + s->entries.size);
+    if (s->spill && peak_bytes(s) > s->memory && (status = make_room(s))) return status;
+    return limits_hold(held_bytes(s));
 }
 
 vel_status sort_add(vel_sort *s, const uint8_t *record, vel_error *error) {

@@ -20,6 +20,11 @@
 typedef struct { vel_path path; bool descending, id; } sort_field;
 
 typedef struct { uint64_t key, record, order; uint32_t key_size; } sort_entry;
+typedef struct { const uint8_t *key, *record; sort_entry entry; } sort_item;
+
+/* Callback that stores the records of a sort, which are in order, so that it can forget them.
+ * Returns false if it cannot, and is then not called again. */
+typedef bool (*sort_spill)(void *context);
 
 typedef struct {
     sort_field fields[SORT_FIELDS_MAX];
@@ -33,6 +38,10 @@ typedef struct {
                                 * once */
     uint64_t cutoff_order;
     uint64_t hash_seed, hash_mask;
+    sort_spill spill;          /* may be NULL */
+    void *spill_context;
+    uint64_t memory;           /* bytes at which it is called */
+    size_t spills;             /* its successful calls since the sort was empty */
 } vel_sort;
 
 /* Begin a sort. hash_seed and hash_mask are the engine's, for ids. The caller calls sort_close,
@@ -42,6 +51,12 @@ void sort_open(vel_sort *s, const vel_names *names, uint64_t wanted, uint64_t ha
 void sort_close(vel_sort *s);
 /* Keep the records without their fields, so that memory does not depend on their size. */
 VEL_INLINE void sort_keep_headers(vel_sort *s) { s->headers = true; }
+/* Call `spill` whenever the sort needs more than `memory` bytes (query/sort_file.h). */
+VEL_INLINE void sort_spill_at(vel_sort *s, uint64_t memory, sort_spill spill, void *context) {
+    s->memory = memory;
+    s->spill = spill;
+    s->spill_context = context;
+}
 /* Discard the records added so far. */
 void sort_clear(vel_sort *s);
 /* Add a field to sort by. Returns VEL_OK, VEL_E_INVALID (no path, or too many), VEL_E_NOMEM. */
@@ -58,5 +73,11 @@ VEL_INLINE uint64_t sort_count(const vel_sort *s) { return s->entries.size / siz
 VEL_INLINE const uint8_t *sort_record(const vel_sort *s, uint64_t i) {
     return s->records.data + ((const sort_entry *)(const void *)s->entries.data)[i].record;
 }
+VEL_INLINE sort_item sort_item_at(const vel_sort *s, uint64_t i) {
+    sort_entry entry = ((const sort_entry *)(const void *)s->entries.data)[i];
+    return (sort_item){s->keys.data + entry.key, s->records.data + entry.record, entry};
+}
+/* Compare two sort_items, as for qsort. */
+int sort_compare(const void *a, const void *b);
 
 #endif

@@ -216,7 +216,7 @@ static vel_status read_cold_group(hash_reader *r, index_read *reads, size_t *at,
         keys[i] = (vel_key){.hash = reads[*at + i].hash};
         single[i] = &keys[i];
     }
-    read_options options = {MODE_BLOCKING, ADMIT_ALL, r->time};
+    read_options options = {MODE_BLOCKING, ADMIT_ALL, r->time, SIZE_MAX};
     vel_status status = read_batch(r->e, r->c, single, &singles, options, r->arena, r->error);
     for (size_t i = 0, next = 0; !status && i < count; i++, ++*at) {
         index_read *read = r->read = &reads[*at];

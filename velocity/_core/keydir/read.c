@@ -319,7 +319,8 @@ typedef struct {
 /* Read one group of keys from memory, and add the others to *cold. Without `cold`, returns VEL_BUSY
  * at the first of those. Requires: pinned. */
 static vel_status read_group(vel_engine *e, vel_collection *c, vel_key *keys, size_t count,
-                             int64_t at, vel_buffer *arena, read_counts *counts, cold_keys *cold) {
+                             read_options options, vel_buffer *arena, read_counts *counts,
+                             cold_keys *cold) {
     for (size_t i = 0; i < count; i++) {
         keys[i].hash = engine_hash(e, keys[i].id, keys[i].id_size);
         table_prefetch(&c->table, keys[i].hash);
@@ -330,8 +331,9 @@ static vel_status read_group(vel_engine *e, vel_collection *c, vel_key *keys, si
     for (size_t i = 0; i < count && !status; i++) {
         vel_ref ref;
         vel_key *key = &keys[i];
-        key->at = 0;
-        status = find_resident(e, c, key->hash, key->id, key->id_size, at, &ref);
+        key->at = arena->size < options.bytes ? 0 : KEY_UNREAD;
+        if (vel_unlikely(key->at)) continue;
+        status = find_resident(e, c, key->hash, key->id, key->id_size, options.at, &ref);
         if (!status) {
             status = copy_resident(e, key, slab_at(&e->slab, ref), arena);
             hits++;
@@ -365,9 +367,11 @@ static vel_status read_cold_keys(vel_engine *e, vel_collection *c, cold_keys *co
     vel_status status = VEL_OK;
     if (options.at != READ_PRESENT || !overlay_may_have(e, c))
         status = read_batch(e, c, cold->keys, &cold->count, options, arena, error);
-    for (size_t i = 0; i < cold->count && !status; i++)
-        status =
-            read_anywhere(e, c, cold->keys[i], options.at, all || scan_admits(e), arena, error);
+    for (size_t i = 0, base = arena->size; i < cold->count && !status; i++) {
+        vel_key *key = cold->keys[i];
+        if (arena->size - base >= options.bytes) key->at = KEY_UNREAD;
+        else status = read_anywhere(e, c, key, options.at, all || scan_admits(e), arena, error);
+    }
     cold->count = 0;
     return status;
 }
@@ -385,7 +389,7 @@ vel_status engine_read_many(vel_engine *e, vel_collection *c, vel_key *keys, siz
         if (attached) epoch_pin(slot);
         status = engine_readable(e, c);
         if (!status)
-            status = read_group(e, c, keys + i, n, options.at, arena, counts,
+            status = read_group(e, c, keys + i, n, options, arena, counts,
                                 options.mode == MODE_BLOCKING ? &cold : NULL);
         if (attached) epoch_unpin(slot);
         else epoch_pin_give(slot);

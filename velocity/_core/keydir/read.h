@@ -34,6 +34,7 @@ typedef struct {
     uint64_t hash;             /* out */
     size_t at;                 /* out: offset + 1 in the arena, 0: absent */
 } vel_key;
+#define KEY_UNREAD SIZE_MAX    /* in vel_key.at */
 /* Lookups in memory that are not in the cache statistics yet. */
 typedef struct {
     uint64_t hits, misses;
@@ -57,6 +58,9 @@ typedef struct {
     /* READ_PRESENT, or the time at which to evaluate expiry. A read at another time is that of a
      * snapshot, and ignores the overlay (db/publication.h). */
     int64_t at;
+    /* SIZE_MAX, or the size of the arena from which engine_read_many leaves keys KEY_UNREAD. It
+     * may copy a few times as much, and always reads the first key. */
+    size_t bytes;
 } read_options;
 /* Copy many records into *arena, 8-byte aligned and in any order, and add to *counts. */
 vel_status engine_read_many(vel_engine *e, vel_collection *c, vel_key *keys, size_t count,

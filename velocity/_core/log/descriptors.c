@@ -85,6 +85,11 @@ int file_open_anonymous(void) {
     return adopt(platform_open_anonymous());
 }
 
+int file_open_scratch(void) {
+    gate_enter();
+    return adopt(platform_open_scratch());
+}
+
 int file_duplicate(int fd) {
     gate_enter();
     return adopt(duplicate(fd));

@@ -23,6 +23,8 @@
 int file_open_at(int at, const char *name, int mode);
 /* Create an anonymous file, which is deleted when it is closed. */
 int file_open_anonymous(void);
+/* Likewise, for data that should not take memory. */
+int file_open_scratch(void);
 /* As dup. */
 int file_duplicate(int fd);
 

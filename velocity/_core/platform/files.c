@@ -151,14 +151,7 @@ int platform_free_space(int fd, uint64_t *bytes) {
     return 0;
 }
 
-int platform_open_anonymous(void) {
-    char name[PLATFORM_PATH_MAX];
-    const char *directory = getenv("TMPDIR");  /* a sandboxed program cannot write to /tmp */
-    snprintf(name, sizeof name, "%s/velocity-XXXXXX", directory && *directory ? directory : "/tmp");
-    int fd = mkostemp(name, O_CLOEXEC);
-    if (fd >= 0) unlink(name);
-    return fd;
-}
+int platform_open_anonymous(void) { return platform_open_scratch(); }
 
 size_t platform_read_cached(int fd, uint64_t offset, void *to, size_t size) { return 0; }
 bool platform_is_unlinked(int fd) { return has_no_links(fd); }
@@ -172,3 +165,18 @@ int platform_directory_path(int fd, char out[PLATFORM_PATH_MAX]) {
 
 int platform_range_lock(int fd, struct flock *range) { return fcntl(fd, F_OFD_SETLK, range); }
 int platform_range_query(int fd, struct flock *range) { return fcntl(fd, F_OFD_GETLK, range); }
+
+static int open_unlinked(const char *directory) {
+    char name[PLATFORM_PATH_MAX];
+    snprintf(name, sizeof name, "%s/velocity-XXXXXX", directory);
+    int fd = mkostemp(name, O_CLOEXEC);
+    if (fd >= 0) unlink(name);
+    return fd;
+}
+
+int platform_open_scratch(void) {
+    const char *directory = getenv("TMPDIR");  /* a sandboxed program can write nowhere else */
+    if (directory && *directory) return open_unlinked(directory);
+    int fd = open_unlinked("/var/tmp");
+    return fd >= 0 ? fd : open_unlinked("/tmp");
+}

@@ -25,6 +25,8 @@ int platform_allocate(int fd, uint64_t offset, uint64_t size, uint64_t old_size)
 int platform_free_space(int fd, uint64_t *bytes);
 /* Create a file without a name, which is closed on exec. Returns its descriptor. */
 int platform_open_anonymous(void);
+/* Likewise, but on a disk if possible: in TMPDIR, or else in /var/tmp or /tmp. */
+int platform_open_scratch(void);
 /* Set or query a lock on a byte range that belongs to the open file description. Neither waits. */
 int platform_range_lock(int fd, struct flock *range);
 int platform_range_query(int fd, struct flock *range);

@@ -151,7 +151,7 @@ static vel_status append_documents(request_state *q, vel_view *view, vel_key *ke
     for (uint32_t i = 0; i < count && !status; i += READ_GROUP) {
         uint32_t group = count - i < READ_GROUP ? count - i : READ_GROUP;
         status = view_read_many(q->a->engine, q->collection, view, keys + i, group, q->mode,
-                                ADMIT_ALL, q->out, &counts, q->error);
+                                ADMIT_ALL, SIZE_MAX, q->out, &counts, q->error);
         if (!status && q->out->size - offsets > MESSAGE_SIZE_MAX)
             status = vel_fail(q->error, VEL_E_TOO_LARGE, 0, NULL, 0,
                               "the requested documents exceed 1 GiB. Request fewer at a time");

@@ -41,14 +41,17 @@ static vel_status correct_key(vel_view *v, vel_key *key, call_mode mode, vel_buf
 }
 
 vel_status view_read_many(vel_engine *e, vel_collection *c, vel_view *v, vel_key *keys,
-                          size_t count, call_mode mode, read_admission admission,
+                          size_t count, call_mode mode, read_admission admission, size_t bytes,
                           vel_buffer *arena, read_counts *counts, vel_error *error) {
-    read_options options = {mode, admission, view_time(v)};
+    read_options options = {mode, admission, view_time(v), bytes};
     vel_status status = engine_read_many(e, c, keys, count, options, arena, counts, error);
     if (status || !v || (count == 1 && is_correct(v, keys, arena))) return status;
     if ((status = view_enter(v, error))) return status == VEL_END ? VEL_OK : status;
-    for (size_t i = 0; i < count && !status; i++)
-        if (!is_correct(v, &keys[i], arena)) status = correct_key(v, &keys[i], mode, arena, error);
+    for (size_t i = 0, base = arena->size; i < count && !status; i++) {
+        if (keys[i].at == KEY_UNREAD || is_correct(v, &keys[i], arena)) continue;
+        if (arena->size - base >= bytes) keys[i].at = KEY_UNREAD;
+        else status = correct_key(v, &keys[i], mode, arena, error);
+    }
     view_leave(v);
     return status;
 }

@@ -10,7 +10,7 @@
 
 /* engine_read_many in a view, which may be NULL. Also returns the errors of view_enter. */
 vel_status view_read_many(vel_engine *e, vel_collection *c, vel_view *v, vel_key *keys,
-                          size_t count, call_mode mode, read_admission admission,
+                          size_t count, call_mode mode, read_admission admission, size_t bytes,
                           vel_buffer *arena, read_counts *counts, vel_error *error);
 
 /* Replace the *count live records with a hash, at offset *at of the arena, with the unexpired ones

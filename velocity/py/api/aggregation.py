@@ -10,16 +10,18 @@ Compiled pipelines are cached by shape (_core/bindings/query/pipeline_shape.pxi)
 from __future__ import annotations
 
 from collections.abc import Callable, Generator, Iterable, Iterator, Mapping
-from contextlib import AbstractContextManager, suppress
+from contextlib import AbstractContextManager, nullcontext, suppress
 from functools import partial
+from math import inf
+from operator import attrgetter
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 from weakref import WeakSet
 
 from velocity._core.codec import Codec
 from velocity._core.engine import pipeline_shape, unshared
-from velocity._core.errors import NotFoundError, QueryError, VelocityError
-from velocity._core.limits import held
+from velocity._core.errors import MemoryLimitError, NotFoundError, QueryError, VelocityError
+from velocity._core.limits import Limits, budget, held
 from velocity.py.api.pipeline_operands import plain_pipeline
 from velocity.py.language.aggregate.equality_join import INDEX_LOOKUP_COST
 from velocity.py.language.aggregate.group import Group, SortByCount
@@ -30,6 +32,7 @@ from velocity.py.language.expressions.sort import Order
 from velocity.py.language.expressions.values import Fields, Parameter
 from velocity.py.language.id_field import ID
 from velocity.py.language.templates import NOW, TemplateCache, template_of
+from velocity.py.language.workspace import Workspace
 from velocity.py.values import clock
 from velocity.py.values.equality import copied
 from velocity.py.values.native import has_native
@@ -42,6 +45,8 @@ if TYPE_CHECKING:
 # Stages that pass documents through unchanged, so the results share no objects.
 _PASS_THROUGH = frozenset({Match, SortStage, TopSort, Skip, Limit})
 _unshared = partial(unshared, copied)
+
+_id_of = attrgetter("id")
 
 _SUMMARIES = (Group, SortByCount, Count)
 _ALL: Mapping[str, Any] = MappingProxyType({})
@@ -178,15 +183,37 @@ class _Collections:
     def join_batch(self) -> int:
         return self.source._join_batch
 
-    def find(self, name: str, filter: Mapping[str, Any]) -> list[Document]:
-        collection = self.existing(name)
+    @property
+    def workspace(self) -> Workspace:
+        own = self.source._workspace
+        return own._replace(memory=budget() / 2) if budget() / 2 < own.memory < inf else own
+
+    def find(self, name: str, filter: Mapping[str, Any]) -> list[Document] | None:
+        """Return the matches of a filter, or None if they exceed the memory of the workspace."""
+        collection, memory = self.existing(name), inf
+        if collection is None:
+            return []
         try:
-            return [] if collection is None else list(collection.find(filter))
+            if (found := collection._find_short(filter, None, 0, None)) is not None:
+                return found
+            memory = self.workspace.memory
+            with nullcontext() if memory == inf else Limits(memory=int(memory)):
+                return list(collection.find(filter))
         except NotFoundError:
             return []
+        except MemoryLimitError:
+            if memory == inf:
+                raise
+            return None
 
-    def matching(self, name: str, filter: Mapping[str, Any]) -> Iterable[Fields]:
-        return as_fields(self.find(name, filter))
+    def matching(self, name: str, filter: Mapping[str, Any]) -> tuple[int, Iterable[Fields]] | None:
+        found = self.find(name, filter)
+        return None if found is None else (len(found), as_fields(sorted(found, key=_id_of)))
+
+    def with_ids(self, name: str, ids: Iterable[str]) -> Iterable[Fields]:
+        collection = self.existing(name)
+        found = () if collection is None else map(collection.get, ids)
+        return as_fields(each for each in found if each is not None)
 
     def create(self, name: str, documents: Mapping[str, Fields]) -> Collection:
         backend, level = self.source._backend, self.source.consistency

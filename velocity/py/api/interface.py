@@ -20,6 +20,7 @@ from velocity.py.api.backend import Backend, BackendSnapshot, Op, unsupported
 from velocity.py.api.methods import Call, Method
 from velocity.py.language.arguments import Sort, checked_filter
 from velocity.py.language.projections import Project, part_of, projection_of
+from velocity.py.language.workspace import UNBOUNDED
 
 if TYPE_CHECKING:
     from velocity.py.api.aggregation import PipelineInput, PushedDown
@@ -215,6 +216,7 @@ class QueryExecutor(Handle):
     # --- pipelines ---
 
     _runs_in_core = False  # whether `explain` reports the stages that are pushed down as native
+    _workspace = UNBOUNDED  # of each stage
     _join_batch = 1  # the number of documents for which $lookup fetches the matches at once
 
     def _sibling(self, name: str) -> Collection:

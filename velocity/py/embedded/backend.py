@@ -25,14 +25,16 @@ from velocity.py.api.backend import Admin, Backend, BackendSnapshot, Capabilitie
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.handles import ProxyCollection
-from velocity.py.config.settings import NAME_LEASE, Config
+from velocity.py.config.settings import MEGABYTE, NAME_LEASE, Config
 from velocity.py.embedded import evolve, indexes
 from velocity.py.embedded.collection import EmbeddedCollection, direct
 from velocity.py.embedded.copies import reject_copy_name
 from velocity.py.embedded.metadata import SHARD, mark_unsharded, pack_definition, read_metadata
 from velocity.py.embedded.opening import close_handle, open_handle
+from velocity.py.language.workspace import Workspace
 from velocity.py.monitoring.status import Monitoring
-from velocity.py.records.enums import Consistency
+from velocity.py.platform.cgroup import memory_limit
+from velocity.py.records.enums import Consistency, StorageMode
 from velocity.py.runtime.deferred import Deferred
 from velocity.py.runtime.shutdown import end_daemons_quietly
 
@@ -48,6 +50,8 @@ else:
     dry_run = Deferred(globals(), "velocity.py.api.dry_run")
     follower = Deferred(globals(), "velocity.py.embedded.follower")
     snapshot = Deferred(globals(), "velocity.py.embedded.snapshot")
+
+WORKSPACE_MIN = 4 << 20  # bytes
 
 
 class EmbeddedAdmin(Monitoring, Admin):
@@ -119,6 +123,15 @@ class EmbeddedBackend(Backend):
             native_types=True,
             snapshots=True,
         )
+
+    @cached_property
+    def workspace(self) -> Workspace:
+        """The resources of each step of a read. They follow the cache and the container."""
+        memory = int(self._config.cache_size * MEGABYTE) // 2
+        if limit := memory_limit():
+            memory = min(memory, limit // 16)
+        has_files = self._config.storage_mode is not StorageMode.MEMORY_ONLY
+        return Workspace(max(memory, WORKSPACE_MIN), has_files)
 
     def __str__(self) -> str:
         state = "closed" if self.closed else self._config.storage_mode.value

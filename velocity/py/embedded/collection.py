@@ -8,18 +8,26 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import AbstractContextManager, closing
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from velocity._core.document import Document
-from velocity._core.engine import ColumnData, ColumnsBase, MatchWriter, monitored_query, selector
+from velocity._core.engine import (
+    ColumnData,
+    ColumnsBase,
+    MatchWriter,
+    QueryResult,
+    monitored_query,
+    selector,
+)
 from velocity._core.foreign import Fields, TimeToLive
-from velocity._core.limits import checked, remaining, unlimited
+from velocity._core.limits import checked, held, remaining, unlimited
 from velocity._core.usage import check_added, forwarder
 from velocity.py.api.collection import Collection, Filter, Level
 from velocity.py.api.interface import SearchFields
 from velocity.py.api.usage import check_operands
 from velocity.py.embedded import filtered_writes
 from velocity.py.embedded.queries import EmbeddedQueries
+from velocity.py.language.arguments import checked_count, sort_of
 from velocity.py.language.id_field import ID
 from velocity.py.language.projections import Project
 from velocity.py.runtime.deferred import Deferred
@@ -107,6 +115,24 @@ class EmbeddedCollection(MatchWriter, EmbeddedQueries, Collection):  # type: ign
         self, others: Iterable[str] = (), idles: bool = False
     ) -> AbstractContextManager[Collection]:
         return snapshot.one_state(self, others, idles)
+
+    def _find_in_steps(
+        self, filter: Any, sort: Any, limit: Any, offset: Any, fields: Any
+    ) -> QueryResult:
+        """Called by `find` if the documents that it skips or projects exceed the workspace. It
+        runs the same plan, but keeps only headers, and reads the page's documents again.
+        """
+        filter = self._plain_filter(filter)
+        most, skipped = checked_count("limit", limit), checked_count("offset", offset) or 0
+        project = self._projector(fields, filter)
+        with self._one_state() as state:
+            view, more = cast(EmbeddedCollection, state), None if most is None else most + 1
+            headers = view._query_headers(filter, sort, sort_of(sort), skipped, more)[0]
+            found = view._documents_of(headers[:most], filter)
+            documents = list(held(found if project is None else map(project, found)))
+        has_more = len(headers) == more
+        total = None if has_more or (skipped and not headers) else skipped + len(documents)
+        return QueryResult(documents, has_more, total, self, filter)
 
     def _project(self, document: Document, project: Project) -> Document:
         return self._with_fields(document, project(document))

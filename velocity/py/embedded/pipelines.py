@@ -6,23 +6,21 @@ errors. The evaluator then groups the resulting rows with the others.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping
 from datetime import datetime
 from itertools import chain
-from operator import attrgetter, itemgetter
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.document import Document
 from velocity._core.engine import DeclinedError, Evaluator, take_batch
 from velocity._core.errors import QueryError
 from velocity.py.api.aggregation import PipelineInput, PushedDown, as_fields
-from velocity.py.language.aggregate.equality_join import are_operands
 from velocity.py.language.aggregate.group import Group, SortByCount
 from velocity.py.language.aggregate.registry import Context, Stage, run_stages
 from velocity.py.language.aggregate.stages import Count, Match
 from velocity.py.language.expressions.compiler import Compiler
 from velocity.py.language.expressions.values import MISSING, Fields
-from velocity.py.language.id_field import ID, names_id
+from velocity.py.language.id_field import names_id
 from velocity.py.language.native.program import UnsupportedError, encoded_value
 from velocity.py.language.native.stages import (
     Grouping,
@@ -31,18 +29,18 @@ from velocity.py.language.native.stages import (
     compile_group,
     compile_reshaping,
 )
+from velocity.py.runtime.deferred import Deferred
 from velocity.py.values.equality import copied
 
 if TYPE_CHECKING:
+    from velocity.py.embedded import joins
     from velocity.py.embedded.collection import EmbeddedCollection
     from velocity.py.embedded.queries import EmbeddedQueries
+else:
+    joins = Deferred(globals(), "velocity.py.embedded.joins")
 
 _FIRST_BATCH = 8  # documents; a later stage may need only a few
 _SCANNED_MIN = 100  # documents; fewer are grouped in id order, which then costs no more
-_LOOKUP_COST = 4  # finding the matches of a value costs as much as loading this many documents
-
-_CONTAINERS = frozenset({dict, list})
-_id_of, _key_of = attrgetter("id"), itemgetter(ID)
 
 
 def push_down(
@@ -61,15 +59,14 @@ def push_down(
 def _summary(
     collection: EmbeddedCollection, input: PipelineInput, native: NativeStages
 ) -> list[Fields] | None:
-    few, joins = input.few, native.joins
-    foreign: list[Iterable[Document]] = []
+    few = input.few
+    looks_up = few is not None and len(native.joins) == 1
+    if not looks_up and not all(
+        input.may_join(collection, each.collection, each.path) for each in native.joins
+    ):
+        return None
+    foreign = joins.JoinTables(collection, input, native, looks_up) if native.joins else None
     try:
-        if few is not None and len(joins) == 1:
-            foreign = [_Foreign(collection, input, native).documents_for(few)]
-        elif joins:
-            if not all(input.may_join(collection, each.collection, each.path) for each in joins):
-                return None
-            foreign = [_Whole(input, each.collection) for each in joins]
         groups = None
         if few is None and _may_scan(collection, input, native):
             groups = scan_groups(collection, input.filter, native, foreign, input.database.now)
@@ -111,78 +108,11 @@ def _growing(rest: Iterator[Document]) -> Iterator[list[Document]]:
         yield batch
 
 
-def _evaluator(
-    collection: EmbeddedQueries, native: NativeStages, foreign: Sequence[Iterable[Document]]
-) -> Evaluator:
-    """Start a run, with the documents of each join. Raises DeclinedError or UnsupportedError."""
+def _evaluator(collection: EmbeddedQueries, native: NativeStages) -> Evaluator:
+    """Start a run. Raises DeclinedError or UnsupportedError."""
     code = native.program.code_to(native.ending)
     filters = native.filters() if native.conditions else ()
-    paths = [each.path.encode() for each in native.joins] if foreign else ()
-    evaluator = Evaluator(collection, code, filters, paths)
-    for number, documents in enumerate(foreign):
-        evaluator.join(number, documents, native.joins[number].exact)
-    return evaluator
-
-
-class _Whole:
-    """All documents of a collection, each time that it is iterated."""
-
-    def __init__(self, input: PipelineInput, name: str) -> None:
-        self._database, self._name = input.database, name
-
-    def __iter__(self) -> Iterator[Document]:
-        return iter(self._database.values(self._name))
-
-
-class _Foreign:
-    """Reads the other collection of a program's only join. Like EqualityJoin, it uses an index
-    until that has cost as much as loading all documents.
-    """
-
-    def __init__(
-        self, collection: EmbeddedQueries, input: PipelineInput, native: NativeStages
-    ) -> None:
-        self._collection, self._input, self._native = collection, input, native
-        self._looked_up = 0  # values
-
-    def documents_for(self, documents: list[Document]) -> list[Document] | _Whole:
-        """Return at least the foreign documents that match these, in id order."""
-        database, (name, path, _, _) = self._input.database, self._native.joins[0]
-        other = database.existing(name)
-        if other is None:
-            return []
-        values = self._values(documents)
-        self._looked_up += len(values)
-        # $in could take an object for operators, and does not see the lists that a path builds.
-        has_containers = not _CONTAINERS.isdisjoint(map(type, values))
-        if has_containers or self._looked_up * _LOOKUP_COST >= other._estimated_count():
-            return _Whole(self._input, name)
-        if database.has_native and not are_operands(database, name, values):
-            return _Whole(self._input, name)
-        filter = {path: {"$in": values}}
-        found = other._find_short(filter, None, 0, None)
-        if found is None:
-            if not database.is_indexed(name, path):
-                return _Whole(self._input, name)
-            found = database.find(name, filter)
-        return sorted(found, key=_id_of)
-
-    def _values(self, documents: list[Document]) -> list[Any]:
-        """Return the local values. Unless the join is exact, a list has its elements, or null."""
-        native = self._native
-        code = native.program.code_to(native.joins[0].probe)
-        filters = native.filters() if native.conditions else ()
-        probe = Evaluator(self._collection, code, filters, ())
-        probe.group(True, [], b"")
-        while documents:
-            taken, added = probe.add(documents)
-            if not added:
-                raise DeclinedError
-            documents = documents[taken:]
-        values = list(map(_key_of, probe.groups()))
-        if native.joins[0].exact or list not in map(type, values):
-            return values
-        return [v for each in values for v in ((each or [None]) if type(each) is list else [each])]
+    return Evaluator(collection, code, filters, [each.path.encode() for each in native.joins])
 
 
 def reshaped(
@@ -190,25 +120,25 @@ def reshaped(
 ) -> Iterator[Fields]:
     """Yield the output of stages without a group. The results share no objects."""
     assert isinstance(native.result, Reshaping)
-    foreign = _Foreign(collection, input, native) if native.joins else None
-    evaluator, is_final = None, False
+    foreign = joins.JoinTables(collection, input, native, True) if native.joins else None
+    evaluator = None
     batches = iter(_batches(input.documents(collection)))
     for batch in batches:
         try:
-            if not is_final:
-                joined = [] if foreign is None else [foreign.documents_for(batch)]
-                evaluator = _evaluator(collection, native, joined)
-                is_final = not joined or isinstance(joined[0], _Whole)
-            while batch and evaluator is not None:
-                taken, results = evaluator.reshape(batch, *native.result)
+            evaluator = evaluator or _evaluator(collection, native)
+            some: list[Document] = []  # the first of the batch, whose matches the joins have
+            while batch:
+                some = some or batch[: foreign.load(evaluator, batch) if foreign else None]
+                taken, results = evaluator.reshape(some, *native.result)
                 if results is None and foreign is not None:
                     raise DeclinedError  # each call of Python would build the join's table again
                 yield from _in_python(native, batch[:taken]) if results is None else results
-                del batch[:taken]
+                del batch[:taken], some[:taken]
         except (DeclinedError, UnsupportedError):
             break
     else:
         return
+    del evaluator, foreign  # Python builds its own tables
     yield from _in_python(native, chain(batch, chain.from_iterable(batches)))
 
 
@@ -222,25 +152,25 @@ class NativeGroup:
     """
 
     def __init__(
-        self,
-        collection: EmbeddedQueries,
-        native: NativeStages,
-        foreign: Sequence[Iterable[Document]],
+        self, collection: EmbeddedQueries, native: NativeStages, foreign: joins.JoinTables | None
     ) -> None:
         assert isinstance(native.result, Grouping)
-        self._native, self._grouping = native, native.result
-        self.evaluator = _evaluator(collection, native, foreign)
+        self._native, self._grouping, self._foreign = native, native.result, foreign
+        self.evaluator = _evaluator(collection, native)
         self.evaluator.group(self._grouping.key, self._grouping.fields, self._grouping.operators)
 
     def of_documents(self, documents: Iterable[Document]) -> list[Fields] | None:
         """Group documents in the given order."""
+        foreign = self._foreign
         try:
             for batch in _batches(documents):
+                some: list[Document] = []
                 while batch:
-                    taken, added = self.evaluator.add(batch)
+                    some = some or batch[: foreign.load(self.evaluator, batch) if foreign else None]
+                    taken, added = self.evaluator.add(some)
                     if not added:
                         self._add_declined(batch[:taken])
-                    del batch[:taken]
+                    del batch[:taken], some[:taken]
             return self._groups()
         except (DeclinedError, UnsupportedError):
             return None
@@ -248,6 +178,8 @@ class NativeGroup:
     def of_scan(self, filter: Any) -> list[Fields] | None:
         """Group all matches of a compiled filter, or of None, in any order."""
         try:
+            if self._foreign is not None and not self._foreign.load_all(self.evaluator):
+                return None
             self.evaluator.scan(filter, self._add_scanned)
             return self._groups()
         except (DeclinedError, UnsupportedError):
@@ -298,7 +230,7 @@ def scan_groups(
     collection: EmbeddedQueries,
     filter: Mapping[str, Any],
     native: NativeStages,
-    foreign: Sequence[Iterable[Document]],
+    foreign: joins.JoinTables | None,
     now: datetime,
 ) -> list[Fields] | None:
     """Run stages that end in a group on the matches of a filter, in any order. Return None if the
@@ -323,5 +255,5 @@ def count_in_batches(collection: EmbeddedQueries, filter: Mapping[str, Any]) -> 
     compiler = Compiler("")
     native = compile_group([Count(Context(compiler, None), "n")], compiler.now, {})
     assert native is not None
-    groups = scan_groups(collection, filter, native, (), compiler.now)
+    groups = scan_groups(collection, filter, native, None, compiler.now)
     return None if groups is None else sum(group["count"] for group in groups)

@@ -8,13 +8,15 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Generator, Iterator, Mapping, Set
-from itertools import islice
+from itertools import chain, islice
+from operator import attrgetter
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from velocity._core.document import Document
 from velocity._core.engine import COUNTING, IdIndex, IndexGone, QueryBase, walk_budget
-from velocity._core.errors import NotFoundError, VelocityError
+from velocity._core.errors import MemoryLimitError, NotFoundError, VelocityError
 from velocity._core.filter import Filter
+from velocity._core.limits import Limits
 from velocity.py.embedded.indexes import ready_indexes
 from velocity.py.language import document_operators  # noqa: F401  # declares $expr and others
 from velocity.py.language.arguments import Sort, checked_filter, sort_of
@@ -31,6 +33,7 @@ if TYPE_CHECKING:
     from velocity.py.embedded.planner.plan import Plan, Planner
     from velocity.py.language.aggregate.registry import Stage
     from velocity.py.language.conditions import Conditions
+    from velocity.py.language.workspace import Workspace
 else:
     distinct = Deferred(globals(), "velocity.py.embedded.distinct")
     pipelines = Deferred(globals(), "velocity.py.embedded.pipelines")
@@ -53,6 +56,7 @@ class EmbeddedQueries(QueryBase):
 
     _runs_in_core = True
     _selection_of = staticmethod(selection_of)
+    _workspace = cast("Workspace", property(attrgetter("_backend.workspace")))
 
     if TYPE_CHECKING:
 
@@ -76,6 +80,31 @@ class EmbeddedQueries(QueryBase):
         self, filter: Mapping[str, Any], sort: Any, order: Sort, skip: int, limit: int | None
     ) -> tuple[list[Document], int, int, Plan]:
         """Plan and run a query. Return (documents, keys examined, documents examined, plan)."""
+        return self._plan_and_run(filter, sort, order, skip, limit, False)
+
+    def _query_headers(
+        self, filter: Mapping[str, Any], sort: Any, order: Sort, skip: int, limit: int | None
+    ) -> tuple[list[Document], int, int, Plan]:
+        """Like `_query`, but the documents may lack their fields."""
+        return self._plan_and_run(filter, sort, order, skip, limit, True)
+
+    def _documents_of(
+        self, headers: list[Document], filter: Mapping[str, Any]
+    ) -> Iterator[Document]:
+        """Read the documents of a filter's matches again, a few at a time."""
+        from velocity.py.embedded.streams import current
+
+        return chain.from_iterable(current(self, [headers], self._query_filter(filter)))
+
+    def _plan_and_run(
+        self,
+        filter: Mapping[str, Any],
+        sort: Any,
+        order: Sort,
+        skip: int,
+        limit: int | None,
+        headers: bool,
+    ) -> tuple[list[Document], int, int, Plan]:
         from velocity.py.language.conditions import conditions_of
 
         compiled = self._query_filter(filter) if filter else None
@@ -84,7 +113,7 @@ class EmbeddedQueries(QueryBase):
         def run(planner: Planner) -> tuple[list[Document], int, int, Plan]:
             # The plan ignores `skip`, so that all pages of a query have the same order.
             plan = planner.plan(filter, conditions, order, limit)
-            found = self._execute(plan, conditions, compiled, order, skip, limit)
+            found = self._execute(plan, conditions, compiled, order, skip, limit, headers)
             _, keys, _, plan = found
             if limit != 0:
                 entries = keys if plan.ordered else plan.estimate
@@ -101,6 +130,7 @@ class EmbeddedQueries(QueryBase):
         order: Sort,
         skip: int,
         limit: int | None,
+        headers: bool,
     ) -> tuple[list[Document], int, int, Plan]:
         """Run a plan, or its fallback if the index walk gets too long. The first page decides for
         all pages, since two plans may order equal documents differently.
@@ -108,12 +138,14 @@ class EmbeddedQueries(QueryBase):
         keys = examined = 0
         if plan.fallback is not None:
             budget = walk_budget(plan.fallback.estimate)
-            documents, keys, examined = self._run(plan, compiled, order, 0, limit, budget)
+            documents, keys, examined = self._run(plan, compiled, order, 0, limit, budget, headers)
             if documents is None:
                 plan = plan.abandoned(conditions)
             elif not skip:
                 return documents, keys, examined, plan
-        documents, more_keys, more_examined = self._run(plan, compiled, order, skip, limit)
+        documents, more_keys, more_examined = self._run(
+            plan, compiled, order, skip, limit, 0, headers
+        )
         assert documents is not None  # there is no budget
         return documents, keys + more_keys, examined + more_examined, plan
 
@@ -157,7 +189,12 @@ class EmbeddedQueries(QueryBase):
     def _explain(
         self, filter: Mapping[str, Any], sort: Any, order: Sort, skip: int, limit: int | None
     ) -> dict[str, Any]:
-        documents, keys, examined, plan = self._query(filter, sort, order, skip, limit)
+        query = filter, sort, order, skip, limit
+        try:
+            with Limits(memory=int(self._workspace.memory)):
+                documents, keys, examined, plan = self._query(*query)
+        except MemoryLimitError:  # as `find` does for a page
+            documents, keys, examined, plan = self._query_headers(*query)
         ordering = None if not order else "index" if plan.ordered else "sort"
         sources = plan.sources if plan.kind != "id" else []
         return {
@@ -209,7 +246,7 @@ class EmbeddedQueries(QueryBase):
         return self._count_plan(plan, compiled) if found is None else found
 
     def _push_down(self, input: PipelineInput, stages: list[Stage]) -> PushedDown | None:
-        return pipelines.push_down(cast("EmbeddedCollection", self), input, stages)
+        return pipelines.push_down(self, input, stages)  # type: ignore[arg-type]
 
     def _distinct(self, path: str, filter: Mapping[str, Any]) -> list[dict[str, Any]] | None:
         return None if names_id(filter) else distinct.distinct_values(self, path, filter)

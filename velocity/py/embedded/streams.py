@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any
 from velocity._core.document import Document
 from velocity._core.engine import IndexGone, IndexWalk, Sorter, TableWalk, reread, walk_budget
 from velocity._core.errors import NotFoundError
+from velocity._core.filter import Filter
 from velocity.py.embedded.planner.plan import MATCHES_RESIDUAL, PLANS_MAX, Plan, Planner
 from velocity.py.language.arguments import Sort
 from velocity.py.language.conditions import conditions_of
@@ -113,7 +114,7 @@ class Stream:
         return self._with_sorted_ties(walk, steps) if plan.ties else steps
 
     def _all_sorted(self, plan: Plan, earlier: list[IndexWalk]) -> Steps:
-        sorter = Sorter(self._collection, self._order, self._wanted)
+        sorter = self._sorter()
         if plan.kind != "scan":
             steps: Steps = iter(self._walk(plan, headers=False).step, None)
         elif earlier:
@@ -125,7 +126,7 @@ class Stream:
         return self._sorted(sorter)
 
     def _with_sorted_ties(self, walk: IndexWalk, steps: Steps) -> Steps:
-        sorter, added = Sorter(self._collection, self._order, self._wanted), 0
+        sorter, added = self._sorter(), 0
         try:
             for documents in steps:
                 sorter.add(documents)
@@ -134,10 +135,13 @@ class Stream:
                     yield from self._sorted(sorter)
                     if self._wanted is not None and added > self._wanted:
                         return  # the sort has dropped the next matches
-                    sorter, added = Sorter(self._collection, self._order, self._wanted), 0
+                    sorter, added = self._sorter(), 0
         except (IndexGone, NotFoundError):
             self._unsorted.update(header.id for header in sorter.take(sys.maxsize))
             raise
+
+    def _sorter(self) -> Sorter:
+        return Sorter(self._collection, self._order, self._wanted, self._collection._workspace)
 
     def _walk(self, plan: Plan, headers: bool) -> IndexWalk:
         budget = 0 if plan.fallback is None else walk_budget(plan.fallback.estimate)
@@ -163,9 +167,13 @@ class Stream:
         return self._current(iter(lambda: sorter.take(FEW), []))
 
     def _current(self, steps: Iterable[list[Document]]) -> Steps:
-        """Yield the documents of headers, except those that have been deleted or fail to match."""
-        for headers in steps:
-            at = 0
-            while at < len(headers):
-                documents, at = reread(self._collection, headers, at, self._compiled)
-                yield documents
+        return current(self._collection, steps, self._compiled)
+
+
+def current(collection: EmbeddedQueries, steps: Iterable[list[Document]], filter: Filter) -> Steps:
+    """Yield the documents of headers, except those that have been deleted or fail to match."""
+    for headers in steps:
+        at = 0
+        while at < len(headers):
+            documents, at = reread(collection, headers, at, filter)
+            yield documents

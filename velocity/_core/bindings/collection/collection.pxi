@@ -36,9 +36,11 @@ cdef class _Held:
 
 
 cdef vel_status read_blocks(vel_engine *e, vel_collection *c, vel_view *view, vel_key *keys,
-                            size_t count, call_mode mode, read_admission admission,
+                            size_t count, call_mode mode, read_admission admission, size_t bytes,
                             vel_buffer *blocks, vel_error *error) noexcept nogil:
-    """Read records into blocks of READ_TOGETHER each. A block to be shared is exactly sized."""
+    """Read records into blocks of READ_TOGETHER each. A block to be shared is exactly sized.
+    After about `bytes`, it stops at a key that it leaves KEY_UNREAD.
+    """
     cdef uint8_t stack[ARENA_STACK_BYTES]
     cdef vel_buffer arena
     cdef vel_status status = VEL_OK
@@ -46,8 +48,12 @@ cdef vel_status read_blocks(vel_engine *e, vel_collection *c, vel_view *view, ve
     cdef size_t i, step, held = 0
     buffer_borrow(&arena, stack, sizeof(stack))
     for i in range(0, count, READ_TOGETHER):
+        if held >= bytes:
+            keys[i].at = KEY_UNREAD
+            break
         arena.size, step = 0, min(count - i, <size_t>READ_TOGETHER)
-        status = view_read_many(e, c, view, keys + i, step, mode, admission, &arena, &counts, error)
+        status = view_read_many(e, c, view, keys + i, step, mode, admission, bytes - held, &arena,
+                                &counts, error)
         held += arena.size
         if not status:  # the documents of a large block are copies
             status = <vel_status>limits_fit(held, arena.size)
@@ -63,6 +69,14 @@ cdef vel_status read_blocks(vel_engine *e, vel_collection *c, vel_view *view, ve
         engine_count_reads(e, &counts)
     buffer_free(&arena)
     return status
+
+
+cdef size_t count_read(const vel_key *keys, size_t count) noexcept:
+    """Return the number of keys before the first that read_blocks has left unread."""
+    cdef size_t i = 0
+    while i < count and keys[i].at != KEY_UNREAD:
+        i += 1
+    return i
 
 
 cdef bint preload_nowait(vel_engine *e, const vel_write *w) noexcept:
@@ -332,8 +346,8 @@ cdef class CollectionBase:
         self._check_nowait(False)
         buffer_borrow(&arena, stack, sizeof(stack))
         try:
-            if view_read_many(self.e, self.c, self.view, &key, 1, MODE_ATTACHED, ADMIT_ALL, &arena,
-                              &counts, NULL):
+            if view_read_many(self.e, self.c, self.view, &key, 1, MODE_ATTACHED, ADMIT_ALL,
+                              SIZE_MAX, &arena, &counts, NULL):
                 documents = []
                 self._read_keys(self.view, &key, 1, ADMIT_ALL, True, True, documents)
                 return documents[0] if documents else default
@@ -496,9 +510,10 @@ cdef class CollectionBase:
     @cython.final
     cdef bint _read_keys(self, vel_view *view, vel_key *keys, size_t count,
                          read_admission admission, bint skip_missing, bint wait,
-                         list documents) except -1:
+                         list documents, size_t bytes=SIZE_MAX) except -1:
         """Append the documents of up to READ_AT_ONCE keys; a missing one is None, unless skipped.
-        Without `wait`, read nothing and return False if the read would block.
+        Without `wait`, read nothing and return False if the read would block. With `bytes`, only
+        the first `count_read` keys are read.
         """
         cdef vel_buffer blocks[READ_BLOCKS]
         cdef vel_error error
@@ -509,7 +524,7 @@ cdef class CollectionBase:
         try:
             if count <= READ_ATTACHED_MAX:
                 status = read_blocks(self.e, self.c, view, keys, count, MODE_ATTACHED, admission,
-                                     blocks, &error)
+                                     bytes, blocks, &error)
             if status == VEL_BUSY and not wait:
                 return False
             if status == VEL_BUSY:
@@ -518,13 +533,15 @@ cdef class CollectionBase:
                     status = engine_enter(self.e)
                     if not status:
                         status = read_blocks(self.e, self.c, view, keys, count, MODE_BLOCKING,
-                                             admission, blocks, &error)
+                                             admission, bytes, blocks, &error)
                         engine_leave(self.e)
                     gil_request()
                 gil_acquired()
             if status:
                 self._check()
                 raise_status(self.e, status, &error)
+            if bytes != SIZE_MAX:
+                count = count_read(keys, count)
             for i in range(0, count, READ_TOGETHER):
                 self._add_documents(keys + i, min(count - i, <size_t>READ_TOGETHER),
                                     &blocks[i // READ_TOGETHER], skip_missing, documents)
@@ -650,9 +667,11 @@ cdef class CollectionBase:
 
     @cython.final
     cdef uint64_t _scan_all(self, object filter, object skip, object limit, list documents,
-                            vel_sort *order=NULL, uint64_t *examined=NULL) except? 0:
+                            vel_sort *order=NULL, uint64_t *examined=NULL,
+                            bint headers=False) except? 0:
         """Scan the collection and return the number of matches, adding them to `documents` or
-        `order` if given. `examined` receives the number of documents tested.
+        `order` if given. `examined` receives the number of documents tested. With `headers`, the
+        documents lack their fields.
         """
         cdef Filter compiled = filter if isinstance(filter, Filter) else self._filter(filter)
         cdef vel_scan s
@@ -663,6 +682,9 @@ cdef class CollectionBase:
         self._before_waiting()
         compiled.scan_begin(&s, self.c.names, skip, limit,
                             documents is not None or order != NULL)
+        if headers:
+            scan_collect_headers(&s)
+            s.any_order = not skip and limit is None
         try:
             if documents is None and order == NULL:
                 self._reap_some()

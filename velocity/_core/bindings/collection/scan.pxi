@@ -8,7 +8,7 @@
 
 DEF SLICE_FIRST = 32           # small, so that the first item arrives early
 DEF SLICE_MAX = 256            # amortizes the call, yet needs little memory
-DEF SLICE_BYTES = 1048576       # large documents make slices shorter
+DEF SLICE_BYTES = 1048576      # a slice ends after about this many
 
 
 @cython.final
@@ -160,6 +160,7 @@ cdef class Scan:
         cdef vel_error error
         cdef vel_status status
         cdef size_t i, count = 0, size = min(self.size, max(self.left, self.passed))
+        cdef size_t listed
         cdef c_bool settled = False
         cdef list before = self.buffered, items = []
         cdef bytes low = self.low, high = self.high
@@ -186,39 +187,30 @@ cdef class Scan:
             if status:
                 c._check()
                 raise_status(c.e, status, &error)
+            listed = count
             if settled and not as_documents:
                 items = ids_list(found, count, &arena)
             else:
                 for i in range(count):
                     keys[i].id, keys[i].id_size = arena.data + found[i].at, found[i].size
-                if not c._read_keys(c.view, keys, count, self.admission, True, wait, items):
+                if not c._read_keys(c.view, keys, count, self.admission, True, wait, items,
+                                    SLICE_BYTES):
                     return False
+                count = count_read(keys, count)
             if self.buffered is not before:
                 return True  # another thread has read the slice
             if count:
                 i = count - 1
                 last = (<const char *>arena.data + found[i].at)[:found[i].size]
                 self.low, self.high = (low, last) if self.reverse else (last + b"\0", high)
-            self.more = count == size
+            self.more = count < listed or count == size
             self.passed += count - len(items)
             self.buffered, self.at = items, 0
             self.changes, self.ids_added = changes, ids_added
-            self.size = next_size(size, items)
+            self.size = count if count < listed else min(2 * size, <size_t>SLICE_MAX)
             return count > 0
         finally:
             buffer_free(&arena)
-
-
-cdef size_t next_size(size_t size, list items) except 0:
-    """Return the size of the next slice, given the size and items of the last."""
-    cdef size_t bytes = 0
-    for item in items:
-        if type(item) is str:
-            break
-        bytes += (<Document>item)._body_size
-    if bytes > <size_t>SLICE_BYTES:
-        return max(size * <size_t>SLICE_BYTES // bytes, <size_t>1)
-    return min(2 * size, <size_t>SLICE_MAX)
 
 
 cdef bytes id_encoded(object item):

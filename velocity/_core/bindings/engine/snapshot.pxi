@@ -30,7 +30,7 @@ cdef extern from "snapshot/retention.h" nogil:
 
 cdef extern from "snapshot/view_read.h" nogil:
     vel_status view_read_many(vel_engine *e, vel_collection *c, vel_view *v, vel_key *keys,
-                              size_t count, call_mode mode, read_admission admission,
+                              size_t count, call_mode mode, read_admission admission, size_t bytes,
                               vel_buffer *arena, read_counts *counts, vel_error *error)
 
 

@@ -56,6 +56,8 @@ cdef extern from "query/pipeline_scan.h" nogil:
     vel_status group_result(vel_group *g, uint32_t group, uint32_t field, vel_cell *out)
     vel_status join_open(vel_join *j, const uint8_t *dotted, size_t size)
     void join_close(vel_join *j)
+    void join_clear(vel_join *j)
+    uint64_t join_memory(const vel_join *j)
     vel_status join_add(vel_join *j, const vel_names *names, const uint8_t *record)
     vel_status pipeline_open(vel_pipeline *p, const vel_names *names, const uint8_t *code,
                              size_t size, const vel_filter **filters, uint32_t filter_count,
@@ -206,18 +208,25 @@ cdef class Evaluator:
         self.check(pipeline_group(&self.p, len(key) if compound else self.key, compound, operators,
                                   len(operators)))
 
-    def join(self, Py_ssize_t number, documents, bint exact=False):
-        """Add the foreign documents of a join, before any input."""
+    def join(self, Py_ssize_t number, documents, bint exact=False, uint64_t most=UINT64_MAX):
+        """Replace the foreign documents of a join. Return False, and keep none, if they need more
+        than `most` bytes.
+        """
         cdef Document document
         if not 0 <= number < self.join_count:
             raise IndexError(number)
+        join_clear(&self.joins[number])
         self.joins[number].exact = exact
         for each in documents:
             document = <Document?>each
             if document._record == NULL:
                 raise DeclinedError()
             self.check(join_add(&self.joins[number], document._names, document._record))
+            if join_memory(&self.joins[number]) > most:
+                join_clear(&self.joins[number])
+                return False
             check_limits()
+        return True
 
     def add(self, list documents not None):
         """Group some leading documents. Return their number, and False if they were declined."""

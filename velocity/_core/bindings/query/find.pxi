@@ -20,6 +20,7 @@ cdef class QueryBase(QueryExecutor):
     # One entry, under the key None: (index version, the indexes that plans may use).
     cdef readonly dict _usable
     cdef set _passed_operands  # see operands.pxi
+    cdef uint64_t _page_memory  # that of the workspace, or 0 until a page needs it
 
     def __cinit__(self, engine, name):
         # Never reassigned: on free-threaded builds, other threads may be reading them.
@@ -354,6 +355,27 @@ cdef class QueryBase(QueryExecutor):
     @cython.final
     cdef object _find_all(self, object filter, object sort, object limit, object offset,
                           object fields):
+        """Return the result of `find`. A query that holds more than its result, because it sorts
+        what it skips or projects what it has found, starts again if that is too much.
+        """
+        if (fields is None and (sort is None or (type(offset) is int and not offset))
+                or self._waiting is not None  # it declines before it holds much
+                or (self.e.options.deterministic and clock_is_fixed())):
+            return self._find_at_once(filter, sort, limit, offset, fields)
+        if not self._page_memory:
+            self._page_memory = self._workspace.memory
+        limits = enter_budget(self._page_memory)
+        try:
+            return self._find_at_once(filter, sort, limit, offset, fields)
+        except MemoryLimitError:
+            pass
+        finally:
+            leave_budget(limits)
+        return self._find_in_steps(filter, sort, limit, offset, fields)
+
+    @cython.final
+    cdef object _find_at_once(self, object filter, object sort, object limit, object offset,
+                              object fields):
         cdef list documents
         cdef bint more
         cdef QueryResult result

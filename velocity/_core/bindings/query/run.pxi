@@ -3,6 +3,58 @@
 
 DEF CACHED_SHARE = 100  # cached columns are faster if over 1/n of the documents are examined
 DEF SORTED_ATTACHED = 256  # documents that are sorted without releasing the GIL
+DEF SORTED_CHECKED = 4096  # headers that are taken from a sort between two checks of the limits
+
+cdef extern from "query/sort_file.h" nogil:
+    ctypedef struct vel_sort_file:
+        pass
+    void sort_keep_headers(vel_sort *s)
+    void sort_file_open(vel_sort_file *f, vel_sort *sort, uint64_t memory)
+    void sort_file_close(vel_sort_file *f)
+    vel_status sort_file_next(vel_sort_file *f, const uint8_t **record, vel_error *error)
+
+
+@cython.final
+cdef class _HeaderSort:
+    """Reads the result of a sort that keeps only headers, and spills them if they are many."""
+    cdef CollectionBase collection
+    cdef vel_sort_file f
+
+    def __dealloc__(self):
+        sort_file_close(&self.f)
+
+    cdef list take(self, uint64_t skip, uint64_t count):
+        """Skip some headers, and return up to `count`. Requires: the sort has ended."""
+        cdef const uint8_t *record = NULL
+        cdef vel_error error
+        cdef vel_status status
+        cdef list headers = []
+        cdef uint64_t i
+        hold = self.collection._hold()
+        for i in range(add_saturated(skip, count)):
+            status = sort_file_next(&self.f, &record, &error)
+            if status == VEL_END:
+                break
+            if status:
+                raise_status(self.collection.e, status, &error)
+            if i >= skip:
+                headers.append(document_new(hold, self.collection.c.names, record))
+            if i % SORTED_CHECKED == SORTED_CHECKED - 1:
+                check_limits()
+                check_held(len(headers) * DOCUMENT_SIZE)
+        return headers
+
+
+cdef _HeaderSort keep_headers(CollectionBase collection, vel_sort *order, workspace):
+    """Make an empty sort keep only headers. It must not be used after the result is freed."""
+    cdef _HeaderSort made = _HeaderSort.__new__(_HeaderSort)
+    cdef uint64_t memory = UINT64_MAX
+    if workspace is not None and workspace.may_spill:
+        memory = int(min(workspace.memory, budget() / 2))
+    made.collection = collection
+    sort_keep_headers(order)
+    sort_file_open(&made.f, order, memory)
+    return made
 
 
 cdef class QueryExecutor(ColumnsBase):
@@ -77,10 +129,13 @@ cdef class QueryExecutor(ColumnsBase):
             raise_status(self.e, status, NULL)
         return 0
 
-    cdef list _sorted(self, vel_sort *order, uint64_t skip, uint64_t limit):
+    cdef list _sorted(self, vel_sort *order, uint64_t skip, uint64_t limit,
+                      _HeaderSort headers=None):
         cdef uint64_t i, end, held = 0
         cdef list documents = []
         self._sort_end(order)
+        if headers is not None:
+            return headers.take(skip, limit)
         end = sort_count(order)
         if limit < end - min(skip, end):
             end = skip + limit
@@ -157,24 +212,25 @@ cdef class QueryExecutor(ColumnsBase):
         """Compile a filter for cached columns, which decline conditions on "_id"."""
         return filter if filter is None or type(filter) is Filter else self._filter(filter)
 
-    def _run(self, plan, Filter filter, order, uint64_t skip, limit, uint64_t budget=0):
+    def _run(self, plan, Filter filter, order, uint64_t skip, limit, uint64_t budget=0,
+             bint headers=False):
         """Run a plan and return (documents, keys examined, documents examined).
 
-        `documents` is None if the plan was abandoned after `budget` entries (0: no budget). Raises
-        IndexGone.
+        `documents` is None if the plan was abandoned after `budget` entries (0: no budget). With
+        `headers`, they may lack their fields. Raises IndexGone.
         """
         cdef vel_query q
         cdef _Sources sources
         cdef uint64_t count_max = UINT64_MAX if limit is None else limit
         if plan.kind == "scan":
-            return self._run_scan(filter, order, skip, count_max)
+            return self._run_scan(filter, order, skip, count_max, headers)
         self._check()
         sources = _Sources(plan.sources)
         self._bind(&q, sources, plan, filter)
         q.entry_limit = budget
         try:
             documents = self._run_query(&q, filter, () if plan.ordered and not plan.ties else order,
-                                        plan.estimate, skip, count_max)
+                                        plan.estimate, skip, count_max, headers)
             return documents, q.keys_examined, q.documents_examined
         except IndexGone:
             if not 0 < budget < q.keys_examined:
@@ -184,7 +240,7 @@ cdef class QueryExecutor(ColumnsBase):
             query_close(&q)
 
     cdef list _run_query(self, vel_query *q, object filter, object order, uint64_t entries,
-                         uint64_t skip, uint64_t limit):
+                         uint64_t skip, uint64_t limit, bint headers=False):
         """Run a query that is set up, and return its documents.
 
         `filter` is the complete filter, compiled or not, `order` the sort to apply afterwards, if
@@ -194,21 +250,23 @@ cdef class QueryExecutor(ColumnsBase):
         if not len(order) or q.ties.end:
             q.skip, q.limit = skip, limit
         if not len(order):
+            q.headers = headers
             self._walk(q, NULL)
             return self._found(q)
         self._sort_open(&sorting, add_saturated(skip, limit))
         try:
+            kept = keep_headers(self, &sorting, self._workspace) if headers else None
             sort_fields(&sorting, order)
             if (not q.ties.end and self._prefers_columns(entries)
                     and self._top_cached(self._compiled(filter), &sorting)):
                 q.documents_examined = sort_count(&sorting)
             else:
                 self._walk(q, &sorting)
-            return self._sorted(&sorting, skip - q.passed, limit)
+            return self._sorted(&sorting, skip - q.passed, limit, kept)
         finally:
             sort_close(&sorting)
 
-    def _run_scan(self, Filter filter, order, uint64_t skip, uint64_t limit):
+    def _run_scan(self, Filter filter, order, uint64_t skip, uint64_t limit, bint headers=False):
         """Like `_run`, with a full collection scan."""
         cdef vel_sort sorting
         cdef list documents = []
@@ -217,15 +275,16 @@ cdef class QueryExecutor(ColumnsBase):
             filter = self._filter({})
         if not len(order):
             self._scan_all(filter, skip, None if limit == UINT64_MAX else limit, documents, NULL,
-                           &examined)
+                           &examined, headers)
             return documents, 0, examined
         self._sort_open(&sorting, add_saturated(skip, limit))
         try:
+            kept = keep_headers(self, &sorting, self._workspace) if headers else None
             sort_fields(&sorting, order)
             if self._top_cached(filter, &sorting):
-                return self._sorted(&sorting, skip, limit), 0, collection_count(self.c)
+                return self._sorted(&sorting, skip, limit, kept), 0, collection_count(self.c)
             self._scan_all(filter, 0, None, None, &sorting, &examined)
-            return self._sorted(&sorting, skip, limit), 0, examined
+            return self._sorted(&sorting, skip, limit, kept), 0, examined
         finally:
             sort_close(&sorting)
 

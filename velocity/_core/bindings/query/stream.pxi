@@ -26,9 +26,6 @@ cdef extern from "query/query.h" nogil:
 cdef extern from "query/filter_scan.h" nogil:
     void scan_collect_headers(vel_scan *s)
 
-cdef extern from "eval/sort.h" nogil:
-    void sort_keep_headers(vel_sort *s)
-
 
 @cython.final
 cdef class IndexWalk:
@@ -187,14 +184,14 @@ cdef class Sorter:
     """Sorts stored documents, and keeps the headers of the first `wanted` (None: all)."""
     cdef QueryExecutor collection
     cdef vel_sort s
+    cdef _HeaderSort headers
     cdef bint is_sorted
-    cdef uint64_t taken
 
-    def __cinit__(self, QueryExecutor collection not None, order, wanted):
+    def __cinit__(self, QueryExecutor collection not None, order, wanted, workspace=None):
         self.collection = collection
         collection._sort_open(&self.s, UINT64_MAX if wanted is None else wanted)
+        self.headers = keep_headers(collection, &self.s, workspace)
         sort_fields(&self.s, order)
-        sort_keep_headers(&self.s)
 
     def __dealloc__(self):
         sort_close(&self.s)
@@ -218,15 +215,10 @@ cdef class Sorter:
     def take(self, uint64_t count):
         """Return the next `count` headers, or those that remain. Nothing may be added afterwards.
         """
-        cdef QueryExecutor c = self.collection
-        cdef uint64_t i, start = self.taken
         if not self.is_sorted:
-            c._sort_end(&self.s)
+            self.collection._sort_end(&self.s)
             self.is_sorted = True
-        self.taken += min(count, sort_count(&self.s) - start)
-        hold = c._hold()
-        return [document_new(hold, c.c.names, sort_record(&self.s, i))
-                for i in range(start, self.taken)]
+        return self.headers.take(0, count)
 
 
 def reread(CollectionBase collection not None, list headers not None, size_t start,

@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from datetime import date, timezone
 from decimal import Decimal
 from typing import Any
 
 from velocity._core.errors import QueryError
-from velocity._core.limits import check, held
+from velocity._core.limits import Meter, check, checked
 from velocity._core.suggestions import similar
 from velocity.py.language.aggregate.registry import Context, Stage, stage
+from velocity.py.language.aggregate.spooling import spooled
 from velocity.py.language.decimal_math import calculate, comparable, is_numeric
 from velocity.py.language.expressions.arithmetic import check_same_class
 from velocity.py.language.expressions.date_units import checked_unit, shifted
@@ -102,19 +103,21 @@ class _Densify:
         self._bounds = bounds
 
     def __call__(self, documents: Iterable[Fields]) -> Iterator[Fields]:
-        parts: dict[bytes, list[tuple[Any, Fields]]] = {}
-        rest: list[Fields] = []
+        rows, meter = spooled(documents, self._context.workspace), Meter()
+        parts: dict[bytes, list[tuple[Any, int]]] = {}  # values, and positions in `rows`
+        rest: list[int] = []
         first = None if isinstance(self._bounds, str) else self._bounds[0]
-        for document in held(documents):
+        for position, document in enumerate(checked(rows)):
             value = value_at(document, self._path)
+            meter.add((value, position))
             if is_nullish(value):
-                rest.append(document)
+                rest.append(position)
                 continue
             first = value if first is None else first
             self._steps.check(value, first)
             key = b"".join(value_key(value_at(document, path)) + b"\0" for path in self._by)
-            parts.setdefault(key, []).append((value, document))
-        yield from rest
+            parts.setdefault(key, []).append((value, position))
+        yield from map(rows.__getitem__, rest)
         if not self._by and not parts and not isinstance(self._bounds, str):
             parts[b""] = []  # explicit bounds are filled even without input
         values = [value for part in parts.values() for value, _ in part]
@@ -122,14 +125,14 @@ class _Densify:
         made = 0
         for _, part in sorted(parts.items()):
             part.sort(key=lambda pair: comparable(pair[0]))
-            for document, new in self._fill_gaps(part, ends):
+            for document, new in self._fill_gaps(rows, part, ends):
                 made += new
                 if made > DOCUMENTS_MAX:
                     self._context.fail(f"cannot generate more than {DOCUMENTS_MAX:,} documents")
                 yield document
 
     def _fill_gaps(
-        self, part: list[tuple[Any, Fields]], ends: list[Any]
+        self, rows: Sequence[Fields], part: list[tuple[Any, int]], ends: list[Any]
     ) -> Iterator[tuple[Fields, bool]]:
         """Yield (document, is generated) for a partition with its gaps filled."""
         explicit = not isinstance(self._bounds, str)
@@ -139,7 +142,7 @@ class _Densify:
         end, present = comparable(end), [comparable(value) for value, _ in part]
         common: Fields = {}
         for path in self._by:
-            value = value_at(part[0][1], path)
+            value = value_at(rows[part[0][1]], path)
             if value is not MISSING:
                 common = with_value(common, path, value)
         number, at = 0, 0
@@ -148,12 +151,12 @@ class _Densify:
             value = self._steps.at(start, number)
             expected = comparable(value)
             while at < len(part) and present[at] <= expected:
-                yield part[at][1], False
+                yield rows[part[at][1]], False
                 at += 1
             if expected > end or (explicit and expected == end):
                 break
             if not at or present[at - 1] != expected:
                 yield with_value(common, self._path, value), True
             number += 1
-        for _, document in part[at:]:
-            yield document, False
+        for _, position in part[at:]:
+            yield rows[position], False

@@ -37,16 +37,20 @@ class ExpressionKeys:
     def local(self, row: tuple[Fields, Scope]) -> dict[Key, Any] | None:
         try:
             values = [expression({}, row[1]) for expression in self._local]
-            key = tuple(map(value_key, values))
+            key = _key_of(values)
         except (QueryError, SchemaError):
             return None  # the pipeline raises it, if it evaluates that expression
         return {key: None if values[self._at] is MISSING else values[self._at]}
 
     def foreign(self, document: Fields) -> list[Key]:
-        return [tuple(value_key(expression(document, {})) for expression in self._foreign)]
+        return [_key_of([expression(document, {}) for expression in self._foreign])]
 
     def can_look_up(self, value: Any) -> bool:
         return isinstance(value, _SCALARS)  # a filter does not see the lists that a path builds
+
+
+def _key_of(values: list[Any]) -> Key:
+    return b"\0".join(map(value_key, values))  # the key of a missing value is empty
 
 
 def equalities_of(pipeline: Sequence[Any], variables: frozenset[str]) -> list[tuple[str, Any]]:

@@ -5,7 +5,8 @@ from __future__ import annotations
 import math
 from collections.abc import Iterable, Iterator, Mapping
 from datetime import date
-from typing import Any, NamedTuple
+from itertools import islice
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from velocity._core.limits import Meter, held
 from velocity.py.language.aggregate.registry import Context, Stage, stage
@@ -22,7 +23,13 @@ from velocity.py.language.expressions.values import (
     checked_name,
     value_key,
 )
+from velocity.py.runtime.deferred import Deferred
 from velocity.py.values.native import is_naive
+
+if TYPE_CHECKING:
+    from velocity.py.language.aggregate import spooling
+else:
+    spooling = Deferred(globals(), "velocity.py.language.aggregate.spooling")
 
 # The accumulators whose state grows with their input.
 _COLLECTING = frozenset({"$push", "$addToSet", "$concatArrays", "$median", "$percentile"})
@@ -192,15 +199,18 @@ def _bucket_auto(context: Context, spec: Any) -> Stage:
         check_series(inner.location, series)
 
     def bucket(documents: Iterable[Fields]) -> Iterator[Fields]:
-        found = [(_or_null(by(each, context.scope)), each) for each in held(documents)]
-        if series is not None and not all(is_numeric(value) and value >= 0 for value, _ in found):
+        pairs = ((_or_null(by(each, context.scope)), each) for each in documents)
+        found = spooling.sorted_rows(
+            pairs, lambda pair: value_key(pair[0]), None, context.workspace
+        )
+        values, rest = list(held(value for value, _ in found)), iter(found)
+        if series is not None and not all(is_numeric(value) and value >= 0 for value in values):
             inner.fail("all groupBy values must be non-negative numbers")
-        found.sort(key=lambda pair: value_key(pair[0]))
         accumulators = GroupAccumulators(fields, context.scope)
-        for low, high, start, end in _split_buckets([value for value, _ in found], count, series):
+        for low, high, start, end in _split_buckets(values, count, series):
             id = {"min": low, "max": high}
             states = accumulators.begin(id)
-            for _, document in found[start:end]:
+            for _, document in islice(rest, end - start):
                 accumulators.add(states, document)
             yield accumulators.result(id, states)
 

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from itertools import chain, repeat
-from typing import Any
+from math import inf
+from typing import TYPE_CHECKING, Any
 
 from velocity._core.errors import QueryError
 from velocity._core.filter import Filter
-from velocity._core.limits import checked, held
-from velocity.py.language.aggregate.equality_join import EqualityJoin, FieldKeys, foreign_keys
+from velocity._core.limits import checked, fill, held
+from velocity.py.language.aggregate.equality_join import EqualityJoin, FieldKeys, Key, foreign_keys
 from velocity.py.language.aggregate.expression_join import ExpressionKeys, equalities_of
 from velocity.py.language.aggregate.registry import (
     Context,
@@ -18,6 +19,7 @@ from velocity.py.language.aggregate.registry import (
     run_stages,
     stage,
 )
+from velocity.py.language.aggregate.reshape import Unwind
 from velocity.py.language.aggregate.stages import checked_count
 from velocity.py.language.expressions.registry import Scope
 from velocity.py.language.expressions.values import (
@@ -29,7 +31,14 @@ from velocity.py.language.expressions.values import (
     leaves,
     with_value,
 )
+from velocity.py.language.id_field import ID
+from velocity.py.runtime.deferred import Deferred
 from velocity.py.values.ordering import order_key
+
+if TYPE_CHECKING:
+    from velocity.py.language.aggregate import spooling
+else:
+    spooling = Deferred(globals(), "velocity.py.language.aggregate.spooling")
 
 Joined = Iterator[tuple[Fields, Iterable[Fields]]]  # each local document with its matches
 
@@ -48,7 +57,7 @@ def _facet(context: Context, spec: Any) -> Stage:
     }
 
     def facet(documents: Iterable[Fields]) -> Iterator[Fields]:
-        everything = list(held(documents))
+        everything = spooling.spooled(documents, context.workspace)
         yield {
             name: list(held(run_stages(stages, everything))) for name, stages in pipelines.items()
         }
@@ -108,6 +117,7 @@ class Lookup:
             self._name = other_collection(context, fields["from"], "from")
         self._as = checked_path(f"{context.location}: as", fields["as"])
         self._paths = None
+        self._is_unwound = False
         if "localField" in fields:
             self._paths = (
                 checked_path(f"{context.location}: localField", fields["localField"]),
@@ -132,12 +142,18 @@ class Lookup:
         names = checked_mapping(inner.location, spec, "a dict of names and expressions")
         return {inner.variable(name): inner.expression(value) for name, value in names.items()}
 
+    def precede(self, following: Stage) -> None:
+        """An $unwind of the matches has the same output if it gets them one at a time."""
+        if isinstance(following, Unwind) and following.index is None and len(self._as) == 1:
+            self._is_unwound = following.parts == self._as
+
     def __call__(self, documents: Iterable[Fields]) -> Iterator[Fields]:
         rest = iter(documents)
         first = next(rest, None)
         if first is not None:  # without input, the other collection is not read
             for document, matches in checked(self._joined(chain([first], rest))):
-                yield with_value(document, self._as, list(held(matches)))
+                for some in _singly(matches) if self._is_unwound else [list(held(matches))]:
+                    yield with_value(document, self._as, some)
 
     def _joined(self, documents: Iterable[Fields]) -> Joined:
         if self._paths is not None:
@@ -160,7 +176,12 @@ class Lookup:
         else:
             self._scope.update(self._outer)
             found = self._database.documents(self._name, self._stages)
-        return zip(documents, repeat(list(held(found))))
+        kept = (
+            spooling.spooled(found, self._database.workspace)
+            if self._is_unwound
+            else list(held(found))
+        )
+        return zip(documents, repeat(kept))
 
     def _scope_of(self, document: Fields) -> Scope:
         own = {name: value(document, self._outer) for name, value in self._let.items()}
@@ -173,16 +194,39 @@ class Lookup:
 
     def _candidates(
         self, rows: Iterable[tuple[Fields, Scope]]
-    ) -> Iterator[tuple[tuple[Fields, Scope], list[Fields]]]:
+    ) -> Iterator[tuple[tuple[Fields, Scope], Iterable[Fields]]]:
         """Pair each document and its variables with the foreign documents that may match."""
         database, name = self._database, self._name
         if not self._equalities:
-            return zip(rows, repeat(list(held(database.documents(name, [])))))
+            everything: list[Fields] = []
+            if fill(everything, database.documents(name, []), database.workspace.memory):
+                return zip(rows, repeat(everything))
+            return ((row, database.documents(name, [])) for row in rows)
         # An equality with a variable is more selective than one with a constant.
         by_use = sorted(self._equalities, key=lambda each: "$$" not in str(each[1]))
         path = next((path for path, _ in by_use if database.is_indexed(name, path)), by_use[0][0])
         keys = ExpressionKeys(self._compiler, self._equalities, path)
         return EqualityJoin(database, name, keys).joined(rows)
+
+
+def _singly(matches: Iterable[Fields]) -> Iterator[list[Fields]]:
+    """Yield a list for each match, or an empty one if there is none."""
+    rest = iter(matches)
+    first = next(rest, None)
+    yield [] if first is None else [first]
+    for match in rest:
+        yield [match]
+
+
+class _GraphKeys(FieldKeys):
+    """The join keys of $graphLookup. A missing value has none, nor has an excluded document."""
+
+    def __init__(self, connect_to: list[str], is_included: Callable[[Fields], bool]) -> None:
+        super().__init__([], connect_to)
+        self._is_included = is_included
+
+    def foreign(self, document: Fields) -> Collection[Key]:
+        return foreign_keys(document, self._foreign, False) if self._is_included(document) else ()
 
 
 @stage(
@@ -221,39 +265,32 @@ class GraphLookup:
             inner.fail(error)
 
     def __call__(self, documents: Iterable[Fields]) -> Iterator[Fields]:
-        found: list[Fields] = []
-        by_value: dict[bytes, list[int]] | None = None
+        join = None
         for document in checked(documents):
-            if by_value is None:
-                everything = self._database.documents(self._name, [])
-                found = list(held(filter(self._matches, checked(everything))))
-                by_value = {}
-                for at, each in enumerate(found):
-                    for key in foreign_keys(each, self._to, missing=False):
-                        by_value.setdefault(key, []).append(at)
-            yield with_value(document, self._as, self._reached(document, found, by_value))
+            if join is None:  # a database without a workspace may need a round trip for each lookup
+                looks_up = self._database.workspace.memory != inf
+                keys = _GraphKeys(self._to, self._matches)
+                join = EqualityJoin(self._database, self._name, keys, looks_up)
+            yield with_value(document, self._as, list(held(self._reached(document, join))))
 
-    def _reached(
-        self, document: Fields, found: list[Fields], by_value: dict[bytes, list[int]]
-    ) -> list[Fields]:
+    def _reached(self, document: Fields, join: EqualityJoin) -> Iterator[Fields]:
+        """Yield the matches by depth, and those of one depth in id order."""
         start = self._start(document, self._scope)
-        values = start if isinstance(start, list) else [start]
-        keys = {order_key(value) for value in values if value is not MISSING}
-        depths: dict[int, int] = {}
-        visited: set[bytes] = set()
+        first = start if isinstance(start, list) else [start]
+        values = {order_key(value): value for value in first if value is not MISSING}
+        reached: set[str] = set()
+        visited: set[Key] = set()
         depth = 0
-        while keys and (self._max_depth is None or depth <= self._max_depth):
-            visited |= keys
-            new = {at for key in keys for at in by_value.get(key, ()) if at not in depths}
-            depths.update(dict.fromkeys(sorted(new), depth))
-            keys = {
-                order_key(value)
-                for at in new
-                for leaf in leaves(found[at], self._from)
-                if leaf is not MISSING
-                for value in (leaf if isinstance(leaf, list) else [leaf])
-            } - visited
+        while values and (self._max_depth is None or depth <= self._max_depth):
+            visited.update(values)
+            matches, values = join.exact_matches(values), {}
+            for match in matches:
+                if match[ID] in reached:
+                    continue
+                reached.add(match[ID])
+                for leaf in leaves(match, self._from):
+                    for value in leaf if isinstance(leaf, list) else [leaf]:
+                        if value is not MISSING and (key := order_key(value)) not in visited:
+                            values[key] = value
+                yield match if self._depth is None else with_value(match, self._depth, depth)
             depth += 1
-        if self._depth is None:
-            return [found[at] for at in depths]
-        return [with_value(found[at], self._depth, level) for at, level in depths.items()]

@@ -17,6 +17,7 @@ from velocity.py.language.expressions.registry import Expression
 from velocity.py.language.expressions.values import Fields, fail
 from velocity.py.language.loading import load
 from velocity.py.language.unknown_names import unknown_name
+from velocity.py.language.workspace import Workspace
 
 if TYPE_CHECKING:
     from velocity._core.document import Document
@@ -69,8 +70,17 @@ class Database(Protocol):
     def join_batch(self) -> int:
         """The number of documents for which a join fetches the matches at once."""
 
-    def matching(self, name: str, filter: Mapping[str, Any]) -> Iterable[Fields]:
-        """Return the documents of a collection that match a filter."""
+    @property
+    def workspace(self) -> Workspace:
+        """The resources of each stage in the running call."""
+
+    def matching(self, name: str, filter: Mapping[str, Any]) -> tuple[int, Iterable[Fields]] | None:
+        """Return the number of a filter's matches, and those in id order. Return None if they
+        exceed the memory of the workspace.
+        """
+
+    def with_ids(self, name: str, ids: Iterable[str]) -> Iterable[Fields]:
+        """Return those of these documents that exist, one at a time."""
 
     def check_output(self, name: str) -> None:
         """Raise ConsistencyError if the pipeline may not write to this collection."""
@@ -94,6 +104,12 @@ class Context(NamedTuple):
     @property
     def location(self) -> str:
         return self.compiler.location
+
+    @property
+    def workspace(self) -> Workspace:
+        """The resources of the stage in the running call. Requires: it is not in an update."""
+        assert self.database is not None
+        return self.database.workspace
 
     def at(self, name: str) -> Context:
         return self._replace(compiler=self.compiler.at(name))

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from itertools import islice
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from velocity._core.errors import QueryError
 from velocity._core.filter import Filter
 from velocity.py.language.aggregate.registry import Context, Stage, source_of, stage
 from velocity.py.language.expressions.registry import Expression, Scope
-from velocity.py.language.expressions.sort import Sort, sorted_first
+from velocity.py.language.expressions.sort import Sort
 from velocity.py.language.expressions.values import (
     Fields,
     Parameter,
@@ -18,7 +18,13 @@ from velocity.py.language.expressions.values import (
     checked_name,
     is_true,
 )
+from velocity.py.runtime.deferred import Deferred
 from velocity.py.values.ordering import INT_MAX, as_integer, is_integer
+
+if TYPE_CHECKING:
+    from velocity.py.language.aggregate import spooling
+else:
+    spooling = Deferred(globals(), "velocity.py.language.aggregate.spooling")
 
 
 @stage("$match", "filter")
@@ -99,17 +105,19 @@ class Skip:
 
 
 @stage("$sort", "{path: 1 or -1, ...}")
-class SortStage(Sort):
+class SortStage:
     """Sorts documents. A list sorts by its minimum, or by its maximum if descending."""
 
     def __init__(self, context: Context, spec: Any) -> None:
-        super().__init__(context.location, spec)
+        assert context.database is not None  # this stage is not allowed in updates
+        self._database, self._sort = context.database, Sort(context.location, spec)
+        self.order = self._sort.order
         self.page: tuple[Skip, Limit] | None = None  # the stages that follow it
 
-    def __call__(self, documents: Iterable[Fields], limit: int | None = None) -> list[Fields]:
+    def __call__(self, documents: Iterable[Fields], limit: int | None = None) -> Iterable[Fields]:
         if self.page is not None:
             limit = self.page[0].count.value + self.page[1].count.value
-        return super().__call__(documents, limit)
+        return spooling.sorted_rows(documents, self._sort.key, limit, self._database.workspace)
 
 
 class TopSort:
@@ -120,7 +128,7 @@ class TopSort:
         self.count = limit.count
         self.source = source_of(sort) + source_of(limit)
 
-    def __call__(self, documents: Iterable[Fields]) -> list[Fields]:
+    def __call__(self, documents: Iterable[Fields]) -> Iterable[Fields]:
         return self.sort(documents, self.count.value)
 
 
@@ -131,6 +139,8 @@ def fuse(before: list[Stage], made: Stage) -> list[Stage]:
             return [*first, TopSort(sort, limit)]
         case [SortStage() as sort, Skip() as skip, Limit() as limit]:
             sort.page = skip, limit
+        case [*_, previous, _] if hasattr(previous, "precede"):
+            previous.precede(made)
     return [*before, made]
 
 
@@ -155,8 +165,10 @@ def _sample(context: Context, spec: Any) -> Stage:
 
     size = checked_count(context.at("size"), context.compiler.parts(spec, ("size",))["size"], 1)
 
-    def sample(documents: Iterable[Fields]) -> list[Fields]:
-        return sorted_first(documents, lambda _: random.randbytes(8), size)
+    def sample(documents: Iterable[Fields]) -> Iterable[Fields]:
+        return spooling.sorted_rows(
+            documents, lambda _: random.randbytes(8), size, context.workspace
+        )
 
     return sample
 

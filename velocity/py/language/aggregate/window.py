@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import groupby
+from operator import itemgetter
 from typing import Any
 
-from velocity._core.limits import Meter, checked, held
+from velocity._core.limits import Meter, checked
 from velocity.py.language.aggregate.registry import Context, Stage, stage
+from velocity.py.language.aggregate.spooling import sorted_rows, spooled
 from velocity.py.language.aggregate.window_bounds import Bounds, checked_output, read_window
 from velocity.py.language.aggregate.window_functions import WINDOW_FUNCTIONS, OfPartition, Partition
 from velocity.py.language.expressions.accumulators import ACCUMULATORS, Accumulated
@@ -23,34 +26,51 @@ from velocity.py.language.expressions.values import (
     with_value,
 )
 from velocity.py.language.unknown_names import unknown_name
+from velocity.py.language.workspace import UNBOUNDED
 
 Outputs = list[tuple[list[str], OfPartition]]
+_Row = tuple[bytes, bytes, Fields]  # its position, the key of its partition and the document
+
+_position_of = itemgetter(0)  # the key of the partition, followed by the sort key
 
 
 class _Partitions:
     """Splits documents into partitions and sorts each."""
 
     def __init__(self, context: Context, key: Expression | None, order: Any) -> None:
-        self._scope = context.scope
+        self._context = context
         self._key = key
         self._order = None if order is None else Sort(f"{context.location}: sortBy", order)
         self.sorted_by = 0 if order is None else len(order)
         self._path = next(iter(order)).split(".") if self.sorted_by == 1 else None
 
     def __call__(self, documents: Iterable[Fields]) -> Iterator[Partition]:
-        parts: dict[bytes, list[Fields]] = {}
-        for document in held(documents):
-            value = None if self._key is None else self._key(document, self._scope)
-            parts.setdefault(value_key(None if value is MISSING else value), []).append(document)
-        for _, part in sorted(parts.items()):
-            if self._order is None:
-                yield Partition(part, (), [b""] * len(part))
-                continue
-            pairs = [(self._order.key(document), document) for document in checked(part)]
-            pairs.sort(key=lambda pair: pair[0])
-            ordered = [document for _, document in pairs]
-            values = [value_at(each, self._path) for each in ordered] if self._path else ()
-            yield Partition(ordered, values, [key for key, _ in pairs])
+        workspace = self._context.workspace
+        rows = sorted_rows(map(self._row, documents), _position_of, None, workspace)
+        if isinstance(rows, list):
+            workspace = UNBOUNDED  # each partition fits, too
+        for _, part in groupby(rows, itemgetter(1)):
+            values: list[Any] = []
+            keys: list[bytes] = []
+            yield Partition(spooled(self._noting(part, values, keys), workspace), values, keys)
+
+    def _row(self, document: Fields) -> _Row:
+        value = None if self._key is None else self._key(document, self._context.scope)
+        sort_key = b"" if self._order is None else self._order.key(document)
+        partition = value_key(None if value is MISSING else value)
+        return partition + sort_key, partition, document
+
+    def _noting(
+        self, rows: Iterable[_Row], values: list[Any], keys: list[bytes]
+    ) -> Iterator[Fields]:
+        """Yield the documents, and append their sort values and positions to the lists."""
+        meter = Meter()
+        for key, _, document in rows:
+            meter.add(key)
+            keys.append(key)
+            if self._path:
+                values.append(value_at(document, self._path))
+            yield document
 
 
 def _with_outputs(partitions: _Partitions, outputs: Outputs) -> Stage:

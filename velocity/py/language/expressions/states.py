@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from operator import itemgetter
 from typing import Any, Protocol
 
 from velocity.py.language.expressions.lists import checked_list
@@ -145,20 +146,24 @@ class TopN:
     Values are added as (key, value) pairs.
     """
 
-    __slots__ = ("_count", "_found", "_reverse")
+    __slots__ = ("_count", "_cutoff", "_found", "_reverse")
 
     def __init__(self, count: int, reverse: bool = False) -> None:
         self._count = count
         self._reverse = reverse
         self._found: list[tuple[Any, Any]] = []
+        self._cutoff: Any = None  # the worst key that was kept when others were dropped
 
     def add(self, value: Any) -> None:
+        if self._cutoff is not None and (value[0] < self._cutoff) is self._reverse:
+            return
         self._found.append(value)
-        if len(self._found) > 2 * self._count + 100:
+        if len(self._found) > 2 * self._count + 1:
             self._found = self._best()
+            self._cutoff = self._found[0 if self._reverse else -1][0]
 
     def _best(self) -> list[tuple[Any, Any]]:
-        ordered = sorted(self._found, key=lambda pair: pair[0])
+        ordered = sorted(self._found, key=itemgetter(0))
         return ordered[-self._count :] if self._reverse else ordered[: self._count]
 
     def result(self) -> list[Any]:

@@ -1,0 +1,135 @@
+"""Rows that exceed the memory of a stage, in a private SQLite database.
+
+SQLite keeps 2 MB of it in memory, and the rest in a temporary file without a name. Only the object
+that has written the file reads it, so the rows can be pickled.
+"""
+
+from __future__ import annotations
+
+import pickle
+import sqlite3
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from contextlib import contextmanager
+from typing import Any, Generic, TypeVar, overload
+
+from velocity._core.errors import NOTHING_CHANGED, StorageError
+from velocity._core.limits import check, checked, hold
+from velocity.py.platform.temporary import temporary_sqlite_name
+
+T = TypeVar("T")
+
+IN_MEMORY = ":memory:"
+CHECK_STEPS = 100_000  # of SQLite's virtual machine, between two checks of the call's limits
+ROW_BYTES = 24  # that SQLite adds to a row
+
+
+@contextmanager
+def _reporting_errors() -> Iterator[None]:
+    try:
+        yield
+    except sqlite3.Error as error:
+        raise StorageError(f"cannot use the temporary file of a pipeline: {error}").amend(
+            effect=NOTHING_CHANGED, remedy="Set TMPDIR to a directory with free space"
+        ) from None
+
+
+class _Table:
+    """Pairs of a key and a row, numbered from 1 by `rowid`. It is written once."""
+
+    _database: sqlite3.Connection | None = None
+
+    def __init__(self, pairs: Iterable[tuple[bytes, Any]], may_spill: bool = True) -> None:
+        name = temporary_sqlite_name() if may_spill else IN_MEMORY
+        with _reporting_errors():
+            self._database = database = sqlite3.connect(name, check_same_thread=False)
+            self._execute = database.execute
+            database.executescript("PRAGMA journal_mode = OFF; CREATE TABLE rows (key, row)")
+            pickled = _pickled(pairs, name == IN_MEMORY)
+            self.count = database.executemany("INSERT INTO rows VALUES (?, ?)", pickled).rowcount
+
+    def __del__(self) -> None:
+        if self._database is not None:
+            self._database.close()
+
+    def index_keys(self) -> None:
+        """Sort the keys, within the limits of the call."""
+        assert self._database is not None
+        stopped: list[BaseException] = []
+
+        def must_stop() -> int:
+            try:
+                check()
+            except BaseException as error:  # SQLite would discard it
+                stopped.append(error)
+            return len(stopped)
+
+        self._database.set_progress_handler(must_stop, CHECK_STEPS)
+        try:
+            with _reporting_errors():
+                self._execute("CREATE INDEX by_key ON rows (key)")
+        finally:
+            self._database.set_progress_handler(None, 0)
+            if stopped:
+                raise stopped.pop() from None
+
+    def select(self, clauses: str, *arguments: object) -> Iterator[Any]:
+        with _reporting_errors():
+            for (row,) in checked(self._execute(f"SELECT row FROM rows {clauses}", arguments)):
+                yield pickle.loads(row)
+
+
+def _pickled(pairs: Iterable[tuple[bytes, Any]], is_held: bool) -> Iterator[tuple[bytes, bytes]]:
+    size = 0
+    for key, row in checked(pairs):
+        data = pickle.dumps(row, pickle.HIGHEST_PROTOCOL)
+        if is_held:
+            size += 2 * len(key) + len(data) + ROW_BYTES
+            hold(size)
+        yield key, data
+
+
+class SpilledRows(Sequence[T]):
+    """Rows by their positions, which must not be negative."""
+
+    def __init__(self, rows: Iterable[T]) -> None:
+        self._table = _Table((b"", row) for row in rows)
+
+    def __len__(self) -> int:
+        return self._table.count
+
+    def __iter__(self) -> Iterator[T]:
+        return self._table.select("ORDER BY rowid")
+
+    @overload
+    def __getitem__(self, at: int) -> T: ...
+    @overload
+    def __getitem__(self, at: slice) -> Sequence[T]: ...
+    def __getitem__(self, at: int | slice) -> T | Sequence[T]:
+        start, end = at.indices(len(self))[:2] if isinstance(at, slice) else (at, at + 1)
+        found = self._table.select("WHERE rowid > ? AND rowid <= ? ORDER BY rowid", start, end)
+        rows: list[T] = list(found)
+        return rows if isinstance(at, slice) else rows[0]
+
+
+class SpilledSort(Generic[T]):
+    """The first `limit` rows in the order of their keys. Equal keys keep their order."""
+
+    def __init__(self, pairs: Iterable[tuple[bytes, T]], limit: int) -> None:
+        self._table, self._limit = _Table(pairs), limit
+        self._table.index_keys()
+
+    def __iter__(self) -> Iterator[T]:
+        return self._table.select("INDEXED BY by_key ORDER BY key, rowid LIMIT ?", self._limit)
+
+
+class SpilledIds:
+    """The ids of documents by their join keys. They must be given in id order."""
+
+    def __init__(self, pairs: Iterable[tuple[bytes, str]], may_spill: bool) -> None:
+        self._table = _Table(pairs, may_spill)
+        self._table.index_keys()
+
+    def with_any(self, keys: Collection[bytes]) -> Iterable[str]:
+        """Return the ids that have one of the keys, in order."""
+        found = (self._table.select("WHERE key = ? ORDER BY rowid", key) for key in keys)
+        return next(found) if len(keys) == 1 else sorted({id for ids in found for id in ids})
