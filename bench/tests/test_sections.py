@@ -12,7 +12,7 @@ from bench.workloads.columns import frames
 from bench.workloads.documents import embedded, snapshots, threads
 from bench.workloads.everyday import importing, pipeline_forms, query_forms, update_forms
 from bench.workloads.processes import failover, read_only, sharing_overhead
-from bench.workloads.storage import backups, commits, footprint, space
+from bench.workloads.storage import backups, commits, footprint, hot_set, space
 
 ARGUMENTS = {
     backups: ["--count", "1000", "--rounds", "1"],
@@ -24,6 +24,7 @@ ARGUMENTS = {
     footprint: [],
     frames: ["--count", "1000", "--rounds", "1"],
     growth: ["--count", "1000", "--rounds", "1"],
+    hot_set: ["--count", "1000", "--rounds", "1", "--seconds", "0.01"],
     reads: ["--count", "1000", "--rounds", "1"],
     waits: ["--count", "1000", "--rounds", "1"],
     pipeline_forms: ["--count", "4000", "--rounds", "1"],

@@ -84,7 +84,7 @@ USUAL = {
 }
 NEEDS = CAPABILITIES | TRAITS | USUAL
 
-# "hybrid" is omitted, because it gives the engine the same settings as "persistent".
+# "hybrid" is omitted, because it differs from "persistent" only in what it caches after opening.
 MODES = ("memory-only", "memory-first", "persistent")
 DURABLE = MODES[1:]
 DEFAULT_MODE = "memory-first"

@@ -80,6 +80,7 @@ class Engine:
         history_size: int = 0,
         history_age: float = 0,
         container_limit: int = 0,
+        keeps_hot_set: bool = False,
     ) -> None: ...
     def check_changeable(self) -> None:
         """Raise unless this thread may change the database through this handle."""

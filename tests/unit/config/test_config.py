@@ -115,9 +115,11 @@ def test_invalid_size_strings_are_rejected(text):
         Config("d", max_memory=text)
 
 
-def test_hybrid_gives_the_engine_the_settings_of_persistent():
-    """The other tests rely on this, and run only in `persistent`."""
+def test_hybrid_differs_from_persistent_only_in_its_hot_set():
+    """Most other tests rely on this, and run only in `persistent`."""
     for options in ({}, {"cache_size": 3, "sync_writes": True}, {"read_only": True}):
         hybrid = Config("d", storage_mode="hybrid", **options)
         persistent = Config("d", storage_mode="persistent", **options)
-        assert hybrid.engine_settings() == persistent.engine_settings()
+        hot_set = {"keeps_hot_set": not hybrid.read_only}
+        assert hybrid.engine_settings() == persistent.engine_settings() | hot_set
+        assert not persistent.engine_settings()["keeps_hot_set"]

@@ -98,7 +98,7 @@ static bool ghost_take(vel_cache *c, uint64_t hash, uint64_t size) {
     while (set[at] != key) at++;
     set[at] = 0;
     if (at == 0 || at == GHOST_MAIN) adapt_target(c, at != 0, size);
-    uint64_t count = c->small.count + c->main.count;
+    uint64_t count = cache_count(c);
     return at != GHOST_MAIN && (uint64_t)at * c->ghost_sets < count - count / 4;
 }
 
@@ -221,6 +221,28 @@ void cache_remove(vel_engine *e, vel_collection *of, vel_ref ref) {
     of->cached--;
 }
 
+/* The credit that a read earns. */
+static uint64_t read_credit(const cached *block) {
+    return block->state & IN_MAIN ? 2 * CREDIT : CREDIT;
+}
+
+unsigned cache_heat(const vel_engine *e, vel_ref ref) {
+    engine_requires_lock(e);
+    const cached *block = cached_at(e, ref);
+    uint64_t credit = block->state & CREDIT_MAX;
+    if (atomic_get_relaxed(&block->header) & BLOCK_VISITED) credit += read_credit(block);
+    return credit / CREDIT < CACHE_HEAT_MAX ? (unsigned)(credit / CREDIT) : CACHE_HEAT_MAX;
+}
+
+void cache_set_heat(vel_engine *e, vel_collection *of, vel_ref ref, uint64_t hash, unsigned heat) {
+    engine_requires_lock(e);
+    if (block_is_cold(e, slab_at(&e->slab, ref)) || cache_heat(e, ref) >= heat) return;
+    cached *block = cached_at(e, ref);
+    queue_remove(e, queue_of(&e->cache, block), ref);
+    queue_push(e, &e->cache.main, ref, table_slot_value(hash, (uint64_t)of->index + 1));
+    block->state |= heat * CREDIT;
+}
+
 bool cache_has(const vel_engine *e, const vel_collection *c, uint64_t table_value) {
     engine_requires_lock(e);
     vel_ref slot = slot_of(cached_at(e, table_slot_ref(table_value)));
@@ -296,7 +318,7 @@ static bool reinsert(vel_engine *e, cache_queue *q, const candidate *t, cached *
     }
     *chances -= main;
     if (visited) __atomic_fetch_and(&block->header, ~BLOCK_VISITED, __ATOMIC_RELAXED);
-    if (visited) credit += main ? 2 * CREDIT : CREDIT;
+    if (visited) credit += read_credit(block);
     else credit -= CREDIT;
     queue_remove(e, q, t->ref);
     queue_push(e, &e->cache.main, t->ref, t->key);

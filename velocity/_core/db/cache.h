@@ -64,6 +64,7 @@ VEL_INLINE uint64_t cache_budget_for(uint64_t memory) {
 }
 /* Bytes used by the queues and their records. */
 uint64_t cache_memory(const vel_cache *c);
+VEL_INLINE uint64_t cache_count(const vel_cache *c) { return c->small.count + c->main.count; }
 
 /* The most bytes of records that are evicted for the versions that snapshots retain. */
 VEL_INLINE uint64_t cache_versions_share(const vel_cache *c) { return cache_budget(c) / 2; }
@@ -79,6 +80,12 @@ void cache_insert(struct vel_engine *e, struct vel_collection *of, vel_ref ref, 
 void cache_replace(struct vel_engine *e, vel_ref old, vel_ref ref);
 /* Call before or after removing a block from the hash table. */
 void cache_remove(struct vel_engine *e, struct vel_collection *of, vel_ref ref);
+/* A record's heat is the credit that it has or has earned by a read, up to CACHE_HEAT_MAX. */
+#define CACHE_HEAT_MAX 3
+unsigned cache_heat(const struct vel_engine *e, vel_ref ref);
+/* Give a record the heat that it had before a restart, unless it is at least that hot. */
+void cache_set_heat(struct vel_engine *e, struct vel_collection *of, vel_ref ref, uint64_t hash,
+                    unsigned heat);
 /* Whether the document in a hash table slot occupies the queue slot that its block names
  * (debug). */
 bool cache_has(const struct vel_engine *e, const struct vel_collection *c, uint64_t slot);

@@ -89,6 +89,13 @@ typedef struct {
 /* The beginning of the period in which the log's traffic is measured, and the last one's result. */
 typedef struct { uint64_t traffic; int64_t since; bool idle; } vel_activity;
 
+/* See checkpoint/hot_set.h. Only the thread that loads or saves it uses the plain fields. */
+typedef struct {
+    bool loading;         /* atomic: loading has not finished */
+    bool overflowed;      /* the list is that of a larger cache, and only a part of it was loaded */
+    uint64_t saved_uses;  /* cache hits, misses and writes since open, as of the last save */
+} vel_hot_set;
+
 struct vel_engine {
     /* Constant after engine_open. */
     vel_options options;
@@ -153,18 +160,21 @@ struct vel_engine {
     vel_keyspaces keyspaces;  /* the trees' runs and write buffers */
     uint64_t expired_count, write_count;  /* since open */
 
+    vel_hot_set hot_set;
     vel_throttle throttle;
     vel_activity activity;    /* commit_lock */
     vel_log log;
     manifest_tail manifest_tail;  /* append position in the manifest file; manifest_lock */
 
     /* Background threads (background.c): */
-    pthread_t flusher, compactor, preallocator, checkpointer;
+    pthread_t flusher, compactor, preallocator, checkpointer, hot_set_thread;
+    bool hot_set_started;               /* constant after engine_open */
     bool threads_started;               /* the flusher is running; constant after engine_open */
     /* Set when the thread is started, on its first request; wake_lock. */
     bool compactor_started, preallocator_started, checkpointer_started;
     pthread_mutex_t wake_lock;          /* innermost; guards stop, *_requested and the conditions */
     pthread_cond_t flusher_wake, compactor_wake, preallocator_wake, checkpointer_wake, space_wake;
+    pthread_cond_t hot_set_wake;
     bool stop, flush_requested, compaction_requested, preallocation_requested, checkpoint_requested;
     unsigned space_demand;              /* for the next pass (log/space_policy.h); wake_lock */
     bool compacts;                      /* atomic: background compaction may begin */

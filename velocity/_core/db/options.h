@@ -13,6 +13,7 @@ typedef struct {
      * Without a directory, documents are deleted when max_memory is reached
      * (write/cache_mode.h). */
     bool bounded;
+    bool keeps_hot_set;       /* hybrid mode: reload the cache after open (checkpoint/hot_set.h) */
     bool sync_writes;
     bool deterministic;  /* writes and their times come from a replicated log (clock_set_fixed) */
     bool replica;             /* only the thread that applies the log may change it */

@@ -14,7 +14,6 @@
 /* A batch this large usually inserts new documents. One group in PRELOAD_SAMPLE is checked. */
 #define PRELOAD_SAMPLE_MIN 1000u
 #define PRELOAD_SAMPLE 16u
-#define ADMITTED_SHARE 8u  /* reads do not cache a record above this fraction of the cache */
 #define GROUP_SIZE 16  /* keys in flight in a batch read; more bring no measurable gain */
 
 bool engine_is_expired(const vel_engine *e, int64_t expiry) {

@@ -9,6 +9,7 @@
 #include "db/write.h"
 
 #define READ_STACK_WORDS 512u  /* a stack buffer in which most cold records fit */
+#define ADMITTED_SHARE 8u  /* reads do not cache a record above this fraction of the cache */
 
 /* Copy the current record of an id into `buffer`, which has `capacity` bytes. Returns VEL_OK with
  * *size; VEL_NOT_FOUND if the document is absent or expired; VEL_E_TOO_LARGE with the required

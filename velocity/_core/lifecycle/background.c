@@ -1,8 +1,10 @@
 /* background.c: see background.h. */
 #include "lifecycle/background.h"
 
+#include "base/report.h"
 #include "base/thread.h"
 #include "checkpoint/checkpoint.h"
+#include "checkpoint/hot_set.h"
 #include "checkpoint/purge.h"
 #include "compaction/compaction.h"
 #include "db/wake.h"
@@ -21,6 +23,9 @@
 #define BUFFER_IDLE ((int64_t)3000000000)   /* ns without a pass */
 #define PAUSE_MAX ((int64_t)250000000)      /* ns; see compactor_pause */
 #define PAUSE_FACTOR 8
+#define OPEN_POLL ((int64_t)5000000)              /* ns between checks that the indexes are open */
+#define SAVE_INTERVAL_MIN ((int64_t)1000000000)   /* ns; doubles up to the maximum */
+#define SAVE_INTERVAL_MAX ((int64_t)60000000000)
 
 /* When the flusher must next reap, or INT64_MAX. In a deterministic engine the log does that. */
 static int64_t next_reap(const vel_engine *e) {
@@ -177,6 +182,35 @@ static void *checkpointer_main(void *argument) {
     }
 }
 
+/* Returns false at shutdown. */
+static bool hot_set_sleep(vel_engine *e, int64_t duration) {
+    int64_t left, end = clock_monotonic_ns() + duration;
+    pthread_mutex_lock(&e->wake_lock);
+    while (!e->stop && (left = end - clock_monotonic_ns()) > 0)
+        cond_wait_ns(&e->hot_set_wake, &e->wake_lock, left);
+    bool stop = e->stop;
+    pthread_mutex_unlock(&e->wake_lock);
+    return !stop;
+}
+
+/* The first saves come sooner, because the cache changes most after a start. Once they are over,
+ * the program is not short-lived, and stops keeping the list of a larger cache. */
+static void *hot_set_main(void *argument) {
+    platform_name_thread("vel-hot-set");
+    vel_engine *e = argument;
+    do {  /* the Python layer is still opening the indexes, and must not wait for commit_lock */
+        if (!hot_set_sleep(e, OPEN_POLL)) return NULL;
+    } while (atomic_get_acquire(&e->keyspaces.waiting));
+    hot_set_load(e);
+    for (int64_t interval = SAVE_INTERVAL_MIN; interval < SAVE_INTERVAL_MAX; interval *= 2) {
+        if (!hot_set_sleep(e, interval)) return NULL;
+        hot_set_save(e);
+    }
+    e->hot_set.overflowed = false;
+    while (hot_set_sleep(e, SAVE_INTERVAL_MAX)) hot_set_save(e);
+    return NULL;
+}
+
 /* Each step that fails again schedules the next retry. */
 static void retry_failures(vel_engine *e) {
     vel_error error;
@@ -318,6 +352,7 @@ static void stop_threads(vel_engine *e) {
     pthread_cond_broadcast(&e->compactor_wake);
     pthread_cond_broadcast(&e->preallocator_wake);
     pthread_cond_broadcast(&e->checkpointer_wake);
+    pthread_cond_broadcast(&e->hot_set_wake);
     pthread_cond_broadcast(&e->space_wake);
     pthread_mutex_unlock(&e->wake_lock);
 }
@@ -328,12 +363,22 @@ vel_status background_start(vel_engine *e, vel_error *error) {
     cond_init(&e->compactor_wake);
     cond_init(&e->preallocator_wake);
     cond_init(&e->checkpointer_wake);
+    cond_init(&e->hot_set_wake);
     cond_init(&e->space_wake);
     e->slab.has_preallocator = true;
     int failed = thread_start(&e->flusher, flusher_main, e);
     e->threads_started = !failed;
     if (!failed) return VEL_OK;
     return vel_fail(error, VEL_E_IO, failed, NULL, 0, "cannot start a background thread");
+}
+
+void background_start_hot_set(vel_engine *e) {
+    atomic_set_relaxed(&e->hot_set.loading, true);
+    e->hot_set_started = !thread_start(&e->hot_set_thread, hot_set_main, e);
+    if (e->hot_set_started) return;
+    atomic_set_relaxed(&e->hot_set.loading, false);
+    vel_report(REPORT_WARNING, e->directory->path,
+               "cannot start a background thread, so the hot set is neither loaded nor saved");
 }
 
 /* Calls that started earlier still run and read the thread state flags, so they are not reset. */
@@ -344,4 +389,5 @@ void background_stop(vel_engine *e) {
     if (e->compactor_started) pthread_join(e->compactor, NULL);
     if (e->preallocator_started) pthread_join(e->preallocator, NULL);
     if (e->checkpointer_started) pthread_join(e->checkpointer, NULL);
+    if (e->hot_set_started) pthread_join(e->hot_set_thread, NULL);
 }

@@ -8,8 +8,11 @@
  * flushes the write buffer and merges runs (checkpoint.h). All four sleep without a timeout while
  * they have no work.
  *
+ * The hybrid mode has a fifth thread, which loads the hot set and then saves it at intervals
+ * (checkpoint/hot_set.h). Loading can take minutes, for which no other thread's work could wait.
+ *
  * Threads: the thread that opens or closes the engine calls start and stop. It must hold no lock,
- * because the four threads take the engine's locks.
+ * because the threads take the engine's locks.
  */
 #ifndef VEL_BACKGROUND_H
 #define VEL_BACKGROUND_H
@@ -20,6 +23,8 @@ struct vel_engine;
 
 /* Returns VEL_OK, or VEL_E_IO if a thread cannot be started, in which case none is running. */
 vel_status background_start(struct vel_engine *e, vel_error *error);
+/* Start the hot set thread. Requires: the engine is open, writable and bounded. */
+void background_start_hot_set(struct vel_engine *e);
 /* Let the threads finish their current work, and join them. Called once. */
 void background_stop(struct vel_engine *e);
 

@@ -4,6 +4,7 @@
 #include "base/random.h"
 #include "base/report.h"
 #include "checkpoint/checkpoint.h"
+#include "checkpoint/hot_set.h"
 #include "checkpoint/warm_up.h"
 #include "compaction/compaction.h"
 #include "db/cache_growth.h"
@@ -241,6 +242,7 @@ static vel_status open_once(const vel_options *options, char *refused, vel_engin
     e->opened = true;
     e->log.guard = &e->commit_lock;
     if (warm_up_is_due(e)) background_wake_checkpointer(e);
+    if (e->options.keeps_hot_set) background_start_hot_set(e);
     *out = e;
     return VEL_OK;
 }
@@ -292,6 +294,7 @@ vel_status engine_close(vel_engine *e, vel_error *error) {
     log_free_retired(&e->log, &e->commit_lock);
     bool stores = e->directory && !e->options.read_only;
     vel_status status = stores ? store_all(e, error) : VEL_OK;
+    if (!status && e->hot_set_started) hot_set_save(e);
     pthread_mutex_lock(&e->commit_lock);
     assert_consistent(e);
     release(e);

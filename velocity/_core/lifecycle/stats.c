@@ -59,6 +59,7 @@ void engine_stats(vel_engine *e, vel_stats *out) {
         out->memory_overhead = e->cache.budget / EVICT_SHARE + CHECKPOINT_MEMORY;
     out->cache_hits = counter_sum(&e->cache_hits);
     out->cache_misses = counter_sum(&e->cache_misses);
+    out->hot_set_loading = atomic_get_acquire(&e->hot_set.loading);
     out->sequence = e->log.seq;
     out->durable_sequence = atomic_get_relaxed(&e->log.durable_seq);
     out->writes = e->write_count;

@@ -21,6 +21,7 @@ typedef struct {
     uint64_t cache_hits, cache_misses, sequence, durable_sequence;
     uint64_t writes, expired, compactions, compacted_bytes;
     uint64_t indexes_building;
+    uint64_t hot_set_loading;  /* 1 or 0 */
     double index_progress;  /* fraction covered by the least complete index; 1 if none */
 } vel_stats;
 

@@ -50,7 +50,8 @@ def open(
     Args:
         data_dir: The data directory. None or `":memory:"` keeps all data in memory.
         storage_mode: `"memory-only"`, `"memory-first"`, `"hybrid"` or `"persistent"`. The default
-            is `"memory-first"` with a data directory, and `"memory-only"` without one.
+            is `"memory-first"` with a data directory, and `"memory-only"` without one. `"hybrid"`
+            reloads its cache after a restart, and `"persistent"` starts it empty.
         default_consistency: The consistency level of new collections that do not specify one.
         cache_size: The cache of `hybrid`, `persistent` and `read_only`, in MiB or as `"2GiB"`.
         max_memory: The memory limit of `memory-only` and `memory-first`, in bytes or as `"64MB"`.

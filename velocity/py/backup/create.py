@@ -25,7 +25,7 @@ from velocity.py.runtime.files import retry_interrupted, sync_directory, sync_fi
 ATTEMPTS_MAX = 5  # a backup restarts when writers outpace it
 MAGIC = b"VELBACK1"  # the start of every backup
 DATABASE_FILE = re.compile(
-    r"(LOCK|MANIFEST|RESERVE|RUNS|SESSIONS|SHARED|WATCHES)(\.tmp)?|.*\.(seg|run)"
+    r"(HOTSET|LOCK|MANIFEST|RESERVE|RUNS|SESSIONS|SHARED|WATCHES)(\.tmp)?|.*\.(seg|run)"
 )
 
 Summary = dict[str, Any]  # the header and totals of a backup

@@ -211,6 +211,7 @@ class Config:
             name exists. Default: `None`, an in-memory database.
         storage_mode: `"memory-only"`, `"memory-first"`, `"hybrid"` or `"persistent"`, or a
             `StorageMode`. Default: `"memory-first"` with a `data_dir`, otherwise `"memory-only"`.
+            `"hybrid"` reloads its cache after a restart, and `"persistent"` starts it empty.
         default_consistency: Consistency level of collections that are created without one:
             `"local"`, `"eventual"`, `"quorum"` or `"strong"`, or a `Consistency`. Default:
             `"local"`.
@@ -471,6 +472,7 @@ class Config:
             "read_only": self.read_only,
             "bounded": bounded or self.evict or bool(container_limit),
             "container_limit": container_limit,
+            "keeps_hot_set": self.storage_mode is StorageMode.HYBRID and not self.read_only,
             "cache_size": cache_size if bounded else 0,
             "max_memory": self.max_memory or 0,
             "sync_writes": self.sync_writes,

@@ -30,6 +30,7 @@ GAUGES = {
         "memory_overhead",
         "Limit on memory use in addition to cache_size, in bytes. 0 if there is no limit.",
     ),
+    "hot_set_loading": ("hot_set_loading", "Above 0 while the hybrid mode reloads its cache."),
     "indexes_building": ("indexes_building", "Number of indexes being built."),
     "index_progress_ratio": (
         "index_progress",

@@ -18,8 +18,10 @@ class StorageMode(str, Enum):
         MEMORY_ONLY: All documents are in memory, and nothing is written to disk.
         MEMORY_FIRST: All documents are in memory and in a write-ahead log on disk. Those that do
             not fit in a container's memory limit are read from the disk.
-        HYBRID: Behaves like `PERSISTENT`.
-        PERSISTENT: Documents are on disk, with a cache of `cache_size` in memory.
+        HYBRID: Documents are on disk, and the hot ones are in a cache of `cache_size`. After a
+            restart or a kill, those are loaded again in the background.
+        PERSISTENT: Documents are on disk. A cache of `cache_size` holds only those that calls have
+            read or written since opening.
     """
 
     MEMORY_ONLY = "memory-only"

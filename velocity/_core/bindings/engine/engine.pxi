@@ -41,6 +41,8 @@ cdef class Engine:
         bounded: Keep documents on disk and cache `cache_size` bytes (hybrid, persistent).
         container_limit: With `bounded`, keep everything in memory while it fits in a container of
             this many bytes, instead of using `cache_size`.
+        keeps_hot_set: Save the cache's keys, and reload their documents after opening (hybrid).
+            Requires `bounded` and a writable directory.
         max_memory: The memory limit in bytes, or 0 for none.
         sync_writes: Sync each write before it returns.
         deterministic, monotonic_stamps: See replication/apply.pxi.
@@ -66,7 +68,8 @@ cdef class Engine:
                   bint bounded=False, cache_size=0, max_memory=0, bint sync_writes=False,
                   double flush_interval=0.05, bint deterministic=False,
                   bint monotonic_stamps=False, bint replica=False, bint soft_limit=False,
-                  history_size=0, double history_age=0, container_limit=0):
+                  history_size=0, double history_age=0, container_limit=0,
+                  bint keeps_hot_set=False):
         cdef vel_options options
         cdef vel_error error
         cdef vel_status status
@@ -83,6 +86,7 @@ cdef class Engine:
         options.existing = not create or read_only
         options.read_only = read_only
         options.bounded = bounded
+        options.keeps_hot_set = keeps_hot_set
         options.sync_writes = sync_writes
         options.deterministic, options.monotonic_stamps = deterministic, monotonic_stamps
         options.replica, options.soft_limit = replica, soft_limit
@@ -446,6 +450,7 @@ cdef class Engine:
             "durable_sequence": s.durable_sequence, "writes": s.writes, "expired": s.expired,
             "compactions": s.compactions, "compacted_bytes": s.compacted_bytes,
             "indexes_building": s.indexes_building, "index_progress": s.index_progress,
+            "hot_set_loading": s.hot_set_loading,
             **snapshot_statistics(self),
         }
 
