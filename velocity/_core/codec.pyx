@@ -30,7 +30,7 @@ cdef extern from "base/base.h":
 cdef extern from "base/xxh3.h":
     uint64_t xxh3_64(const void *data, size_t size, uint64_t seed) noexcept
 
-cdef extern from "value/names.h":
+cdef extern from "value/name_define.h":
     ctypedef struct vel_names:
         pass
     vel_names *names_new() noexcept

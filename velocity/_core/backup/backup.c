@@ -8,6 +8,7 @@
 #include "db/catalog.h"
 #include "snapshot/retention.h"
 #include "snapshot/view_read.h"
+#include "value/name_define.h"
 #include "write/cache_mode.h"
 
 #include <unistd.h>
@@ -78,9 +79,13 @@ static vel_status write_names(backup_out *o, uint32_t collection) {
     vel_backup *b = (vel_backup *)o;
     backup_source *s = &b->sources[source_index(b, collection)];
     vel_buffer names = {0};
-    uint32_t count = names_count(s->c->names);
+    const vel_names *from = s->c->names;
+    uint32_t restored = names_restored(from), count = names_extent(from);
+    if (restored != s->restored) s->names = 0;  /* some were written as gaps */
+    s->restored = restored;
     if (count == s->names) return VEL_OK;
-    vel_status status = names_write(s->c->names, s->names + 1, count - s->names, &names);
+    vel_status status =
+        names_write_as(from, NAMES_FOR_FILE, s->names + 1, count - s->names, &names);
     if (!status) status = backup_out_block(o, BACKUP_NAMES, collection, names.data, names.size);
     buffer_free(&names);
     s->names = count;
@@ -344,6 +349,7 @@ static vel_status choose_extent(vel_backup *b) {
 vel_status backup_open(vel_backup *b, vel_engine *e, const backup_base *base, vel_error *error) {
     bool continues;
     *b = (vel_backup){.e = e, .base = base};
+    atomic_add_relaxed(&e->backups, 1);
     b->failed = atomic_get_acquire(&e->log.failed);
     backup_header *h = &b->out.header;
     memcpy(h->database, e->uuid, sizeof h->database);
@@ -389,5 +395,6 @@ void backup_close(vel_backup *b) {
     backup_out_close(&b->out);
     for (size_t i = 0; i < b->source_count; i++) collection_release(b->sources[i].c);
     free(b->sources);
+    if (b->e) __atomic_fetch_sub(&b->e->backups, 1, __ATOMIC_RELEASE);
     *b = (vel_backup){0};
 }

@@ -33,7 +33,8 @@ typedef struct {
 /* A collection that has documents in the backup. */
 typedef struct {
     vel_collection *c;
-    uint32_t names;            /* the number of its field names written so far */
+    uint32_t names;            /* the numbers of field names up to this one are written */
+    uint32_t restored;         /* names_restored at that time */
     uint64_t scanned;          /* documents with a higher tag are not visited or marked yet */
     bool is_repeated;          /* the file has documents from an abandoned snapshot */
 } backup_source;

@@ -2,6 +2,7 @@
 #include "backup/backup_load.h"
 
 #include "scan/scan.h"
+#include "value/name_define.h"
 #include "value/names.h"
 #include "value/record.h"
 #include "write/apply.h"
@@ -100,29 +101,39 @@ static size_t find_target(const backup_target *targets, size_t count, uint32_t i
     return low < count && targets[low].id == id ? low : count;
 }
 
+/* Whether a record has a name that a later backup lacks. Such a record was deleted or replaced. */
+static bool is_superseded(const backup_target *t, const uint8_t *record) {
+    vel_record r;
+    if (!t->has_names || record_flags(record) & RECORD_TOMBSTONE) return false;
+    record_read(record, &r);
+    return !body_names_are_known(r.body, r.body_size, t->to->names);
+}
+
 /* Write the next records of a block in one batch, and advance *at past them. */
-static vel_status apply_some(vel_engine *e, vel_collection *c, const backup_block *b, uint32_t *at,
-                             vel_error *error) {
+static vel_status apply_some(vel_engine *e, const backup_target *t, const backup_block *b,
+                             uint32_t *at, vel_error *error) {
+    vel_collection *c = t->to;
     vel_write writes[BATCH_WRITES];
     vel_outcome outcome = {0};
     size_t count = 0;
     uint32_t start = *at;
     while (count < BATCH_WRITES && *at < b->size && (!count || *at - start < BATCH_BYTES)) {
         const uint8_t *record = b->payload + *at, *id = record_id(record);
+        *at += record_size(record);
+        if (is_superseded(t, record)) continue;
         uint16_t id_size = record_id_size(record);
         bool deletes = record_flags(record) & RECORD_TOMBSTONE;
         write_begin(&writes[count], c, NULL, engine_hash(e, id, id_size), id, id_size,
                     deletes ? WRITE_DELETE : WRITE_RECORD, REQUIRE_NONE);
         writes[count].body = record;
         writes[count++].body_size = record_size(record);
-        *at += record_size(record);
     }
-    return engine_apply(e, writes, count, clock_wall_ns(), 0, &outcome, error);
+    return count ? engine_apply(e, writes, count, clock_wall_ns(), 0, &outcome, error) : VEL_OK;
 }
 
 vel_status backup_load_names(const backup_reader *r, const backup_block *b, vel_collection *c,
                              vel_error *error) {
-    if (!names_read(c->names, b->payload, b->size)) return VEL_OK;
+    if (!names_read_from(c->names, DEFINE_IMPORTED, b->payload, b->size)) return VEL_OK;
     return corrupt(r, r->at, "the backup has conflicting field names", error);
 }
 
@@ -131,9 +142,10 @@ static vel_status apply_block(backup_reader *r, vel_engine *e, const backup_targ
     vel_collection *c = t->to;
     uint32_t at = 0;
     if (b->kind == BACKUP_NAMES) return t->has_names ? VEL_OK : backup_load_names(r, b, c, error);
-    vel_status status = backup_read_check(r, b, names_count(c->names), error);
+    vel_status status = backup_read_check(r, b, t->has_names ? NAMES_MAX : names_count(c->names),
+                                          error);
     while (b->kind == BACKUP_RECORDS && at < b->size && !status)
-        status = apply_some(e, c, b, &at, error);
+        status = apply_some(e, t, b, &at, error);
     return status;
 }
 

@@ -6,6 +6,7 @@
 #include "log/compressed.h"
 #include "log/manifest.h"
 #include "log/segment.h"
+#include "value/name_define.h"
 
 #include <fcntl.h>
 
@@ -14,7 +15,8 @@
 typedef struct { uint64_t id, base_seq, salt, size; uint32_t kind; bool log; } salvage_file;
 
 typedef struct {
-    uint32_t id, names;          /* names: how many */
+    uint32_t id;
+    vel_names *names;            /* owned: those that the backup has so far */
     bool listed;
     bool native_types;           /* a document has one; determined only without a manifest */
 } salvage_collection;
@@ -213,39 +215,61 @@ static salvage_collection *find_collection(salvager *s, uint32_t id) {
         if (s->collections[i].id == id) return &s->collections[i];
     if (array_reserve(s->collections, s->collection_count, s->collection_capacity, 1, 16))
         return NULL;
-    s->collections[s->collection_count] = (salvage_collection){.id = id};
+    vel_names *names = names_new();
+    if (!names) return NULL;
+    s->collections[s->collection_count] = (salvage_collection){.id = id, .names = names};
     return &s->collections[s->collection_count++];
 }
 
-/* Copy a define to the backup. Skips it if its name numbers are not the next ones, as when
- * placeholders have taken them. */
-static vel_status salvage_names(salvager *s, salvage_collection *c, const uint8_t *names,
-                                size_t names_size) {
-    const char *why;
-    size_t used;
-    if (define_check(names, names_size, &used, &why) || load_u32(names) != c->names + 1)
-        return VEL_OK;
-    c->names += load_u32(names + 4);
+/* Write a collection's names from number `first` on to the backup. */
+static vel_status write_names(salvager *s, const salvage_collection *c, uint32_t first) {
+    vel_buffer define = {0};
     vel_status status = backup_out_records(s->out);
-    return status ? status : backup_out_block(s->out, BACKUP_NAMES, c->id, names, used);
+    if (!status) status = names_write(c->names, first, names_extent(c->names) + 1 - first, &define);
+    if (!status) status = backup_out_block(s->out, BACKUP_NAMES, c->id, define.data, define.size);
+    buffer_free(&define);
+    return status;
 }
 
-/* Compaction removes defines, because the manifest has all names. If the manifest is lost, define
- * placeholders for the names that a document needs. */
-static vel_status make_names(salvager *s, salvage_collection *c, const vel_record *r) {
-    size_t where;
-    const char *why;
-    vel_status status = VEL_OK;
-    while (!status && c->names < NAMES_MAX &&
-           body_validate(r->body, r->body_size, c->names, &where, &why)) {
-        uint8_t define[40];
-        store_u32(define, c->names + 1);
-        store_u32(define + 4, 1);
-        define[8] = (uint8_t)snprintf((char *)define + 9, sizeof define - 9, "lost name %u",
-                                      c->names + 1);
-        status = salvage_names(s, c, define, 9 + (size_t)define[8]);
+/* Copy a define to the backup, as far as it agrees with the earlier ones and the invented names. */
+static vel_status salvage_names(salvager *s, salvage_collection *c, const uint8_t *define,
+                                size_t size) {
+    uint32_t extent = names_extent(c->names), restored = names_restored(c->names);
+    if (names_read_from(c->names, DEFINE_LOGGED, define, size) == VEL_E_NOMEM) return VEL_E_NOMEM;
+    if (restored != names_restored(c->names)) return write_names(s, c, load_u32(define));
+    return extent == names_extent(c->names) ? VEL_OK : write_names(s, c, extent + 1);
+}
+
+typedef struct { salvager *s; salvage_collection *c; vel_status status; } name_inventor;
+
+static vel_status invent_name(salvager *s, salvage_collection *c, uint32_t number) {
+    uint8_t define[40];
+    store_u32(define, number);
+    store_u32(define + 4, 1);
+    define[8] = (uint8_t)snprintf((char *)define + 9, sizeof define - 9, "lost name %u", number);
+    return salvage_names(s, c, define, 9 + (size_t)define[8]);
+}
+
+static vel_status seal_names(salvager *s, salvage_collection *c) {
+    uint32_t extent = names_extent(c->names);
+    names_seal(c->names);
+    return write_names(s, c, extent < NAMES_MAX ? extent + 1 : NAMES_MAX);
+}
+
+/* Compaction removes defines, because the manifest has all names. If the manifest is lost, invent
+ * the names that a document needs. */
+static void require_name(void *context, uint32_t number) {
+    name_inventor *x = context;
+    const vel_names *names = x->c->names;
+    if (x->status) return;
+    if (number == NAME_SEAL) {
+        bool has_seal = names_sealed(names) && name_use_of(names, NAME_SEAL) == NAME_KEPT;
+        if (!has_seal) x->status = seal_names(x->s, x->c);
+        return;
     }
-    return status;
+    for (uint32_t skipped = names_extent(names) + 1; skipped < number && !x->status; skipped++)
+        x->status = invent_name(x->s, x->c, skipped);
+    if (!x->status && !names_has(names, number)) x->status = invent_name(x->s, x->c, number);
 }
 
 static vel_status salvage_op(salvager *s, const segment_op *op, uint64_t at) {
@@ -258,15 +282,16 @@ static vel_status salvage_op(salvager *s, const segment_op *op, uint64_t at) {
     if (!c) return VEL_E_NOMEM;
     if (op->kind == OP_DEFINE) return salvage_names(s, c, op->payload, op->payload_size);
     record_read(op->payload, &r);
-    if (op->kind == OP_PUT && body_validate(r.body, r.body_size, c->names, &where, &why)) {
+    if (op->kind == OP_PUT) {
         if (body_validate(r.body, r.body_size, NAMES_MAX, &where, &why)) {
             char name[COLLECTION_NAME_MAX + 1];
             s->lost(s->context, s->path, 0, 0, name_of(s, c->id, name, sizeof name), r.id,
                     r.id_size);
             return VEL_OK;
         }
-        vel_status status = make_names(s, c, &r);
-        if (status) return status;
+        name_inventor inventor = {s, c, VEL_OK};
+        body_visit_names(r.body, r.body_size, require_name, &inventor);
+        if (inventor.status) return inventor.status;
     }
     if (op->kind == OP_PUT && !s->listed && !c->native_types)
         c->native_types = body_has_native_types(r.body, r.body_size);
@@ -414,6 +439,7 @@ vel_status salvage_directory(const char *path, backup_out *out, salvage_lost los
     manifest_free(&s.m);
     buffer_free(&s.data);
     free(s.files);
+    for (size_t i = 0; i < s.collection_count; i++) names_free(s.collections[i].names);
     free(s.collections);
     return status;
 }

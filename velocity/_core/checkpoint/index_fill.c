@@ -36,7 +36,7 @@ static vel_status add_document(void *context, const uint8_t *record, uint64_t he
     record_read(record, &r);
     index_body none = {0}, body = {r.body, r.body_size};
     vel_status status = VEL_OK;
-    if (!list->fields || list->fields->names_seen != names_count(f->c->names))
+    if (!list->fields || list->fields->names_seen != names_added(f->c->names))
         status = index_fields_make(list, f->c->names);
     if (status) return status;
     index_fields_find(list->fields, none, body, none);

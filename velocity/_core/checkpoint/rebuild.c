@@ -9,6 +9,7 @@
 #include "keydir/expiries.h"
 #include "keydir/partition.h"
 #include "replay/tail.h"
+#include "value/name_define.h"
 #include "write/ids.h"
 
 #define PREFETCH_DISTANCE 12
@@ -233,7 +234,8 @@ vel_status rebuild_names(recovery *r) {
     for (size_t i = r->define_count; i-- > 0;) {
         const uint8_t *p = r->defines.data + r->define_at[i];
         vel_collection *c = catalog_by_id(r->e, load_u32(p));
-        vel_status status = c ? names_read(c->names, p + 8, load_u32(p + 4)) : VEL_OK;
+        if (!c) continue;
+        vel_status status = names_read_from(c->names, DEFINE_LOGGED, p + 8, load_u32(p + 4));
         if (status == VEL_E_CORRUPT)
             return vel_fail(r->error, status, 0, r->e->directory->path, 0,
                             "collection '%s' has inconsistent field names", c->name);
@@ -241,7 +243,7 @@ vel_status rebuild_names(recovery *r) {
     }
     for (uint32_t i = 0; i < r->e->collection_count; i++) {
         vel_collection *c = r->e->collections[i];
-        c->names_logged = names_count(c->names);
+        c->names_logged = names_extent(c->names);
         vel_status status = catalog_charge_names(r->e, c);
         if (status) return status;
     }

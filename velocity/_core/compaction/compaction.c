@@ -3,6 +3,7 @@
 
 #include "base/report.h"
 #include "checkpoint/purge.h"
+#include "compaction/erase_names.h"
 #include "compaction/survey.h"
 #include "db/wake.h"
 #include "log/manifest.h"
@@ -103,7 +104,11 @@ void compaction_begin(vel_engine *e) {
     if (compaction_review(e)) background_wake_flusher(e);
 }
 
-vel_status compaction_run(vel_engine *e, unsigned demand, pass_result *result, vel_error *error) {
+typedef vel_status (*pass_runner)(vel_engine *e, unsigned demand, pass_result *result,
+                                  vel_error *error);
+
+static vel_status run_with(pass_runner run, vel_engine *e, unsigned demand, pass_result *result,
+                           vel_error *error) {
     *result = (pass_result){0};
     vel_status status = engine_enter(e);
     if (status) return status;
@@ -117,7 +122,7 @@ vel_status compaction_run(vel_engine *e, unsigned demand, pass_result *result, v
     pthread_mutex_unlock(&e->commit_lock);
     if (atomic_get_relaxed(&e->log.failed)) status = log_refuse(&e->log, error);
     else status = manifest_check_exists(e->directory, error);
-    if (!status) status = pass_run(e, demand, result, error);
+    if (!status) status = run(e, demand, result, error);
     if (result->reclaimed < 0) result->reclaimed = 0;
     if (demand & DEMAND_SPACE && !result->reclaimed) purge_runs_for_space(e);
     bool counts = demand || is_retry || status || result->steps;
@@ -129,6 +134,10 @@ vel_status compaction_run(vel_engine *e, unsigned demand, pass_result *result, v
     if (counts) background_wake_flusher(e);  /* a checkpoint or an expiry may wait for space */
     engine_leave(e);
     return status;
+}
+
+vel_status compaction_run(vel_engine *e, unsigned demand, pass_result *result, vel_error *error) {
+    return run_with(pass_run, e, demand, result, error);
 }
 
 /* Delete the documents that have expired. Health reports a failure. */
@@ -152,7 +161,7 @@ vel_status engine_compact(vel_engine *e, uint64_t *reclaimed, vel_error *error) 
     vel_status status = engine_enter(e);
     if (status) return status;
     reap_all(e, error);
-    status = compaction_run(e, DEMAND_ALL, &result, error);
+    status = run_with(erase_names_with_pass, e, DEMAND_ALL, &result, error);
     *reclaimed = (uint64_t)result.reclaimed;
     compaction_free_buffer(e);
     if (!status) status = purge_runs(e, error);

@@ -8,8 +8,8 @@
 
 #include "compaction/pass.h"
 
-/* Remove all garbage and all expired documents from the log and the runs, and compress the log.
- * *reclaimed is set to the bytes by which the log has shrunk. */
+/* Remove all garbage and all expired documents from the log and the runs, compress the log, and
+ * erase the unused field names. *reclaimed is set to the bytes by which the log has shrunk. */
 vel_status engine_compact(vel_engine *e, uint64_t *reclaimed, vel_error *error);
 /* Run a pass for `demand` (log/space_policy.h) and for that of the writers on a full disk. */
 vel_status compaction_run(vel_engine *e, unsigned demand, pass_result *result, vel_error *error);

@@ -187,8 +187,7 @@ static vel_status take_step(pass *p, const space_plan *plan) {
 
 /* --- a round ---------------------------------------------------------------------------------- */
 
-/* Yield catalog_lock, so that other threads wait for one step rather than for the entire pass. */
-static void yield_catalog_lock(vel_engine *e) {
+void pass_yield_catalog_lock(vel_engine *e) {
     if (!atomic_get_relaxed(&e->catalog_waiters)) return;
     pthread_mutex_unlock(&e->catalog_lock);
     for (int i = 0; i < YIELD_POLLS && atomic_get_relaxed(&e->catalog_waiters); i++)
@@ -228,7 +227,7 @@ static vel_status run_round(pass *p) {
         if (found.plan.action) status = take_step(p, &found.plan);
         else if (!found.held_back || !wait_for_readers(p)) break;
         if (!status && p->scope.demand) status = step_in_newer(p);
-        yield_catalog_lock(p->e);
+        pass_yield_catalog_lock(p->e);
     }
     if (!status && p->skipped.status) *p->error = p->skipped;
     return status ? status : p->skipped.status;

@@ -20,5 +20,7 @@ typedef struct {
 /* A segment that is corrupt, or whose output does not fit on the disk, is skipped, and the first
  * such error is returned at the end. */
 vel_status pass_run(vel_engine *e, unsigned demand, pass_result *result, vel_error *error);
+/* Yield catalog_lock, so that other threads wait for one step rather than for the entire pass. */
+void pass_yield_catalog_lock(vel_engine *e);
 
 #endif

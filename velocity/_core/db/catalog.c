@@ -76,6 +76,7 @@ vel_status catalog_add(vel_engine *e, uint32_t id, uint8_t level, const uint8_t 
     memcpy(c->name, name, name_size);
     c->listed = true;
     c->names->read_only = e->options.read_only;
+    c->names->budget = &e->names_budget;
     keyspaces_add_keydir(e, c);
     if (engine_uses_memtables(e)) keyspaces_add(e, &c->ids);
     e->collections[e->collection_count++] = c;

@@ -52,7 +52,7 @@ typedef struct vel_collection {
     bool records_keydir;      /* keydir changes are recorded in the write buffer */
     bool listed;              /* in the current or next manifest; also needs manifest_lock */
     uint32_t handles;         /* atomic: Python references; after a drop the last frees `names` */
-    uint32_t names_logged;    /* names 1..names_logged are in the log or the manifest */
+    uint32_t names_logged;    /* the numbers up to it are defined in the log or the manifest */
     uint32_t ready;           /* atomic: the Python layer has installed its schema */
     uint32_t dropped;         /* being created, or dropped: must not be used */
     uint32_t metadata_size;

@@ -135,6 +135,8 @@ struct vel_engine {
     vel_latch publication;    /* closed while a batch is published (publication.h) */
     uint32_t overlay_readers; /* atomic */
     vel_snapshot_list snapshots;
+    names_budget names_budget;
+    uint32_t backups;         /* atomic: running ones, counted before they take commit_lock */
 
     /* Guarded by commit_lock. */
     vel_changed_ids changed_ids;

@@ -21,9 +21,13 @@ static job_field field_named(const uint8_t *name, size_t size) {
 }
 
 static void learn_names(job_names *known, const vel_names *names) {
+    /* Only a read-only dictionary gains names among those that were examined. */
+    if (vel_unlikely(names->read_only) && known->restored != names_restored(names))
+        *known = (job_names){.restored = names_restored(names)};
     while (known->seen < names_count(names)) {
-        const vel_name *name = names_entry(names, ++known->seen);
-        job_field f = field_named(name->bytes, name->size);
+        uint32_t size;
+        const uint8_t *name = names_bytes(names, ++known->seen, &size);
+        job_field f = field_named(name, size);
         known->numbers[f] = known->seen;
         if (known->seen < sizeof known->fields) known->fields[known->seen] = (uint8_t)f;
     }

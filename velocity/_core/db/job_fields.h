@@ -30,6 +30,7 @@ extern const char *const job_field_names[JOB_FIELDS];
 /* The numbers of those names in a collection's dictionary. Zeroed, it knows none. */
 typedef struct {
     uint32_t seen;  /* names of the dictionary that have been examined */
+    uint32_t restored;  /* names_restored at that time */
     uint32_t numbers[JOB_FIELDS];
     uint8_t fields[256];  /* by number */
 } job_names;

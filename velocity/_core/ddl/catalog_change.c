@@ -11,6 +11,7 @@
 #include "keydir/partition.h"
 #include "keydir/tag_filter.h"
 #include "log/manifest.h"
+#include "value/name_define.h"
 #include "write/cache_mode.h"
 #include "write/ids.h"
 #include "write/request_mark.h"
@@ -23,7 +24,7 @@ static vel_status describe_collection(const vel_collection *c, manifest_collecti
     m->level = c->level;
     m->documents = collection_count(c);
     vel_status status = catalog_copy(c->name, c->name_size, &m->name, &m->name_size);
-    if (!status) status = names_write(c->names, 1, c->names_logged, &names);
+    if (!status) status = names_write_as(c->names, NAMES_FOR_MANIFEST, 1, c->names_logged, &names);
     if (!status) status = catalog_copy(names.data, names.size, &m->names, &m->names_size);
     if (!status)
         status = catalog_copy(c->metadata, c->metadata_size, &m->metadata, &m->metadata_size);

@@ -154,7 +154,7 @@ VEL_INLINE const vel_path *filter_fused_path(const vel_filter *f, uint32_t i) {
  * a body and before testing it. filter_resolve_new is its slow path. */
 void filter_resolve_new(vel_filter *f);
 VEL_INLINE void filter_resolve(vel_filter *f) {
-    if (vel_unlikely(atomic_get_acquire(&f->names_seen) != names_count(f->names)))
+    if (vel_unlikely(atomic_get_acquire(&f->names_seen) != names_added(f->names)))
         filter_resolve_new(f);
 }
 

@@ -101,7 +101,7 @@ void program_close(vel_program *p);  /* a zeroed program may be closed, too */
  * finding documents and before loading them. program_resolve_new is its slow path. */
 void program_resolve_new(vel_program *p);
 VEL_INLINE void program_resolve(vel_program *p) {
-    if (vel_unlikely(atomic_get_acquire(&p->names_seen) != names_count(p->names)))
+    if (vel_unlikely(atomic_get_acquire(&p->names_seen) != names_added(p->names)))
         program_resolve_new(p);
 }
 

@@ -4,6 +4,7 @@
 #include "db/catalog.h"
 #include "ddl/catalog_change.h"
 #include "index/index.h"
+#include "value/name_define.h"
 
 static void count_change(vel_follower *f) {
     __atomic_fetch_add(&f->catalog_changes, 1, __ATOMIC_RELEASE);
@@ -55,7 +56,7 @@ static vel_status update_collection(vel_follower *f, const manifest_collection *
         count_change(f);
     }
     if (m->names_size) status = names_read(c->names, m->names, m->names_size);
-    c->names_logged = names_count(c->names);
+    c->names_logged = names_extent(c->names);
     if (status == VEL_E_CORRUPT)
         return vel_fail(error, status, 0, e->directory->path, 0,
                         "MANIFEST has inconsistent field names for collection '%s'", c->name);

@@ -13,6 +13,7 @@
 #include "log/retired.h"
 #include "platform/files.h"
 #include "replay/replay.h"
+#include "value/name_define.h"
 
 #include <unistd.h>
 
@@ -302,7 +303,7 @@ static vel_status copy_collections(resync_state *x, vel_buffer *dropped) {
     for (uint32_t i = 0; i < fresh->alive_count && !status; i++) {
         const vel_collection *c = fresh->alive[i];
         vel_buffer names = {0};
-        status = names_write(c->names, 1, names_count(c->names), &names);
+        status = names_write(c->names, 1, names_extent(c->names), &names);
         m.collections[m.collection_count++] = (manifest_collection){
             .id = c->id, .level = c->level, .name = (uint8_t *)c->name, .name_size = c->name_size,
             .names = names.data, .names_size = (uint32_t)names.size, .metadata = c->metadata,

@@ -20,6 +20,7 @@
 #include "lifecycle/check.h"
 #include "lifecycle/recovery.h"
 #include "log/lock.h"
+#include "log/readers.h"
 #include "log/retired.h"
 #include "query/column_cache.h"
 #include "queue/timer.h"
@@ -38,6 +39,7 @@ static vel_status open_directory(vel_engine *e, vel_error *error) {
     e->options.data_dir = e->directory->path;  /* the caller's string may be freed */
     e->directory->read_only = e->options.read_only;
     if (!status) status = engine_refuse_foreign(e, error);
+    if (!status && e->options.read_only) status = readers_join(e->directory);
     if (!status && !e->options.read_only) {
         reserve_loan loan = {.reserve = &e->log.reserve};
         do status = lock_take(e->directory, e->options.sync_writes, &e->lock_fd, &pid, error);

@@ -363,6 +363,14 @@ static vel_status recover_from_runs(recovery *r) {
     return status ? status : checkpoint_adopt_ids(e, r->error);
 }
 
+static void reuse_erased_numbers(vel_engine *e) {
+    for (uint32_t i = 0; i < e->collection_count; i++) {
+        vel_collection *c = e->collections[i];
+        names_reuse_gaps(c->names);
+        c->names_logged = names_extent(c->names);
+    }
+}
+
 /* Sync the directory's own entry, which may be new regardless of who created it. If the parent is
  * not readable, that is left to processes that can read it. */
 static vel_status sync_directory_entry(const recovery *r) {
@@ -399,6 +407,7 @@ static vel_status recover(recovery *r) {
     if (status) return status;
     atomic_set_relaxed(&e->log.durable_seq, e->log.seq);
     if (e->options.read_only) return VEL_OK;
+    reuse_erased_numbers(e);
     reserve_loan loan = {.reserve = &e->log.reserve};
     do status = sessions_begin(e->directory, e->log.seq, e->log.next_address, r->error);
     while (reserve_retry(&loan, status == VEL_E_FULL, r->error));

@@ -3,10 +3,12 @@
 
 #include "log/segment.h"
 #include "base/xxh3.h"
+#include "value/name_define.h"
 
 #define COLLECTION_SIZE_MIN 25u /* bytes of an encoded collection with empty strings */
 #define SEGMENT_ENTRY_SIZE 60u  /* bytes of an encoded segment */
 #define KIND_HAS_BITMAP 256u    /* a flag in its kind */
+#define LEVEL_HAS_RUNS 128u     /* a flag in a collection's level: see define_has_runs */
 #define ENTRY_HEADER_SIZE 16u
 #define HEADER_SIZE_1 24u       /* header size in format 1 */
 
@@ -79,7 +81,7 @@ static uint64_t payload_measure(const vel_manifest *m) {
 
 static uint8_t *put_collection(uint8_t *p, const manifest_collection *c) {
     p = put_u32(p, c->id);
-    *p++ = c->level;
+    *p++ = c->level | (define_has_runs(c->names, c->names_size) ? LEVEL_HAS_RUNS : 0);
     p = put_string(p, c->name, c->name_size);
     p = put_string(p, c->names, c->names_size);
     p = put_string(p, c->metadata, c->metadata_size);
@@ -241,6 +243,7 @@ static void read_collection(reader *r, const vel_manifest *m, manifest_collectio
     c->level = level ? *level : 0;
     get_string(r, &c->name, &c->name_size);
     get_string(r, &c->names, &c->names_size);
+    if (define_has_runs(c->names, c->names_size)) c->level &= (uint8_t)~LEVEL_HAS_RUNS;
     get_string(r, &c->metadata, &c->metadata_size);
     c->documents = get_u64(r);
     const char *why = r->status ? NULL : collection_check(m, c);

@@ -48,7 +48,7 @@ typedef struct {
     uint8_t level;   /* consistency: 0 local, 1 eventual, 2 quorum, 3 strong; fixed on disk */
     uint8_t *name;   /* each string is malloc'ed, or NULL if empty; manifest_free frees them */
     uint32_t name_size;
-    uint8_t *names;  /* a DEFINE payload of all field names (names.h), or empty */
+    uint8_t *names;  /* a define of all field names (value/name_define.h), or empty */
     uint32_t names_size;
     uint8_t *metadata;  /* the Python layer's schema and indexes; opaque here */
     uint32_t metadata_size;

@@ -10,6 +10,7 @@
 #include "replay/entries.h"
 #include "replay/tail.h"
 #include "snapshot/retention.h"
+#include "value/name_define.h"
 #include "value/unknown_tags.h"
 #include "write/ids.h"
 
@@ -125,11 +126,11 @@ vel_status replay_operation(vel_engine *e, uint64_t address, const segment_op *o
     vel_collection *c = catalog_by_id(e, op->collection);
     if (!c) return op->collection < e->next_collection_id ? VEL_OK : VEL_NOT_FOUND;
     if (op->kind != OP_DEFINE) return replay_document(e, address, c, op, error);
-    vel_status status = names_read(c->names, op->payload, op->payload_size);
+    vel_status status = names_read_from(c->names, DEFINE_LOGGED, op->payload, op->payload_size);
     if (status == VEL_E_CORRUPT)
         return vel_fail(error, status, 0, e->directory->path, 0,
                         "collection '%s' has inconsistent field names", c->name);
-    c->names_logged = names_count(c->names);
+    c->names_logged = names_extent(c->names);
     return status;
 }
 

@@ -3,6 +3,7 @@
 
 #include "base/xxh3.h"
 #include "value/edit.h"
+#include "value/name_define.h"
 #include "value/record.h"
 
 #define REQUEST_HEAD 20u
@@ -13,10 +14,10 @@
 /* Append the names from known + 1 on, and store their size in bytes at offset `size_at`. */
 static vel_status write_names(vel_buffer *out, const vel_names *names, uint32_t known,
                               size_t size_at) {
-    uint32_t count = names_count(names);
+    uint32_t count = names_extent(names);
     size_t before = out->size;
     if (count <= known) return VEL_OK;
-    vel_status status = names_write(names, known + 1, count - known, out);
+    vel_status status = names_write_as(names, NAMES_FOR_CLIENT, known + 1, count - known, out);
     if (!status) store_u32(out->data + size_at, (uint32_t)(out->size - before));
     return status;
 }
@@ -153,7 +154,7 @@ static bool names_valid_in(const uint8_t *value, const uint8_t *end, const vel_n
 static bool may_be_inline(const vel_field *f, const vel_names *names, bool outermost) {
     if (f->name_size && f->name[0] == '$') return !outermost;
     return f->name_size > NAME_SIZE_MAX ||
-           (names_findable(names) == NAMES_MAX && !names_find(names, f->name, f->name_size));
+           (names_sealed(names) && !names_find(names, f->name, f->name_size));
 }
 
 static bool names_valid(const uint8_t *body, const uint8_t *end, const vel_names *names,

@@ -7,6 +7,8 @@
 #include "keydir/read.h"
 #include "serve/frame.h"
 #include "snapshot/view_read.h"
+#include "value/name_define.h"
+#include "value/renumber.h"
 #include "write/apply.h"
 
 #define STACK_ITEMS 64u             /* items that need no malloc */
@@ -120,7 +122,10 @@ static vel_status define_names(request_state *q, fast_path_result *verdict) {
     uint32_t count = load_u32(r->names + 4);
     for (uint32_t i = 0; i < count; i++) {
         uint32_t number;
-        if (p == end || end - p - 1 < *p || !utf8_valid(p + 1, *p) || (*p && p[1] == '$'))
+        if (p == end || end - p - 1 < *p || !utf8_valid(p + 1, *p))
+            return refuse(q, "invalid field name");
+        /* A client repeats the names that it has received while it was encoding the request. */
+        if (!name_can_have_number(p + 1, *p) && !entry_is_placeholder(r->known + 1 + i, p + 1, *p))
             return refuse(q, "invalid field name");
         vel_status status = names_add(names, p + 1, *p, &number);
         if (status) return status;
@@ -140,6 +145,21 @@ static vel_status read_ids(request_state *q, vel_key *keys) {
     return at == r->end ? VEL_OK : refuse(q, "unexpected data after the last id");
 }
 
+/* Point the keys to copies of their records that the client can read (NAMES_FOR_CLIENT). */
+static vel_status inline_late_names(request_state *q, vel_key *keys) {
+    vel_buffer copy = {0};
+    bool copied = true;
+    for (vel_key *key = keys; key < keys + q->request.count && copied; key++) {
+        if (!key->at) continue;
+        copy.size = 0;
+        copied = record_inline_late(q->out->data + key->at - 1, q->collection->names, &copy);
+        key->at = q->out->size + 1;
+        copied = copied && !record_append(q->out, copy.data);
+    }
+    buffer_free(&copy);
+    return copied ? VEL_OK : VEL_E_NOMEM;
+}
+
 /* Append a table of offsets, relative to the table's start, and then the documents. */
 static vel_status append_documents(request_state *q, vel_view *view, vel_key *keys) {
     uint32_t count = q->request.count;
@@ -156,6 +176,7 @@ static vel_status append_documents(request_state *q, vel_view *view, vel_key *ke
             status = vel_fail(q->error, VEL_E_TOO_LARGE, 0, NULL, 0,
                               "the requested documents exceed 1 GiB. Request fewer at a time");
     }
+    if (!status && names_any_late(q->collection->names)) status = inline_late_names(q, keys);
     if (status) return status;
     engine_count_reads(q->a->engine, &counts);
     for (uint32_t i = 0; i < count; i++)
@@ -274,7 +295,7 @@ static vel_status handle_entered(request_state *q, uint8_t kind, size_t reply_at
     vel_calls *calls = atomic_get_acquire(&q->a->engine->calls);
     int64_t start = calls ? clock_monotonic_ns() : 0;
     q->known = q->request.known;
-    if (q->known > names_count(q->collection->names))
+    if (q->known > names_extent(q->collection->names))
         return refuse(q, "unknown field name numbers");
     /* A READ without ids is a client checking its handle, not an application call. */
     if (kind == FRAME_READ && q->request.count)

@@ -1,6 +1,7 @@
 /* query_reply.c: see query_reply.h. */
 #include "serve/query_reply.h"
 
+#include "value/name_define.h"
 #include "value/record.h"
 #include "value/renumber.h"
 #include "value/value_inline.h"

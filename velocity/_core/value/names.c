@@ -13,6 +13,7 @@ struct names_table {
 };
 
 #define TABLE_SLOTS_MIN 32u
+#define NAME_OVERHEAD 256u  /* bytes of a name's entry, its str and their slots in hash tables */
 
 static names_table *table_new(uint32_t slots) {
     names_table *t = calloc(1, sizeof *t + slots * sizeof t->slots[0]);
@@ -39,8 +40,32 @@ vel_names *names_new(void) {
     return n;
 }
 
+/* The part of the shared budget that a dictionary of this cost takes. One that was read from a file
+ * can exceed any limit, and must leave something for the others. */
+static uint64_t share_of(uint64_t cost) {
+    uint64_t share = cost > NAMES_OWN_BYTES ? cost - NAMES_OWN_BYTES : 0;
+    return share < NAMES_SHARED_BYTES / 2 ? share : NAMES_SHARED_BYTES / 2;
+}
+
+/* Its bytes are in the entry and in the str. */
+static uint64_t cost_of(size_t size) { return NAME_OVERHEAD + 2 * (uint64_t)size; }
+
+static void set_cost(vel_names *n, uint64_t cost) {
+    if (n->budget) atomic_add_relaxed(&n->budget->taken, share_of(cost) - share_of(n->cost));
+    n->cost = cost;
+}
+
+/* Whether the budget allows one more name. Requires: lock. */
+static bool can_afford(const vel_names *n, size_t size) {
+    uint64_t cost = n->cost + cost_of(size);
+    if (!n->budget || cost <= NAMES_OWN_BYTES) return true;
+    uint64_t others = atomic_get_relaxed(&n->budget->taken) - share_of(n->cost);
+    return others + 2 * (cost - NAMES_OWN_BYTES) <= NAMES_SHARED_BYTES;
+}
+
 void names_free(vel_names *n) {
     if (!n) return;
+    set_cost(n, 0);
     if (n->drop_shapes) n->drop_shapes(n);
     if (n->drop_objects) n->drop_objects(n);
     for (uint32_t number = 1; number <= n->count; number++) {
@@ -60,10 +85,12 @@ uint64_t names_memory(const vel_names *n) { return atomic_get_relaxed(&n->memory
 const uint8_t *names_bytes(const vel_names *n, uint32_t number, uint32_t *size) {
     const vel_name *name = names_entry(n, number);
     *size = name->size;
-    return name->bytes;
+    return vel_likely(name->bytes) ? name->bytes : (const uint8_t *)"";
 }
 
-static uint32_t find_hashed(const vel_names *n, const uint8_t *name, size_t size, uint64_t hash) {
+uint32_t names_find(const vel_names *n, const uint8_t *name, size_t size) {
+    if (size > NAME_SIZE_MAX) return 0;
+    uint64_t hash = xxh3_64(name, size, n->seed);
     const names_table *t = atomic_get_acquire(&n->table);
     uint32_t tag = (uint32_t)(hash >> 32) & 0xFFFF0000u;
     for (uint32_t at = (uint32_t)hash & t->mask;; at = (at + 1) & t->mask) {
@@ -73,10 +100,6 @@ static uint32_t find_hashed(const vel_names *n, const uint8_t *name, size_t size
         const vel_name *entry = names_entry(n, slot & 0xFFFF);
         if (entry->size == size && memcmp(entry->bytes, name, size) == 0) return slot & 0xFFFF;
     }
-}
-
-uint32_t names_find(const vel_names *n, const uint8_t *name, size_t size) {
-    return size <= NAME_SIZE_MAX ? find_hashed(n, name, size, xxh3_64(name, size, n->seed)) : 0;
 }
 
 static void table_put(names_table *t, uint64_t hash, uint32_t number) {
@@ -91,7 +114,7 @@ static vel_status table_grow(vel_names *n) {
     if (!t) return VEL_E_NOMEM;
     for (uint32_t number = 1; number <= n->count; number++) {
         const vel_name *name = names_entry(n, number);
-        table_put(t, xxh3_64(name->bytes, name->size, n->seed), number);
+        if (name->bytes) table_put(t, xxh3_64(name->bytes, name->size, n->seed), number);
     }
     t->older = n->table;
     atomic_set_relaxed(&n->memory, n->memory + table_memory(t));
@@ -99,95 +122,77 @@ static vel_status table_grow(vel_names *n) {
     return VEL_OK;
 }
 
-/* Requires: lock; the name is new and at most NAME_SIZE_MAX bytes; a number is available. */
-static vel_status append(vel_names *n, const uint8_t *name, size_t size, uint64_t hash) {
-    uint32_t number = n->count + 1;
-    uint32_t position = number - 1 + (1u << NAMES_CHUNK_BITS);
-    int top = 31 - __builtin_clz(position);
-    vel_name **chunk = &n->chunks[top - NAMES_CHUNK_BITS];
-    if (number * 2 > n->table->mask && table_grow(n) != VEL_OK) return VEL_E_NOMEM;
-    if (!*chunk) {
-        *chunk = calloc((size_t)1 << top, sizeof **chunk);
+/* Allocate the entries up to `number`. Requires: lock. */
+static vel_status reserve_entries(vel_names *n, uint32_t number) {
+    int top = 31 - __builtin_clz(number - 1 + (1u << NAMES_CHUNK_BITS));
+    for (int bits = NAMES_CHUNK_BITS; bits <= top; bits++) {
+        vel_name **chunk = &n->chunks[bits - NAMES_CHUNK_BITS];
+        if (*chunk) continue;
+        *chunk = calloc((size_t)1 << bits, sizeof **chunk);
         if (!*chunk) return VEL_E_NOMEM;
-        atomic_set_relaxed(&n->memory, n->memory + ((uint64_t)sizeof **chunk << top));
+        atomic_set_relaxed(&n->memory, n->memory + ((uint64_t)sizeof **chunk << bits));
     }
-    uint8_t *bytes = malloc(size ? size : 1);
-    if (!bytes) return VEL_E_NOMEM;
-    memcpy(bytes, name, size);
-    vel_name *entry = names_entry(n, number);
-    entry->bytes = bytes;
-    entry->size = (uint32_t)size;
-    /* 16 approximates malloc's overhead. */
-    atomic_set_relaxed(&n->memory, n->memory + size + 16);
-    atomic_set_release(&n->count, number);
-    table_put(n->table, hash, number);
-    atomic_set_release(&n->findable, number);
     return VEL_OK;
 }
 
-vel_status names_add(vel_names *n, const uint8_t *name, size_t size, uint32_t *number) {
-    *number = 0;
-    if (size > NAME_SIZE_MAX) return VEL_OK;
-    uint64_t hash = xxh3_64(name, size, n->seed);
-    bool full = names_findable(n) == NAMES_MAX;  /* first, or the lookup could miss the last name */
-    *number = find_hashed(n, name, size, hash);
-    if (*number || n->read_only || full) return VEL_OK;
-    vel_status status = VEL_OK;
-    leaf_lock(&n->lock);
-    *number = find_hashed(n, name, size, hash);
-    if (!*number && n->count < NAMES_MAX) {
-        status = append(n, name, size, hash);
-        if (status == VEL_OK) *number = n->count;
+vel_status names_assign(vel_names *n, uint32_t number, const uint8_t *name, size_t size) {
+    if ((n->added + 1) * 2 > n->table->mask && table_grow(n) != VEL_OK) return VEL_E_NOMEM;
+    uint8_t *bytes = reserve_entries(n, number) ? NULL : malloc(size ? size : 1);
+    if (!bytes) return VEL_E_NOMEM;
+    memcpy(bytes, name, size);
+    bool fills_gap = number <= n->extent;
+    vel_name *entry = names_entry(n, number);
+    entry->bytes = bytes;
+    entry->size = (uint32_t)size;
+    entry->late = fills_gap && n->read_only;
+    /* 16 approximates malloc's overhead. */
+    atomic_set_relaxed(&n->memory, n->memory + size + 16);
+    set_cost(n, n->cost + cost_of(size));
+    if (number > n->count) atomic_set_release(&n->count, number);
+    if (fills_gap) __atomic_fetch_add(&n->restored, 1, __ATOMIC_RELEASE);
+    else atomic_set_release(&n->extent, number);
+    atomic_set_release(&n->added, n->added + 1);
+    table_put(n->table, xxh3_64(name, size, n->seed), number);
+    atomic_set_release(&n->findable, n->added);
+    names_skip_to(n, number);
+    return VEL_OK;
+}
+
+void names_skip_to(vel_names *n, uint32_t number) {
+    if (number > n->extent) atomic_set_release(&n->extent, number);
+    if (number == NAMES_MAX) atomic_set_release(&n->sealed, true);
+}
+
+bool name_can_have_number(const uint8_t *name, size_t size) {
+    return size <= NAME_SIZE_MAX && !(size && *name == '$');
+}
+
+/* Add a name, or else seal the dictionary. Requires: lock; the name is new. */
+static vel_status append(vel_names *n, const uint8_t *name, size_t size, uint32_t *number) {
+    if (n->sealed || !can_afford(n, size)) {
+        names_skip_to(n, NAMES_MAX);
+        return VEL_OK;
     }
+    vel_status status = names_assign(n, n->extent + 1, name, size);
+    if (!status) *number = n->extent;
+    return status;
+}
+
+vel_status names_add(vel_names *n, const uint8_t *name, size_t size, uint32_t *number) {
+    bool sealed = names_sealed(n);
+    *number = names_find(n, name, size);
+    if (*number || n->read_only || sealed || !name_can_have_number(name, size)) return VEL_OK;
+    leaf_lock(&n->lock);
+    *number = names_find(n, name, size);
+    vel_status status = *number ? VEL_OK : append(n, name, size, number);
     pthread_mutex_unlock(&n->lock);
     return status;
 }
 
-vel_status names_write(const vel_names *n, uint32_t first, uint32_t count, vel_buffer *out) {
-    size_t size = 8;
-    for (uint32_t i = 0; i < count; i++) size += 1 + names_entry(n, first + i)->size;
-    if (buffer_reserve(out, size) != VEL_OK) return VEL_E_NOMEM;
-    uint8_t *p = out->data + out->size;
-    store_u32(p, first);
-    store_u32(p + 4, count);
-    p += 8;
-    for (uint32_t i = 0; i < count; i++) {
-        const vel_name *name = names_entry(n, first + i);
-        *p++ = (uint8_t)name->size;
-        memcpy(p, name->bytes, name->size);
-        p += name->size;
-    }
-    out->size += size;
-    return VEL_OK;
-}
-
-/* Requires: lock. */
-static vel_status read_name(vel_names *n, uint32_t number, const uint8_t *name, size_t size) {
-    if (number <= n->count) {
-        const vel_name *known = names_entry(n, number);
-        bool same = known->size == size && memcmp(known->bytes, name, size) == 0;
-        return same ? VEL_OK : VEL_E_CORRUPT;
-    }
-    uint64_t hash = xxh3_64(name, size, n->seed);
-    if (number != n->count + 1 || number > NAMES_MAX || !utf8_valid(name, size) ||
-        find_hashed(n, name, size, hash))
-        return VEL_E_CORRUPT;
-    return append(n, name, size, hash);
-}
-
-vel_status names_read(vel_names *n, const uint8_t *payload, size_t size) {
-    if (size < 8) return VEL_E_CORRUPT;
-    uint32_t first = load_u32(payload), count = load_u32(payload + 4);
-    const uint8_t *p = payload + 8, *end = payload + size;
-    if (!first || first > NAMES_MAX || count > NAMES_MAX) return VEL_E_CORRUPT;
-    vel_status status = VEL_OK;
-    leaf_lock(&n->lock);
-    for (uint32_t i = 0; i < count && status == VEL_OK; i++) {
-        if (p == end || end - p - 1 < *p) status = VEL_E_CORRUPT;
-        else status = read_name(n, first + i, p + 1, *p);
-        if (status == VEL_OK) p += 1 + *p;
-    }
-    pthread_mutex_unlock(&n->lock);
-    /* In an operation the payload is padded to a multiple of 8. */
-    return status == VEL_OK && end - p >= 8 ? VEL_E_CORRUPT : status;
+void names_reuse_gaps(vel_names *n) {
+    if (n->sealed && n->seal_use != NAME_ERASED) return;
+    n->extent = n->count;
+    n->sealed = false;
+    n->seal_use = NAME_KEPT;
+    n->erased = 0;
 }

@@ -45,7 +45,7 @@ void path_free(vel_path *p);   /* may be called twice, and on a zeroed path */
 void path_resolve_more(vel_path *p, const vel_names *n);
 /* Look up the numbers of unresolved names. Costs a load and a compare if no name was added. */
 VEL_INLINE void path_resolve(vel_path *p, const vel_names *n) {
-    if (vel_unlikely(atomic_get_acquire(&p->names_seen) != names_count(n))) path_resolve_more(p, n);
+    if (vel_unlikely(atomic_get_acquire(&p->names_seen) != names_added(n))) path_resolve_more(p, n);
 }
 
 /* Fast path for paths that cross no list. Returns the value and sets *end to the byte after it, or

@@ -13,13 +13,18 @@ bool renumbering_pays(const vel_names *names, size_t size) {
     return count > NAMES_FEW && (count > NAMES_MANY || (size_t)count * NAME_COST > size);
 }
 
+/* `to`: as for body_renumber, or NULL for body_inline_late. */
 static bool add_record(const uint8_t *record, const vel_names *from, vel_names *to,
                        vel_buffer *out) {
     size_t at = out->size, head = (size_t)(record_id(record) - record) + record_id_size(record);
     if (buffer_reserve(out, head)) return false;
     memcpy(out->data + at, record, head);
     out->size += head;
-    if (!body_renumber(record + head, record_size(record) - head, from, to, out)) return false;
+    const uint8_t *body = record + head;
+    size_t body_size = record_size(record) - head;
+    if (!(to ? body_renumber(body, body_size, from, to, out)
+             : body_inline_late(body, body_size, from, out)))
+        return false;
     size_t size = out->size - at, padding = vel_align8(size) - size;
     if (size - head > BODY_SIZE_MAX || buffer_reserve(out, padding)) return false;
     store_u32(out->data + at, (uint32_t)size);
@@ -37,4 +42,8 @@ vel_names *records_renumber(const vel_names *names, const uint8_t *first, size_t
         return NULL;
     }
     return own;
+}
+
+bool record_inline_late(const uint8_t *record, const vel_names *names, vel_buffer *out) {
+    return add_record(record, names, NULL, out);
 }

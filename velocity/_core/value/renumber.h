@@ -1,7 +1,7 @@
 /* renumber.h: gives records a name dictionary of their own, for another process.
  *
- * A collection's dictionary has every name that its documents ever had, so it can be far larger
- * than the records of a reply. Thread-safe, like value.h and names.h.
+ * A collection's dictionary has the names of all its documents, so it can be far larger than the
+ * records of a reply. Thread-safe, like value.h and names.h.
  */
 #ifndef VEL_RENUMBER_H
 #define VEL_RENUMBER_H
@@ -15,5 +15,7 @@ bool renumbering_pays(const vel_names *names, size_t size);
  * large. */
 vel_names *records_renumber(const vel_names *names, const uint8_t *first, size_t size,
                             vel_buffer *out);
+/* Append a copy of a record whose late names are inline. Returns false like the above. */
+bool record_inline_late(const uint8_t *record, const vel_names *names, vel_buffer *out);
 
 #endif

@@ -26,40 +26,55 @@ typedef struct {
     vel_names *growing;  /* `names`, if missing ones are added; otherwise NULL */
     bool operators;  /* names that begin with $ are allowed, and stay inline */
     vel_names *renumbered;  /* write the numbers of this dictionary instead; or NULL */
+    bool late_to_inline;  /* write only the late names inline */
 } copy;
 
-static bool add_number(const copy *c, const vel_field *f) {
-    if (f->number || !f->name_size || *f->name == MARKER_NAME || *f->name == '$') return false;
-    uint32_t number = names_find(c->names, f->name, f->name_size);
-    if (!number && c->growing && utf8_valid(f->name, f->name_size) &&
-        names_add(c->growing, f->name, f->name_size, &number))
-        return false;
-    return number && add_varint(c->out, number);
-}
-
-static bool add_name(const copy *c, const vel_field *f) {
+static bool add_inline_name(const copy *c, const vel_field *f) {
     uint32_t size = f->name_size;
-    if (f->number && f->number > names_count(c->names)) return false;  /* a malformed body */
     const uint8_t *name = f->number ? names_bytes(c->names, f->number, &size) : f->name;
-    if ((size && *name == MARKER_NAME) || !add_varint(c->out, 0) || !add_varint(c->out, size) ||
-        buffer_reserve(c->out, size))
+    if (!add_varint(c->out, 0) || !add_varint(c->out, size) || buffer_reserve(c->out, size))
         return false;
     memcpy(c->out->data + c->out->size, name, size);
     c->out->size += size;
     return true;
 }
 
+static bool add_number(const copy *c, const vel_field *f) {
+    if (f->number || !f->name_size || *f->name == MARKER_NAME || *f->name == '$') return false;
+    bool sealed = names_sealed(c->names);
+    uint32_t number = names_find(c->names, f->name, f->name_size);
+    if (number) return add_varint(c->out, number);
+    if (!utf8_valid(f->name, f->name_size)) return false;
+    if (sealed) return add_inline_name(c, f);
+    if (!c->growing || names_add(c->growing, f->name, f->name_size, &number)) return false;
+    return number && add_varint(c->out, number);
+}
+
+static bool add_name(const copy *c, const vel_field *f) {
+    uint32_t size = f->name_size;
+    const uint8_t *name = f->number ? names_bytes(c->names, f->number, &size) : f->name;
+    return !(size && *name == MARKER_NAME) && add_inline_name(c, f);
+}
+
 /* A name that has no number in the new dictionary either is written inline. */
 static bool add_new_number(const copy *c, const vel_field *f) {
-    uint32_t size = f->name_size, number = 0;
-    if (f->number > names_count(c->names)) return false;  /* a malformed body */
+    uint32_t size = f->name_size, number;
     const uint8_t *name = f->number ? names_bytes(c->names, f->number, &size) : f->name;
-    if (!(size && *name == '$') && names_add(c->renumbered, name, size, &number)) return false;
+    if (names_add(c->renumbered, name, size, &number)) return false;
     return number ? add_varint(c->out, number) : add_name(c, f);
 }
 
-static bool is_inline(const copy *c, const vel_field *f) {
-    return c->to_inline || (c->operators && f->name_size && *f->name == '$');
+static bool add_unless_late(const copy *c, const vel_field *f) {
+    bool keeps_number = f->number && !names_entry(c->names, f->number)->late;
+    return keeps_number ? add_varint(c->out, f->number) : add_inline_name(c, f);
+}
+
+static bool add_field_name(const copy *c, const vel_field *f) {
+    if (f->number > names_count(c->names)) return false;  /* a malformed body */
+    if (c->renumbered) return add_new_number(c, f);
+    if (c->late_to_inline) return add_unless_late(c, f);
+    bool is_inline = c->to_inline || (c->operators && f->name_size && *f->name == '$');
+    return is_inline ? add_name(c, f) : add_number(c, f);
 }
 
 static bool add_value(const copy *c, const uint8_t *p, const uint8_t *end, int depth);
@@ -70,9 +85,7 @@ static bool add_fields(const copy *c, const uint8_t *p, const uint8_t *end, int 
     vel_status status = fields_begin(&it, p, (size_t)(end - p));
     if (status || !add_varint(c->out, it.left)) return false;
     while (!(status = fields_next(&it, &f)))
-        if (!(c->renumbered ? add_new_number : is_inline(c, &f) ? add_name : add_number)(c, &f) ||
-            !add_value(c, f.value, f.next, depth))
-            return false;
+        if (!add_field_name(c, &f) || !add_value(c, f.value, f.next, depth)) return false;
     return status == VEL_END;
 }
 
@@ -162,6 +175,11 @@ bool body_to_inline(const uint8_t *body, size_t size, const vel_names *names, ve
 bool body_renumber(const uint8_t *body, size_t size, const vel_names *from, vel_names *to,
                    vel_buffer *out) {
     return add_fields(&(copy){.names = from, .out = out, .renumbered = to}, body, body + size, 0);
+}
+
+bool body_inline_late(const uint8_t *body, size_t size, const vel_names *names, vel_buffer *out) {
+    copy c = {.names = names, .out = out, .late_to_inline = true};
+    return add_fields(&c, body, body + size, 0);
 }
 
 bool value_to_inline(const uint8_t *value, const uint8_t *end, const vel_names *names,

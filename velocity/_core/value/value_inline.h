@@ -13,7 +13,7 @@ bool container_begin(vel_buffer *out);
 bool container_end(bool list, size_t at, vel_buffer *out);
 
 /* Convert an object of a message to a body with name numbers, and append it. Returns false, with
- * out->size unchanged, if the value is not a valid object, a name has no number yet, a field may be
+ * out->size unchanged, if the value is not a valid object, a name may yet get a number, a field may be
  * an operator or a marker (message.pxi), a type is not enabled, or memory runs out. The caller then
  * falls back to decoding and encoding the value. */
 bool body_from_inline(const uint8_t *value, const uint8_t *end, const vel_names *names,
@@ -35,5 +35,7 @@ bool value_to_inline(const uint8_t *value, const uint8_t *end, const vel_names *
  * lacks. Returns false if the body is malformed or memory runs out. */
 bool body_renumber(const uint8_t *body, size_t size, const vel_names *from, vel_names *to,
                    vel_buffer *out);
+/* Like body_renumber, but only make the late names (names.h) inline. */
+bool body_inline_late(const uint8_t *body, size_t size, const vel_names *names, vel_buffer *out);
 
 #endif

@@ -13,6 +13,7 @@
 #include "write/cache_mode.h"
 #include "write/commit.h"
 #include "write/compare.h"
+#include "write/defines.h"
 #include "write/defragment.h"
 #include "write/deterministic.h"
 #include "write/disk_full.h"
@@ -45,13 +46,6 @@ typedef struct {
     bool headroom;         /* this attempt may use the headroom */
 } batch;
 
-/* Whether `defines` already has an entry for the collection. The list is short. */
-static bool is_defined(const vel_buffer *defines, const vel_collection *c) {
-    for (size_t at = 0; at < defines->size; at += 12 + load_u32(defines->data + at + 4))
-        if (load_u32(defines->data + at) == c->index) return true;
-    return false;
-}
-
 static vel_status charge_names_to_headroom(vel_engine *e, vel_collection *c) {
     e->slab.overdraws =
         headroom_allows(e, c, (int64_t)(names_memory(c->names) - c->names_charged));
@@ -60,33 +54,37 @@ static vel_status charge_names_to_headroom(vel_engine *e, vel_collection *c) {
     return status;
 }
 
-/* Append to `defines` one entry for each collection whose new field names this batch must log, and
- * add the size of its DEFINE operation to the frame. */
+/* Add the collection's new field names to `defines`, if the write may need them. */
+VEL_INLINE vel_status define_new_names(batch *b, size_t i, vel_buffer *defines) {
+    vel_collection *c = b->writes[i].collection;
+    uint32_t extent = names_extent(c->names);
+    if (vel_likely(extent == c->names_logged)) return VEL_OK;
+    vel_status status = catalog_charge_names(b->e, c);
+    if (status && !plan_has_new_names(b->e, &b->plans[i], c)) return VEL_OK;  /* of other writes */
+    if (status && b->headroom) status = charge_names_to_headroom(b->e, c);
+    if (status) return status;
+    if (b->e->directory) return defines_add_new(defines, c, extent);
+    c->names_logged = extent;
+    return VEL_OK;
+}
+
+/* Collect the field names that this batch must log, and add their operations to the frame. */
 VEL_INLINE vel_status size_defines(batch *b, size_t count, vel_buffer *defines) {
     for (size_t i = 0; i < count; i++) {
+        const write_plan *p = &b->plans[i];
         vel_collection *c = b->writes[i].collection;
         /* A dropped collection has no name dictionary. Deletes need no names, and must succeed at
          * the memory limit because they free memory. */
-        if (!b->plans[i].writes || b->plans[i].deletes) continue;
-        uint32_t names = names_count(c->names);
-        if (vel_likely(names == c->names_logged) || is_defined(defines, c)) continue;
-        vel_status status = catalog_charge_names(b->e, c);
-        if (status && !plan_has_new_names(b->e, &b->plans[i], c)) continue;  /* from other writes */
-        if (status && b->headroom) status = charge_names_to_headroom(b->e, c);
+        if (!p->writes || p->deletes) continue;
+        vel_status status = define_new_names(b, i, defines);
+        if (vel_unlikely(!names_all_kept(c->names)) && !status)
+            status = defines_add_used(defines, c, plan_body(b->e, p), p->record.body_size);
         if (status) return status;
-        if (!b->e->directory) { c->names_logged = names; continue; }
-        /* An entry has the collection's index, the payload size, the name count and the payload.
-         * write_defines reads it back. */
-        size_t at = defines->size;
-        if ((status = buffer_reserve(defines, 12))) return status;
-        defines->size += 12;
-        status = names_write(c->names, c->names_logged + 1, names - c->names_logged, defines);
-        if (status) return status;
-        store_u32(defines->data + at, c->index);
-        store_u32(defines->data + at + 4, (uint32_t)(defines->size - at - 12));
-        store_u32(defines->data + at + 8, names);
-        b->frame_size += op_size((uint32_t)(defines->size - at - 12));
-        b->op_count++;
+    }
+    define_head head;
+    for (size_t at = 0; at < defines->size; b->op_count++) {
+        defines_next(defines, &at, &head);
+        b->frame_size += op_size(head.size);
     }
     return VEL_OK;
 }
@@ -199,17 +197,13 @@ static int64_t block_growth(const vel_engine *e, const write_plan *plans, size_t
 /* A frame being written. */
 typedef struct { uint8_t *frame, *to; uint64_t checksum; } frame_writer;
 
-static frame_writer write_defines(vel_engine *e, const vel_buffer *defines, frame_writer w,
-                                  uint64_t salt) {
-    for (size_t at = 0; at < defines->size;) {
-        vel_collection *c = e->collections[load_u32(defines->data + at)];
-        uint32_t size = load_u32(defines->data + at + 4);
-        memcpy(w.to + OP_HEADER_SIZE, defines->data + at + 12, size);
-        op_seal(w.to, OP_DEFINE, c->id, size, salt);
+static frame_writer write_defines(const vel_buffer *defines, frame_writer w, uint64_t salt) {
+    define_head head;
+    for (size_t at = 0; at < defines->size; w.to += op_size(head.size)) {
+        const uint8_t *define = defines_next(defines, &at, &head);
+        memcpy(w.to + OP_HEADER_SIZE, define, head.size);
+        op_seal(w.to, OP_DEFINE, head.collection->id, head.size, salt);
         w.checksum = frame_seal_add(w.checksum, load_u64(w.to));
-        c->names_logged = load_u32(defines->data + at + 8);
-        w.to += op_size(size);
-        at += 12 + size;
     }
     return w;
 }
@@ -262,7 +256,7 @@ VEL_INLINE void write_records(batch *b, size_t count, uint8_t *frame, const vel_
         uint64_t seq = e->log.seq + 1, lag = seq - atomic_get_relaxed(&e->log.durable_seq);
         if (lag > FRAME_LAG_MAX) lag = FRAME_LAG_MAX;
         w.checksum = frame_seal_begin(frame, seq, b->op_count, (uint32_t)lag, s->salt);
-        if (defines->size) w = write_defines(e, defines, w, s->salt);
+        if (defines->size) w = write_defines(defines, w, s->salt);
     }
     int64_t newest = 0;
     for (size_t i = 0; i < count; i++) {
@@ -280,13 +274,9 @@ VEL_INLINE void write_records(batch *b, size_t count, uint8_t *frame, const vel_
 }
 
 /* Roll back a frame whose mapped write failed, and release the reservations. */
-static void roll_back(batch *b, size_t count, const vel_buffer *defines) {
+static void roll_back(batch *b, size_t count) {
     vel_engine *e = b->e;
     vel_segment *s = e->log.active;
-    for (size_t at = 0; at < defines->size; at += 12 + load_u32(defines->data + at + 4)) {
-        uint32_t first = load_u32(defines->data + at + 12);
-        e->collections[load_u32(defines->data + at)]->names_logged = first - 1;
-    }
     for (size_t i = 0; i < count; i++) {
         const write_plan *p = &b->plans[i];
         uint64_t size = p->writes ? op_size(p->record.size) : 0;
@@ -415,9 +405,9 @@ VEL_INLINE vel_status apply_locked(vel_engine *e, vel_write *writes, write_plan 
     }
     if (!status) {
         write_records(&b, count, frame, &defines);
-        if (frame && (status = log_check_stored(&e->log, error)))
-            roll_back(&b, count, &defines);
+        if (frame && (status = log_check_stored(&e->log, error))) roll_back(&b, count);
     }
+    if (vel_unlikely(status)) defines_revert(&defines);
     if (!status) {
         if (frame) log_end(&e->log, b.frame_size);
         publish(&b, count, index);

@@ -511,7 +511,9 @@ bool plan_has_new_names(const vel_engine *e, const write_plan *p, const vel_coll
     engine_requires_lock(e);
     size_t where;
     const char *why;
-    return body_validate(plan_body(e, p), p->record.body_size, c->names_logged, &where, &why) != 0;
+    if (body_validate(plan_body(e, p), p->record.body_size, c->names_logged, &where, &why))
+        return true;
+    return where && names_sealed(c->names);  /* an inline name needs the seal */
 }
 
 void plan_retain(vel_engine *e, const vel_write *w, const write_plan *p) {

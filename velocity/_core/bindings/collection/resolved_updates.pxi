@@ -242,7 +242,7 @@ cdef class _PipelineResolver:
         cdef list updates = []
         cdef size_t taken = 0, row
         cdef vel_names *names = self.evaluator.names
-        if name_number(names, b"_id", 3) or name_count_of(names) == NAMES_MAX:
+        if name_number(names, b"_id", 3) or names_sealed(names):
             for document in documents:
                 if "_id" in document:  # a pipeline replaces it with the id, and then removes it
                     return None

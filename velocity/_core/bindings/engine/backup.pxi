@@ -239,7 +239,7 @@ cdef class BackupReader:
         cdef CollectionBase to
         unnamed = {}
         for number, to in collections.items():
-            if not names_count(to.c.names):
+            if not names_extent(to.c.names):
                 unnamed[number] = to
         backup_read_first(&self.r)
         while unnamed and not status:
@@ -271,7 +271,7 @@ cdef class BackupReader:
             for number in sorted(collections):
                 to = collections[number]
                 target.id, target.to = number, to.c
-                target.has_names = names_count(to.c.names) > 0
+                target.has_names = names_extent(to.c.names) > 0
                 if buffer_reserve(&targets, sizeof(target)):
                     raise MemoryError()
                 memcpy(targets.data + targets.size, &target, sizeof(target))

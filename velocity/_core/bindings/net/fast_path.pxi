@@ -27,7 +27,7 @@ cdef extern from "serve/fast_path.h" nogil:
                                      const vel_names *names, const uint8_t **record)
     vel_status fast_path_check_record(const uint8_t *record, size_t size, const vel_names *names)
 
-cdef extern from "value/names.h" nogil:
+cdef extern from "value/name_define.h" nogil:
     uint32_t names_count(const vel_names *n)
     void names_enable_native_types(vel_names *n)
     vel_status names_write(const vel_names *n, uint32_t first, uint32_t count, vel_buffer *out)
@@ -271,7 +271,7 @@ cdef class FastPathCall:
                     or buffer_reserve(&out, items.size)):
                 raise MemoryError()
             if names != NULL:
-                self._confirmed = max(known, names_count(names))
+                self._confirmed = max(known, names_extent(names))
             memcpy(out.data + out.size, items.data, items.size)
             self.payload = PyBytes_FromStringAndSize(<const char *>out.data, out.size + items.size)
         finally:
