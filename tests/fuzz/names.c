@@ -2,13 +2,14 @@
  *
  * Input: payloads, each u16 size and its bytes.
  */
-#include "value/names.h"
+#include "value/name_define.h"
 #include "fuzz.h"
 #include "log/segment.h"
 #include "value/value.h"
 
 static void check_names(const vel_names *n) {
     for (uint32_t number = 1; number <= names_count(n); number++) {
+        if (!names_has(n, number)) continue;
         uint32_t size;
         const uint8_t *name = names_bytes(n, number, &size);
         CHECK(size <= NAME_SIZE_MAX && utf8_valid(name, size));
@@ -17,13 +18,15 @@ static void check_names(const vel_names *n) {
 }
 
 /* Decoded names round-trip through the encoder. */
-static void check_export(const vel_names *n) {
+static void check_export(const vel_names *n, names_form form) {
     vel_buffer out = {0}, again = {0};
     vel_names *copy = names_new();
-    uint32_t count = names_count(n);
-    CHECK(names_write(n, 1, count, &out) == VEL_OK);
-    CHECK(names_read(copy, out.data, out.size) == VEL_OK && names_count(copy) == count);
-    CHECK(names_write(copy, 1, count, &again) == VEL_OK);
+    uint32_t extent = names_extent(n);
+    CHECK(names_write_as(n, form, 1, extent, &out) == VEL_OK);
+    CHECK(names_read(copy, out.data, out.size) == VEL_OK && names_count(copy) == names_count(n));
+    CHECK(names_extent(copy) == extent);
+    CHECK(name_use_of(copy, NAME_SEAL) == name_use_of(n, NAME_SEAL));
+    CHECK(names_write_as(copy, form, 1, extent, &again) == VEL_OK);
     CHECK(out.size == again.size && memcmp(out.data, again.data, out.size) == 0);
     names_free(copy);
     buffer_free(&out);
@@ -52,7 +55,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
         size -= payload;
     }
     check_names(n);
-    check_export(n);
+    check_export(n, NAMES_IN_MEMORY);
+    check_export(n, NAMES_FOR_MANIFEST);
     names_free(n);
     return 0;
 }

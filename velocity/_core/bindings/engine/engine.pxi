@@ -401,7 +401,9 @@ cdef class Engine:
         cdef uint64_t reclaimed
         self._check(True)
         with nogil:
+            reports_capture()
             status = engine_compact(self.e, &reclaimed, &error)
+        log_reports()
         if status:
             raise_status(self.e, status, &error)
         return reclaimed
