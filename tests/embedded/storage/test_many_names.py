@@ -85,6 +85,21 @@ def test_later_fields_work_as_in_a_new_collection(tmp_path, served):
         assert db["flooded"].count({"ship.fast": True}) == 16
 
 
+def test_later_fields_become_columns():
+    pytest.importorskip("pyarrow")
+    rows = [{"a": 1, "": 2, "b.c": 3, "d": {"e": 4}}, {"d": {"e": 5}, "f": 6, "a": 7}]
+    tables = []
+    with velocity.open() as db:
+        for name, first in {"fresh": {}, "flooded": flood()}.items():
+            table = db.create_collection(name)
+            table.put("first", first)
+            table.clear()
+            table.put_many(zip("xy", rows, strict=True))
+            chosen = table.to_arrow(fields=["f", "d.e", "a", "missing"])
+            tables.append([each.sort_by("_id").to_pylist() for each in (table.to_arrow(), chosen)])
+    assert tables[0] == tables[1] and tables[1][0][1]["f"] == 6
+
+
 def test_a_schema_applies_to_later_fields():
     with velocity.open() as db:
         users = db.create_collection("users")

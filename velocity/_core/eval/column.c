@@ -22,6 +22,8 @@ void columns_close(vel_columns *x) {
     for (uint32_t i = 0; i < x->count; i++) column_close(&x->columns[i]);
     free(x->columns);
     free(x->positions);
+    key_table_free(&x->inline_names);
+    free(x->inline_positions);
     free(x->others);
     memset(x, 0, sizeof *x);
 }
@@ -102,7 +104,45 @@ static vel_status grow_positions(vel_columns *x, uint32_t names) {
 static void map_column(vel_columns *x, uint32_t index, uint32_t number) {
     x->columns[index].number = number;
     x->positions[number] = index + 1;
-    x->mapped++;
+}
+
+typedef struct { const uint8_t *bytes; size_t size; } name_key;
+
+/* A key_table has no empty key, so a byte that is not UTF-8 stands for it. */
+static name_key key_of(const uint8_t *name, size_t size) {
+    return size ? (name_key){name, size} : (name_key){(const uint8_t *)"\xff", 1};
+}
+
+/* Column index + 1 of an inline name; 0: none. */
+static uint32_t inline_position(const vel_columns *x, const uint8_t *name, size_t size) {
+    name_key key = key_of(name, size);
+    uint32_t at;
+    return key_table_find(&x->inline_names, key.bytes, key.size, &at) ? x->inline_positions[at] : 0;
+}
+
+/* Requires: the column's path is one name, which has no inline position. */
+static vel_status map_inline_column(vel_columns *x, uint32_t index) {
+    name_key key = key_of(x->columns[index].path.text, x->columns[index].path.text_size);
+    uint32_t at, count = x->inline_names.count;
+    if (array_reserve(x->inline_positions, count, x->inline_capacity, 1, 16)) return VEL_E_NOMEM;
+    vel_status status = key_table_add(&x->inline_names, key.bytes, key.size, &at);
+    if (!status) x->inline_positions[at] = index + 1;
+    return status;
+}
+
+/* Decide how rows find the value of a column that has no number so far. */
+static vel_status place_column(vel_columns *x, uint32_t index, const vel_names *names) {
+    vel_path *path = &x->columns[index].path;
+    if (path->parts) path_resolve(path, names);
+    uint32_t number = path->count == 1 ? path->parts[0].number : 0;
+    if (path->count == 1 && !number) {
+        uint32_t position = inline_position(x, path->text, path->text_size);
+        if (!position) return map_inline_column(x, index);
+        if (position == index + 1) return VEL_OK;
+    }
+    if (number && number < x->position_count && !x->positions[number]) map_column(x, index, number);
+    else x->others[x->other_count++] = index;
+    return VEL_OK;
 }
 
 vel_status columns_begin(vel_columns *x, const vel_names *names, size_t rows) {
@@ -111,14 +151,8 @@ vel_status columns_begin(vel_columns *x, const vel_names *names, size_t rows) {
     x->other_count = 0;
     for (uint32_t i = 0; i < x->count && !status; i++) {
         vel_column *c = &x->columns[i];
-        if (!c->number) {
-            if (c->path.parts) path_resolve(&c->path, names);
-            uint32_t number = c->path.count == 1 ? c->path.parts[0].number : 0;
-            bool unmapped = number && number < x->position_count && !x->positions[number];
-            if (unmapped) map_column(x, i, number);
-            else x->others[x->other_count++] = i;
-        }
-        status = column_begin(x, c);
+        if (!c->number) status = place_column(x, i, names);
+        if (!status) status = column_begin(x, c);
     }
     return status;
 }
@@ -220,8 +254,8 @@ static bool take_at_position(void *context, const uint8_t *value, const uint8_t 
     return true;
 }
 
-/* Fill a column that is not mapped by number: ids, longer paths and inline names. A path through
- * the elements of a list selects many values, which do not make a row. */
+/* Fill a column that is not mapped: ids, longer paths and repeated ones. A path through the
+ * elements of a list selects many values, which do not make a row. */
 static vel_status set_along_path(vel_column *c, size_t row, const uint8_t *id, const uint8_t *body,
                                  const uint8_t *end) {
     bool list;
@@ -244,21 +278,17 @@ static vel_status path_of_name(vel_path *p, const uint8_t *name, uint32_t size) 
     return VEL_OK;
 }
 
-static bool is_known(const vel_columns *x, const vel_field *field) {
-    for (uint32_t i = 0; i < x->other_count && !field->number; i++) {
-        const vel_path *path = &x->columns[x->others[i]].path;
-        if (path->parts &&
-            !bytes_order(path->text, path->text_size, field->name, field->name_size))
-            return true;
-    }
-    return false;
+/* Column index + 1 of the field at `at`, whose name is inline; 0: none. */
+static VEL_ONE_COPY uint32_t position_of_inline(const vel_columns *x, const uint8_t *at,
+                                                const uint8_t *end) {
+    vel_field field;
+    return field_read(at, end, &field) ? inline_position(x, field.name, field.name_size) : 0;
 }
 
-/* Create a column for the unmapped top-level field at `at`, unless it has an inline name that
- * already has a column. */
+/* Create a column for the unmapped top-level field at `at`. */
 static vel_status discover_field(vel_columns *x, const uint8_t *at, const uint8_t *end) {
     vel_field field;
-    if (!field_read(at, end, &field) || is_known(x, &field)) return VEL_OK;
+    if (!field_read(at, end, &field)) return VEL_E_CORRUPT;
     if (x->count == COLUMNS_MAX) return VEL_E_TOO_LARGE;
     vel_status status = columns_grow(x);
     if (status) return status;
@@ -268,7 +298,7 @@ static vel_status discover_field(vel_columns *x, const uint8_t *at, const uint8_
         map_column(x, x->count - 1, field.number);
     } else {
         status = path_of_name(&c->path, field.name, field.name_size);
-        x->others[x->other_count++] = x->count - 1;
+        if (!status) status = map_inline_column(x, x->count - 1);
     }
     return status ? status : column_begin_late(x, c);
 }
@@ -291,7 +321,7 @@ VEL_INLINE const uint8_t *read_field(const uint8_t *at, const uint8_t *end, uint
 VEL_INLINE vel_status add_row(vel_columns *x, const uint8_t *record) {
     const uint8_t *id = record_id(record), *body = id + record_id_size(record),
                   *end = record + record_size(record);
-    uint32_t fields, left = x->all ? UINT32_MAX : x->mapped;
+    uint32_t fields, left = x->all ? UINT32_MAX : x->count - x->other_count;
     size_t row = x->rows;
     vel_status status = VEL_OK;
     const uint8_t *at = varint_read(body, end, &fields);
@@ -302,10 +332,11 @@ VEL_INLINE vel_status add_row(vel_columns *x, const uint8_t *record) {
         if (vel_unlikely(!at)) break;
         if (vel_unlikely(number >= x->position_count)) continue;  /* corrupt name number */
         uint32_t ordinal = x->positions[number];
+        if (vel_unlikely(!number)) ordinal = position_of_inline(x, field, end);
         if (!ordinal && x->all) {
             status = discover_field(x, field, end);
             if (status) return status;
-            ordinal = x->positions[number];
+            ordinal = x->count;
         }
         if (!ordinal) continue;
         status = set_value(&x->columns[ordinal - 1], row, value, at);

@@ -15,6 +15,7 @@
 #ifndef VEL_COLUMN_H
 #define VEL_COLUMN_H
 
+#include "eval/key_table.h"
 #include "value/names.h"
 #include "value/path.h"
 #include "value/record.h"
@@ -67,8 +68,11 @@ typedef struct {
     size_t rows;           /* filled */
     size_t from, reserved;     /* row counts before and including the current slice */
     uint32_t *positions;      /* indexed by name number: column index + 1; 0: none */
-    uint32_t position_count, mapped;      /* entries in `positions`; columns mapped there */
-    uint32_t *others;      /* the columns that are not in `positions` */
+    uint32_t position_count;
+    key_table inline_names;    /* of the top-level fields that had no number */
+    uint32_t *inline_positions;  /* like `positions`, indexed by the numbers of that table */
+    uint32_t inline_capacity;
+    uint32_t *others;      /* the columns that are in neither */
     uint32_t other_count;
 } vel_columns;
 

@@ -1,12 +1,16 @@
 /* schema.c: see schema.h. */
 #include "value/schema.h"
 
+#include "base/xxh3.h"
 #include "value/decimal_text.h"
 #include "value/rfc3339.h"
 #include "value/value_parts.h"
 #include "value/value_write.h"
 
 #include <math.h>
+
+#define NAME_SLOTS 2048u
+_Static_assert(NAME_SLOTS >= 2 * SCHEMA_FIELDS_MAX, "by_name is at most half full");
 
 /* Value types: the field types, plus these. */
 enum { TYPE_NULL = SCHEMA_TYPES, TYPE_UNKNOWN };
@@ -31,10 +35,10 @@ typedef struct {
 struct vel_schema {
     vel_names *names;        /* the collection's; not owned */
     bool strict;
-    bool has_inline;         /* some field has no number */
     uint32_t count, capacity, expected;
     uint32_t number_count;   /* entries of by_number */
     schema_slot *by_number;  /* indexed by name number */
+    schema_slot *by_name;    /* [NAME_SLOTS]: a hash table of the fields without one; or NULL */
     schema_field *fields;
     size_t fill_size;        /* bytes of all defaults */
 };
@@ -57,11 +61,14 @@ void schema_free(vel_schema *s) {
     }
     free(s->fields);
     free(s->by_number);
+    free(s->by_name);
     free(s);
 }
 
 static vel_status reserve_field(vel_schema *s, uint32_t number) {
     if (array_reserve(s->fields, s->count, s->capacity, 1, 8)) return VEL_E_NOMEM;
+    if (!number && !s->by_name && !(s->by_name = calloc(NAME_SLOTS, sizeof *s->by_name)))
+        return VEL_E_NOMEM;
     if (number < s->number_count) return VEL_OK;
     uint32_t count = number + 1;
     schema_slot *by_number = realloc(s->by_number, count * sizeof *by_number);
@@ -70,6 +77,16 @@ static vel_status reserve_field(vel_schema *s, uint32_t number) {
     s->by_number = by_number;
     s->number_count = count;
     return VEL_OK;
+}
+
+/* The slot of an inline name in by_name, or the empty one where it belongs. */
+static schema_slot *named_slot(const vel_schema *s, const uint8_t *name, size_t size) {
+    for (uint64_t at = xxh3_64(name, size, 0);; at++) {
+        schema_slot *slot = &s->by_name[at % NAME_SLOTS];
+        if (!slot->ordinal) return slot;
+        const schema_field *field = &s->fields[slot->ordinal - 1];
+        if (field->name_size == size && memcmp(field->name, name, size) == 0) return slot;
+    }
 }
 
 static uint8_t *copy_of(const uint8_t *bytes, size_t size) {
@@ -100,8 +117,8 @@ vel_status schema_add(vel_schema *s, const uint8_t *name, size_t name_size, sche
     s->fields[s->count++] = f;
     s->expected += f.expected;
     s->fill_size += f.fill_size;
-    if (number) s->by_number[number] = (schema_slot){(uint16_t)s->count, f.type, f.expected};
-    else s->has_inline = true;
+    schema_slot *slot = number ? &s->by_number[number] : named_slot(s, name, name_size);
+    *slot = (schema_slot){(uint16_t)s->count, f.type, f.expected};
     return VEL_OK;
 }
 
@@ -119,11 +136,7 @@ VEL_INLINE uint8_t type_of(uint8_t tag) {
 }
 
 static schema_slot find_inline(const vel_schema *s, const vel_field *f) {
-    for (uint32_t i = 0; s->has_inline && i < s->count; i++)
-        if (s->fields[i].name_size == f->name_size &&
-            memcmp(s->fields[i].name, f->name, f->name_size) == 0)
-            return (schema_slot){(uint16_t)(i + 1), s->fields[i].type, s->fields[i].expected};
-    return (schema_slot){0};
+    return s->by_name ? *named_slot(s, f->name, f->name_size) : (schema_slot){0};
 }
 
 /* The schema's slot for a field of a body. Its ordinal is 0 if the field is undeclared. */
