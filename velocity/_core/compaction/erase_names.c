@@ -35,7 +35,7 @@ static void search_operation(vel_engine *e, const segment_op *op) {
     }
     vel_record r;
     record_read(op->payload, &r);
-    if (!body_visit_names(r.body, r.body_size, name_keep_unused, c->names))
+    if (!body_visit_unkept(r.body, r.body_size, c->names, name_keep_unused, c->names))
         names_change_uses(c->names, NAMES_MAX, NAME_UNUSED, NAME_KEPT);  /* it may have any */
 }
 

@@ -4,7 +4,7 @@
  * The owner appends frames to the log through a memory mapping, and writes the length of a frame
  * last. So a frame that has a length is complete, and the owner never retracts it. A follower opens
  * the directory as in crash recovery, then polls for new frames and applies them (replay.h). It
- * writes no file and holds no file lock, so it is invisible to the owner.
+ * writes no file, and the owner never waits for it. Its only lock is that of log/readers.h.
  *
  * The manifest has the names and metadata of collections. The follower applies frames one by one
  * only while the manifest is unchanged. A change is applied together with the frames around it

@@ -5,7 +5,22 @@
 
 /* --- the names of a body ---------------------------------------------------------------------- */
 
-typedef struct { name_visitor visit; void *context; } visitor;
+typedef struct {
+    name_visitor visit;
+    void *context;
+    const vel_names *skips_kept;  /* the dictionary whose kept names are not visited, or NULL */
+} visitor;
+
+VEL_INLINE void visit_name(const visitor *v, uint32_t number) {
+    if (!v->skips_kept || vel_unlikely(name_use_of(v->skips_kept, number) != NAME_KEPT))
+        v->visit(v->context, number);
+}
+
+static VEL_ONE_COPY void visit_inline(const visitor *v, const uint8_t *field, const uint8_t *end) {
+    vel_field f;
+    if (field_read(field, end, &f) && name_can_have_number(f.name, f.name_size))
+        visit_name(v, NAME_SEAL);
+}
 
 static bool visit_contents(const visitor *v, const uint8_t *value, int depth);
 
@@ -14,15 +29,15 @@ VEL_INLINE bool visit_value(const visitor *v, const uint8_t *value, int depth) {
 }
 
 static bool visit_fields(const visitor *v, const uint8_t *body, size_t size, int depth) {
-    vel_fields it;
-    vel_field f;
-    vel_status status = fields_begin(&it, body, size);
-    while (!status && !(status = fields_next(&it, &f))) {
-        if (f.number) v->visit(v->context, f.number);
-        else if (name_can_have_number(f.name, f.name_size)) v->visit(v->context, NAME_SEAL);
-        if (!visit_value(v, f.value, depth)) return false;
+    uint32_t count, number;
+    const uint8_t *end = body + size, *p = varint_read(body, end, &count), *value;
+    for (const uint8_t *next; p && count; count--, p = next) {
+        if (!(next = field_skim(p, end, &number, &value))) return false;
+        if (vel_likely(number)) visit_name(v, number);
+        else visit_inline(v, p, end);
+        if (!visit_value(v, value, depth)) return false;
     }
-    return status == VEL_END;
+    return p == end;
 }
 
 static bool visit_contents(const visitor *v, const uint8_t *value, int depth) {
@@ -39,7 +54,12 @@ static bool visit_contents(const visitor *v, const uint8_t *value, int depth) {
 }
 
 bool body_visit_names(const uint8_t *body, size_t size, name_visitor visit, void *context) {
-    return visit_fields(&(visitor){visit, context}, body, size, 0);
+    return visit_fields(&(visitor){visit, context, NULL}, body, size, 0);
+}
+
+bool body_visit_unkept(const uint8_t *body, size_t size, const vel_names *n, name_visitor visit,
+                       void *context) {
+    return visit_fields(&(visitor){visit, context, n}, body, size, 0);
 }
 
 typedef struct { const vel_names *names; bool all_known; } name_check;
@@ -56,11 +76,6 @@ bool body_names_are_known(const uint8_t *body, size_t size, const vel_names *n) 
 }
 
 /* --- uses ------------------------------------------------------------------------------------- */
-
-name_use name_use_of(const vel_names *n, uint32_t number) {
-    if (number == NAME_SEAL) return atomic_get_relaxed(&n->seal_use);
-    return number <= names_count(n) ? atomic_get_relaxed(&names_entry(n, number)->use) : NAME_KEPT;
-}
 
 static void count_use(vel_names *n, name_use use, int change) {
     if (use == NAME_UNUSED) atomic_add_relaxed(&n->unused, (uint32_t)change);

@@ -24,6 +24,9 @@ typedef void (*name_visitor)(void *context, uint32_t number);
 
 /* Visit the number of each name that a body uses, at any depth. Returns false if it is malformed. */
 bool body_visit_names(const uint8_t *body, size_t size, name_visitor visit, void *context);
+/* Like body_visit_names, for only those that are not NAME_KEPT. */
+bool body_visit_unkept(const uint8_t *body, size_t size, const vel_names *n, name_visitor visit,
+                       void *context);
 /* Whether the dictionary has all names that a valid body uses. */
 bool body_names_are_known(const uint8_t *body, size_t size, const vel_names *n);
 
@@ -34,7 +37,10 @@ VEL_INLINE bool names_all_kept(const vel_names *n) {
 VEL_INLINE bool names_any_unused(const vel_names *n) { return atomic_get_relaxed(&n->unused); }
 
 /* NAME_KEPT for a number that has no name. */
-name_use name_use_of(const vel_names *n, uint32_t number);
+VEL_INLINE name_use name_use_of(const vel_names *n, uint32_t number) {
+    if (number == NAME_SEAL) return atomic_get_relaxed(&n->seal_use);
+    return number <= names_count(n) ? atomic_get_relaxed(&names_entry(n, number)->use) : NAME_KEPT;
+}
 /* Change the use of a name if it is `from`, and return whether it was. */
 bool name_change_use(vel_names *n, uint32_t number, name_use from, name_use to);
 /* name_change_use for all names up to `last`, and for the seal if that is NAMES_MAX. */

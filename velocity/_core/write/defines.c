@@ -29,7 +29,7 @@ typedef struct { vel_buffer *defines; vel_collection *c; vel_status status; } us
 static void use_name(void *context, uint32_t number) {
     user *u = context;
     name_use use = name_use_of(u->c->names, number);
-    if (vel_likely(use == NAME_KEPT) || u->status) return;
+    if (use == NAME_KEPT || u->status) return;
     define_head head = {.collection = u->c, .number = number, .restores = true};
     if (use == NAME_ERASED) u->status = add(u->defines, head, 0);
     if (!u->status) name_change_use(u->c->names, number, use, NAME_KEPT);
@@ -38,7 +38,7 @@ static void use_name(void *context, uint32_t number) {
 vel_status defines_add_used(vel_buffer *defines, vel_collection *c, const uint8_t *body,
                             size_t size) {
     user u = {defines, c, VEL_OK};
-    (void)body_visit_names(body, size, use_name, &u);  /* the rest of a corrupt one is unreadable */
+    (void)body_visit_unkept(body, size, c->names, use_name, &u);  /* the body is valid */
     return u.status;
 }
 
