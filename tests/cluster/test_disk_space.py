@@ -67,7 +67,7 @@ def test_the_history_settings_apply_to_all_collections(tmp_path):
 def write_and_delete(cluster, level):
     users = cluster.nodes["n1"].create_collection("users", consistency=level)
     users.create_index("mail")
-    secret = {"mail": INDEXED, "note": PLAIN, "photo": bytes(2 * MIB)}  # in several entries
+    secret = {"mail": INDEXED, "map": {PLAIN: PLAIN}, "photo": bytes(2 * MIB)}  # in several entries
     users.put_many({ID: secret, "ada": {}})
     eventually(lambda: all(ID in db["users"] for db in cluster.nodes.values()))
     assert traces(cluster.directory / "n1" / "journal")

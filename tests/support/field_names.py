@@ -29,7 +29,7 @@ def change(seed: int, writer: int, step: int) -> tuple[str, dict | None]:
     id, kind = f"{writer}-{rng.randrange(3)}", rng.random()
     if kind < 0.4:
         return id, None
-    likes = {key: step for key in rng.sample(KEYS, 3)}
+    likes = dict.fromkeys(rng.sample(KEYS, 3), step)
     fields = {"likes": likes, "replies": [{rng.choice(KEYS): None}], rng.choice(KEYS): step}
     return id, fields | flood() if kind > 0.99 else fields
 

@@ -91,6 +91,8 @@ def test_export_and_import(codec):
         struct.pack("<II", 3, 1) + b"\x01b",  # skips number 2
         struct.pack("<II", 2, 1) + b"\x01a",  # "a" has one already
         struct.pack("<II", 2, 1) + b"\x01\xff",  # not UTF-8
+        struct.pack("<II", 2, 1) + b"\x03\xff\0\0",  # an empty run of gaps
+        struct.pack("<II", 2, 1) + b"\x03\xff\xff\xff",  # one beyond the last number
         struct.pack("<II", 2, 0xFFFFFFFF) + b"\x01b",
         struct.pack("<II", 0xFFFFFFFF, 1) + b"\x01b",
     ],
@@ -100,6 +102,22 @@ def test_inconsistent_names_are_rejected(codec, payload):
     with pytest.raises(ValueError, match="inconsistent field names"):
         codec.import_names(payload)
     assert codec.names()[:1] == ["a"]
+
+
+def test_gaps_have_no_name_and_can_be_filled(codec):
+    payload = struct.pack("<II", 1, 3) + b"\x01a\x04$\0\0\x02\x01c"
+    codec.import_names(payload)
+    assert codec.export_names() == payload and codec.number("$\0\0\x02") == 0
+    codec.import_names(struct.pack("<II", 2, 1) + b"\x01b")
+    assert codec.names() == ["a", "b", "c"]
+    with pytest.raises(ValueError, match="inconsistent field names"):
+        codec.import_names(payload)
+
+
+def test_a_sealed_dictionary_numbers_no_more_names(codec):
+    run = b"\x03\xff" + struct.pack("<H", CAP - 2)
+    codec.import_names(struct.pack("<II", 1, 3) + b"\x01a" + run + b"\x04$\0\0\0")
+    assert codec.encode({"a": 1, "b": 2}) == b"\x02\x01\x91\x00\x01b\x92"
 
 
 def test_the_cap_holds_for_imported_names(codec):

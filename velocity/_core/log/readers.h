@@ -2,8 +2,8 @@
  * it open (compaction/erase_names.h).
  *
  * Each side takes a shared open file description lock on its own byte of the directory, and then
- * looks for the other's. So at least one sees the other. That needs no file and no write permission,
- * works within one process, and ends when the directory is closed or the process exits.
+ * looks for the other's. So at least one sees the other. That needs no file and no write
+ * permission, works within one process, and ends when the directory is closed or the process exits.
  *
  * Threads: one at a time for each open directory.
  */

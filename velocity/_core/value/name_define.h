@@ -36,7 +36,7 @@ VEL_INLINE vel_status names_write(const vel_names *n, uint32_t first, uint32_t c
 vel_status names_write_one(const vel_names *n, uint32_t number, vel_buffer *out);
 
 typedef enum {
-    /* It is current, so a gap where the dictionary has a name is a conflict, unless that is late. */
+    /* It is current, so a gap conflicts with a name of the dictionary, unless that is late. */
     DEFINE_CURRENT,
     /* It is from the log, and may be older than the dictionary. */
     DEFINE_LOGGED,

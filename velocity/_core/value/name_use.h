@@ -22,7 +22,7 @@
 
 typedef void (*name_visitor)(void *context, uint32_t number);
 
-/* Visit the number of each name that a body uses, at any depth. Returns false if it is malformed. */
+/* Visit the number of each name in a body, at any depth. Returns false if it is malformed. */
 bool body_visit_names(const uint8_t *body, size_t size, name_visitor visit, void *context);
 /* Like body_visit_names, for only those that are not NAME_KEPT. */
 bool body_visit_unkept(const uint8_t *body, size_t size, const vel_names *n, name_visitor visit,

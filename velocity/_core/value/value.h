@@ -7,9 +7,9 @@
  *   value  := tag byte, payload
  *
  * A number above 0 refers to the collection's name dictionary (names.h). Number 0 is followed by
- * the name itself (an inline name), used when the dictionary is sealed or the name is longer than 255
- * bytes. Fields keep the order of the dict. No name occurs twice in one body. Varints are LEB128 in
- * their shortest form, at most 5 bytes.
+ * the name itself (an inline name), used when the dictionary is sealed or the name cannot have a
+ * number. Fields keep the order of the dict. No name occurs twice in one body. Varints are LEB128
+ * in their shortest form, at most 5 bytes.
  *
  *   tag        payload                                tag        payload
  *   0x01       none: null                             0x0B/0x0C  bytes: u8 / u32 size, bytes

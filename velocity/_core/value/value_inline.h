@@ -13,9 +13,9 @@ bool container_begin(vel_buffer *out);
 bool container_end(bool list, size_t at, vel_buffer *out);
 
 /* Convert an object of a message to a body with name numbers, and append it. Returns false, with
- * out->size unchanged, if the value is not a valid object, a name may yet get a number, a field may be
- * an operator or a marker (message.pxi), a type is not enabled, or memory runs out. The caller then
- * falls back to decoding and encoding the value. */
+ * out->size unchanged, if the value is not a valid object, a name may yet get a number, a field may
+ * be an operator or a marker (message.pxi), a type is not enabled, or memory runs out. The caller
+ * then falls back to decoding and encoding the value. */
 bool body_from_inline(const uint8_t *value, const uint8_t *end, const vel_names *names,
                       vel_buffer *out);
 /* Like body_from_inline, but names without a number are added. They remain even on failure. */
