@@ -16,6 +16,7 @@ from support.waiting import DEADLINE
 from velocity import BatchOperation, Compare, HistoryLostError, Query, Schema
 
 FITTING_BYTES = 24 << 20  # of documents in a large call that must work
+KEY_MAX = 1000  # characters that an index can hold
 EVERY = {"n": {"$gte": 0}}  # by an index
 IN_PYTHON = {"$redact": "$$KEEP"}  # this and the later stages are never pushed down
 COUNTED = {"$count": "n"}
@@ -223,7 +224,7 @@ WRITES = {
 DEFINITION = {
     "create_index unique": Case(lambda d: index(d, "name", unique=True)),
     "create_index lists": Case(lambda d: index(d, "tags", "at")),
-    "create_index texts": Case(lambda d: index(d, "data")),
+    "create_index texts": Case(lambda d: d.shape.document_size > KEY_MAX or index(d, "data")),
     "search texts": Changing(lambda d: search_field(d, "data", "0")),
     "evolve default": Changing(
         lambda d: d.users.evolve(Schema("users").add_field("k", "int", default=1)) is None

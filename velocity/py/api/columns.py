@@ -7,6 +7,7 @@ pyarrow are imported on first use. All functions are thread-safe.
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable, Iterable, Mapping, Set
 from datetime import timedelta
 from itertools import islice
@@ -29,6 +30,7 @@ from velocity.py.values.ids import new_id
 NULL, BOOL, INT, FLOAT, STRING, BYTES, TIME = (1 << bit for bit in range(7))
 WIDTH_MAX = 64  # characters of a fixed-width string, which limits a row to 256 bytes
 COPY_BATCH = 200  # documents that `in_memory` writes at once
+IMPORT_BYTES = {"numpy": 8 << 20, "pyarrow": 4 << 20, "pandas": 32 << 20}  # at least
 
 
 class ColumnSource(Protocol):
@@ -179,6 +181,8 @@ def _east_us(timezone: str | None) -> int | None:
 
 
 def import_extra(module: str, extra: str) -> Any:
+    if module not in sys.modules:
+        expect(IMPORT_BYTES.get(module, 0))
     try:
         return import_module(module)
     except ImportError as error:
@@ -249,7 +253,7 @@ def arrow_array(numpy: Any, pyarrow: Any, data: ColumnData) -> Any:
         if tree is not None:
             return nested_array(numpy, pyarrow, tree)
         objects = data.objects()
-        expect(memoryview(data.text).nbytes + 16 * data.count)  # pyarrow copies the values
+        expect(pyarrow.py_buffer(data.text).size + 16 * data.count)  # pyarrow copies the values
         return array_of(pyarrow, data.name, objects)
     valid = None
     if data.met & NULL:
