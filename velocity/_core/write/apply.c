@@ -546,8 +546,11 @@ vel_status engine_apply_resolved(vel_engine *e, vel_write *w, size_t count, vel_
 
 vel_status engine_apply(vel_engine *e, vel_write *writes, size_t count, int64_t now, int flags,
                         vel_outcome *outcome, vel_error *error) {
-    if ((flags & APPLY_WANT_CURRENT) && count == 1 && comparison_fails(e, writes, flags, outcome))
-        return VEL_MISMATCH;
+    if ((flags & APPLY_WANT_CURRENT) && count == 1) {
+        comparison result = compare_unlocked(e, writes, flags, outcome);
+        if (result == COMPARISON_FAILS) return VEL_MISMATCH;
+        if (result == COMPARISON_HOLDS) flags |= APPLY_COMPARED;
+    }
     if (vel_unlikely(e->options.deterministic || e->options.soft_limit || engine_is_cache(e)))
         return engine_apply_resolved(e, writes, count, NULL, NULL, now, flags, outcome, error);
     return apply_chosen(e, writes, count, NULL, NULL, now, flags, outcome, error);

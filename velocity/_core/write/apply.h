@@ -18,6 +18,7 @@ enum {
     APPLY_NO_QUEUE = 64,     /* return VEL_BUSY instead of waiting for a write lock */
     APPLY_DRAINS = 128,      /* likewise, all of it */
     APPLY_BUDGETED = 256,    /* report the batch's size to limits_hold (batch_plan.h) */
+    APPLY_COMPARED = 512,    /* set by engine_apply: vel_outcome.compared is valid */
     APPLY_FITTED = 1024,     /* stop unless the batch fits the container (batch_plan.h) */
     APPLY_ATTACHED = APPLY_NONBLOCK | APPLY_HAS_GIL
 };
@@ -43,6 +44,8 @@ typedef struct {
     int64_t delay;       /* ns by which the call was slowed down (throttle.h) */
     size_t failed;       /* index of the operation that caused VEL_MISMATCH or an error */
     vel_unmet unmet;     /* the reason for VEL_MISMATCH */
+    /* The revision for which the preconditions held before the lock was taken (compare.h). */
+    struct { int64_t stamp; uint64_t version; } compared;
     /* With APPLY_WANT_CURRENT: on success the new record of the first operation's document,
      * otherwise the current record of the failed operation's document. Empty if the document does
      * not exist. The caller frees it. */

@@ -133,9 +133,13 @@ VEL_INLINE document_state planned_state(const planner *b, const write_plan *p) {
                             p->record.body_size};
 }
 
-VEL_INLINE vel_unmet unmet_condition(planner *b, const vel_write *w, const write_plan *p) {
+VEL_INLINE vel_unmet unmet_condition(planner *b, const vel_write *w, const write_plan *p,
+                                     int flags) {
     if ((w->flags & WRITE_IF_EXPIRY) && (!p->old.ref || p->record.expiry != w->expected_stamp))
         return UNMET_SAME;
+    if ((flags & APPLY_COMPARED) && p->present && p->old_stamp == b->outcome->compared.stamp &&
+        p->record.version == b->outcome->compared.version)
+        return UNMET_NONE;
     return conditions_unmet(w, planned_state(b, p));
 }
 
@@ -394,7 +398,7 @@ VEL_INLINE vel_status plan_one(planner *b, size_t i, int flags) {
         if ((status = load_current(b, w, p))) return status;
         if ((status = ids_fault_in(b->e, w, p, b->nonblock, b->error))) return status;
         w->existed = p->present;
-        unmet = unmet_condition(b, w, p);
+        unmet = unmet_condition(b, w, p, flags);
     }
     if (unmet) {
         if (conditions_met_unknown_tag(w, planned_state(b, p), unmet))

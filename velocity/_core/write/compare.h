@@ -2,7 +2,7 @@
  *
  * A swap whose comparison fails changes nothing, so it is a read by id, and is linearizable for the
  * same reasons. In particular it sees all of a batch or none of it (db/publication.h). A comparison
- * that holds decides nothing: the locked path repeats it under commit_lock.
+ * that holds is repeated under commit_lock, unless the document still has the same revision.
  *
  * Threads: any. Requires: not pinned.
  */
@@ -11,9 +11,15 @@
 
 #include "write/apply.h"
 
+typedef enum {
+    COMPARISON_UNDECIDED,  /* left to the locked path, as errors are */
+    COMPARISON_FAILS,      /* the outcome is that of VEL_MISMATCH */
+    COMPARISON_HOLDS,      /* for the revision in the outcome's `compared` */
+    COMPARISON_COLD        /* with APPLY_NONBLOCK: the document is not in memory */
+} comparison;
+
 /* Evaluate the preconditions of one operation, as engine_apply does with these `flags`, which have
- * APPLY_WANT_CURRENT. Returns true, with the outcome of VEL_MISMATCH, if one fails. It leaves errors
- * to the locked path and, with APPLY_NONBLOCK, documents that are not in memory. */
-bool comparison_fails(vel_engine *e, const vel_write *w, int flags, vel_outcome *outcome);
+ * APPLY_WANT_CURRENT. */
+comparison compare_unlocked(vel_engine *e, const vel_write *w, int flags, vel_outcome *outcome);
 
 #endif
