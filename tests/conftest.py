@@ -24,7 +24,7 @@ from support.selection import OPTIONAL_FOLDERS, backend_for, chosen_backend, nee
 from support.store import Store
 from support.waiting import DEADLINE
 
-pytest_plugins = ["support.selection", "support.skips"]
+pytest_plugins = ["support.container.imitated", "support.selection", "support.skips"]
 
 settings.register_profile(
     "velocity",

@@ -66,7 +66,7 @@ static uint64_t margin_for(const vel_pressure *p, uint64_t size) {
     return size < margin ? size : margin;
 }
 
-uint64_t pressure_left(void) { return measure(pressure_state); }
+uint64_t pressure_left(uint64_t wanted) { return left_for(pressure_state, wanted); }
 
 bool pressure_admits(uint64_t held, uint64_t more) {
     vel_pressure *p = pressure_state;

@@ -39,8 +39,9 @@ void pressure_open(const char *groups, uint64_t limit);
 
 VEL_INLINE bool pressure_is_on(void) { return atomic_get_relaxed(&pressure_state->groups) != NULL; }
 
-/* Measure the bytes that are left. UINT64_MAX if there is no container, or no figure. */
-uint64_t pressure_left(void);
+/* The bytes that are left, after trimming the allocators if that is less than `wanted`. UINT64_MAX
+ * if there is no container, or no figure. */
+uint64_t pressure_left(uint64_t wanted);
 /* Whether a call may keep the `held` bytes that it has, and allocate `more`. */
 bool pressure_admits(uint64_t held, uint64_t more);
 

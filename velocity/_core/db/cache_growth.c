@@ -1,6 +1,8 @@
 /* cache_growth.c: see cache_growth.h. */
 #include "db/cache_growth.h"
 
+#include "base/pressure.h"
+
 /* The container keeps this part of its limit and these bytes free, for buffers, compaction and the
  * results of calls. */
 #define FREE_SHARE 8u
@@ -8,15 +10,25 @@
 #define STEP_SHARE 64u                     /* of the limit */
 #define RETRY_NS ((int64_t)1000000000)     /* between measurements, once a step was refused */
 
+static uint64_t kept_free(uint64_t limit) { return limit / FREE_SHARE + FREE_BYTES; }
+
 /* The budget of an engine to which `available` bytes of a container are open. */
 static uint64_t budget_within(uint64_t available, uint64_t limit) {
-    uint64_t kept_free = limit / FREE_SHARE + FREE_BYTES;
-    return available > kept_free ? cache_budget_for(available - kept_free) : 0;
+    return available > kept_free(limit) ? cache_budget_for(available - kept_free(limit)) : 0;
 }
 
 uint64_t cache_growth_most(uint64_t limit) {
     uint64_t most = budget_within(limit, limit), first = cache_growth_first(limit);
     return most > first ? most : first;
+}
+
+/* The bytes of the container that the engine has or could take. Memory that the allocators hold
+ * idle must not make it outgrow the container. */
+static uint64_t available_memory(const vel_engine *e, uint64_t budget) {
+    uint64_t limit = e->options.container_limit;
+    uint64_t own = e->slab.memory + e->slab.charged + atomic_get_relaxed(&e->snapshots.memory);
+    uint64_t left = pressure_left(e->evicts ? 0 : kept_free(limit) + budget / EVICT_SHARE);
+    return left < limit && own + left < limit ? own + left : limit;
 }
 
 bool cache_grow(vel_engine *e, uint64_t needed) {
@@ -25,7 +37,8 @@ bool cache_grow(vel_engine *e, uint64_t needed) {
     uint64_t limit = e->options.container_limit;
     if (needed <= c->budget) return true;
     if (!limit || (e->evicts && clock_monotonic_ns() < c->grows_at)) return false;
-    uint64_t budget = needed + limit / STEP_SHARE, most = budget_within(limit, limit);
+    uint64_t budget = needed + limit / STEP_SHARE;
+    uint64_t most = budget_within(available_memory(e, budget), limit);
     if (budget > most) {
         budget = most;
         c->grows_at = clock_monotonic_ns() + RETRY_NS;
