@@ -80,6 +80,7 @@ def reads(db) -> dict:
         "window": [{"$setWindowFields": ranked}, TOTAL],
         "leading sort": [{"$sort": {"n": 1}}, {"$skip": last}],
         "later sort": [COMPUTED, {"$sort": {"m": 1}}, TOTAL],
+        "sort by text": [COMPUTED, {"$sort": {"text": 1}}, TOTAL],
         "later page": [COMPUTED, {"$sort": {"m": 1}}, {"$skip": last}, ONE],
         "top": [{"$group": {"_id": 0, "top": {"$top": {"sortBy": {"n": 1}, "output": "$$ROOT"}}}}],
     }

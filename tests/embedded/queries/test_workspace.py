@@ -136,6 +136,7 @@ WINDOWS = {
 }
 STAGES = {
     "sort": [SORT],
+    "long keys": [{"$sort": {"tie": 1, "text": -1}}],
     "top": [SORT, {"$limit": 5}],
     "page": [SORT, {"$skip": LARGE - 50}, {"$limit": 20}],
     "facet": [{"$facet": {"a": [SORT, WITHOUT_TEXT], "b": [{"$count": "n"}]}}],

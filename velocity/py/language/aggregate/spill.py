@@ -10,6 +10,7 @@ import pickle
 import sqlite3
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager
+from itertools import chain
 from typing import Any, Generic, TypeVar, overload
 
 from velocity._core.errors import NOTHING_CHANGED, StorageError
@@ -20,6 +21,7 @@ T = TypeVar("T")
 
 IN_MEMORY = ":memory:"
 CHECK_STEPS = 100_000  # of SQLite's virtual machine, between two checks of the call's limits
+SORTED_KEY_MAX = 16 << 10  # bytes; SQLite's sorter holds one key of each 2 MB that it merges
 ROW_BYTES = 24  # that SQLite adds to a row
 
 
@@ -38,20 +40,26 @@ class _Table:
 
     _database: sqlite3.Connection | None = None
 
-    def __init__(self, pairs: Iterable[tuple[bytes, Any]], may_spill: bool = True) -> None:
+    def __init__(
+        self, pairs: Iterable[tuple[bytes, Any]], is_indexed: bool, may_spill: bool = True
+    ) -> None:
         name = temporary_sqlite_name() if may_spill else IN_MEMORY
         with _reporting_errors():
             self._database = database = sqlite3.connect(name, check_same_thread=False)
             self._execute = database.execute
             database.executescript("PRAGMA journal_mode = OFF; CREATE TABLE rows (key, row)")
-            pickled = _pickled(pairs, name == IN_MEMORY)
-            self.count = database.executemany("INSERT INTO rows VALUES (?, ?)", pickled).rowcount
+            rest, insert = _pickled(pairs, name == IN_MEMORY), "INSERT INTO rows VALUES (?, ?)"
+            long: list[tuple[bytes, bytes]] = []
+            self.count = database.executemany(insert, _before_long_key(rest, long)).rowcount
+            if is_indexed:  # the rows from a long key on are added to the index one at a time
+                self._index_keys()
+            self.count += database.executemany(insert, chain(long, rest)).rowcount
 
     def __del__(self) -> None:
         if self._database is not None:
             self._database.close()
 
-    def index_keys(self) -> None:
+    def _index_keys(self) -> None:
         """Sort the keys, within the limits of the call."""
         assert self._database is not None
         stopped: list[BaseException] = []
@@ -65,8 +73,7 @@ class _Table:
 
         self._database.set_progress_handler(must_stop, CHECK_STEPS)
         try:
-            with _reporting_errors():
-                self._execute("CREATE INDEX by_key ON rows (key)")
+            self._execute("CREATE INDEX by_key ON rows (key)")
         finally:
             self._database.set_progress_handler(None, 0)
             if stopped:
@@ -88,11 +95,22 @@ def _pickled(pairs: Iterable[tuple[bytes, Any]], is_held: bool) -> Iterator[tupl
         yield key, data
 
 
+def _before_long_key(
+    pairs: Iterator[tuple[bytes, bytes]], long: list[tuple[bytes, bytes]]
+) -> Iterator[tuple[bytes, bytes]]:
+    """Yield pairs until one has a key that is too long to sort, and append that one to `long`."""
+    for pair in pairs:
+        if len(pair[0]) > SORTED_KEY_MAX:
+            long.append(pair)
+            return
+        yield pair
+
+
 class SpilledRows(Sequence[T]):
     """Rows by their positions, which must not be negative."""
 
     def __init__(self, rows: Iterable[T]) -> None:
-        self._table = _Table((b"", row) for row in rows)
+        self._table = _Table(((b"", row) for row in rows), is_indexed=False)
 
     def __len__(self) -> int:
         return self._table.count
@@ -115,8 +133,7 @@ class SpilledSort(Generic[T]):
     """The first `limit` rows in the order of their keys. Equal keys keep their order."""
 
     def __init__(self, pairs: Iterable[tuple[bytes, T]], limit: int) -> None:
-        self._table, self._limit = _Table(pairs), limit
-        self._table.index_keys()
+        self._table, self._limit = _Table(pairs, is_indexed=True), limit
 
     def __iter__(self) -> Iterator[T]:
         return self._table.select("INDEXED BY by_key ORDER BY key, rowid LIMIT ?", self._limit)
@@ -126,8 +143,7 @@ class SpilledIds:
     """The ids of documents by their join keys. They must be given in id order."""
 
     def __init__(self, pairs: Iterable[tuple[bytes, str]], may_spill: bool) -> None:
-        self._table = _Table(pairs, may_spill)
-        self._table.index_keys()
+        self._table = _Table(pairs, is_indexed=True, may_spill=may_spill)
 
     def with_any(self, keys: Collection[bytes]) -> Iterable[str]:
         """Return the ids that have one of the keys, in order."""
