@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import errno
 import random
 import threading
@@ -15,7 +14,7 @@ from support.clocks import engines_ahead
 from support.faults import fault
 from support.held import during_commit
 from support.threads import run_threads
-from support.waiting import DEADLINE
+from support.waiting import DEADLINE, run_async
 
 NEW = {"state": "running"}
 WAITING = {"state": "waiting", "priority": 1}
@@ -95,7 +94,7 @@ def test_nor_in_a_coroutine(tmp_path):
 
     with velocity.open(tmp_path) as db:
         fill(db)
-        result = during_commit(db, lambda: asyncio.run(swap()))
+        result = during_commit(db, lambda: run_async(swap()))
     assert (result.success, result.current_value) == (False, WAITING)
 
 

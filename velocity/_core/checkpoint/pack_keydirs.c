@@ -1,13 +1,14 @@
 /* pack_keydirs.c: see pack_keydirs.h. */
 #include "checkpoint/pack_keydirs.h"
 
+#include "db/cache_growth.h"
 #include "keydir/packed.h"
 
 #define KEYS_PER_LOOKUP 128u  /* keys that are packed in the time of a lookup on disk */
 
 /* The most that the copies may take: three quarters of the cache, less the cached columns. */
 static bool fits(const vel_engine *e, uint64_t bytes) {
-    return bytes + atomic_get_relaxed(&e->column_memory) <= cache_budget(&e->cache) / 4 * 3;
+    return bytes + atomic_get_relaxed(&e->column_memory) <= cache_budget_outside_slab(e) / 4 * 3;
 }
 
 /* A lookup on disk costs about three quarters of a cache miss. Hits are assumed to be proportional

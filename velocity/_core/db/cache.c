@@ -353,6 +353,7 @@ bool cache_has_space(const vel_engine *e, uint64_t more) {
 }
 
 bool cache_grow_for(vel_engine *e, uint64_t more) {
+    engine_requires_lock(e);
     return cache_has_space(e, more) || cache_grow(e, memory_used(e) + more);
 }
 

@@ -8,7 +8,7 @@
 #define FREE_SHARE 8u
 #define FREE_BYTES ((uint64_t)64 << 20)
 #define STEP_SHARE 64u                     /* of the limit */
-#define RETRY_NS ((int64_t)1000000000)     /* between measurements, once a step was refused */
+#define RETRY_NS ((int64_t)1000000000)     /* between measurements, once a step was denied */
 
 static uint64_t kept_free(uint64_t limit) { return limit / FREE_SHARE + FREE_BYTES; }
 

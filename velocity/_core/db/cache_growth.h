@@ -1,18 +1,18 @@
 /* cache_growth.h: sizes the cache of the memory-first mode in a container.
  *
- * Such an engine keeps its records in the cache's queues, but evicts nothing at first. It raises the
- * cache's budget in steps instead, for as long as the container has the memory. Until then it runs
- * as it does without a container: warm-up loads everything, scans read in memory order, and reads
- * leave no trace in the cache. When a step is refused it has *outgrown* its memory, and runs as in
- * the persistent mode until it is closed. The budget can still rise, and never falls.
+ * Such an engine keeps its records in the cache's queues, but evicts nothing at first. It raises
+ * the cache's budget in steps instead, for as long as the container has the memory. Until then it
+ * runs as it does without a container: warm-up loads everything, scans read in memory order, and
+ * reads leave no trace in the cache. When a step is denied it has *outgrown* its memory, and runs
+ * as in the persistent mode until it is closed. The budget can still rise, and never falls.
  *
  * The container's memory is measured at each step, so the application, other databases and other
  * processes all count.
  *
  * Threads: commit_lock.
  *
- * Ordering: `has_cold` and `evicts` are set before the first eviction releases a slot. A reader that
- * assumes that nothing is evicted therefore loads `evicts` after it has acquired the slots.
+ * Ordering: `has_cold` and `evicts` are set before the first eviction releases a slot. A reader
+ * that assumes that nothing is evicted therefore loads `evicts` after it has acquired the slots.
  */
 #ifndef VEL_CACHE_GROWTH_H
 #define VEL_CACHE_GROWTH_H
@@ -22,6 +22,12 @@
 /* The budget at open, and the most that it can become, in a container of `limit` bytes. */
 VEL_INLINE uint64_t cache_growth_first(uint64_t limit) { return limit / 8; }
 uint64_t cache_growth_most(uint64_t limit);
+/* The part of the budget that cached columns and packed keydirs may share. They are outside the
+ * slab, which does not release the memory of the records that they displace at once. */
+VEL_INLINE uint64_t cache_budget_outside_slab(const vel_engine *e) {
+    uint64_t limit = e->options.container_limit;
+    return limit ? cache_growth_first(limit) : cache_budget(&e->cache);
+}
 
 /* Raise the budget to at least `needed` bytes, or as far as possible. Returns whether it is that
  * large. Other engines keep their budget. */

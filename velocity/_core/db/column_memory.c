@@ -1,6 +1,8 @@
 /* column_memory.c: see column_memory.h. */
 #include "db/column_memory.h"
 
+#include "db/cache_growth.h"
+
 #define CELL_SIZE (sizeof(uint8_t) + sizeof(int64_t))  /* bytes per row of a column */
 
 void cached_column_clear(cached_column *column) {
@@ -17,8 +19,9 @@ bool column_cache_charge(vel_engine *e, column_cache *x, uint64_t memory) {
     bool reserved = memory <= x->memory, cached = engine_evicts_to_log(e);
     if (!reserved) {
         uint64_t all = e->column_memory + memory - x->memory;
-        reserved = all <= (cached ? e->cache.budget / 2 : s->used) &&
-               (!cached || all + e->keyspaces.packed_memory <= e->cache.budget) &&
+        uint64_t budget = cache_budget_outside_slab(e);
+        reserved = all <= (cached ? budget / 2 : s->used) &&
+               (!cached || all + e->keyspaces.packed_memory <= budget) &&
                (!s->budget ||
                 s->memory + s->charged + memory - x->memory <= s->budget - s->budget / 8) &&
                (cached || !e->options.container_limit || cache_grow_for(e, memory - x->memory));

@@ -231,8 +231,8 @@ VEL_INLINE const vel_histogram *engine_sync_times(const vel_engine *e) {
 VEL_INLINE bool engine_is_cache(const vel_engine *e) {
     return e->options.bounded && !e->directory;
 }
-/* Whether the cache evicts records. A bounded engine does so from the start, or once it has outgrown
- * its container (cache_growth.h). */
+/* Whether the cache evicts records. A bounded engine does so from the start, or once it has
+ * outgrown its container (cache_growth.h). */
 VEL_INLINE bool engine_evicts(const vel_engine *e) { return atomic_get_relaxed(&e->evicts); }
 /* Whether it also has a log, from which it reads them again. */
 VEL_INLINE bool engine_evicts_to_log(const vel_engine *e) {

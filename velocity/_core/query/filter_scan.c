@@ -59,8 +59,8 @@ static vel_status scan_step(vel_engine *e, vel_collection *c, vel_scan *s, vel_e
     bool ordered = s->collect && !s->any_order &&
                    (s->round || s->walk.table_order || s->headers || s->skip ||
                     s->limit != UINT64_MAX);
-    /* While a memory-first database is warming up, use the order that it will have afterwards. If it
-     * outgrows its memory, keep the order in which the scan began. */
+    /* While a memory-first database is warming up, use the order that it will have afterwards. If
+     * it outgrows its memory, keep the order in which the scan began. */
     bool bounded = engine_evicts_to_log(e) && !s->walk.table_order;
     bool by_hash = ordered && (bounded || is_explicit(s->walk.view));
     s->walk.table_order = ordered && !by_hash;
