@@ -106,8 +106,11 @@ class FaultyRun(Run):
             wait_until_set(self._compactor_released)
 
     def _interleave(self, point: str, name: str, done: bool) -> None:
-        """Skipped on a full disk, where the write and the compaction would wait for each other."""
-        if self._fault.error != errno.ENOSPC:
+        """Skipped where the write and the compaction would wait for each other: on a full disk,
+        and after a run has failed, because compact() rebuilds lost runs under the commit lock.
+        """
+        may_rebuild = any(file.endswith(".run") for _, file, _ in self.failed_calls)
+        if self._fault.error != errno.ENOSPC and not may_rebuild:
             super()._interleave(point, name, done)
 
     # --- what must hold after a failure ---------------------------------------------------------
