@@ -2,6 +2,7 @@
  * the GIL, under a separate epoch pin, and then offered to the cache. */
 #include "keydir/read.h"
 
+#include "base/pressure.h"
 #include "db/block.h"
 #include "db/engine.h"
 #include "db/publication.h"
@@ -456,7 +457,10 @@ void engine_preload(vel_engine *e, const vel_write *writes, size_t count) {
     bool all = count < PRELOAD_SAMPLE_MIN;
     for (size_t i = 0; i < count && !all; i += PRELOAD_SAMPLE * GROUP_SIZE)
         all = preload_group(e, writes + i, count - i, &unused);
-    for (size_t i = 0; i < count && all; i += GROUP_SIZE)
+    vel_growth growth = {0};
+    for (size_t i = 0; i < count && all; i += GROUP_SIZE) {
+        if (i && pressure_is_on() && !pressure_admits_growth(&growth)) break;
         preload_group(e, writes + i, count - i, &unused);
+    }
     buffer_free(&unused);
 }
