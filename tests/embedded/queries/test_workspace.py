@@ -6,7 +6,10 @@ smaller than the documents, so that joins, sorts and pages use their other metho
 
 from __future__ import annotations
 
+import contextlib
+import os
 import random
+import sys
 
 import pytest
 
@@ -224,3 +227,31 @@ def test_scans_return_each_large_document_once(tmp_path, cache_size):
                 expected = sorted(sizes.items(), reverse=reverse)
                 assert [(each.id, len(each["text"])) for each in found] == expected
         assert [each.id for each in things.scan()] == list(things)
+
+
+def temporary_files():
+    """The temporary files of SQLite that this process has open."""
+    links = set()
+    for descriptor in os.listdir("/proc/self/fd"):
+        with contextlib.suppress(FileNotFoundError):
+            links.add(os.readlink(f"/proc/self/fd/{descriptor}"))
+    return {link for link in links if "etilqs" in link}
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(sys.platform != "linux", reason="reads /proc")
+@pytest.mark.parametrize(
+    ("settings", "spills"),
+    [({}, False), ({"max_memory": "1GB"}, True), ({"storage_mode": "persistent"}, True)],
+)
+def test_only_a_database_with_a_memory_setting_spills_beyond_half_of_the_cache(
+    tmp_path, settings, spills
+):
+    with velocity.open(tmp_path, **settings) as db:
+        things = db.create_collection("things")
+        things.put_many((str(n), {"n": -n, "text": "x" * 100_000}) for n in range(500))
+        before = temporary_files()
+        with things.aggregate_cursor([IN_PYTHON, {"$sort": {"n": 1}}], batch_size=1) as rows:
+            assert next(rows)["n"] == -499
+            assert bool(temporary_files() - before) == spills
+        assert temporary_files() <= before

@@ -25,7 +25,7 @@ from velocity.py.api.backend import Admin, Backend, BackendSnapshot, Capabilitie
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.handles import ProxyCollection
-from velocity.py.config.settings import MEGABYTE, NAME_LEASE, Config
+from velocity.py.config.settings import CACHE_SIZE, MEGABYTE, NAME_LEASE, Config
 from velocity.py.embedded import evolve, indexes
 from velocity.py.embedded.collection import EmbeddedCollection, direct
 from velocity.py.embedded.copies import reject_copy_name
@@ -33,7 +33,7 @@ from velocity.py.embedded.metadata import SHARD, mark_unsharded, pack_definition
 from velocity.py.embedded.opening import close_handle, open_handle
 from velocity.py.language.workspace import Workspace
 from velocity.py.monitoring.status import Monitoring
-from velocity.py.platform.cgroup import memory_limit
+from velocity.py.platform.cgroup import machine_memory, memory_limit
 from velocity.py.records.enums import Consistency, StorageMode
 from velocity.py.runtime.deferred import Deferred
 from velocity.py.runtime.shutdown import end_daemons_quietly
@@ -52,6 +52,7 @@ else:
     snapshot = Deferred(globals(), "velocity.py.embedded.snapshot")
 
 WORKSPACE_MIN = 4 << 20  # bytes
+WORKSPACE_DIVISOR = 16  # of the container's memory, or of the machine's if nothing limits the cache
 
 
 class EmbeddedAdmin(Monitoring, Admin):
@@ -127,10 +128,12 @@ class EmbeddedBackend(Backend):
     @cached_property
     def workspace(self) -> Workspace:
         """The resources of each step of a read. They follow the cache and the container."""
-        memory = int(self._config.cache_size * MEGABYTE) // 2
-        if limit := memory_limit():
-            memory = min(memory, limit // 16)
-        has_files = self._config.storage_mode is not StorageMode.MEMORY_ONLY
+        config = self._config
+        memory = (memory_limit() or machine_memory()) // WORKSPACE_DIVISOR
+        if config.storage_mode.bounded or config.max_memory or config.cache_size != CACHE_SIZE:
+            of_cache = int(config.cache_size * MEGABYTE) // 2
+            memory = min(memory, of_cache) if memory_limit() else of_cache
+        has_files = config.storage_mode is not StorageMode.MEMORY_ONLY
         return Workspace(max(memory, WORKSPACE_MIN), has_files)
 
     def __str__(self) -> str:

@@ -29,6 +29,11 @@ def memory_limit() -> int:
     return min((max(limit, LIMIT_MIN) for _, limit in _limits()), default=0)
 
 
+def machine_memory() -> int:
+    """Return the bytes of physical memory."""
+    return os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
+
+
 def memory_usage() -> Iterator[tuple[int, int]]:
     """Yield the unreclaimable bytes and the current limit of each group that has a limit."""
     for group, limit in _limits():

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import time
 from collections.abc import Callable, Collection
 from typing import Any
@@ -13,7 +12,7 @@ from velocity.py.api.batched_writes import has_progress
 from velocity.py.api.methods import Access
 from velocity.py.api.outcomes import SETTLED
 from velocity.py.config.settings import Config
-from velocity.py.platform.cgroup import memory_limit
+from velocity.py.platform.cgroup import machine_memory, memory_limit
 from velocity.py.rpc.dispatch import WireCall
 from velocity.py.wire.handshake import shutting_down
 
@@ -28,7 +27,7 @@ _DEFAULT_REMEDY = (
 
 def query_memory(config: Config, access: Access = Access.READ) -> int:
     """Return the bytes that one sort, group table or result may use."""
-    default = max(MEMORY_MIN, os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") // 2)
+    default = max(MEMORY_MIN, machine_memory() // 2)
     if limit := memory_limit():
         available = max(limit - SERVER_MEMORY, limit // 2)
         # With its copies on the way to the client, a result takes about five times its size.
