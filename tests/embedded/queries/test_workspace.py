@@ -7,9 +7,11 @@ smaller than the documents, so that joins, sorts and pages use their other metho
 from __future__ import annotations
 
 import contextlib
+import enum
 import os
 import random
 import sys
+from datetime import datetime, timedelta, tzinfo
 
 import pytest
 
@@ -162,6 +164,19 @@ STAGES = {
 @pytest.mark.parametrize("name", STAGES)
 def test_stages_that_read_all_their_input(directory, name):
     stages = [IN_PYTHON, *STAGES[name], WITHOUT_TEXT]
+    same_in_both(directory, lambda db: db["large"].aggregate(stages))
+
+
+def test_a_sort_keeps_constants_that_cannot_be_pickled(directory):
+    class State(str, enum.Enum):
+        OPEN = "open"
+
+    class Zone(tzinfo):
+        def utcoffset(self, _):
+            return timedelta(hours=1)
+
+    constants = {"state": State.OPEN, "at": datetime(2020, 1, 1, tzinfo=Zone())}
+    stages = [IN_PYTHON, {"$set": constants}, SORT, WITHOUT_TEXT]
     same_in_both(directory, lambda db: db["large"].aggregate(stages))
 
 
