@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import errno
 import shutil
 
@@ -92,6 +93,24 @@ def test_a_write_that_failed_does_not_count_as_storing_the_key(db, path):
     db["users"].put("eve", CARD)
     with crashed(path) as copy:
         assert_has_card(copy)
+
+
+@pytest.mark.parametrize("renames", range(7))
+def test_a_read_only_process_follows_after_a_failed_erasure(path, renames):
+    with velocity.open(path) as db:
+        users = db.create_collection("users")
+        users.put_many({"ada": CARD, "bob": {"later": 1}})
+        users.delete("ada")
+        with fault("rename", errno.ENOSPC, renames), contextlib.suppress(velocity.StorageError):
+            db.compact()
+        with velocity.open(path, read_only=True) as reader:
+            db.create_collection("other")
+            reader.refresh(DEADLINE)
+            users.put("eve", CARD)
+            reader.refresh(DEADLINE)
+            assert_has_card(reader)
+        with crashed(path) as copy:
+            assert_has_card(copy)
 
 
 def test_a_client_uses_the_key_before_and_after(db, path):

@@ -84,20 +84,30 @@ static vel_status warn_kept(const vel_engine *e, const char *reason) {
     return VEL_OK;
 }
 
-/* Requires: readers are excluded. */
+/* Requires: manifest_lock, and readers are excluded. If the old manifest remains, a later reader
+ * learns its names, so they are kept. */
 static vel_status erase_unused(vel_engine *e, vel_error *error) {
     pthread_mutex_lock(&e->commit_lock);
     bool has_backup = atomic_get_acquire(&e->backups);
-    if (!has_backup) change_uses(e, NAME_UNUSED, NAME_ERASED);
+    if (!has_backup) change_uses(e, NAME_UNUSED, NAME_ERASING);
     pthread_mutex_unlock(&e->commit_lock);
     if (has_backup) return warn_kept(e, "a backup is running. Wait for it");
-    return catalog_sync_and_store(e, false, error);
+    bool in_place = false;
+    vel_status status = catalog_store_locked(e, &in_place, error);
+    pthread_mutex_lock(&e->commit_lock);
+    change_uses(e, NAME_ERASING, in_place ? NAME_ERASED : NAME_KEPT);
+    pthread_mutex_unlock(&e->commit_lock);
+    return status;
 }
 
 static vel_status erase_without_readers(vel_engine *e, vel_error *error) {
+    vel_status status = log_sync_all(&e->log, &e->commit_lock, error);
+    if (status) return status;
     if (!readers_exclude(e->directory))
         return warn_kept(e, "the directory may be open with read_only=True. Close it there");
-    vel_status status = erase_unused(e, error);
+    pthread_mutex_lock(&e->manifest_lock);
+    status = erase_unused(e, error);
+    pthread_mutex_unlock(&e->manifest_lock);
     readers_admit(e->directory);
     return status;
 }

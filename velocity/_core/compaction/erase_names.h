@@ -8,7 +8,8 @@
  * 2. A pass of compaction seals the earlier writes, and removes the dead records and the defines.
  * 3. A search of the sealed segments keeps the names of all their records and defines. That covers
  *    the change history, and every record that a recovery can read.
- * 4. The remaining names are erased, under commit_lock, and the manifest is stored.
+ * 4. The remaining names are erased, under commit_lock, and the manifest is stored. If that
+ *    fails and leaves the old one, they are kept.
  *
  * After a crash, either manifest and the defines in the log therefore have all names of the log.
  * The next open forgets the erased names, so one of them may then get another number or be inline,

@@ -139,10 +139,14 @@ static vel_status record_result(vel_engine *e, vel_status status, const vel_erro
     return status;
 }
 
+vel_status catalog_store_locked(vel_engine *e, bool *in_place, vel_error *error) {
+    return record_result(e, store(e, false, NULL, in_place, error), error);
+}
+
 vel_status catalog_store(void *engine, vel_error *error) {
     vel_engine *e = engine;
     pthread_mutex_lock(&e->manifest_lock);
-    vel_status status = record_result(e, store(e, false, NULL, NULL, error), error);
+    vel_status status = catalog_store_locked(e, NULL, error);
     pthread_mutex_unlock(&e->manifest_lock);
     return status;
 }

@@ -41,6 +41,8 @@ bool catalog_detect_queue(vel_engine *e, const vel_collection *c);
 /* Rewrite the manifest from the engine's state. Takes manifest_lock. The log calls it as
  * vel_log.segment_synced. */
 vel_status catalog_store(void *engine, vel_error *error);
+/* Like catalog_store, but requires manifest_lock. `in_place`: as in file_replace. */
+vel_status catalog_store_locked(vel_engine *e, bool *in_place, vel_error *error);
 /* Sync the log, then store the manifest, so that the manifest is not ahead of the durable log. */
 vel_status catalog_sync_and_store(vel_engine *e, bool clean, vel_error *error);
 /* Allow commit timestamps to rewind after the clock was set back (stamp.h), and store the manifest

@@ -383,7 +383,7 @@ vel_status file_exchange(const vel_directory *in, const char *path, const void *
 vel_status file_replace(const vel_directory *in, const char *path, const void *from, size_t size,
                         bool *in_place, vel_error *error) {
     vel_status status = file_exchange(in, path, from, size, error);
-    if (in_place) *in_place = !status;
+    if (in_place && !status) *in_place = true;  /* a failed retry must not clear it */
     return status ? status : directory_sync(in, error);
 }
 

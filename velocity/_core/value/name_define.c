@@ -56,11 +56,11 @@ static vel_status add_placeholder(const writer *w, uint32_t number) {
 static bool shows_name(const writer *w, uint32_t number) {
     if (!names_has(w->names, number)) return false;
     if (w->form == NAMES_FOR_CLIENT) return !names_entry(w->names, number)->late;
-    return w->form == NAMES_IN_MEMORY || name_use_of(w->names, number) != NAME_ERASED;
+    return w->form == NAMES_IN_MEMORY || !use_is_gap(name_use_of(w->names, number));
 }
 
 static bool shows_seal(const writer *w) {
-    return w->form == NAMES_FOR_CLIENT || name_use_of(w->names, NAME_SEAL) != NAME_ERASED;
+    return w->form == NAMES_FOR_CLIENT || !use_is_gap(name_use_of(w->names, NAME_SEAL));
 }
 
 /* The first number in [from, end) that is not written as a gap, or `end`. */

@@ -79,7 +79,7 @@ bool body_names_are_known(const uint8_t *body, size_t size, const vel_names *n) 
 
 static void count_use(vel_names *n, name_use use, int change) {
     if (use == NAME_UNUSED) atomic_add_relaxed(&n->unused, (uint32_t)change);
-    if (use == NAME_ERASED) atomic_add_relaxed(&n->erased, (uint32_t)change);
+    if (use_is_gap(use)) atomic_add_relaxed(&n->erased, (uint32_t)change);
 }
 
 bool name_change_use(vel_names *n, uint32_t number, name_use from, name_use to) {
@@ -92,7 +92,7 @@ bool name_change_use(vel_names *n, uint32_t number, name_use from, name_use to) 
         return false;
     count_use(n, to, 1);
     count_use(n, from, -1);
-    if (from == NAME_ERASED) __atomic_fetch_add(&n->restored, 1, __ATOMIC_RELEASE);
+    if (use_is_gap(from) && to == NAME_KEPT) __atomic_fetch_add(&n->restored, 1, __ATOMIC_RELEASE);
     return true;
 }
 

@@ -7,6 +7,7 @@
  *   NAME_KEPT    the files have it
  *   NAME_UNUSED  likewise, but a search is running, and has not yet met it in the log or in a write
  *   NAME_ERASED  files get a gap in its place. A write that uses it must log it again
+ *   NAME_ERASING likewise, but the manifest still has it, so it can be kept after all
  *
  * The seal is treated as one more name, NAME_SEAL. A record uses it if it has an inline name that
  * would otherwise have a number.
@@ -29,6 +30,8 @@ bool body_visit_unkept(const uint8_t *body, size_t size, const vel_names *n, nam
                        void *context);
 /* Whether the dictionary has all names that a valid body uses. */
 bool body_names_are_known(const uint8_t *body, size_t size, const vel_names *n);
+
+VEL_INLINE bool use_is_gap(name_use use) { return use == NAME_ERASING || use == NAME_ERASED; }
 
 /* Whether a write can ignore the uses. */
 VEL_INLINE bool names_all_kept(const vel_names *n) {

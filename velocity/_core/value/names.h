@@ -29,7 +29,7 @@
 #define NAMES_CHUNKS 13    /* 16 * (2^13 - 1) >= NAMES_MAX */
 
 /* The state of a name in the files of its collection. See name_use.h. */
-typedef enum { NAME_KEPT, NAME_UNUSED, NAME_ERASED } name_use;
+typedef enum { NAME_KEPT, NAME_UNUSED, NAME_ERASING, NAME_ERASED } name_use;
 
 typedef struct {
     const uint8_t *bytes;  /* owned; NULL: a gap */

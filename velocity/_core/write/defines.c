@@ -8,9 +8,9 @@ static vel_status add(vel_buffer *defines, define_head head, uint32_t extent) {
     vel_status status = buffer_reserve(defines, sizeof head);
     if (status) return status;
     defines->size += sizeof head;
-    status = head.restores ? names_write_one(names, head.number, defines)
-                           : names_write_as(names, NAMES_FOR_FILE, head.number + 1,
-                                            extent - head.number, defines);
+    if (use_is_gap(head.restores)) status = names_write_one(names, head.number, defines);
+    else status = names_write_as(names, NAMES_FOR_FILE, head.number + 1, extent - head.number,
+                                 defines);
     head.size = (uint32_t)(defines->size - at - sizeof head);
     memcpy(defines->data + at, &head, sizeof head);
     if (status) defines->size = at;
@@ -30,8 +30,8 @@ static void use_name(void *context, uint32_t number) {
     user *u = context;
     name_use use = name_use_of(u->c->names, number);
     if (use == NAME_KEPT || u->status) return;
-    define_head head = {.collection = u->c, .number = number, .restores = true};
-    if (use == NAME_ERASED) u->status = add(u->defines, head, 0);
+    define_head head = {.collection = u->c, .number = number, .restores = use};
+    if (use_is_gap(use)) u->status = add(u->defines, head, 0);
     if (!u->status) name_change_use(u->c->names, number, use, NAME_KEPT);
 }
 
@@ -47,7 +47,8 @@ void defines_revert(const vel_buffer *defines) {
     for (size_t at = 0; at < defines->size;) {
         defines_next(defines, &at, &head);
         vel_collection *c = head.collection;
-        if (head.restores) name_change_use(c->names, head.number, NAME_KEPT, NAME_ERASED);
+        if (use_is_gap(head.restores))
+            name_change_use(c->names, head.number, NAME_KEPT, head.restores);
         else if (head.number < c->names_logged) c->names_logged = head.number;
     }
 }

@@ -15,7 +15,7 @@ typedef struct {
     vel_collection *collection;
     uint32_t size;    /* of the define */
     uint32_t number;  /* names_logged before it, or else the erased name */
-    bool restores;    /* which of the two */
+    name_use restores;  /* the use of the erased name, or NAME_KEPT for new names */
 } define_head;
 
 /* Read the head at *at, and advance *at to the next. Returns its define. */
