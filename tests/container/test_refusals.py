@@ -91,6 +91,16 @@ def test_small_calls_and_streams_work_in_a_nearly_full_container(run):
     run(code, 256 * MIB)
 
 
+def test_a_large_update_is_refused_in_a_nearly_full_container(run):
+    code = """
+        assert pages.count({"n": -1}) == 0
+        own = b"x" * (left() - 14 * MIB)
+        assert is_refused(lambda: pages.update_where({}, {"$inc": {"n": 1}}))
+        assert pages["0"]["n"] == 0
+    """
+    run(code, 256 * MIB)
+
+
 def test_concurrent_calls_share_the_memory(run):
     run("""
         from concurrent.futures import ThreadPoolExecutor

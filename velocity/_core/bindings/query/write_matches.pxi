@@ -167,16 +167,19 @@ cdef vel_status read_known(vel_engine *e, vel_write *w, size_t count, vel_buffer
     cdef index_read reads[ROUND]
     cdef uint64_t point = collection_changes(w.collection)
     cdef size_t most = max(<size_t>KNOWN_BYTES, <size_t>e.options.cache_size // 4)
-    cdef size_t i, step, done = 0
+    cdef size_t i, step, until, done = 0
     cdef vel_status status = VEL_OK
     most = min(most, <size_t>KNOWN_BYTES_MAX)
     while not status and done < count and records.size < most:
+        if limits_fit(records.size, records.size):  # the batch checks what it reads itself
+            break
+        until = min(most, records.size + QUERY_STEP_BYTES)
         step = min(count - done, <size_t>ROUND)
         for i in range(step):
             reads[i].hash = w[done + i].hash
         status = <vel_status>limits_check()
         if not status:
-            status = engine_read_hashes_within(e, w.collection, NULL, reads, &step, most,
+            status = engine_read_hashes_within(e, w.collection, NULL, reads, &step, until,
                                                MODE_BLOCKING, False, records, error)
         if not status:
             for i in range(step):
