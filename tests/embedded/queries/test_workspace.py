@@ -11,7 +11,8 @@ import enum
 import os
 import random
 import sys
-from datetime import datetime, timedelta, tzinfo
+from datetime import date, datetime, timedelta, timezone, tzinfo
+from decimal import Decimal
 
 import pytest
 
@@ -167,7 +168,7 @@ def test_stages_that_read_all_their_input(directory, name):
     same_in_both(directory, lambda db: db["large"].aggregate(stages))
 
 
-def test_a_sort_keeps_constants_that_cannot_be_pickled(directory):
+def test_a_sort_keeps_constants_of_any_class(directory):
     class State(str, enum.Enum):
         OPEN = "open"
 
@@ -178,6 +179,19 @@ def test_a_sort_keeps_constants_that_cannot_be_pickled(directory):
     constants = {"state": State.OPEN, "at": datetime(2020, 1, 1, tzinfo=Zone())}
     stages = [IN_PYTHON, {"$set": constants}, SORT, WITHOUT_TEXT]
     same_in_both(directory, lambda db: db["large"].aggregate(stages))
+
+
+def test_a_sort_keeps_every_type_of_value(tmp_path):
+    values = [
+        *[-0.0, float("nan"), -(2**63), b"\0\xff", "\U0001f600", [[], {}], {"a": [None, False]}],
+        *[Decimal("19.90"), Decimal("-1E+30"), date.min, datetime(2020, 1, 1, 0, 0, 0, 1)],
+        datetime(1969, 12, 31, tzinfo=timezone.utc),
+    ]
+    with velocity.open(tmp_path, native_types=True) as db:
+        pairs = ((f"d{n}", {"n": n, "values": values, "text": "x" * 50_000}) for n in range(150))
+        db.create_collection("large").put_many(pairs)
+    stages = [IN_PYTHON, {"$sort": {"n": -1}}, WITHOUT_TEXT]
+    same_in_both(tmp_path, lambda db: db["large"].aggregate(stages))
 
 
 PAGES = {

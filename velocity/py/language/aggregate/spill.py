@@ -1,13 +1,10 @@
 """Rows that exceed the memory of a stage, in a private SQLite database.
 
-SQLite keeps 2 MB of it in memory, and the rest in a temporary file without a name. Only the object
-that has written the file reads it, so the rows can be pickled.
+SQLite keeps 2 MB of it in memory, and the rest in a temporary file without a name.
 """
 
 from __future__ import annotations
 
-import io
-import pickle
 import sqlite3
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager
@@ -16,6 +13,7 @@ from typing import Any, Generic, TypeVar, overload
 
 from velocity._core.errors import NOTHING_CHANGED, StorageError
 from velocity._core.limits import check, checked, hold
+from velocity.py.language.aggregate.row_codec import RowCodec
 from velocity.py.platform.temporary import temporary_sqlite_name
 
 T = TypeVar("T")
@@ -24,51 +22,6 @@ IN_MEMORY = ":memory:"
 CHECK_STEPS = 100_000  # of SQLite's virtual machine, between two checks of the call's limits
 SORTED_KEY_MAX = 16 << 10  # bytes; SQLite's sorter holds one key of each 2 MB that it merges
 ROW_BYTES = 24  # that SQLite adds to a row
-PICKLED_PACKAGES = frozenset({"builtins", "datetime", "decimal", "velocity"})
-
-_Kept = dict[int, object]  # by their ids
-
-
-def _kept(number: int) -> object:
-    """Stands for a kept object in a pickle. _Unpickler replaces it."""
-    raise NotImplementedError
-
-
-class _Pickler(pickle.Pickler):
-    """Keeps instances of the program's classes in memory, because pickle may not restore them.
-
-    Only the constants of a pipeline have any, such as an enum member or a time zone.
-    """
-
-    kept: _Kept
-
-    def reducer_override(self, value: object) -> Any:
-        if type(value).__module__.partition(".")[0] in PICKLED_PACKAGES:
-            return NotImplemented
-        self.kept[id(value)] = value
-        return _kept, (id(value),)
-
-
-class _Unpickler(pickle.Unpickler):
-    kept: _Kept
-
-    def find_class(self, module: str, name: str) -> Any:
-        found = super().find_class(module, name)
-        return self.kept.__getitem__ if found is _kept else found
-
-
-def _dumps(row: object, kept: _Kept) -> bytes:
-    file = io.BytesIO()
-    pickler = _Pickler(file, pickle.HIGHEST_PROTOCOL)
-    pickler.kept = kept
-    pickler.dump(row)
-    return file.getvalue()
-
-
-def _loads(data: bytes, kept: _Kept) -> Any:
-    unpickler = _Unpickler(io.BytesIO(data))
-    unpickler.kept = kept
-    return unpickler.load()
 
 
 @contextmanager
@@ -90,12 +43,12 @@ class _Table:
         self, pairs: Iterable[tuple[bytes, Any]], is_indexed: bool, may_spill: bool = True
     ) -> None:
         name = temporary_sqlite_name() if may_spill else IN_MEMORY
-        self._kept: _Kept = {}
+        self._codec = RowCodec()
         with _reporting_errors():
             self._database = database = sqlite3.connect(name, check_same_thread=False)
             self._execute = database.execute
             database.executescript("PRAGMA journal_mode = OFF; CREATE TABLE rows (key, row)")
-            rest = _pickled(pairs, self._kept, name == IN_MEMORY)
+            rest = _encoded(pairs, self._codec, name == IN_MEMORY)
             insert = "INSERT INTO rows VALUES (?, ?)"
             long: list[tuple[bytes, bytes]] = []
             self.count = database.executemany(insert, _before_long_key(rest, long)).rowcount
@@ -130,15 +83,15 @@ class _Table:
     def select(self, clauses: str, *arguments: object) -> Iterator[Any]:
         with _reporting_errors():
             for (row,) in checked(self._execute(f"SELECT row FROM rows {clauses}", arguments)):
-                yield _loads(row, self._kept)
+                yield self._codec.decode(row)
 
 
-def _pickled(
-    pairs: Iterable[tuple[bytes, Any]], kept: _Kept, is_held: bool
+def _encoded(
+    pairs: Iterable[tuple[bytes, Any]], codec: RowCodec, is_held: bool
 ) -> Iterator[tuple[bytes, bytes]]:
     size = 0
     for key, row in checked(pairs):
-        data = _dumps(row, kept)
+        data = codec.encode(row)
         if is_held:
             size += 2 * len(key) + len(data) + ROW_BYTES
             hold(size)
