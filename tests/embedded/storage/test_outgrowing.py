@@ -128,6 +128,24 @@ def test_the_memory_of_others_counts_and_is_taken_once_it_is_free(enter, tmp_pat
         eventually(lambda: reads_no_document(lambda: assert_complete(pages, 40)))
 
 
+@pytest.mark.parametrize("is_reopened", [False, True])
+def test_an_idle_database_gives_memory_back_when_others_need_it(enter, tmp_path, is_reopened):
+    enter(using(20, limit=160))  # the budget is between 20 and 61 MiB
+    db = velocity.open(tmp_path / "data")
+    try:
+        fill(db.create_collection("pages"), 64)
+        if is_reopened:
+            db.close()
+            db = velocity.open(tmp_path / "data")
+        eventually(lambda: has_outgrown(db))
+        assert db.stats().extra["record_memory"] > 50 * MIB
+        enter(using(140, limit=160))
+        eventually(lambda: db.stats().memory_usage < 32 * MIB)
+        assert_complete(db["pages"], 64)
+    finally:
+        db.close()
+
+
 def test_an_explicit_max_memory_still_rejects_writes(enter, tmp_path):
     enter(SMALL)
     with velocity.open(tmp_path / "data", max_memory="24MB") as db:

@@ -1,10 +1,12 @@
 /* evict.c: chooses the trees, tables and expiries to evict. See keydir/evict.h. */
 #include "checkpoint/checkpoint.h"
 #include "db/cache_growth.h"
+#include "db/wake.h"
 #include "index/index.h"
 #include "keydir/evict.h"
 #include "keydir/expiries.h"
 #include "keydir/partition.h"
+#include "keydir/prune.h"
 #include "write/defragment.h"
 
 /* Memory may grow by one step between eviction checks. Data that was just faulted in is therefore
@@ -99,6 +101,24 @@ void checkpoint_evict(vel_engine *e) {
     }
     if (e->slab.memory > s.limit + cache->budget / IDLE_SHARE && may_evict(e)) defragment(e, step);
     e->keyspaces.evict_at = evict_memory_used(e) + step;
+}
+
+void checkpoint_shrink(vel_engine *e) {
+    if (!cache_has_outgrown(e) || atomic_get_acquire(&e->keyspaces.waiting)) return;
+    uint64_t target = cache_shrink_target(e);
+    if (target >= cache_budget(&e->cache)) return;
+    for (bool more = true; more; background_yield()) {
+        pthread_mutex_lock(&e->commit_lock);
+        more = !atomic_get_relaxed(&e->closing) && cache_shrink_step(e, target);
+        pthread_mutex_unlock(&e->commit_lock);
+    }
+    engine_collect(e);
+    pthread_mutex_lock(&e->commit_lock);
+    evict_request(e);
+    evict_if_needed(e);
+    pthread_mutex_unlock(&e->commit_lock);
+    engine_collect(e);
+    background_wake_flusher(e);  /* to release the empty regions */
 }
 
 void checkpoint_evict_all(vel_engine *e) {

@@ -4,12 +4,13 @@
  * the cache's budget in steps instead, for as long as the container has the memory. Until then it
  * runs as it does without a container: warm-up loads everything, scans read in memory order, and
  * reads leave no trace in the cache. When a step is denied it has *outgrown* its memory, and runs
- * as in the persistent mode until it is closed. The budget can still rise, and never falls.
+ * as in the persistent mode until it is closed. The budget can still rise. It falls, though not
+ * below its first value, when others have taken half of the memory that the engine leaves free.
  *
  * The container's memory is measured at each step, so the application, other databases and other
  * processes all count.
  *
- * Threads: commit_lock.
+ * Threads: commit_lock, unless noted.
  *
  * Ordering: `has_cold` and `evicts` are set before the first eviction releases a slot. A reader
  * that assumes that nothing is evicted therefore loads `evicts` after it has acquired the slots.
@@ -34,5 +35,15 @@ VEL_INLINE uint64_t cache_budget_outside_slab(const vel_engine *e) {
 bool cache_grow(vel_engine *e, uint64_t needed);
 /* Begin to evict. Call it before anything is evicted. */
 void cache_outgrow(vel_engine *e);
+/* Takes no lock. */
+VEL_INLINE bool cache_has_outgrown(const vel_engine *e) {
+    return e->options.container_limit && engine_evicts(e);
+}
+
+/* The budget that the container can afford, or UINT64_MAX if it is not short of memory. Requires:
+ * the engine has outgrown it, and no lock is held. */
+uint64_t cache_shrink_target(vel_engine *e);
+/* Lower the budget a little toward `target`, and evict. Returns false if it was low enough. */
+bool cache_shrink_step(vel_engine *e, uint64_t target);
 
 #endif

@@ -7,6 +7,7 @@
 #include "checkpoint/hot_set.h"
 #include "checkpoint/purge.h"
 #include "compaction/compaction.h"
+#include "db/cache_growth.h"
 #include "db/wake.h"
 #include "ddl/catalog_change.h"
 #include "keydir/evict.h"
@@ -23,6 +24,7 @@
 #define BUFFER_IDLE ((int64_t)3000000000)   /* ns without a pass */
 #define PAUSE_MAX ((int64_t)250000000)      /* ns; see compactor_pause */
 #define PAUSE_FACTOR 8
+#define CONTAINER_POLL ((int64_t)100000000)       /* ns between checks of an outgrown container */
 #define OPEN_POLL ((int64_t)5000000)              /* ns between checks that the indexes are open */
 #define SAVE_INTERVAL_MIN ((int64_t)1000000000)   /* ns; doubles up to the maximum */
 #define SAVE_INTERVAL_MAX ((int64_t)60000000000)
@@ -224,12 +226,17 @@ static void retry_failures(vel_engine *e) {
     compaction_retry(e);
 }
 
-/* Wait for work or shutdown. Returns whether a retry is due. Requires wake_lock. */
+/* Wait for work, shutdown or the next check of the container. Returns whether a retry is due.
+ * Requires wake_lock. */
 static bool preallocator_wait(vel_engine *e) {
     for (;;) {
         int64_t left = e->retry_at - clock_monotonic_ns();
         if (e->retry_at && left <= 0) return true;
         if (e->stop || e->preallocation_requested) return false;
+        if (cache_has_outgrown(e)) {
+            cond_wait_ns(&e->preallocator_wake, &e->wake_lock, CONTAINER_POLL);
+            return false;
+        }
         if (e->retry_at) cond_wait_ns(&e->preallocator_wake, &e->wake_lock, left);
         else pthread_cond_wait(&e->preallocator_wake, &e->wake_lock);
     }
@@ -250,6 +257,7 @@ static void *preallocator_main(void *argument) {
         pthread_mutex_unlock(&e->wake_lock);
         if (stop) return NULL;
         if (retries) retry_failures(e);
+        checkpoint_shrink(e);
         if (!preallocates) continue;
         preallocate_region(e);
         if (e->directory) log_preallocate(&e->log, &e->commit_lock);

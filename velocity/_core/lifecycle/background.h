@@ -6,7 +6,8 @@
  * space for future writes; the flusher releases these after a second with few writes. The
  * preallocator also retries operations that failed on a full or failing disk. The checkpointer
  * flushes the write buffer and merges runs (checkpoint.h). All four sleep without a timeout while
- * they have no work.
+ * they have no work, except that the preallocator watches a container that the engine has outgrown
+ * (db/cache_growth.h).
  *
  * The hybrid mode has a fifth thread, which loads the hot set and then saves it at intervals
  * (checkpoint/hot_set.h). Loading can take minutes, for which no other thread's work could wait.
