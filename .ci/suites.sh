@@ -77,6 +77,7 @@ stage_growth() {
 
 # One process, because each would create the database of 1 GB.
 stage_container() {
+    local -x VELOCITY_TEST_ROOT=${VELOCITY_TEST_ROOT:-/var/tmp}  # files in tmpfs count as memory
     prepare
     suite -n 0 tests/container/test_refusals.py
     suite -n 0 tests/container/test_every_method.py "$(sample 6)"
