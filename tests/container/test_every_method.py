@@ -52,7 +52,7 @@ def source(group, tmp_path_factory):
     shutil.rmtree(root)
 
 
-@pytest.fixture(scope="module", params=DURABLE)
+@pytest.fixture(scope="module", params=[*DURABLE, "hybrid"])
 def worker(request, group, source, tmp_path_factory):
     root = tmp_path_factory.mktemp("container") / "copy"
     with closing(Worker(group, source, root, request.param, SHAPE)) as worker:
