@@ -68,7 +68,7 @@ void checkpoint_run(vel_engine *e);
 void checkpoint_evict(vel_engine *e);
 /* For tests: evict all records, hash table entries and trees in the bounded modes. */
 void checkpoint_evict_all(vel_engine *e);
-/* Give memory back if an outgrown container is short of it (db/cache_growth.h). Requires: no lock. */
+/* Release memory if an outgrown container is short of it (db/cache_growth.h). Requires: no lock. */
 void checkpoint_shrink(vel_engine *e);
 
 /* --- checkpoint_store.c ----------------------------------------------------------------------- */

@@ -2,7 +2,6 @@
 #include "eval/key_table.h"
 
 #include "base/limits.h"
-
 #include "base/xxh3.h"
 
 #define SLOTS_MIN 256u

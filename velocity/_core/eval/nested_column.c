@@ -2,6 +2,7 @@
 #include "eval/nested_column.h"
 
 #include "base/limits.h"
+
 #define DECLINED VEL_NOT_FOUND
 #define EXACT_INT_MAX ((int64_t)1 << 53)
 #define ARROW_DIGITS 38
