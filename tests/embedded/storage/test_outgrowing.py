@@ -72,6 +72,19 @@ def test_data_that_fits_stays_in_memory_and_is_loaded_at_the_next_start(enter, t
         assert db.stats().cache_hits == db.stats().cache_misses == 0
 
 
+@pytest.mark.parametrize("round", range(8))
+def test_a_collection_is_dropped_while_it_is_loaded(enter, tmp_path, round):
+    with velocity.open(tmp_path / "data") as db:
+        db.create_collection("points").put_many((str(n), {"n": n}) for n in range(200_000))
+    enter(using(20))
+    with velocity.open(tmp_path / "data") as db:
+        db.drop_collection("points")  # the warm-up ends while the documents are being freed
+        fill(db.create_collection("pages"), 2)
+        assert_complete(db["pages"], 2)
+        assert not has_outgrown(db)
+    assert velocity.verify(tmp_path / "data").ok
+
+
 def test_writes_continue_beyond_the_limit(enter, tmp_path):
     enter(SMALL)
     with velocity.open(tmp_path / "data") as db:

@@ -221,8 +221,9 @@ WRITES = {
     "watch history": Changing(watch_history),
     "import_file all": Changing(export_and_import),
 }
+NAMED = {"name": {"$exists": True}}  # earlier cases add documents without a name
 DEFINITION = {
-    "create_index unique": Case(lambda d: index(d, "name", unique=True)),
+    "create_index unique": Case(lambda d: index(d, "name", unique=True, where=NAMED)),
     "create_index lists": Case(lambda d: index(d, "tags", "at")),
     "create_index texts": Case(lambda d: d.shape.document_size > KEY_MAX or index(d, "data")),
     "search texts": Changing(lambda d: search_field(d, "data", "0")),

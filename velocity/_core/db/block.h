@@ -35,8 +35,9 @@ VEL_INLINE const uint8_t *block_record(const vel_engine *e, const uint8_t *block
 VEL_INLINE uint64_t block_header(const uint8_t *block) {
     return atomic_get_relaxed((const uint64_t *)(const void *)block);
 }
+/* It does not depend on `has_cold`, which ignores collections that are being dropped. */
 VEL_INLINE bool block_is_cold(const vel_engine *e, const uint8_t *block) {
-    return atomic_get_relaxed(&e->has_cold) && (block_header(block) & BLOCK_COLD);
+    return e->directory && (block_header(block) & BLOCK_COLD);
 }
 
 /* The block of the document at a log address, or 0 if the document has changed since. It may be a
