@@ -33,7 +33,7 @@ def check(first, second):
 @pytest.mark.parametrize("read_only", [False, True])
 def test_a_batch_appears_at_one_moment(store, read_only):
     if read_only and not store.durable:
-        pytest.skip("requires a directory")
+        pytest.skip("memory-only lacks read-only processes")
     db = store.open()
     db.create_collection("first")
     db.create_collection("second").create_index("turn")
