@@ -15,6 +15,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from functools import partial
+from itertools import chain
 from types import SimpleNamespace, TracebackType
 from typing import TYPE_CHECKING, Any, TypeVar, overload
 
@@ -740,12 +741,13 @@ class Transaction:
 
     def _prefetch(self, collection: str, ids: list[str]) -> None:
         """Make the first reads of several documents in one call."""
-        if len(ids) < 2 or not all(isinstance(each, str) for each in (collection, *ids)):
+        if len(ids) < 2 or not all(isinstance(each, str) for each in chain([collection], ids)):
             return
         self._check_active()
         self._handle(collection)
         written = self._written.get(collection, ())
-        if new := [id for id in ids if id not in written and (collection, id) not in self._read]:
+        unwritten = (id for id in checked(ids) if id not in written)
+        if new := [id for id in unwritten if (collection, id) not in self._read]:
             found = self._read_by_id(collection, lambda c: c._unpinned().get_many(new))
             for id, document in checked(zip(new, found)):
                 self._read[collection, id] = document

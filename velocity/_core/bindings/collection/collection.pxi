@@ -471,6 +471,8 @@ cdef class CollectionBase:
         if consistency is not None:
             self._check_level(consistency, False)
         # Copy the list: the id bytes must stay alive while the GIL is released.
+        if type(ids) is list:
+            check_fit(0, len(<list>ids) * sizeof(void *))
         id_list = list(ids if type(ids) is list else checked(each(ids, "get", "ids")))
         self._check()
         start = clock_wall_ns() if self.e.calls != NULL else 0
