@@ -121,3 +121,16 @@ def test_a_refused_out_creates_no_collection(run):
             db.drop_collection("copy")
         assert 1_000 < count < 19_000 and "copy" not in db
     """)
+
+
+def test_copies_of_a_long_list_of_ids_are_refused_in_a_nearly_full_container(run):
+    code = """
+        ids = ["missing"] * 4_000_000
+        with db.transaction() as tx:
+            own = b"x" * (left() - 14 * MIB)
+            assert is_refused(lambda: pages.get_many(ids))
+            del own
+            own = b"x" * (left() - 72 * MIB)  # enough for one copy
+            assert is_refused(lambda: tx.get_many("pages", ids))
+    """
+    run(code, 256 * MIB)
