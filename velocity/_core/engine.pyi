@@ -1086,6 +1086,9 @@ def set_memory_limit(limit: int, groups: Iterable[bytes]) -> None:
 def segment_size_set(size_min: int) -> None:
     """For tests: set the minimum segment size of every log in the process. 0 restores it."""
 
+def yield_interval_set(steps: int) -> None:
+    """For tests: suspend large batches at the pause point `batch` after this many steps."""
+
 def work_count_start() -> None:
     """For tests: count the examined documents, and pool no buffers. Call it before any open."""
 

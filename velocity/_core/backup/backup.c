@@ -63,11 +63,11 @@ static vel_status source_find(vel_backup *b, uint32_t id, backup_source **out) {
     vel_status status = VEL_OK;
     *out = NULL;
     if (at == b->source_count || b->sources[at].c->id != id) {
-        pthread_mutex_lock(&b->e->commit_lock);
+        commit_lock_take(&b->e->commit_lock);
         vel_collection *c = catalog_by_id(b->e, id);
         if (c && collection_dropped(c)) c = NULL;
         if (c) status = source_add(b, c, TABLE_TAGS);
-        pthread_mutex_unlock(&b->e->commit_lock);
+        commit_lock_release(&b->e->commit_lock);
         if (!c || status) return status;
     }
     *out = &b->sources[at];
@@ -256,16 +256,16 @@ static vel_status add_sources(vel_backup *b) {
 static vel_status write_with_feed(vel_backup *b) {
     vel_engine *e = b->e;
     b->last = UINT64_MAX;
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     vel_status status = add_sources(b);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     size_t count = b->source_count;  /* collections created later are covered by the feed */
     if (!status) status = copy_changes(b, atomic_get_acquire(&e->log.seq));
     for (size_t i = 0; i < count && !status; i++)
         if (!b->sources[i].scanned) status = scan_source(b, i, NULL);
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     if (!status) status = copy_catalog(b);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     return status;
 }
 
@@ -295,11 +295,11 @@ static vel_status retract(vel_backup *b, vel_view *view) {
 static vel_status write_snapshot(vel_backup *b) {
     vel_engine *e = b->e;
     vel_snapshot *s = NULL;
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     vel_status status = add_sources(b);
     if (!status) status = copy_catalog(b);
     if (!status) status = snapshot_open_locked(e, SNAPSHOT_BRIEF, &s);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     if (status) return status;
     vel_view *end = s->views + s->view_count;
     for (vel_view *v = s->views; v < end && !status; v++)

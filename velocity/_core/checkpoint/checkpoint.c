@@ -208,9 +208,9 @@ void checkpoint_relieve_stall(vel_engine *e) {
 
 /* A read-only engine has no run manifest to store. */
 static void flush_private(vel_engine *e) {
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     checkpoint_flush(e);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     checkpoint_remove_obsolete(e);
 }
 
@@ -234,9 +234,9 @@ static bool take(vel_engine *e, bool urgent) {
         flush_private(e);
         return true;
     }
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     if (!flush_try_begin(e, urgent, &f)) {
-        pthread_mutex_unlock(&e->commit_lock);
+        commit_lock_release(&e->commit_lock);
         manifest_end(e);
         return false;
     }
@@ -244,13 +244,13 @@ static bool take(vel_engine *e, bool urgent) {
     atomic_set_release(&e->keyspaces.stale, false);
     vel_status status = checkpoint_capture(e, &m);
     if (status == VEL_BUSY) atomic_set_relaxed(&e->keyspaces.stale, true);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     flush_write(e, &f);
     for (uint32_t group = 0; group < RUN_GROUPS; group++)
         if (f.runs[group]) checkpoint_hold_run(&m, f.runs[group]);
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     flush_end(e, &f);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     if (!status) status = f.status;
     if (!status) status = log_sync(&e->log, &e->commit_lock, m.seq, &error);
     /* On failure the old run manifest stays valid, with a longer log tail. */
@@ -287,7 +287,7 @@ static void checkpoint_if_due(vel_engine *e) {
 static bool fault_in_some(vel_engine *e, uint32_t collection, uint32_t index, btree_unloaded *at) {
     vel_error error;
     vel_status status = VEL_END;
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     vel_collection *c = collection < e->alive_count ? e->alive[collection] : NULL;
     if (c && !c->dropped && !atomic_get_relaxed(&e->closing) && !engine_evicts(e)) {
         vel_index *ix = index && c->indexes && index <= c->indexes->count
@@ -297,16 +297,16 @@ static bool fault_in_some(vel_engine *e, uint32_t collection, uint32_t index, bt
             status = keyspaces_fault_in_some(e, &c->ids, &c->ids_latch, at, &error);
         evict_if_needed(e);
     }
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     return !status;
 }
 
 /* The number of trees, counting the ordered ids; 0 if there is no such collection. */
 static uint32_t tree_count(vel_engine *e, uint32_t collection) {
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     const vel_collection *c = collection < e->alive_count ? e->alive[collection] : NULL;
     uint32_t count = !c ? 0 : c->indexes ? 1 + c->indexes->count : 1;
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     return count;
 }
 

@@ -20,7 +20,7 @@ static vel_status list_keyspaces(merge_state *j) {
     vel_engine *e = j->e;
     vel_buffer found = {0};
     vel_status status = VEL_OK;
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     for (uint32_t i = 0; i < e->collection_count && !status; i++) {
         const vel_collection *c = e->collections[i];
         /* A dropped collection needs its keydir until it is cleared. */
@@ -44,7 +44,7 @@ static vel_status list_keyspaces(merge_state *j) {
         store_u32(found.data + found.size, l->trees[i].keyspace);
         found.size += sizeof(uint32_t);
     }
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     j->keyspaces = (uint32_t *)(void *)found.data;
     j->count = found.size / sizeof(uint32_t);
     if (j->count) qsort(j->keyspaces, j->count, sizeof *j->keyspaces, compare_numbers);
@@ -58,7 +58,7 @@ static bool keyspace_exists(void *context, uint32_t keyspace) {
 
 /* The number of keys that a group's runs would have without deleted keys. */
 static uint64_t count_live_keys(vel_engine *e, uint32_t group) {
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     uint64_t keydirs = 0, trees = e->keyspaces.waiting ? UINT64_MAX / 2 : e->expiry.live;
     for (uint32_t i = 0; i < e->alive_count; i++) {
         const vel_collection *c = e->alive[i];
@@ -67,7 +67,7 @@ static uint64_t count_live_keys(vel_engine *e, uint32_t group) {
         for (uint32_t n = 0; c->indexes && n < c->indexes->count; n++)
             trees += c->indexes->at[n]->tree.count;
     }
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     return group == RUN_GROUP_KEYDIRS ? keydirs : trees;
 }
 
@@ -101,9 +101,9 @@ static vel_status merge_picked(vel_engine *e, uint32_t group, const uint32_t bus
     runs_reset_seeks(runs);
     if (file_error_is_disk_full(error) && atomic_get_relaxed(&runs->count) <= RUNS_MAX / 2)
         return status;
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     checkpoint_mark_lost(e, error);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     return status;
 }
 

@@ -129,14 +129,14 @@ void checkpoint_close(vel_engine *e) {
     vel_keyspaces *s = &e->keyspaces;
     checkpoint_snapshot m;
     vel_error error;
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     checkpoint_flush(e);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     while (checkpoint_merge(e, MERGED_AT_CLOSE)) {}
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     bool unchanged = s->waiting;  /* the run manifest is still valid */
     vel_status status = unchanged ? VEL_OK : checkpoint_capture(e, &m);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     if (unchanged) return;
     if (!m.count && !status) status = VEL_NOT_FOUND;
     /* This also releases the snapshot. After VEL_BUSY the stored run manifest stays. */

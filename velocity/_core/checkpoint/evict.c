@@ -108,25 +108,25 @@ void checkpoint_shrink(vel_engine *e) {
     uint64_t target = cache_shrink_target(e);
     if (target >= cache_budget(&e->cache)) return;
     for (bool more = true; more; background_yield()) {
-        pthread_mutex_lock(&e->commit_lock);
+        commit_lock_take(&e->commit_lock);
         more = !atomic_get_relaxed(&e->closing) && cache_shrink_step(e, target);
-        pthread_mutex_unlock(&e->commit_lock);
+        commit_lock_release(&e->commit_lock);
     }
     engine_collect(e);
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     evict_request(e);
     evict_if_needed(e);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     engine_collect(e);
     background_wake_flusher(e);  /* to release the empty regions */
 }
 
 void checkpoint_evict_all(vel_engine *e) {
     if (!e->options.bounded || !e->directory || engine_enter(e)) return;
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     cache_outgrow(e);
     cache_evict(e, UINT64_MAX / 2);
     if (e->keyspaces.read && may_evict(e)) survey_all(&(survey){.e = e});
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     engine_leave(e);
 }

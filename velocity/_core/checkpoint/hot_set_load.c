@@ -83,7 +83,7 @@ static vel_status install_record(loader *l, uint64_t header, const uint8_t *reco
 
 static vel_status install_records(loader *l) {
     vel_status status = VEL_OK;
-    pthread_mutex_lock(&l->e->commit_lock);
+    commit_lock_take(&l->e->commit_lock);
     for (size_t at = 0; at < l->records.size && !status && !l->c->dropped;) {
         uint64_t header = load_u64(l->records.data + at);
         const uint8_t *record = l->records.data + at + sizeof header;
@@ -148,9 +148,9 @@ static vel_status look_up_step(loader *l, const radix_item *tags, size_t count) 
 /* The table entries of a batch must stay in memory until it is read. It takes at most half of the
  * free cache space, so that the list's order, not the log's, decides which documents fit. */
 static bool batch_is_full(const loader *l) {
-    pthread_mutex_lock(&l->e->commit_lock);
+    commit_lock_take(&l->e->commit_lock);
     bool fits = batch_count(l) < prefetch_capacity(l->e) && cache_has_space(l->e, 2 * l->bytes);
-    pthread_mutex_unlock(&l->e->commit_lock);
+    commit_lock_release(&l->e->commit_lock);
     return !fits || batch_count(l) >= BATCH_MAX;
 }
 
@@ -158,9 +158,9 @@ static bool batch_is_full(const loader *l) {
 static vel_status select_collection(loader *l, uint32_t id) {
     if (l->c && l->c->id == id) return VEL_OK;
     vel_status status = load_batch(l);
-    pthread_mutex_lock(&l->e->commit_lock);
+    commit_lock_take(&l->e->commit_lock);
     l->c = catalog_by_id(l->e, id);
-    pthread_mutex_unlock(&l->e->commit_lock);
+    commit_lock_release(&l->e->commit_lock);
     return status;
 }
 

@@ -41,13 +41,13 @@ static bool list_slots(const vel_engine *e, const vel_collection *c, listing *l)
 /* Fill the next block, which may be empty. Returns false after the last collection. */
 static bool list_next(vel_engine *e, listing *l) {
     l->block.count = 0;
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     const vel_collection *c = l->index < e->collection_count ? e->collections[l->index] : NULL;
     if (c && (c->dropped || !c->cached || list_slots(e, c, l))) {
         l->index++;
         l->cursor = 0;
     }
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     return c != NULL;
 }
 
@@ -83,14 +83,14 @@ static bool is_cached(const vel_engine *e, const vel_collection *c, uint64_t has
 static void keep_uncached(vel_engine *e, hot_block *block) {
     bool keeps_heat = atomic_get_relaxed(&e->hot_set.loading);
     uint32_t kept = 0;
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     const vel_collection *c = catalog_by_id(e, block->collection);
     for (uint32_t i = 0; c && i < block->count; i++) {
         hot_key key = block->keys[i];
         if (!is_cached(e, c, hot_key_hash(key)))
             block->keys[kept++] = keeps_heat ? key : hot_key_make(hot_key_hash(key), 0);
     }
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     block->count = kept;
 }
 
@@ -130,10 +130,10 @@ static bool disk_has_space(vel_engine *e, uint64_t documents) {
 
 void hot_set_save(vel_engine *e) {
     vel_error error;
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     uint64_t documents = cache_count(&e->cache);
     uint64_t uses = e->write_count + counter_sum(&e->cache_hits) + counter_sum(&e->cache_misses);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     if (uses == e->hot_set.saved_uses || atomic_get_acquire(&e->log.failed)) return;
     if (!disk_has_space(e, documents)) return;
     vel_status status = write_list(e, &error);

@@ -24,7 +24,7 @@ vel_status index_name_document(vel_status status, const uint8_t *record, vel_err
 static vel_status finish(vel_engine *e, vel_index *ix, bool committed, vel_status status,
                          vel_error *error) {
     if (!status) status = index_check_unique(e, ix, committed, error);
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     if (!status) status = index_build_status(e, ix);
     if (status) index_remove(e, ix);
     else index_set_ready(e, ix);
@@ -33,7 +33,7 @@ static vel_status finish(vel_engine *e, vel_index *ix, bool committed, vel_statu
     if (lists) atomic_set_relaxed(&e->keyspaces.stale, true);
     evict_request(e);
     evict_if_needed(e);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     if (lists) background_wake_checkpointer(e);
     return status;
 }
@@ -55,9 +55,9 @@ static vel_status create_once(vel_engine *e, vel_collection *c, const index_defi
     vel_status status = engine_enter(e);
     if (status) return status;
     vel_index *ix;
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     status = begin(e, c, d, 0, &ix, error);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     bool committed = e->options.read_only;  /* it builds only the owner's indexes */
     if (!status && (status = finish(e, ix, committed, index_grow(e, ix, error), error)))
         index_release(ix);
@@ -121,7 +121,7 @@ vel_status index_create_all(vel_engine *e, vel_collection *c, const index_defini
     vel_index **indexes = calloc(count + 1, sizeof *indexes);
     size_t begun = 0;
     if (!indexes) status = VEL_E_NOMEM;
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     e->slab.soft = true;
     bool was_waiting = e->keyspaces.waiting;
     while (!status && begun < count)
@@ -133,7 +133,7 @@ vel_status index_create_all(vel_engine *e, vel_collection *c, const index_defini
     if (!status && !e->keyspaces.waiting) status = checkpoint_end_tail(e, error);
     if (!status && e->slab.budget && was_waiting && !e->keyspaces.waiting) load_adopted(e);
     e->slab.soft = e->options.soft_limit;
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     for (size_t i = 0; i < begun; i++) {
         if (status || index_state_of(indexes[i]) != INDEX_READY)
             status = finish(e, indexes[i], true, status, error);

@@ -68,7 +68,7 @@ static vel_status allow_changes(grower *g) {
 
 /* Take commit_lock, even after a failure. */
 static vel_status begin_step(grower *g) {
-    pthread_mutex_lock(&g->e->commit_lock);
+    commit_lock_take(&g->e->commit_lock);
     g->step_bytes = 0;
     vel_status status = index_build_status(g->e, g->ix);
     return status ? status : allow_changes(g);
@@ -95,7 +95,7 @@ static vel_status end_step(grower *g, vel_status status) {
     if (status) index_remove(e, g->ix);
     checkpoint_relieve_stall(e);
     evict_if_needed(e);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     if (status) return status;
     await_flush(g, false);
     if (atomic_get_relaxed(&e->has_cold)) background_yield();
@@ -190,11 +190,11 @@ static vel_status stage(void *context, const uint8_t *record, uint64_t header) {
 /* Read the next pending documents, and compute their keys. None is staged if none is left. */
 static vel_status stage_some(grower *g) {
     vel_engine *e = g->e;
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     vel_status status = index_build_status(e, g->ix);
     if (!status) status = log_scan_select(&g->pending.marks->addresses, &g->sizes, &g->addresses);
     epoch_slot *pin = epoch_pin_take();
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     g->staged.size = 0;
     if (!status)
         status = log_scan_read(e, g->ix->collection, &g->addresses, &g->sizes, stage, g, g->error);
@@ -269,18 +269,18 @@ static vel_status build(grower *g) {
 
 vel_status index_grow(vel_engine *e, vel_index *ix, vel_error *error) {
     grower g = {.e = e, .ix = ix, .error = error};
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     g.pending.marks = marks_open(e, ix->collection, false);
     if (g.pending.marks) ix->pending = &g.pending;
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     if (!g.pending.marks) return VEL_E_NOMEM;
     index_keys_open(&g.keys);
     vel_status status = build(&g);
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     if (status) index_remove(e, ix);
     ix->pending = NULL;
     marks_close(g.pending.marks, true);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     integer_set_free(&g.pending.shared_tags);
     integer_set_free(&g.pending.hashes);
     buffer_free(&g.listed);

@@ -30,7 +30,7 @@ typedef struct {
 static void begin_step(search *w) {
     const vel_collection *c = w->ix->collection;
     if (w->left) return;
-    pthread_mutex_lock(&w->e->commit_lock);
+    commit_lock_take(&w->e->commit_lock);
     uint64_t gain = PACE_GAIN + w->ix->tree.count / (c->documents + 1);  /* + entries per write */
     w->left = STEP_ENTRIES + pace_catch_up(&w->pace, collection_changes(c), gain);
 }
@@ -40,7 +40,7 @@ static void advance_step(search *w, uint64_t entries) {
     if (!w->left) return;
     w->left -= entries < w->left ? entries : w->left;
     if (w->left) return;
-    pthread_mutex_unlock(&w->e->commit_lock);
+    commit_lock_release(&w->e->commit_lock);
     background_yield();
 }
 
@@ -167,9 +167,9 @@ vel_status index_build_status(const vel_engine *e, const vel_index *ix) {
 vel_status index_check_unique(vel_engine *e, vel_index *ix, bool committed, vel_error *error) {
     search w = {.e = e, .ix = ix, .error = error};
     conflicts found = {NULL, &found.first, 0};
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     if (index_state_of(ix) != INDEX_DROPPED) atomic_set_release(&ix->state, INDEX_CHECKING);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     /* A rolled-back write would stay in an index that covered its document only after the write. */
     vel_status status = engine_wait_synced(e, atomic_get_acquire(&e->log.seq), error);
     if (status || !ix->unique || committed) return status;

@@ -22,12 +22,12 @@ static bool is_worthwhile(const vel_engine *e, uint64_t bytes, uint64_t lookups,
 static bool charge(vel_engine *e, uint64_t bytes) {
     vel_keyspaces *s = &e->keyspaces;
     if (bytes == s->packed_memory) return true;
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     bool charged = (bytes < s->packed_memory || fits(e, bytes)) &&
                    !slab_charge(&e->slab, (int64_t)(bytes - s->packed_memory));
     if (charged) atomic_set_relaxed(&s->packed_memory, bytes);
     if (charged) cache_evict(e, 0);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     return charged;
 }
 

@@ -45,10 +45,10 @@ static vel_status flush_and_merge(vel_engine *e, vel_error *error) {
 /* Load the live keys from the documents, and remove the runs. This needs memory instead of disk
  * space, and blocks the writers. *error has the reason, unless the runs are lost. */
 static vel_status rebuild(vel_engine *e, vel_error *error) {
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     if (are_lost(e)) snprintf(error->what, sizeof error->what, "%s", e->keyspaces.text);
     vel_status status = checkpoint_rebuild(e, error);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     if (status) return status;
     remove_obsolete(e);
     return flush_and_merge(e, error);

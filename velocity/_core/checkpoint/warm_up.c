@@ -25,7 +25,7 @@ static bool exceeds_limit(const vel_engine *e) {
 static vel_status install_batch(vel_engine *e, vel_collection *c, const vel_buffer *loaded) {
     vel_status status = VEL_OK;
     for (size_t at = 0; at < loaded->size && !status;) {
-        pthread_mutex_lock(&e->commit_lock);
+        commit_lock_take(&e->commit_lock);
         status = engine_usable(e);
         for (size_t n = 0; n < LOCKED_BATCH && at < loaded->size && !status; n++) {
             uint64_t header = load_u64(loaded->data + at);
@@ -44,10 +44,10 @@ static vel_status install_batch(vel_engine *e, vel_collection *c, const vel_buff
 /* Whether the collection's documents could fit, so that its hash table may be loaded at once. */
 static bool may_fit(vel_engine *e, const vel_collection *c) {
     if (!e->options.container_limit) return true;
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     uint64_t least = COLD_ENTRY_BYTES + e->record_offset + RECORD_HEADER_SIZE;
     if (!c->dropped && !cache_grow_for(e, (c->documents - c->cached) * least)) cache_outgrow(e);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     return !engine_evicts(e);
 }
 
@@ -80,22 +80,22 @@ static bool is_settled(vel_engine *e) {
 vel_status warm_up_all(vel_engine *e, void (*periodic)(vel_engine *e), vel_error *error) {
     vel_status status = VEL_OK;
     for (uint32_t i = 0; !status; i++) {
-        pthread_mutex_lock(&e->commit_lock);
+        commit_lock_take(&e->commit_lock);
         vel_collection *c = i < e->collection_count ? e->collections[i] : NULL;
-        pthread_mutex_unlock(&e->commit_lock);
+        commit_lock_release(&e->commit_lock);
         if (!c) break;
         if (!collection_dropped(c)) status = warm_up_collection(e, c, periodic, error);
     }
     if (!status) status = log_sync_all(&e->log, &e->commit_lock, error);
     if (status) return status;
     partitions_end(e);
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     bool settled = is_settled(e);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     if (!settled) return VEL_OK;  /* warm-up remains due */
     epoch_wait();  /* for readers that still use a cold block */
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     if (!engine_evicts(e)) atomic_set_release(&e->has_cold, 0);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     return VEL_OK;
 }

@@ -27,7 +27,7 @@ static void record_pass(vel_engine *e, uint64_t reclaimed, vel_status status,
                         const vel_error *error) {
     char *text = e->compaction_text;
     size_t size = sizeof e->compaction_text;
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     const vel_segment *corrupt = corrupt_segment(e);
     e->compaction_count++;
     e->compaction_reclaimed += reclaimed;
@@ -47,13 +47,13 @@ static void record_pass(vel_engine *e, uint64_t reclaimed, vel_status status,
     else *text = 0;
     if (was_healthy && *text)
         vel_report(REPORT_WARNING, e->directory->path, "compaction failed: %.250s", text);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
 }
 
 void compaction_retry(vel_engine *e) {
     int64_t now = clock_monotonic_ns();
     bool later = false;
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     for (uint32_t i = 0; i < e->log.count; i++) {
         vel_segment *s = e->log.list[i];
         later |= now < s->reread_at;
@@ -64,17 +64,17 @@ void compaction_retry(vel_engine *e) {
     }
     if (e->compaction_unfinished && now >= e->compaction_next) background_request_pass(e, 0);
     else later |= e->compaction_unfinished;
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     if (later) background_retry_later(e);
 }
 
 bool compaction_review(vel_engine *e) {
     survey_result found = {0};
     if (!e->directory || !atomic_get_acquire(&e->compacts)) return false;
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     bool backs_off = clock_monotonic_ns() < e->compaction_next;
     bool is_failing = e->compaction_delay;
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     if (!backs_off && !atomic_get_relaxed(&e->log.failed))
         (void)survey_log(e, &(survey_scope){0}, &found);  /* the next write repeats it */
     throttle_set(e, is_failing ? 0 : found.plan.slowdown);
@@ -117,9 +117,9 @@ static vel_status run_with(pass_runner run, vel_engine *e, unsigned demand, pass
     pthread_mutex_lock(&e->catalog_lock);
     demand |= background_begin_pass(e);
     reserve_begin_pass(&e->log.reserve);
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     bool is_retry = e->compaction_unfinished;
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     if (atomic_get_relaxed(&e->log.failed)) status = log_refuse(&e->log, error);
     else status = manifest_check_exists(e->directory, error);
     if (!status) status = run(e, demand, result, error);

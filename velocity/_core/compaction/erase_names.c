@@ -53,11 +53,11 @@ static vel_status search_segment(vel_engine *e, vel_segment *s, vel_error *error
 
 /* The segment at `position`, or NULL if it has no frame up to `seq`. */
 static vel_segment *segment_up_to(vel_engine *e, uint32_t position, uint64_t seq, bool *sealed) {
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     vel_segment *s = position < e->log.count ? e->log.list[position] : NULL;
     if (s && s->base_seq > seq) s = NULL;
     *sealed = s && s->sealed;
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     return s;
 }
 
@@ -87,16 +87,16 @@ static vel_status warn_kept(const vel_engine *e, const char *reason) {
 /* Requires: manifest_lock, and readers are excluded. If the old manifest remains, a later reader
  * learns its names, so they are kept. */
 static vel_status erase_unused(vel_engine *e, vel_error *error) {
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     bool has_backup = atomic_get_acquire(&e->backups);
     if (!has_backup) change_uses(e, NAME_UNUSED, NAME_ERASING);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     if (has_backup) return warn_kept(e, "a backup is running. Wait for it");
     bool in_place = false;
     vel_status status = catalog_store_locked(e, &in_place, error);
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     change_uses(e, NAME_ERASING, in_place ? NAME_ERASED : NAME_KEPT);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     return status;
 }
 
@@ -114,16 +114,16 @@ static vel_status erase_without_readers(vel_engine *e, vel_error *error) {
 
 vel_status erase_names_with_pass(vel_engine *e, unsigned demand, pass_result *result,
                                  vel_error *error) {
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     uint64_t seq = e->log.seq;
     change_uses(e, NAME_KEPT, NAME_UNUSED);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     vel_status status = pass_run(e, demand, result, error);
     if (!status) status = search_log(e, seq, error);
     if (status == VEL_BUSY) status = warn_kept(e, "the disk is full. Free disk space");
     else if (!status && any_unused(e)) status = erase_without_readers(e, error);
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     change_uses(e, NAME_UNUSED, NAME_KEPT);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     return status;
 }

@@ -86,7 +86,7 @@ static vel_status resolve_batch(liveness *l, const radix_item *items, size_t cou
                                 vel_error *error) {
     uint32_t id = (uint32_t)(items[*at].key >> 32);
     vel_status status = VEL_OK;
-    pthread_mutex_lock(&l->e->commit_lock);
+    commit_lock_take(&l->e->commit_lock);
     keydir_cursor m = {.e = l->e, .c = catalog_by_id(l->e, id), .error = error};
     for (size_t end = *at + BATCH_SIZE; *at < end && *at < count && items[*at].key >> 32 == id;) {
         size_t next = *at;
@@ -95,7 +95,7 @@ static vel_status resolve_batch(liveness *l, const radix_item *items, size_t cou
         *at = next;
     }
     status = keyspaces_repair(l->e, status, error);
-    pthread_mutex_unlock(&l->e->commit_lock);
+    commit_lock_release(&l->e->commit_lock);
     return status == VEL_BUSY ? VEL_OK : status;
 }
 

@@ -50,17 +50,17 @@ vel_status obsolete_remove(vel_engine *e, int64_t *reclaimed, vel_error *error) 
     vel_status status = catalog_sync_and_store(e, false, error);
     throttle_await_syncs(e, false);
     if (status) return status;
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     vel_log_map *maps = log_take_old_maps(&e->log);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     epoch_wait();
     log_maps_free(maps);
     while (e->log.obsolete) {
         vel_segment *s = e->log.obsolete;
-        pthread_mutex_lock(&e->commit_lock);
+        commit_lock_take(&e->commit_lock);
         e->log.obsolete = s->next_obsolete;
         e->log.obsolete_bytes -= s->allocated;
-        pthread_mutex_unlock(&e->commit_lock);
+        commit_lock_release(&e->commit_lock);
         log_retire(&e->log, &e->commit_lock, s);
     }
     obsolete_delete(e, reclaimed);

@@ -51,7 +51,7 @@ typedef struct {
 } step_start;
 
 static step_start step_begin(vel_engine *e, const space_plan *plan) {
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     /* Timestamps may be ahead of the clock, and later rewind. */
     step_start start = {.stamp = clock_wall_ns(), .rewinds = e->stamps.steps};
     /* In a deterministic engine, the next batch may have the last timestamp again. */
@@ -63,7 +63,7 @@ static step_start step_begin(vel_engine *e, const space_plan *plan) {
         start.sealed = s->sealed;
         start.gain += garbage > s->tail / 4 ? garbage : s->tail / 4;
     }
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     return start;
 }
 
@@ -80,13 +80,13 @@ static vel_status replace(pass *p, const space_plan *plan, step_start start, vel
     vel_status status = log_sync_all(&e->log, &e->commit_lock, p->error);
     throttle_await_syncs(e, false);
     epoch_wait();
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     if (output) {
         output->cleaned_stamp = cleaned_stamp(e, start);
         output->visited = p->scope.round;
     }
     if (!status) status = obsolete_add(e, plan->first, plan->end, output);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     if (status && output) log_segment_drop(&e->log, output);
     if (status) return status;
     if (output) {
@@ -102,12 +102,12 @@ static vel_status install_bitmap(pass *p, vel_segment *s, live_bitmap *bitmap, s
     vel_engine *e = p->e;
     vel_status status = log_sync_all(&e->log, &e->commit_lock, p->error);
     if (status) return status;
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     bool is_first = !s->bitmap;
     live_bitmap_assign(&s->bitmap, bitmap);
     s->cleaned_stamp = cleaned_stamp(e, start);
     atomic_set_relaxed(&e->keyspaces.stale, true);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     return is_first ? obsolete_remove(e, &p->result->reclaimed, p->error) : VEL_OK;
 }
 
@@ -134,7 +134,7 @@ static vel_status skip(pass *p, const space_plan *plan, step_start start, vel_se
         p->scope.one_input = true;
         return VEL_OK;
     }
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     vel_segment *s = invalid ? invalid : e->log.list[plan->first];
     bool has_dead_puts = s->put_bytes > s->live_bytes;
     s->visited = p->scope.round;
@@ -143,16 +143,16 @@ static vel_status skip(pass *p, const space_plan *plan, step_start start, vel_se
         invalid->reread_at = status == VEL_E_IO ? clock_monotonic_ns() + REREAD_DELAY : 0;
     }
     if (optional) e->compression_next = clock_monotonic_ns() + COMPRESS_DELAY;
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     if (!optional && !p->skipped.status) p->skipped = *p->error;
     bool deletes_wait = p->scope.demand == (DEMAND_SPACE | DEMAND_ALL);
     return deletes_wait && !invalid && has_dead_puts ? clean_in_place(p, s, start) : VEL_OK;
 }
 
 static vel_status roll(pass *p) {
-    pthread_mutex_lock(&p->e->commit_lock);
+    commit_lock_take(&p->e->commit_lock);
     log_roll(&p->e->log);
-    pthread_mutex_unlock(&p->e->commit_lock);
+    commit_lock_release(&p->e->commit_lock);
     p->result->rolled = true;
     return log_seal(&p->e->log, &p->e->commit_lock, false, p->error);
 }
@@ -239,12 +239,12 @@ vel_status pass_run(vel_engine *e, unsigned demand, pass_result *result, vel_err
     /* Do this first, so that a persistent failure here does not roll the log on every attempt. */
     vel_status status = e->log.obsolete ? obsolete_remove(e, &result->reclaimed, error) : VEL_OK;
     if (status) return status;
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     /* Readers that keep up with the writers would never finish the active segment. */
     if (demand == DEMAND_ALL) log_roll(&e->log);
     if (!e->log.active) p.scope.first_output = e->log.next_id;
     p.scope.end = e->log.next_address;
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     /* Sealing frees the space that was preallocated at the end of a segment. */
     if (demand && (status = log_seal(&e->log, &e->commit_lock, false, error))) return status;
     /* The skipped segments may fit in the space that later ones have freed. */

@@ -24,9 +24,9 @@ typedef struct {
 } rewrite;
 
 static vel_segment *input_at(vel_engine *e, uint32_t position) {
-    pthread_mutex_lock(&e->commit_lock);  /* a new segment may reallocate the list */
+    commit_lock_take(&e->commit_lock);  /* a new segment may reallocate the list */
     vel_segment *s = e->log.list[position];
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     return s;
 }
 

@@ -81,13 +81,13 @@ static survey_result decide(vel_engine *e, const survey_scope *scope, space_segm
 vel_status survey_log(vel_engine *e, const survey_scope *scope, survey_result *out) {
     *out = (survey_result){0};
     log_measure_free_space(&e->log);
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     space_segment *segments = malloc((e->log.count + 1) * sizeof *segments);
     vel_status status = segments ? VEL_OK : VEL_E_NOMEM;
     if (!status) *out = decide(e, scope, segments);
     bool backs_off = !scope->demand && clock_monotonic_ns() < e->compression_next;
     if (out->plan.action == SPACE_COMPRESS && backs_off) out->plan.action = SPACE_NONE;
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     free(segments);
     return status;
 }

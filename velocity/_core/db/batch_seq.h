@@ -6,7 +6,7 @@
  * change of a tree or a document until the whole batch is published or rolled back.
  *
  * It is odd only while the writer holds commit_lock. A reader whose validation fails can therefore
- * repeat its read under that lock.
+ * repeat its read under that lock, or by interleaving (yield.h).
  */
 #ifndef VEL_BATCH_SEQ_H
 #define VEL_BATCH_SEQ_H
@@ -17,6 +17,7 @@
 VEL_INLINE void batch_seq_begin(vel_engine *e, vel_collection *c) {
     engine_requires_lock(e);
     if (c->batch_seq.value % 2) return;
+    atomic_set_relaxed(&c->lane, engine_is_interleaving(e));
     seqlock_begin(&c->batch_seq);
     c->next_in_batch = e->first_in_batch;
     e->first_in_batch = c;

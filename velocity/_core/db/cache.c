@@ -3,6 +3,7 @@
 
 #include "db/block.h"
 #include "db/cache_growth.h"
+#include "db/yield.h"
 
 /* Bits of a block's `state`, above the queue slot. */
 #define IN_MAIN ((uint64_t)1 << 63)  /* otherwise in the small queue */
@@ -360,7 +361,7 @@ bool cache_grow_for(vel_engine *e, uint64_t more) {
 void cache_evict(vel_engine *e, uint64_t more) {
     engine_requires_lock(e);
     vel_cache *c = &e->cache;
-    if (cache_grow_for(e, more)) return;
+    if (engine_is_interleaving(e) || cache_grow_for(e, more)) return;
     cache_outgrow(e);
     /* Evict small records in batches, so that the next writes find free space. */
     uint64_t headroom = c->budget / 64 < HEADROOM_MAX ? c->budget / 64 : HEADROOM_MAX;
@@ -378,6 +379,7 @@ void cache_evict(vel_engine *e, uint64_t more) {
                        cache_evict_one(e, q, &batch[i], &retired);
         epoch_retire_group(&e->limbo, &e->slab, &retired);
         if (!progress) return;
+        yield_step(e, "evict");
     }
 }
 

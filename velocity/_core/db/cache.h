@@ -93,7 +93,8 @@ bool cache_has(const struct vel_engine *e, const struct vel_collection *c, uint6
 void cache_move(struct vel_engine *e, block_mover move, void *context);
 /* Make space for `more` bytes if the cache can grow, and return whether there is space. */
 bool cache_grow_for(struct vel_engine *e, uint64_t more);
-/* Failing that, evict records until `more` bytes fit. Small ones are evicted in batches. */
+/* Failing that, evict records until `more` bytes fit. Small ones are evicted in batches. It does
+ * nothing in a thread that interleaves (yield.h). */
 void cache_evict(struct vel_engine *e, uint64_t more);
 /* In cache mode (engine_is_cache), select the next documents to delete: at least one if there are
  * any, and at most CACHE_BATCH. Deleting a document also removes it from its queue. With `main`,

@@ -61,9 +61,9 @@ uint64_t cache_shrink_target(vel_engine *e) {
     uint64_t limit = e->options.container_limit, first = cache_growth_first(limit);
     uint64_t left = pressure_left(0);
     if (left >= kept_free(limit) / 2) return UINT64_MAX;
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     uint64_t target = budget_within(available_memory(e, left), limit);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     return target > first ? target : first;
 }
 

@@ -141,7 +141,8 @@ static vel_collection *with_id(const vel_engine *e, uint32_t id) {
 
 vel_collection *catalog_by_id(vel_engine *e, uint32_t id) {
     /* mutex_is_held briefly takes a lock that is not held, so the lock order applies here too. */
-    vel_assert(!e->opened || mutex_is_held(&e->commit_lock) || mutex_is_held(&e->catalog_lock));
+    vel_assert(!e->opened || mutex_is_held(&e->commit_lock.mutex) ||
+               mutex_is_held(&e->catalog_lock));
     return with_id(e, id);
 }
 
@@ -163,13 +164,14 @@ vel_collection *catalog_by_name(vel_engine *e, const char *name, size_t name_siz
 /* Returns false if that would block. A read-only engine uses commit_lock, because a change of its
  * catalog must appear together with the frames that precede it (follow/transition.h). */
 static bool lookup_begin(vel_engine *e, call_mode mode) {
-    if (e->options.read_only) return !mutex_acquire(&e->commit_lock, mode != MODE_BLOCKING);
+    if (e->options.read_only) return !commit_lock_acquire(&e->commit_lock, mode != MODE_BLOCKING);
     leaf_lock(&e->lookup_lock);
     return true;
 }
 
 static void lookup_end(vel_engine *e) {
-    pthread_mutex_unlock(e->options.read_only ? &e->commit_lock : &e->lookup_lock);
+    if (e->options.read_only) commit_lock_release(&e->commit_lock);
+    else pthread_mutex_unlock(&e->lookup_lock);
 }
 
 vel_status catalog_find_id(vel_engine *e, uint32_t id, call_mode mode, vel_collection **out) {

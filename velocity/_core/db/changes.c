@@ -68,11 +68,11 @@ static vel_status open_locked(vel_changes *r, uint64_t since, uint32_t position,
 vel_status changes_open(vel_changes *r, vel_engine *e, vel_collection *c, uint64_t since,
                         uint32_t position, call_mode mode, uint64_t *floor, uint64_t *newest) {
     *r = (vel_changes){.engine = e, .collection = c};
-    if (mode == MODE_BLOCKING) pthread_mutex_lock(&e->commit_lock);
-    else if (pthread_mutex_trylock(&e->commit_lock)) return VEL_BUSY;
+    if (mode == MODE_BLOCKING) commit_lock_take(&e->commit_lock);
+    else if (!commit_lock_try(&e->commit_lock)) return VEL_BUSY;
     vel_status status = open_locked(r, since, position, floor, newest);
     if (status) changes_trim(e);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     return status;
 }
 
@@ -85,9 +85,9 @@ void changes_close(vel_changes *r) {
     while (*at && *at != r) at = &(*at)->next;
     if (*at) atomic_set_relaxed(at, r->next);
     pthread_mutex_unlock(&e->watch_lock);
-    if (e->directory || pthread_mutex_trylock(&e->commit_lock)) return;
+    if (e->directory || !commit_lock_try(&e->commit_lock)) return;
     changes_trim(e);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
 }
 
 void changes_trim(vel_engine *e) {
@@ -291,7 +291,7 @@ static vel_status scan_begin(change_scan *k, epoch_slot **slot) {
     vel_changes *r = k->r;
     vel_engine *e = r->engine;
     uint64_t floor;
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     vel_status status = engine_usable(e);
     k->limit = visible_seq(e);
     if (!status && r->seq >= k->limit) status = VEL_END;
@@ -302,7 +302,7 @@ static vel_status scan_begin(change_scan *k, epoch_slot **slot) {
         k->last_seq = k->segment->last_seq;
         *slot = epoch_pin_take();  /* keeps the segment open until the pin is released */
     }
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     if (!status && k->segment->id != r->segment) {
         vel_assert(!r->left);
         r->segment = k->segment->id;
@@ -332,9 +332,9 @@ vel_status changes_read(vel_changes *r, vel_buffer *out, size_t *count, vel_erro
     if (e->directory) {
         status = read_log(r, out, count, error);
     } else {
-        pthread_mutex_lock(&e->commit_lock);
+        commit_lock_take(&e->commit_lock);
         status = ring_read(&e->ring, r, out, count);
-        pthread_mutex_unlock(&e->commit_lock);
+        commit_lock_release(&e->commit_lock);
     }
     engine_leave(e);
     return status;

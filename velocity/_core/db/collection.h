@@ -61,6 +61,8 @@ typedef struct vel_collection {
     uint64_t change_count;    /* incremented by each applied operation */
     vel_seqlock batch_seq;    /* see batch_seq.h */
     struct vel_collection *next_in_batch;
+    uint32_t lane;            /* atomic: that of its latest batch (publication.h) */
+    uint32_t suspension;      /* identifies the last batch on it that has yielded (yield.h) */
     /* Guarded by the lock of the snapshot list (snapshot/snapshot.h). */
     struct vel_view *views;   /* the newest one, or NULL; atomic */
     struct vel_versions *versions;  /* NULL: none */

@@ -15,7 +15,7 @@ void cached_column_clear(cached_column *column) {
 
 bool column_cache_charge(vel_engine *e, column_cache *x, uint64_t memory) {
     vel_slab *s = &e->slab;
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     bool reserved = memory <= x->memory, cached = engine_evicts_to_log(e);
     if (!reserved) {
         uint64_t all = e->column_memory + memory - x->memory;
@@ -32,7 +32,7 @@ bool column_cache_charge(vel_engine *e, column_cache *x, uint64_t memory) {
         x->memory = memory;
         if (cached) cache_evict(e, 0);
     }
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     return reserved;
 }
 
@@ -75,10 +75,10 @@ void column_cache_invalidate(vel_engine *e, vel_collection *c) {
     free(x->tags);
     x->tags = NULL;
     x->rows = x->capacity = 0;
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     uint32_t *tags = c->changed_tags;
     c->changed_tags = NULL;
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     free(tags);
     column_cache_charge(e, x, sizeof *x);
 }
@@ -117,11 +117,11 @@ static bool is_idle(vel_collection *c, int64_t before) {
 bool column_cache_trim(vel_engine *e, int64_t before) {
     bool any = false;
     for (uint32_t i = 0;; i++) {
-        pthread_mutex_lock(&e->commit_lock);
+        commit_lock_take(&e->commit_lock);
         vel_collection *c = i < e->collection_count ? e->collections[i] : NULL;
         /* A collection that is being created has no columns and may still be freed. */
         bool skip = c && c->dropped && c->table.directory;
-        pthread_mutex_unlock(&e->commit_lock);
+        commit_lock_release(&e->commit_lock);
         if (!c) return any;
         if (skip || !is_idle(c, before)) continue;
         column_cache_free(e, c);

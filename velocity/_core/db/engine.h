@@ -8,7 +8,8 @@
  *   - Writers hold `commit_lock` for the short part of engine_apply that checks conditions, appends
  *     to the log and publishes. Documents are published in log order. A thread that holds the GIL
  *     only tries the lock (APPLY_ATTACHED); on VEL_BUSY it releases the GIL and retries. No thread
- *     therefore waits for a core lock while holding the GIL.
+ *     therefore waits for a core lock while holding the GIL. A large batch lets small ones on other
+ *     collections interleave (yield.h).
  *   - One thread at a time syncs the log, as the sync leader (`syncs` in vel_log). The others wait
  *     for it to finish (group commit).
  *   - `catalog_lock` serializes changes to the set of collections or the segment list: create,
@@ -44,6 +45,7 @@
 #define VEL_ENGINE_H
 
 #include "base/base.h"
+#include "base/commit_lock.h"
 #include "base/counter.h"
 #include "base/histogram.h"
 #include "base/xxh3.h"
@@ -96,6 +98,18 @@ typedef struct {
     uint64_t saved_uses;  /* cache hits, misses and writes since open, as of the last save */
 } vel_hot_set;
 
+/* See yield.h. */
+typedef struct {
+    struct vel_yielder *batch;        /* the holder of commit_lock, if it may yield */
+    struct index_batch *index_batch;  /* owned: the one that is not in use */
+    /* While a batch is suspended: */
+    int64_t memory_limit;             /* for interleaving batches */
+    bool is_publishing;               /* it holds the publication latch */
+} vel_yielding;
+
+/* A batch publishes in lane 1 if it interleaves, and otherwise in lane 0 (publication.h). */
+#define LANES 2
+
 struct vel_engine {
     /* Constant after engine_open. */
     vel_options options;
@@ -123,9 +137,10 @@ struct vel_engine {
     uint32_t closed;          /* atomic; set under commit_lock */
     bool leased;              /* it has taken a lease on its directory (log/lease.h) */
     bool superseded;          /* atomic: see engine_is_superseded */
-    const struct vel_overlay *overlay;  /* atomic; NULL between batches (publication.h) */
+    const struct vel_overlay *overlays[LANES];  /* atomic; NULL between batches */
     char pad[64];             /* separates read-mostly fields from those that writes modify */
-    pthread_mutex_t commit_lock, catalog_lock, compaction_lock, manifest_lock, lookup_lock;
+    vel_commit_lock commit_lock;
+    pthread_mutex_t catalog_lock, compaction_lock, manifest_lock, lookup_lock;
     uint32_t catalog_waiters;  /* atomic: creates and drops that wait for catalog_lock */
     uint64_t busy;            /* atomic: active calls that close must wait for */
 
@@ -133,7 +148,7 @@ struct vel_engine {
 
     vel_write_locks write_locks;
     vel_latch publication;    /* closed while a batch is published (publication.h) */
-    uint32_t overlay_readers; /* atomic */
+    uint32_t overlay_readers[LANES];  /* atomic */
     vel_snapshot_list snapshots;
     names_budget names_budget;
     uint32_t backups;         /* atomic: running ones, counted before they take commit_lock */
@@ -148,6 +163,7 @@ struct vel_engine {
     vel_collection **alive;   /* excluding dropped ones, in the same order */
     uint32_t alive_count, collection_count, collection_capacity, next_collection_id;
     vel_stamps stamps;
+    vel_yielding yielding;
     vel_collection *first_in_batch;  /* the list of batch_seq.h; NULL between batches */
     vel_expiries expiry;
     pthread_cond_t ids_built; /* a collection's `ids_building` has been cleared */
@@ -212,7 +228,11 @@ struct vel_engine {
 
 /* The first statement of a function that requires commit_lock. Debug builds check it, except during
  * open, when no other thread can access the engine. */
-#define engine_requires_lock(e) vel_assert(!(e)->opened || mutex_is_held(&(e)->commit_lock))
+#define engine_requires_lock(e) vel_assert(!(e)->opened || mutex_is_held(&(e)->commit_lock.mutex))
+/* Whether this thread has commit_lock while a batch is suspended (yield.h). */
+VEL_INLINE bool engine_is_interleaving(const vel_engine *e) {
+    return vel_unlikely(e->commit_lock.suspended);
+}
 
 /* Whether this process is a fork of the one that opened the engine. */
 VEL_INLINE bool engine_is_inherited(const vel_engine *e) {

@@ -182,8 +182,8 @@ vel_status keyspaces_next(vel_engine *e, uint32_t keyspace, vel_error *error) {
 
 vel_status keyspaces_repair(vel_engine *e, vel_status status, vel_error *error) {
     engine_requires_lock(e);
-    bool corrupt = status == VEL_E_CORRUPT || status == VEL_E_IO;
-    if (!corrupt || e->closed || e->keyspaces.replaying) return status;
+    if (!keyspaces_can_repair(status) || engine_is_interleaving(e)) return status;
+    if (e->closed || e->keyspaces.replaying) return status;
     vel_keyspaces *s = &e->keyspaces;
     if (clock_monotonic_ns() - s->rebuilt_at > REBUILD_PAUSE) s->rebuilds = 0;
     if (s->rebuilds == REBUILDS_MAX || (status = s->rebuild(e, error))) return status;

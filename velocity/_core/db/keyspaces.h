@@ -126,9 +126,13 @@ vel_status keyspaces_seek(struct vel_engine *e, uint32_t keyspace, const uint8_t
 vel_status keyspaces_next(struct vel_engine *e, uint32_t keyspace, vel_error *error);
 /* Like keyspaces_seek, but only for the keydir keys that start with `tag` (merge_iter_find). */
 vel_status keyspaces_find(struct vel_engine *e, uint32_t keyspace, uint32_t tag, vel_error *error);
+VEL_INLINE bool keyspaces_can_repair(vel_status status) {
+    return status == VEL_E_CORRUPT || status == VEL_E_IO;
+}
 /* Handle the status of a read from the runs. After corruption or an I/O error, rebuild all trees
  * and return VEL_BUSY, so that the caller retries. If several rebuilds in a row have not helped,
- * return the error instead, which bounds those retries. Requires: commit_lock. */
+ * return the error instead, which bounds those retries. A thread that interleaves always gets the
+ * error (yield.h). Requires: commit_lock. */
 vel_status keyspaces_repair(struct vel_engine *e, vel_status status, vel_error *error);
 /* Slab bytes used by the memtables. Requires: commit_lock. */
 uint64_t keyspaces_memtable_memory(const vel_keyspaces *s);

@@ -28,9 +28,10 @@ vel_status overlay_find(vel_engine *e, vel_collection *c, uint64_t hash, const u
                         size_t id_size, uint64_t *found) {
     vel_write sought;
     write_begin(&sought, c, NULL, hash, id, id_size, WRITE_CHECK, REQUIRE_NONE);
-    __atomic_fetch_add(&e->overlay_readers, 1, __ATOMIC_SEQ_CST);
-    const vel_overlay *overlay = atomic_get_seq(&e->overlay);
+    uint32_t lane = atomic_get_relaxed(&c->lane);
+    __atomic_fetch_add(&e->overlay_readers[lane], 1, __ATOMIC_SEQ_CST);
+    const vel_overlay *overlay = atomic_get_seq(&e->overlays[lane]);
     vel_status status = overlay ? search(overlay, &sought, found) : VEL_END;
-    __atomic_fetch_sub(&e->overlay_readers, 1, __ATOMIC_RELEASE);
+    __atomic_fetch_sub(&e->overlay_readers[lane], 1, __ATOMIC_RELEASE);
     return status;
 }

@@ -9,10 +9,14 @@
  * The writer also closes the engine's publication latch. A thread that has entered it sees the
  * documents between two batches, without waiting for the planning or the log write of the next.
  *
+ * A batch can be published while another is suspended in its own publication (yield.h). Each has a
+ * *lane* for the overlay, which readers find through the collection.
+ *
  * Threads: a writer holds commit_lock.
  *
- * Ordering: a reader raises `overlay_readers` and loads `overlay`, and the writer that withdraws it
- * does the reverse, all sequentially consistent. A reader that acquires NULL sees all changes.
+ * Ordering: a reader raises `overlay_readers` and loads the overlay, and the writer that withdraws
+ * it does the reverse, all sequentially consistent. A reader that acquires NULL sees all changes.
+ * An odd batch_seq releases the collection's lane.
  */
 #ifndef VEL_PUBLICATION_H
 #define VEL_PUBLICATION_H
@@ -35,16 +39,18 @@ typedef struct vel_overlay {
 VEL_INLINE void publication_begin(vel_engine *e, const vel_overlay *overlay) {
     engine_requires_lock(e);
     latch_close(&e->publication);
-    if (overlay) atomic_set_release(&e->overlay, overlay);
+    if (overlay) atomic_set_release(&e->overlays[engine_is_interleaving(e)], overlay);
 }
 /* publication_begin for changes to any documents. Even reads by id wait for their end. */
 void publication_begin_all(vel_engine *e);
 VEL_INLINE void publication_end(vel_engine *e, bool has_overlay) {
     batch_seq_end(e);
-    latch_open(&e->publication);
+    if (vel_likely(!e->yielding.is_publishing)) latch_open(&e->publication);
     if (!has_overlay) return;
-    atomic_set_seq(&e->overlay, NULL);
-    if (vel_unlikely(atomic_get_seq(&e->overlay_readers))) latch_wait(&e->overlay_readers);
+    uint32_t lane = engine_is_interleaving(e);
+    uint32_t *readers = &e->overlay_readers[lane];
+    atomic_set_seq(&e->overlays[lane], NULL);
+    if (vel_unlikely(atomic_get_seq(readers))) latch_wait(readers);
 }
 
 /* Keep the documents of some collections, or of all if `count` is 0, unchanged until
@@ -54,7 +60,10 @@ VEL_INLINE void publication_leave(vel_engine *e) { latch_leave(&e->publication);
 
 /* Whether a read by id must call overlay_find. */
 VEL_INLINE bool overlay_may_have(const vel_engine *e, const vel_collection *c) {
-    return vel_unlikely(atomic_get_acquire(&e->overlay) != NULL) && collection_batch_seq(c) % 2;
+    uintptr_t any = (uintptr_t)atomic_get_acquire(&e->overlays[0]) |
+                    (uintptr_t)atomic_get_acquire(&e->overlays[1]);
+    return vel_unlikely(any) && collection_batch_seq(c) % 2 &&
+           atomic_get_acquire(&e->overlays[atomic_get_relaxed(&c->lane)]);
 }
 /* Look up a document. Returns VEL_OK with the vel_ref of its block or its cold header in *found;
  * VEL_NOT_FOUND if it is deleted; VEL_END if the table decides; or VEL_BUSY if the reader must wait

@@ -2,7 +2,7 @@
 
 #include "db/rules.h"
 
-#include "db/engine.h"
+#include "db/yield.h"
 
 #define SUSPECTS_MAX ((size_t)64 << 10)  /* maximum bytes of recorded ids */
 
@@ -17,7 +17,7 @@ void rules_free(vel_rules *r) {
 vel_status rules_install(vel_engine *e, vel_collection *c, vel_schema *schema) {
     vel_schema *old = schema;
     vel_status status = VEL_OK;
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     if (schema && !c->rules) c->rules = calloc(1, sizeof *c->rules);
     if (c->rules) {
         old = c->rules->schema;
@@ -25,17 +25,17 @@ vel_status rules_install(vel_engine *e, vel_collection *c, vel_schema *schema) {
     } else if (schema) {
         status = VEL_E_NOMEM;
     }
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     schema_free(old);
     return status;
 }
 
 vel_status rules_validate(vel_engine *e, vel_collection *c, const uint8_t *body, size_t size,
                           int fit, call_mode mode, vel_buffer *out, vel_error *error) {
-    if (mutex_acquire(&e->commit_lock, mode != MODE_BLOCKING)) return VEL_BUSY;
+    if (interleave_collections(e, &c, 1, mode != MODE_BLOCKING)) return VEL_BUSY;
     const vel_schema *schema = c->rules ? c->rules->schema : NULL;
     vel_status status = schema ? schema_fit(schema, body, size, fit, out, error) : VEL_OK;
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     return status;
 }
 

@@ -7,9 +7,9 @@
 #define CHANGES_MIN 1024u     /* changes that run_view_read sorts at a time */
 
 bool run_view_try_lock(vel_engine *e) {
-    if (!pthread_mutex_trylock(&e->commit_lock)) return true;
+    if (commit_lock_try(&e->commit_lock)) return true;
     for (int64_t end = clock_monotonic_ns() + LOCK_WAIT; clock_monotonic_ns() < end;)
-        if (!pthread_mutex_trylock(&e->commit_lock)) return true;
+        if (commit_lock_try(&e->commit_lock)) return true;
     return false;
 }
 

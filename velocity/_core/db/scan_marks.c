@@ -32,9 +32,9 @@ void marks_close(scan_marks *m, bool locked) {
     vel_engine *e = m->e;
     vel_collection *c = m->c;
     atomic_set_release(&m->abandoned, true);
-    if (!locked && (engine_is_inherited(e) || pthread_mutex_trylock(&e->commit_lock))) return;
+    if (!locked && (engine_is_inherited(e) || !commit_lock_try(&e->commit_lock))) return;
     marks_sweep(c);
-    if (!locked) pthread_mutex_unlock(&e->commit_lock);
+    if (!locked) commit_lock_release(&e->commit_lock);
 }
 
 void marks_defer(scan_marks *m, uint64_t tag) {

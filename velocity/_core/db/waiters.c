@@ -5,11 +5,18 @@
 
 #define RECHECK_NS ((int64_t)100000000)  /* time for a woken consumer to claim its job */
 
+void job_timer_wake(vel_engine *e) {
+    engine_requires_lock(e);
+    leaf_lock(&e->job_timer.sleep_lock);
+    pthread_cond_signal(&e->job_timer.wake);
+    pthread_mutex_unlock(&e->job_timer.sleep_lock);
+}
+
 /* Lower e->job_timer.due or e->job_timer.at. */
 static void advance_timer(vel_engine *e, int64_t *time, int64_t earlier) {
     if (earlier >= *time) return;
     *time = earlier;
-    pthread_cond_signal(&e->job_timer.wake);
+    job_timer_wake(e);
 }
 
 void waiters_add(vel_engine *e, vel_collection *c, vel_waiter *w, int64_t due) {

@@ -39,11 +39,14 @@ typedef struct {
 
 typedef struct {
     pthread_t thread;
-    pthread_cond_t wake;  /* used with commit_lock */
+    pthread_mutex_t sleep_lock;  /* a leaf lock, for `wake` */
+    pthread_cond_t wake;
     bool started, stopped;
     int64_t due, at;      /* the thread wakes at the earlier of these: engine_now, monotonic ns */
 } vel_job_timer;
 
+/* Wake the timer's thread. */
+void job_timer_wake(struct vel_engine *e);
 /* Append a waiter. `due`: the earliest due time in the collection. */
 void waiters_add(struct vel_engine *e, struct vel_collection *c, vel_waiter *w, int64_t due);
 /* Remove a waiter and call its `wake`. Does nothing unless it is waiting. */

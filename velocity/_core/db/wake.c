@@ -57,7 +57,7 @@ void background_retry_later(vel_engine *e) {
 void background_unlock_filled(vel_engine *e) {
     bool requested = (!engine_evicts(e) || e->cache.budget > CACHE_SMALL) &&
                 background_request_region(e);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     if (requested) background_wake_preallocator(e);
 }
 

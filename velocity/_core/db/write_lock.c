@@ -2,7 +2,7 @@
 #include "db/write_lock.h"
 
 #include "base/limits.h"
-#include "db/engine.h"
+#include "db/yield.h"
 
 #define WAIT_NS ((int64_t)10000000)  /* between two checks for limits, signals and a close */
 
@@ -105,9 +105,9 @@ vel_status write_lock_wait(vel_engine *e, vel_write_lock *l, bool nonblock) {
     if (granted && l->lease) l->expires = clock_monotonic_ns() + l->lease;
     pthread_mutex_unlock(&all->mutex);
     if (!granted) return (status = limits_check()) ? status : VEL_BUSY;
-    /* Every commit that begins after this sees the request. */
-    if (l->exclusive && !(status = mutex_acquire(&e->commit_lock, nonblock)))
-        pthread_mutex_unlock(&e->commit_lock);
+    /* Every commit on its collections that begins after this sees the request. */
+    if (l->exclusive && !(status = interleave_collections(e, l->collections, l->count, nonblock)))
+        commit_lock_release(&e->commit_lock);
     return status;
 }
 

@@ -112,9 +112,9 @@ static vel_status store(vel_engine *e, bool clean, const replacement *r, bool *i
     /* Opening the engine creates the first manifest. */
     vel_status status = e->threads_started ? manifest_check_exists(e->directory, error) : VEL_OK;
     if (status) return status;
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_interleave(&e->commit_lock);  /* for the first sync of a segment */
     status = describe(e, clean, &m);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     if (status) {
         status = vel_fail(error, status, 0, e->directory->path, 0,
                           "out of memory while writing the manifest");
@@ -132,9 +132,9 @@ static vel_status store(vel_engine *e, bool clean, const replacement *r, bool *i
  * every store, which is not a failure of the disk and must not be retried. */
 static vel_status record_result(vel_engine *e, vel_status status, const vel_error *error) {
     if (e->options.read_only) return status;
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_interleave(&e->commit_lock);
     snprintf(e->catalog_text, sizeof e->catalog_text, "%.250s", status ? error->what : "");
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     if (status && e->threads_started) background_retry_later(e);
     return status;
 }
@@ -154,13 +154,13 @@ vel_status catalog_store(void *engine, vel_error *error) {
 void catalog_rewind_stamps(vel_engine *e) {
     vel_error error;
     if (e->options.read_only) return;
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     bool unsaved = stamp_forget_cleaned(e);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     if (!unsaved || catalog_store(e, &error)) return;
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     e->stamps.unsaved = false;
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
 }
 
 vel_status catalog_sync_and_store(vel_engine *e, bool clean, vel_error *error) {
@@ -185,7 +185,7 @@ typedef struct {
 /* Apply the change in memory, and replace *x by its inverse. */
 static void change_swap(vel_engine *e, catalog_change *x) {
     catalog_change old = *x;
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     leaf_lock(&e->lookup_lock);
     if (x->kind == SETS_NAME) {
         catalog_swap_name(e, x->c, &old.name);
@@ -200,7 +200,7 @@ static void change_swap(vel_engine *e, catalog_change *x) {
         x->c->listed = x->listed;
     }
     pthread_mutex_unlock(&e->lookup_lock);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     *x = old;
 }
 
@@ -213,10 +213,10 @@ static vel_status store_collection(vel_engine *e, const vel_collection *c, bool 
     if (new_format) return store(e, false, NULL, in_place, error);
     vel_status status = manifest_check_exists(e->directory, error);
     if (status) return status;
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     bool dropped = !c->listed;
     status = describe_collection(c, &m);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     if (status) {
         status = vel_fail(error, status, 0, e->directory->path, 0,
                           "out of memory while writing the manifest");
@@ -234,11 +234,11 @@ static vel_status store_collection(vel_engine *e, const vel_collection *c, bool 
  * false match only enlarges the reserve. Replicas need none, since a full disk stops Raft. */
 bool catalog_detect_queue(vel_engine *e, const vel_collection *c) {
     if (!e->directory || e->options.deterministic) return false;
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     bool is_first = !e->log.has_queue && c->metadata &&
                     memmem(c->metadata, c->metadata_size, READY_INDEX, strlen(READY_INDEX));
     e->log.has_queue |= is_first;
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     return is_first;
 }
 
@@ -294,14 +294,14 @@ static vel_status store_native(vel_engine *e, catalog_change *x, vel_error *erro
     catalog_change renewal = {.c = c, .kind = SETS_NAME};
     vel_status status = VEL_NOT_FOUND;
     lock_catalog(e);
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     if (!c->dropped) status = catalog_copy_name(e, c->name, c->name_size, true, &renewal.name);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     if (!status) {
         if (!(status = change_store(e, x, error))) change_swap(e, &renewal);
-        pthread_mutex_lock(&e->commit_lock);
+        commit_lock_take(&e->commit_lock);
         catalog_retire_name(e, renewal.name);
-        pthread_mutex_unlock(&e->commit_lock);
+        commit_lock_release(&e->commit_lock);
     }
     pthread_mutex_unlock(&e->catalog_lock);
     return status;
@@ -332,7 +332,7 @@ static vel_status try_create(vel_engine *e, const char *name, size_t name_size, 
     if (status) return status;
     vel_collection *c = NULL;
     lock_catalog(e);
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     if ((*out = catalog_by_name(e, name, name_size))) {
         status = VEL_MISMATCH;
     } else if (atomic_get_relaxed(&e->log.failed)) {
@@ -349,9 +349,9 @@ static vel_status try_create(vel_engine *e, const char *name, size_t name_size, 
         }
         pthread_mutex_unlock(&e->lookup_lock);
     }
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     if (!status) status = list_collection(e, c, true, error);
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     if (c && !status) {
         leaf_lock(&e->lookup_lock);
         atomic_set_release(&c->dropped, 0);
@@ -366,7 +366,7 @@ static vel_status try_create(vel_engine *e, const char *name, size_t name_size, 
         partitions_close(c);
         collection_free(e, c);
     }
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     pthread_mutex_unlock(&e->catalog_lock);
     engine_leave(e);
     if (!status) *out = c;
@@ -388,20 +388,20 @@ static vel_status try_rename(vel_engine *e, const char *name, size_t name_size,
     vel_status status = engine_enter(e);
     if (status) return status;
     lock_catalog(e);
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     catalog_change x = {.c = catalog_by_name(e, name, name_size), .kind = SETS_NAME};
     if (!x.c) status = VEL_NOT_FOUND;
     else if (catalog_by_name(e, new_name, new_size)) status = VEL_MISMATCH;
     else if (atomic_get_relaxed(&e->log.failed)) status = log_refuse(&e->log, error);
     else status = catalog_copy_name(e, new_name, (uint32_t)new_size, name_is_native(x.c->name),
                                     &x.name);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     if (!status) {
         status = change_store(e, &x, error);
-        pthread_mutex_lock(&e->commit_lock);
+        commit_lock_take(&e->commit_lock);
         catalog_retire_name(e, x.name);
         waiters_wake_all(e, x.c);
-        pthread_mutex_unlock(&e->commit_lock);
+        commit_lock_release(&e->commit_lock);
     }
     pthread_mutex_unlock(&e->catalog_lock);
     engine_leave(e);
@@ -443,7 +443,7 @@ static void collection_clear(vel_engine *e, vel_collection *c) {
     epoch_wait();
     column_cache_free(e, c);
     while (!done) {
-        pthread_mutex_lock(&e->commit_lock);
+        commit_lock_take(&e->commit_lock);
         /* Documents that are not resident also count as live in their segments. */
         uint64_t end = cursor >> 32;
         if (partitions_fault_in_next(e, c, &end, NULL)) partitions_set_resident(c);
@@ -456,17 +456,17 @@ static void collection_clear(vel_engine *e, vel_collection *c) {
             if (removes) table_remove(&c->table, slots[i], table_slot_ref(slots[i]));
             free_block(e, c, table_slot_ref(slots[i]));
         }
-        pthread_mutex_unlock(&e->commit_lock);
+        commit_lock_release(&e->commit_lock);
     }
     if (slots) {
-        pthread_mutex_lock(&e->commit_lock);
+        commit_lock_take(&e->commit_lock);
         index_drop_all(e, c);
         table_close(&c->table);
         tag_filter_free(e, c);
         ids_close(c);
         slab_uncharge(&e->slab, c->names_charged + catalog_own_memory(c->name_size));
         c->names_charged = 0;
-        pthread_mutex_unlock(&e->commit_lock);
+        commit_lock_release(&e->commit_lock);
     }
     free(slots);
 }
@@ -496,18 +496,18 @@ vel_status catalog_drop(vel_engine *e, const char *name, size_t name_size, vel_c
     vel_status status = engine_enter(e);
     if (status) return status;
     lock_catalog(e);
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     vel_collection *c = *out = catalog_by_name(e, name, name_size);
     if (c) atomic_add_relaxed(&c->handles, 1);
     if (!c) status = VEL_NOT_FOUND;
     else if (atomic_get_relaxed(&e->log.failed))
         status = log_refuse(&e->log, error);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     if (!status) status = list_collection(e, c, false, error);
     if (!status) {
-        pthread_mutex_lock(&e->commit_lock);
+        commit_lock_take(&e->commit_lock);
         catalog_mark_dropped(e, c);
-        pthread_mutex_unlock(&e->commit_lock);
+        commit_lock_release(&e->commit_lock);
         catalog_clear(e, c);
     }
     pthread_mutex_unlock(&e->catalog_lock);
@@ -533,13 +533,13 @@ static vel_status replacement_store(vel_engine *e, const replacement *r, catalog
     }
     if (!status) {
         /* Both have the name for a moment, so a lookup always finds one of them. */
-        pthread_mutex_lock(&e->commit_lock);
+        commit_lock_take(&e->commit_lock);
         leaf_lock(&e->lookup_lock);
         catalog_swap_name(e, r->copy, name);
         r->c->listed = false;
         pthread_mutex_unlock(&e->lookup_lock);
         catalog_mark_dropped(e, r->c);
-        pthread_mutex_unlock(&e->commit_lock);
+        commit_lock_release(&e->commit_lock);
     }
     pthread_mutex_unlock(&e->manifest_lock);
     return status;
@@ -551,16 +551,16 @@ vel_status catalog_replace(vel_engine *e, vel_collection *c, vel_collection *cop
     vel_status status = engine_enter(e);
     if (status) return status;
     lock_catalog(e);
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     if (c->dropped || copy->dropped) status = VEL_NOT_FOUND;
     else if (atomic_get_relaxed(&e->log.failed)) status = log_refuse(&e->log, error);
     else status = catalog_copy_name(e, c->name, c->name_size, name_is_native(copy->name), &name);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     if (!status) {
         status = replacement_store(e, &(replacement){c, copy}, &name, error);
-        pthread_mutex_lock(&e->commit_lock);
+        commit_lock_take(&e->commit_lock);
         catalog_retire_name(e, name);
-        pthread_mutex_unlock(&e->commit_lock);
+        commit_lock_release(&e->commit_lock);
     }
     if (!status) catalog_clear(e, c);
     pthread_mutex_unlock(&e->catalog_lock);

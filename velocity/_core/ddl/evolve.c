@@ -15,7 +15,7 @@
 
 vel_status evolve_begin(vel_engine *e, vel_collection *c, vel_schema *next) {
     vel_status status = VEL_OK;
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     if (!c->rules) c->rules = calloc(1, sizeof *c->rules);
     if (!c->rules) {
         status = VEL_E_NOMEM;
@@ -27,20 +27,20 @@ vel_status evolve_begin(vel_engine *e, vel_collection *c, vel_schema *next) {
         c->rules->next = next;
         next = NULL;
     }
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     schema_free(next);
     return status;
 }
 
 void evolve_end(vel_engine *e, vel_collection *c, bool take) {
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     vel_rules *r = c->rules;
     vel_schema *old = take ? r->schema : r->next;
     if (take) r->schema = r->next;
     r->next = NULL;
     r->evolving = r->both = false;
     buffer_free(&r->suspects);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     schema_free(old);
 }
 
@@ -137,23 +137,23 @@ static vel_status check_once(vel_engine *e, vel_collection *c, search *s, bool *
     vel_rules *r = c->rules;
     size_t reported = 0;
     s->ids.size = s->count = 0;
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     r->suspects.size = 0;
     r->suspects_complete = true;
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     vel_walk walk = {.done = !r->next};
     vel_status status = VEL_OK;
     while (!status && !walk.done) status = engine_visit_next(e, c, &walk, visit_check, s, s->error);
     bool all = status != VEL_END;
     if (status == VEL_END) status = VEL_OK;
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     if (!status) status = engine_usable(e);
     if (!status && collection_dropped(c)) status = VEL_NOT_FOUND;
     if (!status) status = report_all(e, c, s, &s->ids, report, &reported);
     if (!status) status = report_all(e, c, s, &r->suspects, report, &reported);
     *all_valid = !status && !reported && all && r->suspects_complete;
     if (*all_valid) r->both = true;
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     return status || !reported ? status : VEL_MISMATCH;
 }
 

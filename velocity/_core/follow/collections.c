@@ -115,13 +115,13 @@ void collections_drop_indexes(vel_follower *f, uint32_t id) {
 }
 
 void follow_wait_catalog(vel_follower *f) {
-    pthread_mutex_lock(&f->e->commit_lock);
-    pthread_mutex_unlock(&f->e->commit_lock);
+    commit_lock_take(&f->e->commit_lock);
+    commit_lock_release(&f->e->commit_lock);
 }
 
 vel_status follow_index_names(vel_engine *e, const vel_collection *c, vel_buffer *out) {
     vel_status status = VEL_OK;
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     for (uint32_t i = 0; c->indexes && i < c->indexes->count; i++) {
         const char *name = c->indexes->at[i]->name;
         size_t size = strlen(name) + 1;
@@ -129,6 +129,6 @@ vel_status follow_index_names(vel_engine *e, const vel_collection *c, vel_buffer
         memcpy(out->data + out->size, name, size);
         out->size += size;
     }
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     return status;
 }

@@ -107,13 +107,13 @@ static bool has_feed_reader(vel_engine *e, const segment_edit *x) {
 static vel_status install_edit(vel_follower *f, segment_edit *x) {
     vel_engine *e = f->e;
     epoch_wait();  /* for readers of records that have since become dead */
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     vel_status status = has_feed_reader(e, x) ? VEL_BUSY : VEL_OK;
     if (!status) status = log_set_segments(x->log, x->after, x->after_count);
     if (!status) transfer_counts(x);
     if (!status) adopt_bitmaps(x, &f->manifest);
     vel_log_map *maps = log_take_old_maps(x->log);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     epoch_wait();
     log_maps_free(maps);
     for (uint32_t i = 0; i < x->added_count && !status; i++)

@@ -29,7 +29,7 @@ static vel_status step(vel_follower *f, uint64_t *target, vel_error *error) {
     /* Check after the read: these frames may have been written after a catalog change. */
     if (transition_is_due(f)) return transition(f, target, error);
     if (status) return status;
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     status = frames_apply(f, &c, error);
     background_unlock_filled(e);
     changes_wake(e);
@@ -82,9 +82,9 @@ static vel_status poll_locked(vel_follower *f, int64_t end, vel_error *error) {
     }
     if (atomic_get_seq(&e->log.retired_bytes)) retention_trim_disk(e);
     if (!status && engine_next_expiry(e) <= clock_wall_ns()) {
-        pthread_mutex_lock(&e->commit_lock);
+        commit_lock_take(&e->commit_lock);
         reap_follow(e, clock_wall_ns());
-        pthread_mutex_unlock(&e->commit_lock);
+        commit_lock_release(&e->commit_lock);
     }
     if (!status) atomic_set_release(&f->caught_up_at, clock_monotonic_ns());
     record_result(f, status, error);

@@ -150,9 +150,9 @@ static void keep_segments(resync_state *x) {
 
 /* Retire the segments that are no longer in the log. */
 static void retire_segments(resync_state *x) {
-    pthread_mutex_lock(&x->e->commit_lock);
+    commit_lock_take(&x->e->commit_lock);
     vel_log_map *maps = log_take_old_maps(&x->e->log);
-    pthread_mutex_unlock(&x->e->commit_lock);
+    commit_lock_release(&x->e->commit_lock);
     epoch_wait();
     log_maps_free(maps);
     for (uint32_t i = 0; i < x->before_count; i++)
@@ -318,15 +318,15 @@ static vel_status copy_collections(resync_state *x, vel_buffer *dropped) {
 static vel_status change_all(resync_state *x) {
     vel_engine *e = x->e;
     vel_buffer dropped = {0};
-    pthread_mutex_lock(&x->fresh->commit_lock);
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&x->fresh->commit_lock);
+    commit_lock_take(&e->commit_lock);
     vel_status status = copy_collections(x, &dropped);
     if (!status) status = copy_segments(x);
     if (!status) status = change_documents(x);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     collections_clear(e, &dropped);  /* while their segments are in the log */
     if (!status) epoch_wait();
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     if (!status && !(status = install_segments(x))) {
         atomic_set_release(&e->log.seq, x->fresh->log.seq);
         atomic_set_release(&e->log.durable_seq, x->fresh->log.seq);
@@ -334,8 +334,8 @@ static vel_status change_all(resync_state *x) {
     }
     if (status) keep_segments(x);
     epoch_collect(&e->limbo, &e->slab);
-    pthread_mutex_unlock(&e->commit_lock);
-    pthread_mutex_unlock(&x->fresh->commit_lock);
+    commit_lock_release(&e->commit_lock);
+    commit_lock_release(&x->fresh->commit_lock);
     if (!status) retire_segments(x);
     changes_wake(e);
     return status;

@@ -78,7 +78,7 @@ static vel_status apply_snapshot(vel_follower *f, const snapshot *s, vel_error *
     vel_engine *e = f->e;
     vel_buffer dropped = {0};
     frame_cursor c = frames_begin(f);
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     vel_status status = collections_follow(f, &s->manifest, &dropped, error);
     while (!status && c.seq < s->seq)
         if (!(status = frames_read(f, &c, s->seq, s->seq, error)))

@@ -1,6 +1,7 @@
 /* index_apply.c: the index changes of a batch. They are recorded when it is planned, applied when
  * it is published, and reverted when it is rolled back. See index.h. */
 #include "db/batch_seq.h"
+#include "db/yield.h"
 #include "index/index.h"
 #include "index/index_pending.h"
 #include "keydir/partition.h"
@@ -437,6 +438,7 @@ static vel_status insert_early(vel_engine *e, bool *late) {
         index_change *c = &b->changes[i];
         vel_index *ix = c->index;
         __builtin_prefetch((uint8_t *)c + PREFETCH_BYTES);
+        yield_step(e, "index");
         begin_change(e, ix);
         if (vel_unlikely(c->lists)) apply_multikey(c);
         if (c->again) {

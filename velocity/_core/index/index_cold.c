@@ -62,12 +62,12 @@ vel_status index_scan_cold(vel_engine *e, index_cursor *c, bool locked, uint64_t
         if (!locked && !run_view_try_lock(e)) {
             status = scan_unlocked(e, c, hashes, capacity, count, keys);
             if (status != VEL_BUSY) return status == VEL_E_CORRUPT ? runs_corrupt(error) : status;
-            pthread_mutex_lock(&e->commit_lock);
+            commit_lock_take(&e->commit_lock);
         }
         if (!locked) evict_if_needed(e);
         vel_status loaded = index_fault_in_next(e, c, error);
         status = loaded ? loaded : index_scan(c, hashes, capacity, count, keys);
-        if (!locked) pthread_mutex_unlock(&e->commit_lock);  /* the range may be evicted again */
+        if (!locked) commit_lock_release(&e->commit_lock);  /* the range may be evicted again */
         else if (loaded) break;
     }
     return status;
@@ -94,11 +94,11 @@ vel_status index_count_cold(vel_engine *e, vel_index *ix, bool locked, const uin
         if (!locked && !run_view_try_lock(e)) {
             if (enter_readable(ix)) status = tree_count_keys(e, &ix->tree, &ix->latch, &r, count);
             if (status != VEL_BUSY) break;
-            pthread_mutex_lock(&e->commit_lock);
+            commit_lock_take(&e->commit_lock);
         }
         status = fault_in_bounds(e, ix, &r, error);
         if (!status) status = index_count_range(ix, from, from_size, to, to_size, count);
-        if (!locked) pthread_mutex_unlock(&e->commit_lock);
+        if (!locked) commit_lock_release(&e->commit_lock);
     }
     return status;
 }

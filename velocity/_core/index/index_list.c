@@ -159,31 +159,34 @@ void index_drop_all(vel_engine *e, vel_collection *c) {
 vel_status index_drop(vel_engine *e, vel_collection *c, const char *name, vel_filter **where) {
     vel_status status = engine_usable(e);
     if (status) return status;
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     status = engine_usable(e);
     vel_index *ix = status || c->dropped ? NULL : find_named(c, name);
     *where = ix ? ix->where : NULL;
     if (ix) index_remove(e, ix);
     else if (!status) status = VEL_NOT_FOUND;
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     return status;
 }
 
 /* Acquire a reference to an index that is ready, under either lock that guards the list. */
-static vel_index *hold_ready(pthread_mutex_t *lock, const vel_collection *c, const char *name) {
-    pthread_mutex_lock(lock);
+static vel_index *hold_ready(const vel_collection *c, const char *name) {
     vel_index *ix = collection_dropped(c) ? NULL : find_named(c, name);
     if (ix && index_state_of(ix) != INDEX_READY) ix = NULL;
     if (ix) atomic_add_relaxed(&ix->holds, 1);
-    pthread_mutex_unlock(lock);
     return ix;
 }
 
 vel_status index_find(vel_engine *e, vel_collection *c, const char *name, vel_index **out) {
     vel_status status = engine_usable(e);
     if (status) return status;
-    *out = hold_ready(&e->lookup_lock, c, name);
-    if (!*out) *out = hold_ready(&e->commit_lock, c, name);  /* it may be being rebuilt */
+    pthread_mutex_lock(&e->lookup_lock);
+    *out = hold_ready(c, name);
+    pthread_mutex_unlock(&e->lookup_lock);
+    if (*out) return VEL_OK;
+    commit_lock_take(&e->commit_lock);  /* it may be being rebuilt */
+    *out = hold_ready(c, name);
+    commit_lock_release(&e->commit_lock);
     return *out ? VEL_OK : VEL_NOT_FOUND;
 }
 

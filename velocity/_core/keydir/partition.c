@@ -51,17 +51,17 @@ void partitions_set_resident(vel_collection *c) {
 void partitions_end(vel_engine *e) {
     vel_partitions *ended = NULL;
     for (uint32_t i = 0; !engine_evicts_tables(e); i++) {
-        pthread_mutex_lock(&e->commit_lock);
+        commit_lock_take(&e->commit_lock);
         vel_collection *c = i < e->collection_count ? e->collections[i] : NULL;
         bool resident = c && c->partitions && !c->partitions->left;
-        pthread_mutex_unlock(&e->commit_lock);
+        commit_lock_release(&e->commit_lock);
         if (!c) return;
         if (!resident) continue;
         epoch_wait();  /* for readers that probed before the last partition was loaded */
-        pthread_mutex_lock(&e->commit_lock);
+        commit_lock_take(&e->commit_lock);
         ended = engine_evicts_tables(e) ? NULL : c->partitions;
         if (ended) atomic_set_release(&c->partitions, NULL);
-        pthread_mutex_unlock(&e->commit_lock);
+        commit_lock_release(&e->commit_lock);
         epoch_wait();
         free(ended);
     }

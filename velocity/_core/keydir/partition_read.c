@@ -62,20 +62,20 @@ static vel_status find_missing(tag_search *s, bool caches, vel_error *error) {
         if ((s->looked_up = !status)) return VEL_OK;
     }
     epoch_pin_give(s->pin);
-    if (!has_lock) pthread_mutex_lock(&s->e->commit_lock);
+    if (!has_lock) commit_lock_take(&s->e->commit_lock);
     vel_status status = fault_in_blocks(s, false, error);
-    pthread_mutex_unlock(&s->e->commit_lock);
+    commit_lock_release(&s->e->commit_lock);
     return status;
 }
 
 void partitions_offer(vel_engine *e, vel_collection *c, uint64_t hash, const vel_buffer *pointers,
                       uint64_t changes) {
-    if (!pointers->size || pthread_mutex_trylock(&e->commit_lock)) return;
+    if (!pointers->size || !commit_lock_try(&e->commit_lock)) return;
     if (!engine_readable(e, c)) {
         evict_if_needed(e);
         partitions_admit(e, c, hash, pointers, changes);
     }
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
 }
 
 vel_status partitions_visit(vel_engine *e, vel_collection *c, uint64_t hash, visit_mode mode,
@@ -125,16 +125,16 @@ vel_status partitions_pin(vel_engine *e, vel_collection *c, uint64_t cursor, uin
     if (pin_resident(e, c)) return VEL_OK;
     vel_status status = VEL_OK;
     vel_pace pace = {.writes = documents};
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     evict_if_needed(e);
     atomic_add_relaxed(&c->partition_pins, 1);
     if (c->partitions) *end = from;
     uint64_t step_end = from + catch_up_tags(c, &pace);
     while (!status && *end <= target && *end < TABLE_TAGS) {
         if (*end > step_end) {
-            pthread_mutex_unlock(&e->commit_lock);
+            commit_lock_release(&e->commit_lock);
             background_yield();
-            pthread_mutex_lock(&e->commit_lock);
+            commit_lock_take(&e->commit_lock);
             step_end = *end + catch_up_tags(c, &pace);
         }
         status = engine_usable(e);
@@ -142,7 +142,7 @@ vel_status partitions_pin(vel_engine *e, vel_collection *c, uint64_t cursor, uin
         else if (!status) status = partitions_fault_in_next(e, c, end, error);
         if (status == VEL_BUSY) status = VEL_OK;
     }
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     return status;
 }
 

@@ -35,12 +35,12 @@ void prefetch_tags(vel_engine *e, vel_collection *c, const radix_item *tags, siz
     for (size_t at = 0; proceeds && at < count; at += STEP_TAGS) {
         size_t step = count - at < STEP_TAGS ? count - at : STEP_TAGS;
         if (at) background_yield();
-        pthread_mutex_lock(&e->commit_lock);
+        commit_lock_take(&e->commit_lock);
         proceeds = !engine_readable(e, c) && partitions_load_by_tag(e, c);
         if (proceeds) {
             evict_if_needed(e);
             proceeds = !partitions_fault_in_tags(e, c, tags + at, step, &error);
         }
-        pthread_mutex_unlock(&e->commit_lock);
+        commit_lock_release(&e->commit_lock);
     }
 }

@@ -61,9 +61,9 @@ void reap_follow(vel_engine *e, int64_t now) {
 }
 
 static uint64_t collect(vel_engine *e) {
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     uint64_t left = epoch_collect(&e->limbo, &e->slab);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     return left;
 }
 

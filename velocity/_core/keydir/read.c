@@ -215,7 +215,7 @@ void engine_admit(vel_engine *e, vel_collection *c, uint64_t hash, uint64_t head
                   const uint8_t *record) {
     uint64_t size = e->record_offset + (uint64_t)record_size(record);
     if (engine_evicts(e) && size > cache_budget(&e->cache) / ADMITTED_SHARE) return;
-    if (pthread_mutex_trylock(&e->commit_lock)) return;
+    if (!commit_lock_try(&e->commit_lock)) return;
     if (!engine_usable(e)) (void)engine_put_in_memory(e, c, hash, header, record);
     evict_if_needed(e);
     background_unlock_filled(e);
@@ -265,8 +265,8 @@ static vel_status visit_overlay(search *s, vel_collection *c) {
         status = status == VEL_END ? VEL_MISMATCH : VEL_OK;
     epoch_pin_give(pin);
     if (status != VEL_BUSY) return status;
-    pthread_mutex_lock(&e->commit_lock);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     return VEL_MISMATCH;
 }
 
@@ -353,9 +353,9 @@ static vel_status read_group(vel_engine *e, vel_collection *c, vel_key *keys, si
 /* Whether a scan can cache records without displacing others. */
 static bool scan_admits(vel_engine *e) {
     if (!engine_evicts(e)) return true;
-    if (pthread_mutex_trylock(&e->commit_lock)) return false;
+    if (!commit_lock_try(&e->commit_lock)) return false;
     bool admits = cache_has_space(e, e->cache.budget / ADMITTED_SHARE);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     return admits;
 }
 
@@ -415,13 +415,13 @@ static bool may_be_cold(const vel_engine *e, const vel_collection *c, uint64_t h
 /* Remove the writes whose ids the tag filter proves to be new. Returns the number that remain. */
 static size_t without_new(vel_engine *e, const vel_write **writes, size_t count) {
     size_t left = 0;
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_interleave(&e->commit_lock);
     for (size_t i = 0; i < count; i++)
         tag_filter_prefetch(writes[i]->collection->filter, table_tag(writes[i]->hash));
     for (size_t i = 0; i < count; i++)
         if (!tag_filter_excludes(writes[i]->collection->filter, table_tag(writes[i]->hash)))
             writes[left++] = writes[i];
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     return left;
 }
 

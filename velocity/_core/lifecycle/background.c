@@ -9,6 +9,7 @@
 #include "compaction/compaction.h"
 #include "db/cache_growth.h"
 #include "db/wake.h"
+#include "db/yield.h"
 #include "ddl/catalog_change.h"
 #include "keydir/evict.h"
 #include "platform/threads.h"
@@ -38,14 +39,14 @@ static int64_t next_reap(const vel_engine *e) {
  * accordingly, under the lock that writers hold. */
 static int64_t flusher_delay(vel_engine *e, bool reap_failed) {
     int64_t delay = -1, next = next_reap(e);
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_interleave(&e->commit_lock);
     bool dirty = e->directory && e->log.seq > atomic_get_relaxed(&e->log.durable_seq) &&
                  !atomic_get_relaxed(&e->log.failed);
     bool trims = e->slab.trims || slab_is_open(&e->overflow);
     /* Without a log, a write wakes the flusher only to trim memory, and not if a trim is
      * pending. */
     e->flusher_idle = !dirty && (e->directory || !trims);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     if (trims) delay = TRIM_AFTER;
     if (dirty) delay = e->options.flush_interval;
     if (next != INT64_MAX && !atomic_get_relaxed(&e->log.failed)) {
@@ -66,16 +67,31 @@ static void update_manifest(vel_engine *e, uint64_t *stored) {
     pthread_mutex_unlock(&e->catalog_lock);
 }
 
+static void flusher_sync(vel_engine *e) {
+    vel_error error;
+    /* A failure puts the log in the failed state; health and the next write report it. */
+    (void)log_sync_all(&e->log, &e->commit_lock, &error);
+    /* In sync_writes mode, announce the writes of background threads, which await no sync. */
+    if (e->options.sync_writes) changes_wake(e);
+    (void)log_seal(&e->log, &e->commit_lock, false, &error);
+}
+
+/* Whether to postpone everything but syncs. That work would wait for a large batch, and leave the
+ * writes that interleave with it unsynced. *postponed_for is the batch, or 0: a series of them must
+ * not postpone the work for ever. */
+static bool only_syncs(vel_engine *e, uint32_t *postponed_for) {
+    commit_lock_interleave(&e->commit_lock);
+    uint32_t batch = suspended_batch(e);
+    commit_lock_release(&e->commit_lock);
+    *postponed_for = !*postponed_for || *postponed_for == batch ? batch : 0;
+    return *postponed_for;
+}
+
 /* Returns true if reaping failed, so that it is retried after a delay rather than immediately. */
 static bool flusher_work(vel_engine *e, uint64_t *stored) {
     vel_error error;
     bool more, reap_failed;
     if (e->directory) {
-        /* A failure puts the log in the failed state; health and the next write report it. */
-        (void)log_sync_all(&e->log, &e->commit_lock, &error);
-        /* In sync_writes mode, announce the writes of background threads, which await no sync. */
-        if (e->options.sync_writes) changes_wake(e);
-        (void)log_seal(&e->log, &e->commit_lock, false, &error);
         catalog_rewind_stamps(e);
         update_manifest(e, stored);
     }
@@ -86,12 +102,12 @@ static bool flusher_work(vel_engine *e, uint64_t *stored) {
         reap_failed = engine_reap(e, clock_wall_ns(), &more, &error) != VEL_OK;
         if (more) background_yield();
     } while (more && !atomic_get_relaxed(&e->closing) && clock_monotonic_ns() < end);
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     evict_if_needed(e);
     epoch_collect(&e->limbo, &e->slab);
     slab_trim(&e->slab);
     ids_trim(e);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     buffers_trim();
     if (checkpoint_is_due(e)) background_wake_checkpointer(e);
     return reap_failed;
@@ -155,15 +171,15 @@ static void *compactor_main(void *argument) {
 
 /* Map and prefault a slab region: the first touch of a huge page takes 0.2 ms or more. */
 static void preallocate_region(vel_engine *e) {
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_interleave(&e->commit_lock);
     bool requested = e->spare_requested;
     e->spare_requested = false;
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     uint8_t *base = requested ? slab_spare_map() : NULL;
     if (!base) return;
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_interleave(&e->commit_lock);
     slab_spare_add(&e->slab, base);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
 }
 
 static void *checkpointer_main(void *argument) {
@@ -218,9 +234,9 @@ static void retry_failures(vel_engine *e) {
     vel_error error;
     if (!e->directory || atomic_get_acquire(&e->log.failed)) return;
     log_retry_listing(&e->log, &e->commit_lock);
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     bool manifest_failed = e->catalog_text[0];
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     if (manifest_failed) (void)catalog_store(e, &error);
     if (!log_probe_space(&e->log, &e->commit_lock)) background_retry_later(e);
     compaction_retry(e);
@@ -334,9 +350,9 @@ static void *flusher_main(void *argument) {
     vel_engine *e = argument;
     bool reap_failed = false, trimmed = true, postponed = false;
     uint64_t stored = 0;
+    uint32_t postponed_for = 0;
     int64_t columns_checked_at = 0, log_checked_at = clock_monotonic_ns();
     for (;;) {
-        trim_columns(e, &columns_checked_at);
         int64_t delay = flusher_delay(e, reap_failed);
         int64_t wait = delay < 0 ? upkeep_delay(e, trimmed, postponed) : delay;
         pthread_mutex_lock(&e->wake_lock);
@@ -346,10 +362,17 @@ static void *flusher_main(void *argument) {
         bool stop = e->stop;
         pthread_mutex_unlock(&e->wake_lock);
         if (stop) return NULL;
+        if (has_work && e->directory) flusher_sync(e);
+        if (only_syncs(e, &postponed_for)) {
+            reap_failed = true;
+            trimmed = false;
+            continue;
+        }
         if (has_work) reap_failed = flusher_work(e, &stored);
         else buffers_trim();
         trimmed = trim_log(e, &log_checked_at) && !(has_work && e->directory);
         postponed = compaction_review(e);
+        trim_columns(e, &columns_checked_at);
     }
 }
 

@@ -104,13 +104,13 @@ static vel_status open_parts(vel_engine *e, vel_error *error) {
 /* Warm up, so that open fails if the documents exceed max_memory. Only the bytes in use count,
  * because the cold blocks that they replace keep their memory until the end. */
 static vel_status warm_up_now(vel_engine *e, vel_error *error) {
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     e->slab.soft = true;
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     vel_status status = warm_up_all(e, NULL, error);
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     e->slab.soft = e->options.soft_limit;
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     return status;
 }
 
@@ -125,14 +125,14 @@ static void reserve_write_buffer(vel_engine *e) {
 
 static void enable_memtables(vel_engine *e) {
     if (!engine_uses_memtables(e)) return;
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     uint64_t share = e->options.container_limit / WRITE_BUFFER_SHARE;
     if (engine_bounds_tables(e))
         e->keyspaces.buffer_limit = share > WRITE_BUFFER_LIMIT ? share : WRITE_BUFFER_LIMIT;
     write_buffer_publish(&e->keyspaces.write_buffer);  /* the keys of a rebuild from the log */
     e->keyspaces.read = !e->keyspaces.lost;
     evict_request(e);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
 }
 
 /* The consistency checks that every debug build runs at close. */
@@ -144,6 +144,12 @@ static void assert_consistent(vel_engine *e) {
 #else
     (void)e;
 #endif
+}
+
+static void free_index_batch(index_batch **b) {
+    if (*b) index_batch_free(*b);
+    free(*b);
+    *b = NULL;
 }
 
 /* Free everything except the names, which require the interpreter. */
@@ -165,9 +171,8 @@ static void release(vel_engine *e) {
     free(e->undo);
     e->undo = NULL;
     e->undo_count = 0;
-    if (e->index_batch) index_batch_free(e->index_batch);
-    free(e->index_batch);
-    e->index_batch = NULL;
+    free_index_batch(&e->index_batch);
+    free_index_batch(&e->yielding.index_batch);
     slab_close(&e->slab);
     slab_close(&e->overflow);
     log_close(&e->log);
@@ -198,7 +203,7 @@ static vel_status open_once(const vel_options *options, char *refused, vel_engin
     e->hash_mask = engine_hash_mask();
     e->fork_generation_at_open = atomic_get_relaxed(&fork_generation);
     e->record_offset = e->options.bounded ? 16 : e->directory ? 8 : 0;
-    mutex_begin(&e->commit_lock);
+    commit_lock_open(&e->commit_lock);
     mutex_begin(&e->catalog_lock);
     pthread_mutex_init(&e->lookup_lock, NULL);
     pthread_mutex_init(&e->snapshots.lock, NULL);
@@ -219,7 +224,9 @@ static vel_status open_once(const vel_options *options, char *refused, vel_engin
     e->keyspaces.refused = *refused;
     memcpy(e->keyspaces.text, refused, sizeof e->keyspaces.text);
     e->index_batch = calloc(1, sizeof *e->index_batch);
-    bool allocated = e->index_batch && (e->directory || !options->data_dir);
+    e->yielding.index_batch = calloc(1, sizeof *e->index_batch);
+    bool allocated =
+        e->index_batch && e->yielding.index_batch && (e->directory || !options->data_dir);
     vel_status status = allocated ? log_open(&e->log, e->directory) : VEL_E_NOMEM;
     e->log.segment_synced = catalog_store;
     e->log.context = e;
@@ -242,7 +249,7 @@ static vel_status open_once(const vel_options *options, char *refused, vel_engin
     catalog_rewind_stamps(e);
     compaction_begin(e);
     e->opened = true;
-    e->log.guard = &e->commit_lock;
+    e->log.guard = &e->commit_lock.mutex;
     if (warm_up_is_due(e)) background_wake_checkpointer(e);
     if (e->options.keeps_hot_set) background_start_hot_set(e);
     *out = e;
@@ -288,19 +295,19 @@ vel_status engine_close(vel_engine *e, vel_error *error) {
     changes_wake(e);
     job_timer_stop(e);
     background_stop(e);
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     atomic_set_seq(&e->closed, 1);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     while (atomic_get_seq(&e->busy)) usleep(100);
     epoch_wait();
     log_free_retired(&e->log, &e->commit_lock);
     bool stores = e->directory && !e->options.read_only;
     vel_status status = stores ? store_all(e, error) : VEL_OK;
     if (!status && e->hot_set_started) hot_set_save(e);
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     assert_consistent(e);
     release(e);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     atomic_set_release(&e->released, 1);
     return status;
 }
@@ -316,7 +323,7 @@ void engine_free(vel_engine *e) {
     free(e->alive_hashes);
     catalog_free_old_names(e);
     free(e->calls);
-    pthread_mutex_destroy(&e->commit_lock);
+    commit_lock_close(&e->commit_lock);
     pthread_mutex_destroy(&e->catalog_lock);
     pthread_mutex_destroy(&e->lookup_lock);
     pthread_mutex_destroy(&e->snapshots.lock);

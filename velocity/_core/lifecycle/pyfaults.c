@@ -4,6 +4,7 @@
 #include "checkpoint/checkpoint.h"
 #include "db/engine.h"
 #include "db/work.h"
+#include "db/yield.h"
 #include "log/faults.h"
 #include "log/log.h"
 
@@ -13,7 +14,7 @@ static const char *const POINTS[FAULT_POINTS] = {
     [FAULT_OPEN] = "open", [FAULT_READ] = "read", [FAULT_WRITE] = "write", [FAULT_SYNC] = "sync",
     [FAULT_ALLOCATE] = "allocate", [FAULT_TRUNCATE] = "truncate", [FAULT_RENAME] = "rename",
     [FAULT_REMOVE] = "remove", [FAULT_SYNC_DIRECTORY] = "sync_directory", [FAULT_MAP] = "map",
-    [PAUSE_COMMIT] = "commit", [PAUSE_COMPACTION] = "compaction",
+    [PAUSE_COMMIT] = "commit", [PAUSE_COMPACTION] = "compaction", [PAUSE_BATCH] = "batch",
 };
 #define FILE_POINTS ((1u << PAUSE_COMMIT) - 1)
 
@@ -103,6 +104,13 @@ static PyObject *set_write_buffer_size(PyObject *module, PyObject *size) {
     Py_RETURN_NONE;
 }
 
+static PyObject *set_yield_interval(PyObject *module, PyObject *interval) {
+    unsigned long steps = PyLong_AsUnsignedLong(interval);
+    if (PyErr_Occurred()) return NULL;
+    yield_interval_set((uint32_t)steps);
+    Py_RETURN_NONE;
+}
+
 static PyObject *start_work_count(PyObject *module, PyObject *unused) {
     work_count_start();
     Py_RETURN_NONE;
@@ -142,6 +150,9 @@ static PyMethodDef METHODS[] = {
     {"write_buffer_size_set", set_write_buffer_size, METH_O,
      "write_buffer_size_set($module, size)\n--\n\n"
      "Flush the write buffer at this size in bytes. 0 restores the default."},
+    {"yield_interval_set", set_yield_interval, METH_O,
+     "yield_interval_set($module, steps)\n--\n\n"
+     "Suspend large batches at the pause point `batch` after this many steps. 0: never."},
     {"work_count_start", start_work_count, METH_NOARGS,
      "work_count_start($module)\n--\n\n"
      "Count the examined documents, and pool no buffers (db/work.h)."},

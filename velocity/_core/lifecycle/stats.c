@@ -22,7 +22,7 @@ static void count_building(const vel_collection *c, vel_stats *out) {
 
 void engine_stats(vel_engine *e, vel_stats *out) {
     *out = (vel_stats){.index_progress = 1};
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     changes_trim(e);
     for (uint32_t i = 0; i < e->alive_count; i++) {
         const vel_collection *c = e->alive[i];
@@ -66,13 +66,13 @@ void engine_stats(vel_engine *e, vel_stats *out) {
     out->expired = e->expired_count;
     out->compactions = e->compaction_count;
     out->compacted_bytes = e->compaction_reclaimed;
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
 }
 
 /* Take commit_lock. A probe waits only briefly, and polls because macOS has no timed lock. */
 static bool lock_for_health(vel_engine *e, bool probe) {
     int64_t end = clock_monotonic_ns() + PROBE_WAIT;
-    while (mutex_acquire(&e->commit_lock, probe)) {
+    while (commit_lock_acquire(&e->commit_lock, probe)) {
         if (clock_monotonic_ns() > end) return false;
         background_yield();
     }
@@ -111,5 +111,5 @@ void engine_health(vel_engine *e, bool probe, vel_health *out) {
         snprintf(out->recovery, sizeof out->recovery, "%.280s (%llu bytes)", e->torn_text,
                  (unsigned long long)e->torn_bytes);
     else snprintf(out->recovery, sizeof out->recovery, "%s", e->keyspaces.text);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
 }

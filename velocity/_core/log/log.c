@@ -202,11 +202,11 @@ void log_discard(vel_log *log) {
 
 /* Copy the list of unsealed segments and their tails. The segments stay valid during the sync,
  * because only sealed segments are ever replaced. */
-static vel_status unsealed_list(vel_log *log, pthread_mutex_t *commit_lock, vel_segment ***out,
+static vel_status unsealed_list(vel_log *log, vel_commit_lock *commit_lock, vel_segment ***out,
                                 uint32_t *count, uint64_t *seq, uint64_t **tails,
                                 vel_error *error) {
     vel_status status = VEL_OK;
-    pthread_mutex_lock(commit_lock);
+    commit_lock_interleave(commit_lock);
     uint32_t first = log->count;
     while (first && !log->list[first - 1]->sealed) first--;
     *count = log->count - first;
@@ -222,7 +222,7 @@ static vel_status unsealed_list(vel_log *log, pthread_mutex_t *commit_lock, vel_
         (*out)[i] = log->list[first + i];
         (*tails)[i] = (*out)[i]->tail;
     }
-    pthread_mutex_unlock(commit_lock);
+    commit_lock_release(commit_lock);
     return status;
 }
 
@@ -242,32 +242,32 @@ vel_status log_check_segments(const vel_log *log, bool all, vel_error *error) {
     return VEL_OK;
 }
 
-vel_status log_check_exists(const vel_log *log, pthread_mutex_t *commit_lock, bool all,
+vel_status log_check_exists(const vel_log *log, vel_commit_lock *commit_lock, bool all,
                             vel_error *error) {
     vel_status status = manifest_check_exists(log->directory, error);
     if (!status) status = fence_check(log->directory, error);
-    pthread_mutex_lock(commit_lock);
+    commit_lock_interleave(commit_lock);
     if (!status) status = log_check_segments(log, all, error);
-    pthread_mutex_unlock(commit_lock);
+    commit_lock_release(commit_lock);
     return status;
 }
 
 /* Every sync write-protects the header's page, and a system call costs less than the page fault of
  * a mapped write. A failure is harmless: the other slot remains, and later frames record the same.
  * Requires: the caller is the sync leader. */
-static void store_watermark(vel_log *log, pthread_mutex_t *commit_lock, const vel_segment *s,
+static void store_watermark(vel_log *log, vel_commit_lock *commit_lock, const vel_segment *s,
                             uint64_t seq) {
     uint8_t header[SEGMENT_HEADER_SIZE];
-    pthread_mutex_lock(commit_lock);
+    commit_lock_interleave(commit_lock);
     int slot = log->watermark_slot ^= 1;
-    pthread_mutex_unlock(commit_lock);
+    commit_lock_release(commit_lock);
     uint32_t at = segment_watermark_at(slot);
     segment_watermark_write(header, slot, seq, s->salt);
     RETRY_INTERRUPTED(pwrite(s->fd, header + at, WATERMARK_SIZE, at));
 }
 
 /* Requires: the caller is the sync leader. */
-static vel_status sync_unsealed(vel_log *log, pthread_mutex_t *commit_lock, vel_error *error) {
+static vel_status sync_unsealed(vel_log *log, vel_commit_lock *commit_lock, vel_error *error) {
     vel_segment **list = NULL;
     uint64_t *tails = NULL, seq;
     uint32_t count;
@@ -295,9 +295,9 @@ static vel_status sync_unsealed(vel_log *log, pthread_mutex_t *commit_lock, vel_
         status = status || fence_is_lost(log->directory) ? VEL_E_IO : VEL_E_FULL;  /* retried */
     if (!status && created) status = directory_sync(log->directory, error);
     if (!status && created) {
-        pthread_mutex_lock(commit_lock);
+        commit_lock_interleave(commit_lock);
         for (uint32_t i = 0; i < count; i++) list[i]->on_disk = true;
-        pthread_mutex_unlock(commit_lock);
+        commit_lock_release(commit_lock);
     }
     if (!status && (created || log->unlisted)) {
         status = log->segment_synced(log->context, error);
@@ -318,19 +318,19 @@ static vel_status sync_unsealed(vel_log *log, pthread_mutex_t *commit_lock, vel_
 
 /* Record the result of a sync: success, a transient failure that the next sync makes up for, or a
  * failure that enters the failed state. Requires: the caller is the sync leader. */
-static void record_sync_result(vel_log *log, pthread_mutex_t *commit_lock, vel_status status,
+static void record_sync_result(vel_log *log, vel_commit_lock *commit_lock, vel_status status,
                                const vel_error *error) {
     bool transient = (status == VEL_E_FULL || status == VEL_E_NOMEM) && !log->writers_wait;
     if (status && !transient) log_fail(log, error);
     if (!transient && !log->unsynced_text[0]) return;
     if (transient && !log->unsynced_text[0])
         vel_report(REPORT_WARNING, error->path, "%s. The sync will be retried", error->what);
-    pthread_mutex_lock(commit_lock);
+    commit_lock_interleave(commit_lock);
     snprintf(log->unsynced_text, sizeof log->unsynced_text, "%s", transient ? error->what : "");
-    pthread_mutex_unlock(commit_lock);
+    commit_lock_release(commit_lock);
 }
 
-vel_status log_sync(vel_log *log, pthread_mutex_t *commit_lock, uint64_t seq, vel_error *error) {
+vel_status log_sync(vel_log *log, vel_commit_lock *commit_lock, uint64_t seq, vel_error *error) {
     if (atomic_get_acquire(&log->durable_seq) >= seq) return VEL_OK;
     if (sync_queue_enter(&log->syncs, seq, &log->durable_seq, &log->failed)) {
         int64_t start = clock_monotonic_ns();
@@ -344,11 +344,11 @@ vel_status log_sync(vel_log *log, pthread_mutex_t *commit_lock, uint64_t seq, ve
     return log_refuse(log, error);
 }
 
-vel_status log_sync_all(vel_log *log, pthread_mutex_t *commit_lock, vel_error *error) {
+vel_status log_sync_all(vel_log *log, vel_commit_lock *commit_lock, vel_error *error) {
     return log_sync(log, commit_lock, atomic_get_acquire(&log->seq), error);
 }
 
-void log_retry_listing(vel_log *log, pthread_mutex_t *commit_lock) {
+void log_retry_listing(vel_log *log, vel_commit_lock *commit_lock) {
     vel_error error;
     sync_queue_enter(&log->syncs, UINT64_MAX, &log->durable_seq, &log->failed);
     if (log->unlisted && !atomic_get_acquire(&log->failed))
@@ -356,17 +356,17 @@ void log_retry_listing(vel_log *log, pthread_mutex_t *commit_lock) {
     sync_queue_leave(&log->syncs, &log->durable_seq, &log->failed);
 }
 
-vel_status log_seal(vel_log *log, pthread_mutex_t *commit_lock, bool all, vel_error *error) {
+vel_status log_seal(vel_log *log, vel_commit_lock *commit_lock, bool all, vel_error *error) {
     vel_status status = VEL_OK;
     sync_queue_enter(&log->syncs, UINT64_MAX, &log->durable_seq, &log->failed);
     uint64_t end = atomic_get_relaxed(&log->next_address);  /* writers may outrun the disk */
     for (;;) {
         vel_segment *s = NULL;
-        pthread_mutex_lock(commit_lock);
+        commit_lock_interleave(commit_lock);
         for (uint32_t i = 0; i < log->count && log->list[i]->first < end && !s; i++)
             if (!log->list[i]->sealed && (all || log->list[i] != log->active)) s = log->list[i];
         if (s == log->active) log->active = NULL;
-        pthread_mutex_unlock(commit_lock);
+        commit_lock_release(commit_lock);
         if (!s || atomic_get_acquire(&log->failed)) break;
         log_prealloc_wait(log);  /* the segment is not active, so its file stops growing */
         if (s->synced < s->tail) status = sync_unsealed(log, commit_lock, error);
@@ -379,14 +379,14 @@ vel_status log_seal(vel_log *log, pthread_mutex_t *commit_lock, bool all, vel_er
             break;
         }
         segment_share(s, &log->files);
-        pthread_mutex_lock(commit_lock);
+        commit_lock_interleave(commit_lock);
         uint8_t *map = s->map;
         uint64_t map_size = s->map_size;
         s->map = NULL;
         if (truncated) s->allocated = s->tail;
         s->sealed = true;
         atomic_add_relaxed(&log->seal_count, 1);
-        pthread_mutex_unlock(commit_lock);
+        commit_lock_release(commit_lock);
         file_unmap(map, map_size);  /* compaction may have freed the segment by now */
         log_fit_reserve(log, commit_lock);
     }

@@ -13,7 +13,8 @@
  * Threads: the list, the active segment and its tail are guarded by the engine's commit_lock. `map`
  * is read by pinned readers; a segment is removed from it, and closed, only after epoch_wait. The
  * sync leader (`syncs`) works on sealed segments and the active file without commit_lock. A file's
- * contents below a committed tail never change, except for its watermark slots.
+ * contents below a committed tail never change, except for its watermark slots. No batch is
+ * suspended while it writes a frame, so the functions that take commit_lock interleave.
  *
  * Ordering: `map` and its `count` release the items, and `failed` its cause. A segment is mapped,
  * and `next_address` raised, before a slot or a write buffer publishes an address in it. A reader
@@ -23,6 +24,7 @@
 #define VEL_LOG_H
 
 #include "base/base.h"
+#include "base/commit_lock.h"
 #include "base/histogram.h"
 #include "log/fence.h"
 #include "log/fileio.h"
@@ -142,11 +144,11 @@ VEL_INLINE uint64_t log_end_address(const vel_log *log) {
     return log->active ? log_address(log->active, log->active->tail) : log->next_address;
 }
 
-VEL_INLINE void log_end_deferral(vel_log *log, pthread_mutex_t *commit_lock) {
-    pthread_mutex_lock(commit_lock);
+VEL_INLINE void log_end_deferral(vel_log *log, vel_commit_lock *commit_lock) {
+    commit_lock_interleave(commit_lock);
     log->defers_replacement = false;
     log->replacement = NULL;
-    pthread_mutex_unlock(commit_lock);
+    commit_lock_release(commit_lock);
 }
 
 /* With a NULL directory the log has no files, only counters. The caller retains ownership of
@@ -225,7 +227,7 @@ VEL_INLINE void log_end(vel_log *log, uint64_t size) {
 
 /* After a failure to grow, use a temporary file to test whether the disk has space again, and clear
  * full_text if so. Returns false while it is full. Requires: commit_lock is not held. */
-bool log_probe_space(vel_log *log, pthread_mutex_t *commit_lock);
+bool log_probe_space(vel_log *log, vel_commit_lock *commit_lock);
 
 /* Whether log_preallocate should be called now. Returns true once per shortage. Requires
  * commit_lock. */
@@ -240,39 +242,39 @@ VEL_INLINE bool log_needs_prealloc(vel_log *log) {
 /* Preallocate space in the active segment, and the next segment, so that appends need no system
  * call. Errors are ignored; the append that needs the space reports them. Requires: commit_lock is
  * not held. */
-void log_preallocate(vel_log *log, pthread_mutex_t *commit_lock);
+void log_preallocate(vel_log *log, vel_commit_lock *commit_lock);
 /* If little was written since the last call, free the space that was preallocated for more, and
  * return true. Requires: commit_lock is not held. */
-bool log_trim(vel_log *log, pthread_mutex_t *commit_lock);
+bool log_trim(vel_log *log, vel_commit_lock *commit_lock);
 /* Resize the reserve for the log's current size. Requires: commit_lock is not held. */
-void log_fit_reserve(vel_log *log, pthread_mutex_t *commit_lock);
+void log_fit_reserve(vel_log *log, vel_commit_lock *commit_lock);
 /* Wait for a running log_preallocate to finish. Requires: commit_lock is not held. */
 void log_prealloc_wait(vel_log *log);
 /* After VEL_LOG_FULL, wait until log_begin may be retried. Requires: commit_lock is not held. */
-vel_status log_wait_space(vel_log *log, pthread_mutex_t *commit_lock, vel_error *error);
+vel_status log_wait_space(vel_log *log, vel_commit_lock *commit_lock, vel_error *error);
 /* Allocate an id for a file other than the next active segment. This drops a preallocated segment,
  * because later segments must have higher ids. */
-uint64_t log_take_id(vel_log *log, pthread_mutex_t *commit_lock);
+uint64_t log_take_id(vel_log *log, vel_commit_lock *commit_lock);
 /* Remove the preallocated segment. Requires: commit_lock is not held. */
-void log_drop_next(vel_log *log, pthread_mutex_t *commit_lock);
+void log_drop_next(vel_log *log, vel_commit_lock *commit_lock);
 
 /* Make all frames up to `seq` durable, with group commit: one caller becomes the sync leader, and
  * the others wait for it. A failure that is not transient puts the log into the failed state. Takes
  * commit_lock briefly. Call without the GIL. */
-vel_status log_sync(vel_log *log, pthread_mutex_t *commit_lock, uint64_t seq, vel_error *error);
+vel_status log_sync(vel_log *log, vel_commit_lock *commit_lock, uint64_t seq, vel_error *error);
 /* Like log_sync, for all frames appended so far. */
-vel_status log_sync_all(vel_log *log, pthread_mutex_t *commit_lock, vel_error *error);
+vel_status log_sync_all(vel_log *log, vel_commit_lock *commit_lock, vel_error *error);
 /* Retry listing the `unlisted` segments in the manifest. Requires: commit_lock is not held. */
-void log_retry_listing(vel_log *log, pthread_mutex_t *commit_lock);
+void log_retry_listing(vel_log *log, vel_commit_lock *commit_lock);
 /* Check that the manifest and the newest segment (with `all`, every segment) still exist in the
  * open directory, and that this process still owns it. Returns VEL_OK or VEL_E_IO. */
-vel_status log_check_exists(const vel_log *log, pthread_mutex_t *commit_lock, bool all,
+vel_status log_check_exists(const vel_log *log, vel_commit_lock *commit_lock, bool all,
                             vel_error *error);
 /* Like log_check_exists, for the segments only. Requires commit_lock. */
 vel_status log_check_segments(const vel_log *log, bool all, vel_error *error);
 /* Sync, truncate and unmap the full segments, and with `all` also the active one. Requires:
  * commit_lock is not held. */
-vel_status log_seal(vel_log *log, pthread_mutex_t *commit_lock, bool all, vel_error *error);
+vel_status log_seal(vel_log *log, vel_commit_lock *commit_lock, bool all, vel_error *error);
 /* Roll the log: the next frame starts a new segment. Requires commit_lock. */
 void log_roll(vel_log *log);
 

@@ -241,19 +241,19 @@ vel_status log_recover_store(vel_log *log, vel_error *error) {
     return VEL_LOG_FULL;
 }
 
-bool log_probe_space(vel_log *log, pthread_mutex_t *commit_lock) {
+bool log_probe_space(vel_log *log, vel_commit_lock *commit_lock) {
     vel_segment *probe = NULL;
     pthread_mutex_lock(&log->prealloc_lock);  /* no writer competes with the probe for space */
-    pthread_mutex_lock(commit_lock);
+    commit_lock_interleave(commit_lock);
     bool full = log->full_text[0];
     uint64_t id = full ? log->next_id++ : 0, left = headroom(log);
     uint64_t size = log->refused_size < PROBE_MAX ? log->refused_size : PROBE_MAX;
-    pthread_mutex_unlock(commit_lock);
+    commit_lock_release(commit_lock);
     if (full && !segment_create(log, id, size, size, left, PAGE, &probe, NULL)) {
         log_segment_drop(log, probe);
-        pthread_mutex_lock(commit_lock);
+        commit_lock_interleave(commit_lock);
         log->full_text[0] = 0;
-        pthread_mutex_unlock(commit_lock);
+        commit_lock_release(commit_lock);
         full = false;
     }
     pthread_mutex_unlock(&log->prealloc_lock);
@@ -272,33 +272,33 @@ void log_prealloc_wait(vel_log *log) {
     pthread_mutex_unlock(&log->prealloc_lock);
 }
 
-vel_status log_wait_space(vel_log *log, pthread_mutex_t *commit_lock, vel_error *error) {
+vel_status log_wait_space(vel_log *log, vel_commit_lock *commit_lock, vel_error *error) {
     log_prealloc_wait(log);
-    pthread_mutex_lock(commit_lock);
+    commit_lock_interleave(commit_lock);
     bool seals = must_seal_first(log);
-    pthread_mutex_unlock(commit_lock);
+    commit_lock_release(commit_lock);
     return seals ? log_seal(log, commit_lock, false, error) : VEL_OK;
 }
 
 /* Remove the preallocated segment and allocate `ids` ids. Returns the first of them. */
-static uint64_t next_remove(vel_log *log, pthread_mutex_t *commit_lock, uint64_t ids) {
+static uint64_t next_remove(vel_log *log, vel_commit_lock *commit_lock, uint64_t ids) {
     pthread_mutex_lock(&log->prealloc_lock);
-    pthread_mutex_lock(commit_lock);
+    commit_lock_interleave(commit_lock);
     vel_segment *s = log->next;
     uint64_t id = log->next_id;
     log->next = NULL;
     log->prealloc_id = 0;
     log->next_id += ids;
-    pthread_mutex_unlock(commit_lock);
+    commit_lock_release(commit_lock);
     if (s) file_discard(log->directory, s->path);
     pthread_mutex_unlock(&log->prealloc_lock);
     if (s) segment_free(s);
     return id;
 }
 
-void log_drop_next(vel_log *log, pthread_mutex_t *commit_lock) { next_remove(log, commit_lock, 0); }
+void log_drop_next(vel_log *log, vel_commit_lock *commit_lock) { next_remove(log, commit_lock, 0); }
 
-uint64_t log_take_id(vel_log *log, pthread_mutex_t *commit_lock) {
+uint64_t log_take_id(vel_log *log, vel_commit_lock *commit_lock) {
     return next_remove(log, commit_lock, 1);
 }
 
@@ -307,7 +307,7 @@ typedef struct { uint64_t size, left; uint32_t chunk; } preallocation;
 
 /* Grow the file of the active segment `s` through a private copy, which has the same descriptor.
  * Writers get the space in parts, so that they rarely run out and wait for all of it. */
-static bool preallocate_active(vel_log *log, pthread_mutex_t *commit_lock, vel_segment *s,
+static bool preallocate_active(vel_log *log, vel_commit_lock *commit_lock, vel_segment *s,
                                vel_segment *copy, preallocation p) {
     uint64_t end = copy->ready + p.size;
     if (end > copy->map_size) end = copy->map_size;
@@ -316,38 +316,38 @@ static bool preallocate_active(vel_log *log, pthread_mutex_t *commit_lock, vel_s
     while (copy->ready < end) {
         uint64_t part = end - copy->ready < FILL_PART ? end : copy->ready + FILL_PART;
         if (segment_zero_fill(copy, part, p.chunk, NULL)) return false;
-        pthread_mutex_lock(commit_lock);
+        commit_lock_interleave(commit_lock);
         s->allocated = copy->allocated;
         s->ready = copy->ready;
         s->chunk = copy->chunk;
         if (s->ready < end) log->prealloc_requested = s->ready;
-        pthread_mutex_unlock(commit_lock);
+        commit_lock_release(commit_lock);
     }
     return true;
 }
 
-static void preallocate_next(vel_log *log, pthread_mutex_t *commit_lock, preallocation p) {
+static void preallocate_next(vel_log *log, vel_commit_lock *commit_lock, preallocation p) {
     vel_segment *next = NULL;
-    pthread_mutex_lock(commit_lock);
+    commit_lock_interleave(commit_lock);
     bool needed = !log->prealloc_id && log->active;
     uint64_t id = log->next_id, map_size = log_segment_size(log);
     uint64_t size = p.size < map_size ? p.size : map_size;
     if (size > 2 * FILL_PART) size = 2 * FILL_PART;
     if (needed) log->prealloc_id = log->next_id++;
-    pthread_mutex_unlock(commit_lock);
+    commit_lock_release(commit_lock);
     if (!needed) return;
     size &= ~(PAGE - 1);
     bool made = !segment_create(log, id, map_size, size, p.left, p.chunk, &next, NULL);
-    pthread_mutex_lock(commit_lock);
+    commit_lock_interleave(commit_lock);
     log->next = next;
     if (!made) log->prealloc_id = 0;
-    pthread_mutex_unlock(commit_lock);
+    commit_lock_release(commit_lock);
 }
 
 /* Truncate the active segment's file, if it has more space or larger pages than few writes need. */
-static void trim_active(vel_log *log, pthread_mutex_t *commit_lock) {
+static void trim_active(vel_log *log, vel_commit_lock *commit_lock) {
     pthread_mutex_lock(&log->prealloc_lock);
-    pthread_mutex_lock(commit_lock);
+    commit_lock_interleave(commit_lock);
     vel_segment *s = log->active;
     uint64_t end = s ? (s->tail + PAGE - 1) & ~(PAGE - 1) : 0;
     bool trims = s && (s->allocated > end + 2 * LOG_PREALLOC_MIN || s->chunk > 4 * PAGE);
@@ -357,30 +357,30 @@ static void trim_active(vel_log *log, pthread_mutex_t *commit_lock) {
         if (s->ready > end) s->ready = end;
         log->prealloc_requested = 0;
     }
-    pthread_mutex_unlock(commit_lock);
+    commit_lock_release(commit_lock);
     /* Writers continue in the remaining space. If truncation fails, sealing repeats it. */
     if (trims) (void)file_truncate(s->fd, s->path, end, NULL);
     pthread_mutex_unlock(&log->prealloc_lock);
     if (trims) log_fit_reserve(log, commit_lock);
 }
 
-bool log_trim(vel_log *log, pthread_mutex_t *commit_lock) {
-    pthread_mutex_lock(commit_lock);
+bool log_trim(vel_log *log, vel_commit_lock *commit_lock) {
+    commit_lock_interleave(commit_lock);
     bool quiet = log->appended - log->appended_at_trim < LOG_PREALLOC_MIN;
     bool drops_next = log->next && log->next->allocated > 2 * LOG_PREALLOC_MIN;
     log->appended_at_trim = log->appended;
     if (quiet) log->appended_when_quiet = log->appended_at_sync[0] = log->appended;
-    pthread_mutex_unlock(commit_lock);
+    commit_lock_release(commit_lock);
     if (!quiet || fence_check(log->directory, NULL)) return quiet;
     if (drops_next) log_drop_next(log, commit_lock);
     trim_active(log, commit_lock);
     return true;
 }
 
-void log_preallocate(vel_log *log, pthread_mutex_t *commit_lock) {
+void log_preallocate(vel_log *log, vel_commit_lock *commit_lock) {
     if (fence_check(log->directory, NULL)) return;
     pthread_mutex_lock(&log->prealloc_lock);
-    pthread_mutex_lock(commit_lock);
+    commit_lock_interleave(commit_lock);
     vel_segment *s = log->active, copy;
     preallocation p = {s ? log_prealloc_size(log) : 0, headroom(log), fill_chunk(log)};
     if (s) {  /* do not copy `synced`, which belongs to the sync leader */
@@ -388,7 +388,7 @@ void log_preallocate(vel_log *log, pthread_mutex_t *commit_lock) {
                              .ready = s->ready, .chunk = s->chunk};
         memcpy(copy.path, s->path, sizeof copy.path);
     }
-    pthread_mutex_unlock(commit_lock);
+    commit_lock_release(commit_lock);
     /* prealloc_lock prevents other threads from sealing the segment or growing its file. */
     bool grown = p.size && !atomic_get_acquire(&log->failed) &&
                  preallocate_active(log, commit_lock, s, &copy, p);

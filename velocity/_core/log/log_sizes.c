@@ -65,12 +65,12 @@ static uint64_t live_capacity(const vel_log *log) {
     return bytes + (log->next ? log->next->allocated : 0);
 }
 
-void log_fit_reserve(vel_log *log, pthread_mutex_t *commit_lock) {
+void log_fit_reserve(vel_log *log, vel_commit_lock *commit_lock) {
     log_measure_free_space(log);
-    pthread_mutex_lock(commit_lock);
+    commit_lock_interleave(commit_lock);
     uint64_t bytes = log_disk_usage(log), live_bytes = live_capacity(log);
     reserve_segments sizes = log_reserve_segments(log);
-    pthread_mutex_unlock(commit_lock);
+    commit_lock_release(commit_lock);
     reserve_set_segments(&log->reserve, sizes);
     reserve_fit(&log->reserve, bytes, live_bytes);
 }

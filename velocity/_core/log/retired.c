@@ -1,12 +1,12 @@
 /* retired.c: see retired.h. */
 #include "log/retired.h"
 
-void log_retire(vel_log *log, pthread_mutex_t *commit_lock, vel_segment *s) {
-    pthread_mutex_lock(commit_lock);
+void log_retire(vel_log *log, vel_commit_lock *commit_lock, vel_segment *s) {
+    commit_lock_interleave(commit_lock);
     s->next_obsolete = log->retired;
     log->retired = s;
     atomic_set_seq(&log->retired_bytes, log->retired_bytes + s->allocated);
-    pthread_mutex_unlock(commit_lock);
+    commit_lock_release(commit_lock);
 }
 
 /* Remove the segments without retained records from the list, and return them, oldest first. */
@@ -26,11 +26,11 @@ static vel_segment *take_unused(vel_log *log) {
     return unused;
 }
 
-uint64_t log_free_retired(vel_log *log, pthread_mutex_t *commit_lock) {
+uint64_t log_free_retired(vel_log *log, vel_commit_lock *commit_lock) {
     uint64_t bytes = 0;
-    pthread_mutex_lock(commit_lock);
+    commit_lock_interleave(commit_lock);
     vel_segment *s = take_unused(log);
-    pthread_mutex_unlock(commit_lock);
+    commit_lock_release(commit_lock);
     for (vel_segment *next; s; s = next) {
         next = s->next_obsolete;
         bytes += s->allocated;

@@ -14,10 +14,10 @@
 #include "log/log.h"
 
 /* Take over a segment that is in no list, and that no pinned reader can reach. */
-void log_retire(vel_log *log, pthread_mutex_t *commit_lock, vel_segment *s);
+void log_retire(vel_log *log, vel_commit_lock *commit_lock, vel_segment *s);
 /* Free the retired segments without retained records, and return their size. The owner of the
  * directory also removes their files. */
-uint64_t log_free_retired(vel_log *log, pthread_mutex_t *commit_lock);
+uint64_t log_free_retired(vel_log *log, vel_commit_lock *commit_lock);
 /* The segment in which to retain a live record. A retired one is preferred, or else an old snapshot
  * would keep every generation that compaction writes. Requires: commit_lock. */
 vel_segment *log_segment_to_retain(const vel_log *log, uint64_t address);

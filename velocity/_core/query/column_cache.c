@@ -112,7 +112,7 @@ static bool writers_yield(vel_engine *e, const vel_collection *c) {
         if (clock_monotonic_ns() > end || limits_check()) return false;
         background_yield();
     }
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     return true;
 }
 

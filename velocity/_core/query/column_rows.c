@@ -100,12 +100,12 @@ static vel_status track_changes(vel_engine *e, vel_collection *c) {
     while (count < collection_count(c) / RING_SHARE) count *= 2;
     uint32_t *tags = malloc(count * sizeof *tags);
     if (!tags) return VEL_E_NOMEM;
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     uint32_t *old = c->changed_tags;
     c->changed_tags = tags;
     c->changed_mask = count - 1;
     c->columns->changes = c->columns->tracked_from = c->change_count;
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     free(old);
     return VEL_OK;
 }
@@ -136,9 +136,9 @@ vel_status column_rows_fill(vel_engine *e, vel_collection *c) {
     while (!status && !walk.done)
         status = memory_visit_next(e, c, &walk, add_document, x, &error);
     walk_close(&walk);
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     x->changes_end = c->change_count;
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     bool any = false;
     for (uint32_t i = 0; i < x->count; i++) any |= x->columns[i].populated;
     if (!status && !any) status = VEL_NOT_FOUND;
@@ -170,11 +170,11 @@ static vel_status take_changes(vel_engine *e, vel_collection *c, uint64_t from, 
     bool intact = from >= c->columns->tracked_from && end - from <= ring_size;
     if (intact && !(s->tags = malloc((end - from + 1) * sizeof *s->tags))) return VEL_E_NOMEM;
     while (intact && from < end) {
-        pthread_mutex_lock(&e->commit_lock);
+        commit_lock_take(&e->commit_lock);
         intact = c->change_count - from <= ring_size;
         for (uint64_t i = 0; intact && i < RING_SLICE && from < end; i++)
             s->tags[s->count++] = c->changed_tags[from++ & c->changed_mask];
-        pthread_mutex_unlock(&e->commit_lock);
+        commit_lock_release(&e->commit_lock);
     }
     if (!intact) return VEL_END;
     uint32_t size = 64, at;

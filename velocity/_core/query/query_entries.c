@@ -5,6 +5,7 @@
  */
 #include "query/query.h"
 
+#include "db/yield.h"
 #include "index/index_cold.h"
 #include "keydir/evict.h"
 #include "value/value_key.h"
@@ -79,11 +80,11 @@ vel_status query_entries_scan(vel_query *q, const query_source *s, uint64_t *has
     *count = 0;
     if (mode != MODE_BLOCKING) return VEL_BUSY;
     vel_assert(!q->locked);
-    pthread_mutex_lock(&q->e->commit_lock);
+    interleave_collection(q->e, q->c);
     evict_if_needed(q->e);
     do status = scan(q, s->merged, true, hashes, capacity, count, mode, error);
-    while (status == VEL_BUSY);  /* repeats only after a rebuild (keyspaces_repair) */
-    pthread_mutex_unlock(&q->e->commit_lock);
+    while (status == VEL_BUSY || interleave_end_for_repair(q->e, status));  /* after a rebuild */
+    commit_lock_release(&q->e->commit_lock);
     return status;
 }
 
@@ -129,8 +130,9 @@ vel_status query_entries_count(vel_engine *e, vel_collection *c, const vel_view 
         return VEL_OK;
     if (view || !s->index) return VEL_MISMATCH;
     if (mode != MODE_BLOCKING) return VEL_BUSY;
-    pthread_mutex_lock(&e->commit_lock);
-    status = count_ranges(e, c, s, true, mode, count, error);
-    pthread_mutex_unlock(&e->commit_lock);
+    interleave_collection(e, c);
+    do status = count_ranges(e, c, s, true, mode, count, error);
+    while (interleave_end_for_repair(e, status));
+    commit_lock_release(&e->commit_lock);
     return status;
 }

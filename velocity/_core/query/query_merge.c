@@ -246,12 +246,12 @@ vel_status query_merge_scan_cold(query_merge *m, vel_engine *e, index_cursor *c,
         if (!locked && !run_view_try_lock(e)) {
             status = scan_unlocked(m, e, c, hashes, capacity, count, keys);
             if (status != VEL_BUSY) return status;
-            pthread_mutex_lock(&e->commit_lock);
+            commit_lock_take(&e->commit_lock);
         }
         if (!locked) evict_if_needed(e);
         vel_status loaded = fault_in(m, e, c, error);
         status = loaded ? loaded : query_merge_scan(m, c, hashes, capacity, count, keys);
-        if (!locked) pthread_mutex_unlock(&e->commit_lock);  /* the ranges may be evicted again */
+        if (!locked) commit_lock_release(&e->commit_lock);  /* the ranges may be evicted again */
         else if (loaded) break;
     }
     return status;

@@ -2,6 +2,7 @@
  * and becomes one write. */
 #include "queue/events.h"
 
+#include "db/yield.h"
 #include "queue/replicated.h"
 #include "queue/upkeep.h"
 
@@ -192,6 +193,7 @@ static vel_status resolve_events(void *context, vel_write *writes, vel_error *er
     /* Each job of a put uses a time as its sequence. */
     x->next = (queue_progress){.clock = x->r.q->now + (int64_t)x->count, .jobs = (int64_t)x->count};
     for (size_t i = 0; !status && i < x->count; i++) {
+        yield_step(x->r.q->e, "resolve");
         status = resolve(&x->r, *x->event, &x->jobs[i], i, &writes[i]);
         if (!status && x->r.repeats) x->next.jobs = 0;
     }
@@ -311,6 +313,7 @@ static vel_status resolve_commit(void *context, vel_write *writes, vel_error *er
     x->r.bytes.size = 0;
     for (size_t i = 0, offset = 0; !status && i < x->count; i++) {
         if (!is_of_job(&x->given[i])) continue;
+        yield_step(x->r.q->e, "resolve");
         x->outcome->failed = i;
         status = resolve_write(&x->r, &x->given[i], offset++, &writes[i], x->outcome);
     }

@@ -1,6 +1,7 @@
 /* read_ahead.c: see read_ahead.h. */
 #include "queue/read_ahead.h"
 
+#include "db/yield.h"
 #include "queue/entries.h"
 
 #define JOBS_MAX 1024u
@@ -43,10 +44,10 @@ static void load(vel_queue *q, const uint64_t *hashes, size_t left) {
 
 void read_ahead(vel_queue *q, job_topics topics, const job_view *job) {
     uint64_t hashes[JOBS_MAX];
-    pthread_mutex_lock(&q->e->commit_lock);
+    interleave_collection(q->e, q->c);
     size_t count = queue_open(q) ? 0 : list_next(q, topics, job, hashes);
     if (count) atomic_set_relaxed(&q->c->queue->reads_ahead, true);
-    pthread_mutex_unlock(&q->e->commit_lock);
+    commit_lock_release(&q->e->commit_lock);
     if (!count) return;
     load(q, hashes, count);
     atomic_set_relaxed(&q->c->queue->reads_ahead, false);

@@ -16,9 +16,9 @@ static vel_status order_keys(vel_queue *q) {
 }
 
 vel_status replica_unblock(vel_queue *q) {
-    if (mutex_acquire(&q->e->commit_lock, q->mode != MODE_BLOCKING)) return VEL_BUSY;
+    if (commit_lock_acquire(&q->e->commit_lock, q->mode != MODE_BLOCKING)) return VEL_BUSY;
     vel_status status = order_keys(q);
-    pthread_mutex_unlock(&q->e->commit_lock);
+    commit_lock_release(&q->e->commit_lock);
     if (status) return status == VEL_NOT_FOUND || status == VEL_MISMATCH ? VEL_OK : status;
     do status = upkeep_run(q, UPKEEP_NOTES | UPKEEP_SWEEP);
     while (status == VEL_END);
@@ -34,17 +34,17 @@ vel_status replica_begin_step(vel_queue *q) {
 }
 
 bool replica_may_unblock(vel_engine *e, const vel_collection *c) {
-    if (pthread_mutex_trylock(&e->commit_lock)) return true;
+    if (!commit_lock_try(&e->commit_lock)) return true;
     const queue_state *s = c->queue;
     bool may = !s || !s->has_rules || !s->key_index || s->has_notes || s->sweeps;
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     return may;
 }
 
 bool replica_may_have_leases(vel_engine *e, const vel_collection *c) {
-    if (pthread_mutex_trylock(&e->commit_lock)) return true;
+    if (!commit_lock_try(&e->commit_lock)) return true;
     bool may = !c->queue || !c->queue->has_rules || c->queue->rules.lease_due != INT64_MAX;
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     return may;
 }
 

@@ -2,11 +2,13 @@
 #include "queue/timer.h"
 
 #include "base/thread.h"
+#include "db/yield.h"
 #include "queue/upkeep.h"
 #include "write/apply.h"
 
 #define DEADLINE_SLACK ((int64_t)5000000)  /* ns: deadlines this close share one pass */
 #define UPKEEP_PAUSE ((int64_t)500000)     /* ns for other writers, between two runs of upkeep */
+#define BATCH_POLL ((int64_t)5000000)      /* ns between checks of a queue in a suspended batch */
 #define SLEEP_MAX ((int64_t)3600000000000) /* ns */
 
 static int64_t earlier(int64_t a, int64_t b) { return a < b ? a : b; }
@@ -43,14 +45,14 @@ static vel_status outlook(vel_queue *q, job_topics topics, int64_t *due) {
 static bool run_upkeep(vel_queue *q) {
     vel_engine *e = q->e;
     if (!does_upkeep(e)) return false;
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     vel_status status = engine_enter(e);
     if (!status) {
         status = upkeep_run(q, UPKEEP_ALL);
         (void)engine_wait_synced(e, q->seq, q->error);
         engine_leave(e);
     }
-    pthread_mutex_lock(&e->commit_lock);
+    interleave_collection(e, q->c);
     return !status || status == VEL_END;
 }
 
@@ -100,38 +102,58 @@ static void schedule(vel_engine *e, vel_collection *c, int64_t now) {
                                                                        : now + DEADLINE_SLACK);
     }
     if (!c->waiters.first) return;
+    if (collection_is_suspended(e, c)) {
+        t->at = earlier(t->at, now + BATCH_POLL);
+        return;
+    }
     t->due = earlier(t->due, c->waiters.due);
     t->at = earlier(t->at, c->waiters.recheck_at);
+}
+
+/* Release commit_lock until the timer is woken, or for `ns`. */
+static void timer_sleep(vel_engine *e, int64_t ns) {
+    vel_job_timer *t = &e->job_timer;
+    leaf_lock(&t->sleep_lock);
+    commit_lock_release(&e->commit_lock);
+    cond_wait_ns(&t->wake, &t->sleep_lock, ns);
+    pthread_mutex_unlock(&t->sleep_lock);
+    commit_lock_interleave(&e->commit_lock);
 }
 
 static void *timer_main(void *context) {
     vel_engine *e = context;
     vel_job_timer *t = &e->job_timer;
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_interleave(&e->commit_lock);
     while (!t->stopped) {
         int64_t now = clock_monotonic_ns(), clock = engine_now(e);
         if (t->at > now && t->due > clock) {
             int64_t left = earlier(t->at - now, t->due - clock);
-            cond_wait_ns(&t->wake, &e->commit_lock, earlier(left, SLEEP_MAX));
+            timer_sleep(e, earlier(left, SLEEP_MAX));
             continue;
         }
         t->at = t->due = INT64_MAX;
         for (uint32_t i = 0; i < e->collection_count; i++) {
             vel_collection *c = e->collections[i];
-            if (c->waiters.first) examine(e, c, now);
+            if (c->waiters.first && !collection_is_suspended(e, c)) examine(e, c, now);
             schedule(e, c, now);
         }
     }
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     return NULL;
+}
+
+static void timer_close(vel_job_timer *t) {
+    pthread_cond_destroy(&t->wake);
+    pthread_mutex_destroy(&t->sleep_lock);
 }
 
 static bool timer_runs(vel_engine *e) {
     vel_job_timer *t = &e->job_timer;
     if (t->started) return true;
     t->at = t->due = INT64_MAX;
+    mutex_begin(&t->sleep_lock);
     cond_init(&t->wake);
-    if (!(t->started = !thread_start(&t->thread, timer_main, e))) pthread_cond_destroy(&t->wake);
+    if (!(t->started = !thread_start(&t->thread, timer_main, e))) timer_close(t);
     return t->started;
 }
 
@@ -143,7 +165,7 @@ bool job_wait_begin(vel_engine *e, vel_collection *c, vel_waiter *w, call_mode m
     int64_t due = INT64_MAX;
     bool begun = true;
     error_begin(&error);
-    if (mutex_acquire(&e->commit_lock, mode != MODE_BLOCKING)) return false;
+    if (interleave_collections(e, &c, 1, mode != MODE_BLOCKING)) return false;
     w->collection = NULL;
     bool is_over = w->deadline <= clock_monotonic_ns();
     vel_status status = e->job_timer.stopped ? VEL_E_CLOSED : outlook(&q, w->topics, &due);
@@ -153,25 +175,25 @@ bool job_wait_begin(vel_engine *e, vel_collection *c, vel_waiter *w, call_mode m
     else if (is_over) w->wake(w, WAIT_NOTHING);
     else if (timer_runs(e)) waiters_add(e, c, w, due);
     else w->wake(w, WAIT_READY);  /* without a timer, the consumer polls */
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     return begun;
 }
 
 bool job_wait_end(vel_engine *e, vel_waiter *w, call_mode mode) {
-    if (mutex_acquire(&e->commit_lock, mode != MODE_BLOCKING)) return false;
+    if (interleave_collections(e, NULL, 0, mode != MODE_BLOCKING)) return false;
     waiters_wake(e, w, WAIT_NOTHING);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     return true;
 }
 
 void job_timer_stop(vel_engine *e) {
     vel_job_timer *t = &e->job_timer;
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     t->stopped = true;
     for (uint32_t i = 0; i < e->collection_count; i++) waiters_wake_all(e, e->collections[i]);
-    if (t->started) pthread_cond_signal(&t->wake);
-    pthread_mutex_unlock(&e->commit_lock);
+    if (t->started) job_timer_wake(e);
+    commit_lock_release(&e->commit_lock);
     if (!t->started) return;
     pthread_join(t->thread, NULL);
-    pthread_cond_destroy(&t->wake);
+    timer_close(t);
 }

@@ -85,11 +85,11 @@ static vel_status list_next(walk_step *s, epoch_slot **pin) {
         if (!(status = engine_readable(e, s->c))) status = list_unlocked(s);
         if (status != VEL_BUSY) return status;
         epoch_pin_give(*pin);
-        pthread_mutex_lock(&e->commit_lock);
+        commit_lock_take(&e->commit_lock);
     }
     if (!(status = engine_readable(e, s->c))) status = list_locked(s);
     *pin = epoch_pin_take();
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     return status;
 }
 

@@ -80,7 +80,7 @@ void *parked_main(void *context) {
         __atomic_fetch_sub(&pool->server->waits_pending, 1, __ATOMIC_RELEASE);
     }
     /* A thread that has ended a wait may still be in `reply`, which uses the server. */
-    pthread_mutex_lock(&a->engine->commit_lock);
-    pthread_mutex_unlock(&a->engine->commit_lock);
+    commit_lock_take(&a->engine->commit_lock);
+    commit_lock_release(&a->engine->commit_lock);
     return NULL;
 }

@@ -5,8 +5,8 @@
  * disk or a lock other than a leaf_lock. Debug builds assert that. Other requests go to job queues:
  * - `reads` and `writes`: those that are long or must wait. Their threads do not use Python either.
  *   They are separate, so that writes that wait for commit_lock do not delay reads. Pipelined
- *   requests keep their order (deferred.h). A connection that waits for a collection's write lock
- *   gets a thread of its own until it has caught up.
+ *   requests keep their order (deferred.h). A connection whose write is large, or waits for a
+ *   write lock or a large batch, gets a thread of its own until it has caught up.
  * - `waits`: waits for the jobs of a queue, which begin and end under commit_lock (parked.c).
  * - `synced`: in sync_writes mode, replies that wait for a sync. Its thread syncs once for all that
  *   have accumulated (group commit).

@@ -1,8 +1,11 @@
 /* workers.c: the threads that handle slow requests, and the thread that waits for syncs. */
 #include "base/thread.h"
+#include "db/yield.h"
 #include "index/index.h"
 #include "serve/connection.h"
 #include "write/apply.h"
+
+#define SHORT_WRITE_MAX ((size_t)128 << 10)  /* bytes of a request: a few milliseconds of work */
 
 void server_done(vel_server *s, vel_job *job) {
     job_queue_put(&s->done, job);
@@ -37,8 +40,8 @@ static void complete(vel_server *s, vel_job *job) {
     else job_queue_put(&s->calls, job);
 }
 
-/* Returns false, with nothing done, if the job needs a write lock and the thread declines to wait.
- * A failed request goes to the `calls` queue, where Python repeats it and raises the error. */
+/* Returns false, with nothing done, if the thread declines a wait that the job needs. A failed
+ * request goes to the `calls` queue, where Python repeats it and raises the error. */
 static bool handle_job(vel_server *s, vel_job *job) {
     vel_engine *e = s->handler->engine;
     handler_result result = {0};
@@ -74,8 +77,9 @@ static void *read_main(void *context) {
     return NULL;
 }
 
-/* A thread for one connection whose write waits for a write lock. The connection's later jobs
- * follow that write, so they keep their order. The thread exits when none is left. */
+/* A thread for one connection whose write is large, or waits for a write lock or a large batch. The
+ * connection's later jobs follow that write, so they keep their order. The thread exits when none
+ * is left. */
 typedef struct lock_waiter {
     struct lock_waiter *next;
     vel_server *server;
@@ -134,7 +138,18 @@ static void waiters_join(lock_waiter **list, bool all) {
     }
 }
 
-/* The thread serves many connections, so it does not wait for the write lock of one collection. */
+/* Returns false, with nothing done, if a job would take long. */
+static bool handle_if_short(vel_server *s, vel_job *job) {
+    if (job->payload.size > SHORT_WRITE_MAX) return false;
+    write_locks_decline_waits(true);
+    interleave_decline_waits(true);
+    bool handled = handle_job(s, job);
+    interleave_decline_waits(false);
+    write_locks_decline_waits(false);
+    return handled;
+}
+
+/* The thread serves many connections, so it leaves long jobs to other threads. */
 static void *write_main(void *context) {
     worker_pool *pool = context;
     vel_server *s = pool->server;
@@ -144,10 +159,7 @@ static void *write_main(void *context) {
         lock_waiter *w = waiters;
         while (w && w->slot != job->slot) w = w->next;
         if (w && waiter_add(w, job)) continue;
-        write_locks_decline_waits(true);
-        bool handled = handle_job(s, job);
-        write_locks_decline_waits(false);
-        if (!handled && !waiter_start(s, &waiters, job)) handle_job(s, job);
+        if (!handle_if_short(s, job) && !waiter_start(s, &waiters, job)) handle_job(s, job);
     }
     waiters_join(&waiters, true);
     return NULL;

@@ -84,9 +84,9 @@ uint64_t retention_free_disk(vel_engine *e) {
 
 /* Whether the next segment and the next output of compaction may not fit. */
 static bool is_short_of_space(vel_engine *e) {
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     uint64_t needed = 2 * log_segment_size(&e->log);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     return file_system_free(e->directory->fd) < needed;
 }
 

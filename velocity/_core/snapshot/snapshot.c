@@ -89,10 +89,10 @@ vel_status snapshot_open(vel_engine *e, vel_collection *const *collections, size
     vel_status status = engine_usable(e);
     if (status) return status;
     bool entered = enter_between_batches(e, collections, count, mode);
-    if (!entered && mutex_acquire(&e->commit_lock, mode != MODE_BLOCKING)) return VEL_BUSY;
+    if (!entered && commit_lock_acquire(&e->commit_lock, mode != MODE_BLOCKING)) return VEL_BUSY;
     status = count ? attach(e, collections, count, flags, out) : attach_all(e, flags, out);
     if (entered) publication_leave(e);
-    else pthread_mutex_unlock(&e->commit_lock);
+    else commit_lock_release(&e->commit_lock);
     return status;
 }
 

@@ -6,6 +6,7 @@
 #include "db/catalog.h"
 #include "db/column_memory.h"
 #include "db/publication.h"
+#include "db/yield.h"
 #include "index/index.h"
 #include "keydir/expiries.h"
 #include "keydir/prune.h"
@@ -42,6 +43,9 @@ typedef struct {
     write_plan *plans;
     uint64_t frame_size;   /* bytes, header included; 0: nothing to log */
     uint32_t op_count;
+    uint32_t write_count;  /* of these, the puts and deletes */
+    uint64_t seq;          /* once it is committed */
+    int64_t newest;        /* its highest timestamp, once its records are written */
     bool indexed;          /* the batch changes an index */
     bool headroom;         /* this attempt may use the headroom */
 } batch;
@@ -76,6 +80,7 @@ VEL_INLINE vel_status size_defines(batch *b, size_t count, vel_buffer *defines) 
         /* A dropped collection has no name dictionary. Deletes need no names, and must succeed at
          * the memory limit because they free memory. */
         if (!p->writes || p->deletes) continue;
+        if (count > 1) yield_step(b->e, "names");
         vel_status status = define_new_names(b, i, defines);
         if (vel_unlikely(!names_all_kept(c->names)) && !status)
             status = defines_add_used(defines, c, plan_body(b->e, p), p->record.body_size);
@@ -139,15 +144,15 @@ static vel_status reserve_expiries(vel_engine *e, const vel_write *writes, size_
     return status ? status : expiries_charge(e);
 }
 
-/* Reserve blocks, slots, expiry and undo entries, so that only the log can fail afterwards. */
+/* Reserve blocks, slots and expiry entries. */
 VEL_INLINE vel_status reserve(batch *b, size_t count) {
     vel_engine *e = b->e;
-    size_t writes = 0;
     bool expires = false;
     for (size_t i = 0; i < count; i++) {
         const write_plan *p = &b->plans[i];
         if (!p->writes) continue;
-        writes++;
+        if (count > 1) yield_step(e, "reserve");
+        b->write_count++;
         b->op_count++;
         b->frame_size += op_size(p->record.size);
         if (p->deletes || !p->record.expiry) continue;
@@ -155,7 +160,7 @@ VEL_INLINE vel_status reserve(batch *b, size_t count) {
         expires = true;
     }
     vel_status status = expires ? reserve_expiries(e, b->writes, count) : VEL_OK;
-    if (!status && e->options.sync_writes) status = engine_undo_reserve(e, writes);
+    if (e->options.sync_writes) engine_undo_trim(e);
     if (!status && vel_unlikely(b->indexed)) status = index_reserve(e);
     if (!status) status = reserve_slots(b, count);
     if (!status) status = ids_reserve(e, b->writes, b->plans, count);
@@ -164,6 +169,7 @@ VEL_INLINE vel_status reserve(batch *b, size_t count) {
     for (size_t i = 0; i < count; i++) {
         write_plan *p = &b->plans[i];
         if (!p->writes || p->deletes) continue;
+        if (count > 1) yield_step(e, "blocks");
         status = alloc_block(e, block_size(e, p->record.size), &p->ref);
         if (vel_unlikely(status)) {
             release(e, b->writes, b->plans, count, i);
@@ -246,7 +252,8 @@ VEL_INLINE void write_block(vel_engine *e, const write_plan *p) {
 }
 
 /* Fill the blocks and, if there is a log, the frame. The caller commits the frame with log_end. */
-VEL_INLINE void write_records(batch *b, size_t count, uint8_t *frame, const vel_buffer *defines) {
+VEL_INLINE void write_records(batch *b, size_t count, uint8_t *frame, const vel_buffer *defines,
+                              plan_delay delay) {
     vel_engine *e = b->e;
     vel_segment *s = e->log.active;
     frame_writer w = {0};
@@ -258,17 +265,17 @@ VEL_INLINE void write_records(batch *b, size_t count, uint8_t *frame, const vel_
         w.checksum = frame_seal_begin(frame, seq, b->op_count, (uint32_t)lag, s->salt);
         if (defines->size) w = write_defines(defines, w, s->salt);
     }
-    int64_t newest = 0;
     for (size_t i = 0; i < count; i++) {
         write_plan *p = &b->plans[i];
         if (!p->writes) continue;
+        if (delay.ns) plan_add_delay(&b->writes[i], p, delay);
         p->record.body = plan_body(e, p);
         if (frame) write_operation(e, &b->writes[i], p, &w);
         else if (!p->deletes) write_block(e, p);
-        if (p->record.modified > newest) newest = p->record.modified;
+        if (p->record.modified > b->newest) b->newest = p->record.modified;
     }
     if (!frame) return;
-    if (newest > s->max_stamp) s->max_stamp = newest;
+    if (b->newest > s->max_stamp) s->max_stamp = b->newest;
     mark_write(e->log.seq + 1);
     frame_seal_end(frame, (uint32_t)b->frame_size, w.checksum);
 }
@@ -304,7 +311,10 @@ VEL_INLINE void publish_operations(batch *b, size_t count) {
     vel_engine *e = b->e;
     epoch_group replaced;
     replaced.count = 0;
+    uint64_t undo_at = e->undo_count;
+    if (e->options.sync_writes) e->undo_count += b->write_count;
     for (size_t i = 0; i < count; i++) {
+        if (count > 1) yield_step(e, "publish");
         write_plan *p = &b->plans[i];
         vel_collection *c = b->writes[i].collection;
         vel_published old = p->old;
@@ -329,11 +339,9 @@ VEL_INLINE void publish_operations(batch *b, size_t count) {
         }
         if (!p->deletes || old.ref) changed_ids_record(&e->changed_ids, &b->writes[i]);
         ids_publish(&b->writes[i], p, old.ref != 0);
-        if (p->record.modified > e->stamps.last) e->stamps.last = p->record.modified;
-        stamp_note(&e->stamps, p->record.modified);
         if (e->options.sync_writes)
-            e->undo[e->undo_count++] =
-                (vel_undo){c, hash, e->log.seq, p->address, old.ref, old.size,
+            e->undo[undo_at++] =
+                (vel_undo){c, hash, b->seq, p->address, old.ref, old.size,
                            p->deletes ? 0 : with.size, old.expiry, p->deletes ? 0 : with.expiry,
                            indexes};
         else if (old.ref && count == 1) epoch_retire(&e->limbo, &e->slab, old.ref);
@@ -348,6 +356,8 @@ VEL_INLINE void publish(batch *b, size_t count, const batch_index *index) {
     for (size_t i = 0; i < count; i++)
         if (count == 1 || b->plans[i].writes) batch_seq_begin(b->e, b->writes[i].collection);
     publication_begin(b->e, is_one ? NULL : &overlay);
+    if (b->newest > b->e->stamps.last) b->e->stamps.last = b->newest;
+    stamp_note(&b->e->stamps, b->newest);
     publish_operations(b, count);
     publication_end(b->e, !is_one);
     if (retention_uses_memory(b->e)) retention_enforce(b->e);
@@ -365,7 +375,7 @@ static void fill_ring(const batch *b, size_t count) {
     vel_engine *e = b->e;
     for (size_t i = 0; i < count; i++) {
         const write_plan *p = &b->plans[i];
-        if (p->writes && !ring_add(&e->ring, e->log.seq, (uint32_t)i, b->writes[i].collection,
+        if (p->writes && !ring_add(&e->ring, b->seq, (uint32_t)i, b->writes[i].collection,
                                    &p->record, p->deletes))
             return;
     }
@@ -377,6 +387,20 @@ VEL_INLINE bool writes_to_queue(const vel_write *writes, const write_plan *plans
     return vel_unlikely(any);
 }
 
+/* Reserve the undo entries and the space in the log. The batch must not yield again until it
+ * publishes, because another would take them. */
+VEL_INLINE vel_status begin_frame(batch *b, size_t count, int flags, uint8_t **frame,
+                                  vel_outcome *outcome, vel_error *error) {
+    vel_engine *e = b->e;
+    bool nonblock = flags & APPLY_NONBLOCK;
+    vel_status status = e->options.sync_writes ? engine_undo_reserve(e, b->write_count) : VEL_OK;
+    if (status) return status;
+    e->log.reserve_use = disk_full_reserve_use(e, only_deletes(b, count), flags);
+    status = log_begin(&e->log, b->frame_size, nonblock, frame, error);
+    if (status || !throttle_is_on(e) || flags & APPLY_NO_WAIT) return status;
+    return throttle_charge(e, b->frame_size, nonblock, &outcome->delay);
+}
+
 VEL_INLINE vel_status apply_locked(vel_engine *e, vel_write *writes, write_plan *plans,
                                    size_t count, batch_index *index, int64_t now, int flags,
                                    int headroom, vel_outcome *outcome, vel_error *error) {
@@ -386,7 +410,8 @@ VEL_INLINE vel_status apply_locked(vel_engine *e, vel_write *writes, write_plan 
     for (size_t i = 0; i < count && !writes_any; i++) writes_any = plans[i].writes;
     if (!writes_any) return VEL_OK;
 
-    batch b = {e, writes, plans, FRAME_HEADER_SIZE, 0, e->index_batch->count > 0, headroom};
+    batch b = {.e = e, .writes = writes, .plans = plans, .frame_size = FRAME_HEADER_SIZE,
+               .indexed = e->index_batch->count > 0, .headroom = headroom};
     vel_buffer defines = {0};
     uint8_t *frame = NULL;
     status = size_defines(&b, count, &defines);
@@ -396,24 +421,24 @@ VEL_INLINE vel_status apply_locked(vel_engine *e, vel_write *writes, write_plan 
     if (!status) status = reserve(&b, count);
     if (vel_unlikely(headroom)) e->slab.overdraws = false;
     if (!status && e->directory) {
-        bool nonblock = flags & APPLY_NONBLOCK;
-        e->log.reserve_use = disk_full_reserve_use(e, only_deletes(&b, count), flags);
-        status = log_begin(&e->log, b.frame_size, nonblock, &frame, error);
-        if (throttle_is_on(e) && !status && !(flags & APPLY_NO_WAIT))
-            status = throttle_charge(e, b.frame_size, nonblock, &outcome->delay);
+        status = begin_frame(&b, count, flags, &frame, outcome, error);
         if (status) release(e, writes, plans, count, count);
     }
     if (!status) {
-        write_records(&b, count, frame, &defines);
+        plan_delay delay = {0};
+        if (count > 1 && yield_has_suspended(e))
+            delay = plan_measure_delay(e, writes, plans, count, now);
+        write_records(&b, count, frame, &defines, delay);
         if (frame && (status = log_check_stored(&e->log, error))) roll_back(&b, count);
     }
     if (vel_unlikely(status)) defines_revert(&defines);
     if (!status) {
         if (frame) log_end(&e->log, b.frame_size);
-        publish(&b, count, index);
-        outcome->seq = frame ? e->log.seq : 0;
-        if (!frame) atomic_set_release(&e->log.seq, e->log.seq + 1);
+        else atomic_set_release(&e->log.seq, e->log.seq + 1);
+        b.seq = e->log.seq;
+        outcome->seq = frame ? b.seq : 0;
         if (vel_unlikely(e->ring.data)) fill_ring(&b, count);
+        publish(&b, count, index);
         if (writes_to_queue(writes, plans, count)) queues_note_batch(e, writes, plans, count);
         e->write_count += b.op_count;
         if (e->options.bounded && frame) cache_evict(e, 0);
@@ -424,6 +449,8 @@ VEL_INLINE vel_status apply_locked(vel_engine *e, vel_write *writes, write_plan 
 
 /* What has been done so that a batch can be retried. */
 typedef struct {
+    bool interleaved;        /* its last attempt did (db/yield.h) */
+    int exclusive;           /* APPLY_EXCLUSIVE, once interleaving has failed */
     bool rebuilt;            /* its last attempt rebuilt the trees (keyspaces_repair) */
     uint8_t headroom;        /* its flags for the headroom, once no more memory can be freed */
     bool defragmented;       /* see defragment_once */
@@ -431,11 +458,23 @@ typedef struct {
     disk_full_state disk;
 } retry_state;
 
+/* Only an exclusive batch can repair the runs or free memory. Until then, the headroom is all that
+ * a job's or a lock's write can get. */
+static void prepare_exclusive_retry(vel_status status, int flags, retry_state *r) {
+    uint8_t headroom = status == VEL_E_MEMORY_LIMIT ? flags & (APPLY_HEADROOM | APPLY_DRAINS) : 0;
+    r->headroom = r->headroom ? 0 : headroom;
+    if (!r->headroom) r->exclusive = APPLY_EXCLUSIVE;
+}
+
 /* Remove the cause of a failed attempt. Returns VEL_OK only after progress that lets the next one
  * get further, and otherwise the status of the batch. */
 static VEL_ONE_COPY vel_status prepare_retry(vel_engine *e, vel_status status, int flags,
                                              retry_state *r, vel_error *error) {
     bool nonblock = flags & APPLY_NONBLOCK;
+    if (r->interleaved && (status == VEL_E_MEMORY_LIMIT || keyspaces_can_repair(status))) {
+        prepare_exclusive_retry(status, flags, r);
+        return VEL_OK;
+    }
     switch (status) {
     case VEL_LOG_FULL:
         return nonblock ? VEL_BUSY : log_wait_space(&e->log, &e->commit_lock, error);
@@ -463,6 +502,13 @@ static vel_status apply_in_turn(vel_engine *e, vel_write *writes, size_t count, 
                                 void *context, int64_t now, int flags, vel_outcome *outcome,
                                 vel_error *error) VEL_ONE_COPY;
 
+/* A copy of the first document would keep its planned timestamp, and the headroom is granted for
+ * the memory that is in use at one moment. */
+VEL_INLINE bool may_yield(const vel_engine *e, size_t count, int flags, const retry_state *r) {
+    return count > 1 && !(flags & (APPLY_NONBLOCK | APPLY_EXCLUSIVE | APPLY_WANT_CURRENT)) &&
+           !r->headroom && !engine_is_interleaving(e) && !e->options.deterministic;
+}
+
 VEL_INLINE vel_status apply_chosen(vel_engine *e, vel_write *writes, size_t count,
                                    vel_choose choose, void *context, int64_t now, int flags,
                                    vel_outcome *outcome, vel_error *error) {
@@ -474,9 +520,11 @@ VEL_INLINE vel_status apply_chosen(vel_engine *e, vel_write *writes, size_t coun
     if (count > STACK_PLANS && !(plans = malloc(count * sizeof *plans))) return VEL_E_NOMEM;
     vel_status status;
     retry_state retry = {.disk.reclaims_seen = UINT64_MAX};
-    while (!(status = commit_begin(e, writes, count, flags, error))) {
+    while (!(status = commit_begin(e, writes, count, flags | retry.exclusive, error))) {
         int64_t rebuilt_at = e->keyspaces.rebuilt_at;
         int64_t next_expiry = engine_next_expiry(e);
+        vel_yielder yielder;
+        if (may_yield(e, count, flags, &retry)) yield_begin(e, &yielder, writes, count);
         if (choose) status = choose(context, writes, error);
         if (write_locks_any(&e->write_locks) && !status &&
             write_locks_block(&e->write_locks, writes, count)) {
@@ -496,6 +544,7 @@ VEL_INLINE vel_status apply_chosen(vel_engine *e, vel_write *writes, size_t coun
             batch_index_close(&index);
         }
         if (vel_unlikely(status)) {
+            retry.interleaved = engine_is_interleaving(e);
             retry.rebuilt = e->keyspaces.rebuilt_at != rebuilt_at;
             retry.disk.size = e->log.refused_size;
             retry.disk.borrows = e->log.reserve_use != RESERVE_UNUSED;

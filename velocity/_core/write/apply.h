@@ -20,6 +20,7 @@ enum {
     APPLY_BUDGETED = 256,    /* report the batch's size to limits_hold (batch_plan.h) */
     APPLY_COMPARED = 512,    /* set by engine_apply: vel_outcome.compared is valid */
     APPLY_FITTED = 1024,     /* stop unless the batch fits the container (batch_plan.h) */
+    APPLY_EXCLUSIVE = 2048,  /* neither interleave nor yield (db/yield.h) */
     APPLY_ATTACHED = APPLY_NONBLOCK | APPLY_HAS_GIL
 };
 VEL_INLINE int apply_flags(call_mode mode) {
@@ -53,7 +54,7 @@ typedef struct {
 } vel_outcome;
 
 /* Apply a batch atomically; later operations see earlier ones. now: ns since 1970. Returns VEL_OK;
- * VEL_MISMATCH; VEL_BUSY (APPLY_NONBLOCK, APPLY_NO_QUEUE or write_locks_decline_waits: no effect);
+ * VEL_MISMATCH; VEL_BUSY (APPLY_NONBLOCK, APPLY_NO_QUEUE, or the thread declines waits: no effect);
  * VEL_E_* (nothing was changed). Does not wait for a sync: see engine_wait_synced. */
 vel_status engine_apply(vel_engine *e, vel_write *writes, size_t count, int64_t now, int flags,
                         vel_outcome *outcome, vel_error *error) VEL_ONE_COPY;

@@ -5,6 +5,7 @@
 
 #include "base/limits.h"
 #include "db/rules.h"
+#include "db/yield.h"
 #include "index/index.h"
 #include "keydir/partition.h"
 #include "keydir/read.h"
@@ -474,6 +475,7 @@ VEL_INLINE vel_status plan_all(planner *b, batch_index *index, size_t count, int
     vel_status status = VEL_OK;
     uint64_t held = 0, more = 0;
     for (size_t i = 0; !status && i < count; i++) {
+        if (count > 1) yield_step(b->e, "plan");
         plan_begin(&b->plans[i]);
         if (count > 1 && b->writes[i].kind != WRITE_UNCHANGED) {
             batch_match found = batch_index_add(index, i);
@@ -495,20 +497,34 @@ VEL_INLINE vel_status plan_all(planner *b, batch_index *index, size_t count, int
     return status;
 }
 
+static int64_t stamp_step(const vel_engine *e) {
+    return e->options.deterministic ? 0 : e->options.monotonic_stamps ? 1 : STAMP_STEP;
+}
+
 vel_status plan_batch(vel_engine *e, vel_write *writes, write_plan *plans, size_t count,
                       batch_index *index, int64_t now, int flags, vel_outcome *outcome,
                       vel_error *error) {
     engine_requires_lock(e);
     /* A deterministic engine uses the replicated log's time unchanged for the whole batch. */
-    bool deterministic = e->options.deterministic;
-    int64_t step = deterministic ? 0 : e->options.monotonic_stamps ? 1 : STAMP_STEP;
-    int64_t before = deterministic ? now : stamp_before(e, &e->stamps, now, step);
+    int64_t step = stamp_step(e);
+    int64_t before = !step ? now : stamp_before(e, &e->stamps, now, step);
     planner b =
         {e,       writes, plans, now,   before, step, (flags & APPLY_NONBLOCK) != 0,
          outcome, error,  false, {0}};
     e->scratch.size = 0;
     vel_assert(!e->index_batch->count);
     return count == 1 ? plan_all(&b, NULL, 1, flags) : plan_all(&b, index, count, flags);
+}
+
+plan_delay plan_measure_delay(vel_engine *e, const vel_write *writes, const write_plan *plans,
+                              size_t count, int64_t now) {
+    engine_requires_lock(e);
+    size_t i = 0;
+    while (i < count && !plan_is_stamped(&writes[i], &plans[i])) i++;
+    if (i == count) return (plan_delay){0};
+    int64_t step = stamp_step(e), first = plans[i].record.modified;
+    int64_t delay = stamp_before(e, &e->stamps, now, step) + step - first;
+    return (plan_delay){first, delay > 0 ? delay : 0};
 }
 
 bool plan_has_new_names(const vel_engine *e, const write_plan *p, const vel_collection *c) {

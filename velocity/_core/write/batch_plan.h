@@ -40,6 +40,25 @@ vel_status plan_batch(vel_engine *e, vel_write *writes, write_plan *plans, size_
 VEL_INLINE const uint8_t *plan_body(const vel_engine *e, const write_plan *p) {
     return p->body_at ? e->scratch.data + p->body_at - 1 : p->record.body;
 }
+
+/* Moves a batch's timestamps past those of the batches that have interleaved (db/yield.h). */
+typedef struct {
+    int64_t first;  /* the first timestamp that the batch has planned */
+    int64_t ns;     /* to add */
+} plan_delay;
+plan_delay plan_measure_delay(vel_engine *e, const vel_write *writes, const write_plan *plans,
+                              size_t count, int64_t now);
+/* Whether the batch has assigned an operation's timestamp. */
+VEL_INLINE bool plan_is_stamped(const vel_write *w, const write_plan *p) {
+    return p->writes && (w->kind != WRITE_RECORD || w->flags & WRITE_NEW_STAMP);
+}
+/* Equal times stay equal, so the record keeps its size. */
+VEL_INLINE void plan_add_delay(const vel_write *w, write_plan *p, plan_delay delay) {
+    if (!plan_is_stamped(w, p)) return;
+    if (p->record.created >= delay.first) p->record.created += delay.ns;
+    p->record.modified += delay.ns;
+}
+
 /* Whether a planned document uses field names that are not in the log yet. */
 bool plan_has_new_names(const vel_engine *e, const write_plan *p, const vel_collection *c);
 /* retention_add for an operation that writes. */

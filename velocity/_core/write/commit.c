@@ -3,6 +3,7 @@
 
 #include "db/batch_seq.h"
 #include "db/wake.h"
+#include "db/yield.h"
 #include "index/index.h"
 #include "keydir/evict.h"
 #include "keydir/read.h"
@@ -27,15 +28,18 @@ vel_status commit_begin(vel_engine *e, vel_write *writes, size_t count, int flag
     if (!(flags & APPLY_NONBLOCK)) {
         bool preload = atomic_get_relaxed(&e->has_cold) && (!count || writes->id);
         if (preload) engine_preload(e, writes, count);
-        pthread_mutex_lock(&e->commit_lock);
-        if (vel_unlikely(full)) e->keyspaces.relieve_stall(e);
-    } else if (vel_unlikely(full) || pthread_mutex_trylock(&e->commit_lock)) {
+        commit_lock_interleave(&e->commit_lock);
+        if (engine_is_interleaving(e) &&
+            (status = interleave_writes(e, writes, count, flags & APPLY_EXCLUSIVE)))
+            return status;
+        if (vel_unlikely(full) && !engine_is_interleaving(e)) e->keyspaces.relieve_stall(e);
+    } else if (vel_unlikely(full) || !commit_lock_try(&e->commit_lock)) {
         return VEL_BUSY;
     }
     status = engine_usable(e);
     if (!status && vel_unlikely(atomic_get_relaxed(&e->log.failed)) && !only_checks(writes, count))
         status = log_refuse(&e->log, error);
-    if (status) pthread_mutex_unlock(&e->commit_lock);
+    if (status) commit_lock_release(&e->commit_lock);
 #ifndef VEL_FREE_THREADED
     else e->limbo.attached = (flags & APPLY_HAS_GIL) != 0;
 #endif
@@ -46,6 +50,7 @@ void commit_end(vel_engine *e, const vel_outcome *outcome, int64_t next_expiry) 
     if (vel_unlikely(e->scratch.capacity > SCRATCH_MAX)) buffer_free(&e->scratch);
     if (vel_unlikely(e->index_batch->count)) index_batch_clear(e->index_batch);
     batch_seq_end(e);
+    if (yield_is_allowed(e)) yield_end(e);
     evict_if_needed(e);
     /* Without a log, the flusher's only work is to release memory. */
     bool first = e->flusher_idle && (outcome->seq || e->slab.trims);
@@ -58,7 +63,7 @@ void commit_end(vel_engine *e, const vel_outcome *outcome, int64_t next_expiry) 
     bool preallocate = background_request_region(e) | log_needs_prealloc(&e->log);
     bool checkpoint = keyspaces_should_flush(&e->keyspaces) && !e->keyspaces.checkpointer_notified;
     if (vel_unlikely(checkpoint)) e->keyspaces.checkpointer_notified = true;
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     if (vel_unlikely(wake)) background_wake_flusher(e);
     if (vel_unlikely(preallocate)) background_wake_preallocator(e);
     if (vel_unlikely(checkpoint)) background_wake_checkpointer(e);

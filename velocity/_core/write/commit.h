@@ -7,8 +7,8 @@
 
 #include "write/apply.h"
 
-/* Acquire the lock if the engine accepts writes. Returns VEL_OK with the lock held; VEL_BUSY if
- * `flags` has APPLY_NONBLOCK and the call would block; VEL_E_*. */
+/* Acquire the lock if the engine accepts writes. The batch may be interleaving
+ * (db/yield.h). Returns VEL_OK with the lock held; VEL_BUSY as engine_apply does; VEL_E_*. */
 vel_status commit_begin(vel_engine *e, vel_write *writes, size_t count, int flags,
                         vel_error *error);
 /* Free temporary memory, release the lock, and wake the threads that now have work. next_expiry:

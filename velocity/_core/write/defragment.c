@@ -87,6 +87,7 @@ bool defragment_is_due(const vel_engine *e) {
 
 bool defragment(vel_engine *e, uint64_t turnover) {
     engine_requires_lock(e);
+    vel_assert(!engine_is_interleaving(e));
     uint64_t idle = e->slab.memory - e->slab.used, least = e->idle_memory;
     least -= turnover / IDLE_SHARE < least ? turnover / IDLE_SHARE : least;
     atomic_set_relaxed(&e->idle_memory, idle < least ? idle : least);
@@ -98,19 +99,19 @@ bool defragment(vel_engine *e, uint64_t turnover) {
 
 void defragment_waiting(vel_engine *e) {
     pthread_mutex_lock(&e->defragment_lock);
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     uint64_t live = evict_memory_used(e);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     engine_undo_collect(e);
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     while (slab_spare_drop(&e->slab)) {}  /* they alone must not cause a pass */
     if (defragment(e, 0)) {
-        pthread_mutex_unlock(&e->commit_lock);
+        commit_lock_release(&e->commit_lock);
         engine_collect(e);
-        pthread_mutex_lock(&e->commit_lock);
+        commit_lock_take(&e->commit_lock);
         release_moved(e, evict_memory_used(e) != live);
     }
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     pthread_mutex_unlock(&e->defragment_lock);
 }
 

@@ -4,14 +4,14 @@
 /* The log's time is earlier than the last timestamp. Tombstones must not appear to be older than
  * the cleaning of a segment (stamp.h), also after a crash. */
 static vel_status step_back(vel_engine *e, int64_t now, vel_error *error) {
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     bool unsaved = stamp_step_back(e, now);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     if (!unsaved) return VEL_OK;
     vel_status status = e->log.segment_synced(e->log.context, error);  /* stores the manifest */
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     e->stamps.unsaved = status != VEL_OK;
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     return status;
 }
 

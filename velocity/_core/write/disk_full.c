@@ -43,10 +43,10 @@ bool disk_full_retry(vel_engine *e, int flags, disk_full_state *state, const vel
     }
     if (retention_free_disk(e)) return true;
     uint64_t free = file_system_free(e->directory->fd);
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     bool is_hopeless = !state->borrows && !could_fit(e, state->size, free);
     bool failed = clock_monotonic_ns() < e->compaction_next;
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     /* The writes since the last refusal may have emptied a segment. */
     if (state->borrows && seq != atomic_get_relaxed(&e->loan_refused_seq)) failed = false;
     if (failed || is_hopeless || !wait_for_space(e, state)) {
@@ -54,8 +54,8 @@ bool disk_full_retry(vel_engine *e, int flags, disk_full_state *state, const vel
         return false;
     }
     /* If the preallocator has already grown the log, the retry would not clear the message. */
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     e->log.full_text[0] = 0;
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     return true;
 }

@@ -6,6 +6,7 @@
 #include "db/tree_read.h"
 #include "db/wake.h"
 #include "db/work.h"
+#include "db/yield.h"
 #include "keydir/evict.h"
 #include "keydir/partition.h"
 #include "keydir/read.h"
@@ -70,6 +71,7 @@ static vel_status insert_new_ids(vel_engine *e, const vel_write *writes, const w
     for (size_t i = 0; i < count; i++) {
         const vel_write *w = &writes[i];
         if (!adds_id(w, &plans[i])) continue;
+        yield_step(e, "ids");
         vel_status status = tree_reserve(e, w->collection, 1);
         if (status) {
             ids_release_all(writes, plans, i);
@@ -197,10 +199,10 @@ static vel_status insert_sorted(builder *b, vel_error *error) {
     radix_sort_strings(b->strings.data, items, items + count, count, 0);
     for (size_t from = 0; !status && from < count; from += BUILD_SLICE) {
         if (atomic_get_relaxed(&b->e->closing)) return VEL_E_CLOSED;
-        pthread_mutex_lock(&b->e->commit_lock);
+        commit_lock_take(&b->e->commit_lock);
         status = insert_slice(b, items + from,
                               count - from < BUILD_SLICE ? count - from : BUILD_SLICE, error);
-        pthread_mutex_unlock(&b->e->commit_lock);
+        commit_lock_release(&b->e->commit_lock);
     }
     return status;
 }
@@ -222,16 +224,16 @@ static vel_status fill(builder *b, vel_error *error) {
 /* Requires: this thread has set ids_building. */
 static vel_status build(vel_engine *e, vel_collection *c, vel_slab *slab, vel_error *error) {
     builder b = {.e = e, .c = c};
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     vel_status status = engine_readable(e, c);
     if (!status && !slab_is_open(slab)) status = slab_open(slab, 0);
     latch_close(&c->ids_latch);
     if (!status) status = btree_open(&c->ids, slab);
     if (!status && !ids_overflow(e, c)) keyspaces_add(e, &c->ids);
     latch_open(&c->ids_latch);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     if (!status) status = fill(&b, error);
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     if (!status && !ids_has_tree(c)) status = VEL_END;
     if (status && ids_has_tree(c)) ids_close(c);
     latch_close(&c->ids_latch);
@@ -239,7 +241,7 @@ static vel_status build(vel_engine *e, vel_collection *c, vel_slab *slab, vel_er
     latch_open(&c->ids_latch);
     c->ids_read_at = seconds_now();
     evict_request(e);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     buffer_free(&b.strings);
     buffer_free(&b.items);
     return status;
@@ -247,11 +249,11 @@ static vel_status build(vel_engine *e, vel_collection *c, vel_slab *slab, vel_er
 
 /* Setting the flag waits until no other thread has it. */
 static void set_building(vel_engine *e, vel_collection *c, bool building) {
-    pthread_mutex_lock(&e->commit_lock);
-    while (building && c->ids_building) pthread_cond_wait(&e->ids_built, &e->commit_lock);
+    commit_lock_take(&e->commit_lock);
+    while (building && c->ids_building) commit_lock_wait(&e->commit_lock, &e->ids_built);
     c->ids_building = building;
     if (!building) pthread_cond_broadcast(&e->ids_built);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
 }
 
 /* Build the tree unless it is complete. Without the GIL. */
@@ -259,9 +261,9 @@ static vel_status ensure_built(vel_engine *e, vel_collection *c, vel_error *erro
     vel_status status = VEL_END;
     set_building(e, c, true);
     while (status == VEL_END) {
-        pthread_mutex_lock(&e->commit_lock);
+        commit_lock_take(&e->commit_lock);
         bool done = c->ids_complete;
-        pthread_mutex_unlock(&e->commit_lock);
+        commit_lock_release(&e->commit_lock);
         status = done ? VEL_OK : build(e, c, &e->slab, error);
         if (status == VEL_E_MEMORY_LIMIT) {
             status = build(e, c, &e->overflow, error);
@@ -312,11 +314,11 @@ vel_status ids_read(vel_engine *e, vel_collection *c, const vel_range *range, bo
     vel_status status = VEL_BUSY;
     *count = 0;
     while (status == VEL_BUSY) {
-        *settled = attached ? !pthread_mutex_trylock(&e->commit_lock) : run_view_try_lock(e);
+        *settled = attached ? commit_lock_try(&e->commit_lock) : run_view_try_lock(e);
         if (!*settled) {
             if (!attached) status = read_unlocked(e, c, range, reverse, limit, ids, count, arena);
             if (attached || status != VEL_BUSY) return status;
-            pthread_mutex_lock(&e->commit_lock);
+            commit_lock_take(&e->commit_lock);
             *settled = true;
         }
         status = engine_readable(e, c);
@@ -330,7 +332,7 @@ vel_status ids_read(vel_engine *e, vel_collection *c, const vel_range *range, bo
         while (!status &&
                (status = copy_slice(c, range, reverse, limit, ids, count, arena, &at)) == VEL_END)
             status = keyspaces_fault_in_next(e, &c->ids, &c->ids_latch, &at, attached, error);
-        pthread_mutex_unlock(&e->commit_lock);
+        commit_lock_release(&e->commit_lock);
         if (attached || status != VEL_BUSY) return status;
         vel_status built = ensure_built(e, c, error);
         if (built) return built;
@@ -340,13 +342,13 @@ vel_status ids_read(vel_engine *e, vel_collection *c, const vel_range *range, bo
 
 bool ids_count(vel_engine *e, vel_collection *c, const vel_range *r, uint64_t *count) {
     *count = collection_count(c);
-    if (mutex_acquire(&e->commit_lock, true)) return false;
+    if (!commit_lock_try(&e->commit_lock)) return false;
     bool exact = !engine_readable(e, c) && c->ids_complete;
     if (exact) {
         *count = btree_count_range(&c->ids, r->from, r->from_size, r->to, r->to_size);
         exact = !c->ids.unloaded_count ||
                 !btree_bound_unloaded(&c->ids, r->from, r->from_size, r->to, r->to_size);
     }
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     return exact;
 }

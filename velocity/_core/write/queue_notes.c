@@ -1,6 +1,7 @@
 /* queue_notes.c: see queue_notes.h. */
 #include "write/queue_notes.h"
 
+#include "db/yield.h"
 #include "index/index.h"
 #include "value/value_key.h"
 
@@ -46,8 +47,10 @@ void queues_note_batch(vel_engine *e, const vel_write *writes, const write_plan 
                        size_t count) {
     engine_requires_lock(e);
     const index_batch *b = e->index_batch;
-    for (size_t i = 0; i < count; i++)
+    for (size_t i = 0; i < count; i++) {
+        yield_step(e, "notes");
         if (plans[i].writes && writes[i].collection->queue) note_write(e, &writes[i], &plans[i]);
+    }
     for (size_t i = b->count; i--;) {  /* so that the first key is on top */
         const index_change *x = &b->changes[i];
         vel_collection *c = x->index->collection;

@@ -123,17 +123,17 @@ static vel_status reap_batch(vel_engine *e, vel_collection *c, int64_t now, vel_
     size_t left, count;
     error_begin(error);
     vel_status loaded = take_due(&r, now);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     vel_status found = find_some(&r, &left), status = VEL_OK;
     vel_write *writes = writes_of(&r, &count);
     if (count) status = engine_apply(e, writes, count, now, APPLY_NO_WAIT, &outcome, error);
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     give_back(&r, status ? r.count : left);
     atomic_set_relaxed(&c->reaping_behind, c->next_expiry <= now);
     if (!status) e->expired_count += count;
     if (!status) status = found ? found : loaded;
     snprintf(e->expiry_text, sizeof e->expiry_text, "%.250s", status ? error->what : "");
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     reaper_free(&r);
     return status;
 }
@@ -145,12 +145,12 @@ static bool may_reap(const vel_engine *e) {
 
 vel_status reap_step(vel_engine *e, vel_collection *c, int64_t now, vel_error *error) {
     if (!may_reap(e)) return VEL_END;
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     vel_status status = keyspaces_adoption_pending(e) ? VEL_BUSY : VEL_OK;
     bool taken = c->expiry->taken != INT64_MAX;
     if (!status && !taken && !c->dropped && c->next_expiry <= now)
         return reap_batch(e, c, now, error);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     /* The other thread's step advances `next`, or else ends within about this time. */
     int64_t end = clock_monotonic_ns() + STEP_NS;
     while (taken && collection_is_due(c, now) && clock_monotonic_ns() < end) background_yield();
@@ -160,13 +160,13 @@ vel_status reap_step(vel_engine *e, vel_collection *c, int64_t now, vel_error *e
 /* The next collection in turn that is due at `now`, or NULL. */
 static vel_collection *next_due(vel_engine *e, int64_t now) {
     vel_collection *due = NULL;
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     for (uint32_t i = 0; i < e->alive_count && !due; i++) {
         vel_collection *c = e->alive[e->expiry.hand++ % e->alive_count];
         if (collection_is_due(c, now)) due = c;
     }
     if (!due) expiries_update_next(e);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     return due;
 }
 
@@ -184,11 +184,11 @@ static vel_status collect_due(reaper *r, int64_t now) {
     vel_status status = VEL_OK;
     for (bool more = true; more && !status;) {
         size_t from = r->count;
-        pthread_mutex_lock(&r->e->commit_lock);
+        commit_lock_take(&r->e->commit_lock);
         status = take_due(r, now);
         const vel_expiry *x = r->c->expiry;
         more = (x->count && expiry_first(x).expiry <= now) || expiries_are_missing(r->c, now);
-        pthread_mutex_unlock(&r->e->commit_lock);
+        commit_lock_release(&r->e->commit_lock);
         for (size_t i = from; i < r->count && !status; i++) status = find_expired(r, r->entries[i]);
     }
     return status;
@@ -220,13 +220,13 @@ static vel_status add_ordered(reaper *r, int64_t now, vel_buffer *all) {
 /* Append a reaper for each collection that is due at `now`. */
 static vel_status list_due(vel_engine *e, int64_t now, vel_buffer *reapers, vel_error *error) {
     vel_status status = VEL_OK;
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     for (uint32_t i = 0; i < e->alive_count && !status; i++) {
         reaper r = {.e = e, .c = e->alive[i], .error = error};
         if (collection_is_due(r.c, now)) status = buffer_append(reapers, &r, sizeof r);
     }
     expiries_update_next(e);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     return status;
 }
 
@@ -245,10 +245,10 @@ vel_status engine_reap_ordered(vel_engine *e, int64_t now, vel_error *error) {
         size_t some = count - i < REAP_BATCH ? count - i : REAP_BATCH;
         status = engine_apply(e, writes + i, some, now, 0, &outcome, error);
     }
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     if (!status) e->expired_count += count;
     for (size_t i = 0; i < due; i++) give_back(&reapers[i], status ? reapers[i].count : 0);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     for (size_t i = 0; i < due; i++) reaper_free(&reapers[i]);
     buffer_free(&list);
     buffer_free(&all);

@@ -35,7 +35,7 @@ uint64_t replica_checksum(const vel_engine *e) {
 }
 
 void replica_skip_ids(vel_engine *e, uint32_t id) {
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     if (id > e->next_collection_id) e->next_collection_id = id;
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
 }

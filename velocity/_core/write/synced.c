@@ -15,10 +15,10 @@ vel_status engine_wait_synced(vel_engine *e, uint64_t seq, vel_error *error) {
         if (atomic_get_acquire(&e->log.durable_seq) >= seq) {
             status = VEL_OK;
         } else {
-            pthread_mutex_lock(&e->commit_lock);
+            commit_lock_take(&e->commit_lock);
             engine_undo(e);
             log_discard(&e->log);
-            pthread_mutex_unlock(&e->commit_lock);
+            commit_lock_release(&e->commit_lock);
         }
         sync_queue_leave(&e->log.syncs, &e->log.durable_seq, &e->log.failed);
     } else {

@@ -49,13 +49,13 @@ static int64_t time_of_steps(const vel_throttle *t) {
 
 void throttle_end_step(vel_engine *e, uint64_t bytes) {
     vel_throttle *t = &e->throttle;
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     if (bytes) {
         t->step_bytes = (t->step_bytes + bytes) / 4 * 3;
         t->step_ns = time_of_steps(t) / 4 * 3;
     }
     atomic_set_relaxed(&t->step_began, 0);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
 }
 
 static bool waiting_helps(const vel_engine *e) {

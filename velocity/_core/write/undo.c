@@ -54,6 +54,7 @@ void engine_undo(vel_engine *e) {
 
 void engine_undo_trim(vel_engine *e) {
     engine_requires_lock(e);
+    if (engine_is_interleaving(e)) return;  /* the suspended batch may be filling in its entries */
     uint64_t durable = atomic_get_acquire(&e->log.durable_seq), kept = 0, i = 0;
     while (i < e->undo_count && e->undo[i].seq <= durable) {
         if (e->undo[i].old_ref) epoch_retire(&e->limbo, &e->slab, e->undo[i].old_ref);
@@ -66,14 +67,13 @@ void engine_undo_trim(vel_engine *e) {
 }
 
 void engine_undo_collect(vel_engine *e) {
-    pthread_mutex_lock(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     engine_undo_trim(e);
-    pthread_mutex_unlock(&e->commit_lock);
+    commit_lock_release(&e->commit_lock);
     engine_collect(e);
 }
 
 vel_status engine_undo_reserve(vel_engine *e, size_t count) {
     engine_requires_lock(e);
-    engine_undo_trim(e);
     return array_reserve(e->undo, e->undo_count, e->undo_capacity, count, 64);
 }

@@ -9,8 +9,8 @@
 
 /* After a failed sync, roll back every write that is not durable. Requires commit_lock. */
 void engine_undo(vel_engine *e);
-/* Retire the undo entries and old blocks of writes that have become durable. Requires
- * commit_lock. */
+/* Retire the undo entries and old blocks of writes that have become durable. It does nothing
+ * in a thread that interleaves (db/yield.h). Requires commit_lock. */
 void engine_undo_trim(vel_engine *e);
 /* engine_undo_trim, and then engine_collect. Takes commit_lock itself. Without the GIL. */
 void engine_undo_collect(vel_engine *e);

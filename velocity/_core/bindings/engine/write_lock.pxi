@@ -6,7 +6,6 @@ from libc.stdlib cimport calloc
 cdef extern from "db/engine.h" nogil:
     """
     #define engine_changed_ids(e) (&(e)->changed_ids)
-    #define commit_lock_try(e) (!pthread_mutex_trylock(&(e)->commit_lock))
     """
     ctypedef struct vel_write_lock:
         size_t count
@@ -27,7 +26,6 @@ cdef extern from "db/engine.h" nogil:
     uint64_t changed_ids_track(const vel_changed_ids *x, vel_collection *c)
     vel_status changed_ids_visit(const vel_changed_ids *x, const vel_collection *c, uint64_t since,
                                  changed_id_visitor visit, void *context)
-    bint commit_lock_try(vel_engine *e)
 
 cdef extern from "write/apply.h" nogil:
     enum: APPLY_NO_QUEUE
@@ -236,7 +234,7 @@ cdef vel_status take_changed_ids(vel_engine *e, vel_collection *c, uint64_t *poi
     """Requires commit_lock, which it releases."""
     cdef vel_status status = changed_ids_visit(engine_changed_ids(e), c, point[0], append_id, ids)
     point[0] = changed_ids_track(engine_changed_ids(e), c)
-    commit_lock_give(e)
+    commit_lock_release(engine_commit_lock(e))
     return status
 
 
@@ -252,13 +250,13 @@ def changed_since(CollectionBase c not None, uint64_t point):
         return [], point
     memset(&ids, 0, sizeof(ids))
     try:
-        if commit_lock_try(c.e):
+        if commit_lock_try(engine_commit_lock(c.e)):
             status = take_changed_ids(c.e, c.c, &point, &ids)
         else:
             c._before_waiting()
             before_commit_wait()
             with nogil:
-                commit_lock_take(c.e)
+                interleave_collection(c.e, c.c)
                 status = take_changed_ids(c.e, c.c, &point, &ids)
                 gil_request()
             gil_acquired()

@@ -1,0 +1,147 @@
+/* yield.c: see yield.h. */
+#include "db/yield.h"
+
+#include "log/faults.h"
+
+/* The time for which a batch continues once a thread waits, in ns. It is several times the cost of
+ * a suspension, and longer than most batches take. */
+#define QUANTUM ((int64_t)200000)
+/* Where memory is bounded, interleaving threads may add this part of the cache's budget. */
+#define ALLOWANCE_SHARE 8u
+#define ALLOWANCE_MIN ((int64_t)4 << 20)
+/* A batch needs this multiple of its size, so the smallest ones are the last to be admitted. */
+#define ALLOWANCE_FACTOR 8
+
+uint32_t yield_interval;
+
+static __thread bool declines_waits;
+
+/* The bytes that only eviction or a flush would free. */
+static int64_t memory_used(const vel_engine *e) {
+    return (int64_t)(slab_in_use(&e->slab) - e->limbo.bytes + e->keyspaces.write_buffer.bytes);
+}
+
+/* --- the batch that yields -------------------------------------------------------------------- */
+
+void yield_begin(vel_engine *e, vel_yielder *y, const vel_write *writes, size_t count) {
+    engine_requires_lock(e);
+    *y = (vel_yielder){.writes = writes, .count = count};
+    e->yielding.batch = y;
+}
+
+void yield_end(vel_engine *e) {
+    engine_requires_lock(e);
+    if (e->yielding.batch->has_yielded) commit_lock_finish(&e->commit_lock);
+    e->yielding.batch = NULL;
+}
+
+static int64_t first_allowance(const vel_engine *e) {
+    if (!e->options.bounded || !e->directory) return INT64_MAX / 2;
+    int64_t share = (int64_t)(e->cache.budget / ALLOWANCE_SHARE);
+    return share > ALLOWANCE_MIN ? share : ALLOWANCE_MIN;
+}
+
+static void prepare_first_suspension(vel_engine *e, vel_yielder *y) {
+    for (size_t i = 0; i < y->count; i++)
+        y->writes[i].collection->suspension = e->commit_lock.finishes + 1;
+    y->allowance = first_allowance(e);
+    y->has_yielded = true;
+}
+
+static void swap_index_batches(vel_engine *e) {
+    struct index_batch *other = e->yielding.index_batch;
+    e->yielding.index_batch = e->index_batch;
+    e->index_batch = other;
+}
+
+vel_yielder *yield_suspend(vel_engine *e) {
+    engine_requires_lock(e);
+    vel_yielder *y = e->yielding.batch;
+    if (!y->has_yielded) prepare_first_suspension(e, y);
+    y->scratch = e->scratch;
+    y->first_in_batch = e->first_in_batch;
+    e->scratch = (vel_buffer){0};
+    e->first_in_batch = NULL;
+    swap_index_batches(e);
+    e->yielding.batch = NULL;
+    e->yielding.memory_limit = memory_used(e) + y->allowance;
+    e->yielding.is_publishing = atomic_get_relaxed(&e->publication.closed);
+    commit_lock_suspend(&e->commit_lock);
+    return y;
+}
+
+void yield_resume(vel_engine *e, vel_yielder *y) {
+    commit_lock_resume(&e->commit_lock);
+    buffer_free(&e->scratch);
+    e->scratch = y->scratch;
+    e->first_in_batch = y->first_in_batch;
+    swap_index_batches(e);
+    e->yielding.batch = y;
+    e->yielding.is_publishing = false;
+    y->allowance = e->yielding.memory_limit - memory_used(e);
+    y->due = 0;
+}
+
+static bool is_due(vel_yielder *y) {
+    int64_t now = clock_monotonic_ns();
+    if (!y->due) y->due = now + QUANTUM;
+    return now >= y->due;
+}
+
+void yield_if_due(vel_engine *e, const char *phase) {
+    engine_requires_lock(e);
+    vel_yielder *y = e->yielding.batch;
+    uint32_t interval = atomic_get_relaxed(&yield_interval);
+    if (!y || (interval ? ++y->steps % interval : !is_due(y))) return;
+    yield_suspend(e);
+    if (interval) pause_point(PAUSE_BATCH, phase);
+    yield_resume(e, y);
+}
+
+/* --- the threads that interleave -------------------------------------------------------------- */
+
+static bool any_is_suspended(const vel_engine *e, vel_collection *const *collections,
+                             size_t count) {
+    for (size_t i = 0; i < count; i++)
+        if (collection_is_suspended(e, collections[i])) return true;
+    return false;
+}
+
+vel_status interleave_collections(vel_engine *e, vel_collection *const *collections, size_t count,
+                                  bool nonblock) {
+    if (nonblock) return commit_lock_acquire(&e->commit_lock, true);
+    commit_lock_interleave(&e->commit_lock);
+    while (any_is_suspended(e, collections, count)) commit_lock_defer(&e->commit_lock);
+    return VEL_OK;
+}
+
+static bool may_interleave(const vel_engine *e, const vel_write *writes, size_t count) {
+    int64_t size = 0;
+    if (count > INTERLEAVED_MAX) return false;
+    for (const vel_write *w = writes; w < writes + count; w++) {
+        if (collection_is_suspended(e, w->collection)) return false;
+        size += w->body_size;
+    }
+    return memory_used(e) + ALLOWANCE_FACTOR * size < e->yielding.memory_limit;
+}
+
+vel_status interleave_writes(vel_engine *e, const vel_write *writes, size_t count, bool exclusive) {
+    engine_requires_lock(e);
+    while (engine_is_interleaving(e) && (exclusive || !may_interleave(e, writes, count))) {
+        if (declines_waits && count && writes->name) {
+            commit_lock_release(&e->commit_lock);
+            return VEL_BUSY;
+        }
+        commit_lock_defer(&e->commit_lock);
+    }
+    return VEL_OK;
+}
+
+void interleave_decline_waits(bool declines) { declines_waits = declines; }
+
+bool interleave_end_for_repair(vel_engine *e, vel_status status) {
+    engine_requires_lock(e);
+    if (!engine_is_interleaving(e) || !keyspaces_can_repair(status)) return false;
+    commit_lock_await_finish(&e->commit_lock);
+    return true;
+}
