@@ -156,11 +156,18 @@ VEL_INLINE bool table_has_tag(const vel_table *t, uint64_t hash) {
 
 /* Writers. Require: commit lock. */
 
+/* Called before each leaf is rebuilt. It may use the slab, but not this table. */
+typedef struct { void (*call)(void *context); void *context; } table_step;
+/* table_reserve, for a caller that has other work in between. */
+vel_status table_reserve_in_steps(vel_table *t, const uint64_t *hashes, size_t count,
+                                  table_step step);
 /* Reserve capacity, so that the next `count` table_insert calls with these hashes cannot fail.
  * Intervening table_replace and table_remove calls do not consume it. Each call first drops the
  * unused part of the previous reservation. Returns VEL_OK, VEL_E_MEMORY_LIMIT or VEL_E_NOMEM. On
  * failure the table's contents are unchanged. */
-vel_status table_reserve(vel_table *t, const uint64_t *hashes, size_t count);
+VEL_INLINE vel_status table_reserve(vel_table *t, const uint64_t *hashes, size_t count) {
+    return table_reserve_in_steps(t, hashes, count, (table_step){0});
+}
 VEL_INLINE void table_unreserve(vel_table *t) { t->reserved = 0; }
 /* Insert a reference that is not in the table. Requires: reserved. */
 void table_insert(vel_table *t, uint64_t hash, vel_ref ref);

@@ -228,18 +228,20 @@ static size_t tags_partition(uint32_t *tags, size_t count, uint32_t bit) {
 
 /* Reserve capacity for tags that share their top `depth` bits. The recursion ends at
  * TABLE_DEPTH_MAX, because no leaf is deeper. */
-static vel_status tags_reserve(vel_table *t, uint32_t *tags, size_t count, unsigned depth) {
+static vel_status tags_reserve(vel_table *t, uint32_t *tags, size_t count, unsigned depth,
+                               table_step step) {
     if (!count) return VEL_OK;
     const table_leaf *leaf = leaf_of(t, tags[0]);
     if (leaf->depth == depth) {
         bool split = false;
         if (leaf->used + leaf->deleted + count <= leaf_limit(leaf->log2)) return VEL_OK;
+        if (step.call) step.call(step.context);
         vel_status status = leaf_reserve(t, tags, count, &split);
         if (status || !split) return status;
     }
     size_t clear = tags_partition(tags, count, 1u << (TABLE_TAG_BITS - 1 - depth));
-    vel_status status = tags_reserve(t, tags, clear, depth + 1);
-    return status ? status : tags_reserve(t, tags + clear, count - clear, depth + 1);
+    vel_status status = tags_reserve(t, tags, clear, depth + 1, step);
+    return status ? status : tags_reserve(t, tags + clear, count - clear, depth + 1, step);
 }
 
 /* The common case: every leaf already has enough capacity. */
@@ -254,7 +256,8 @@ static bool has_capacity(vel_table *t, const uint64_t *hashes, size_t count) {
     return reserved;
 }
 
-vel_status table_reserve(vel_table *t, const uint64_t *hashes, size_t count) {
+vel_status table_reserve_in_steps(vel_table *t, const uint64_t *hashes, size_t count,
+                                  table_step step) {
     uint32_t few[64], *tags = few;
     t->reserved = count;
     if (has_capacity(t, hashes, count)) return VEL_OK;
@@ -266,7 +269,7 @@ vel_status table_reserve(vel_table *t, const uint64_t *hashes, size_t count) {
         }
     }
     for (size_t i = 0; i < count; i++) tags[i] = (uint32_t)table_tag(hashes[i]);
-    vel_status status = tags_reserve(t, tags, count, 0);
+    vel_status status = tags_reserve(t, tags, count, 0, step);
     if (status) t->reserved = 0;
     if (tags != few) free(tags);
     return status;

@@ -191,6 +191,11 @@ VEL_INLINE uint64_t log_prealloc_size(const vel_log *log) {
     if (size < LOG_PREALLOC_MIN) return LOG_PREALLOC_MIN;
     return size < LOG_PREALLOC_MAX ? size : LOG_PREALLOC_MAX;
 }
+/* Whether log_begin has space for a frame without a system call. Requires commit_lock. */
+VEL_INLINE bool log_has_space(const vel_log *log, uint64_t size) {
+    log_requires_lock(log);
+    return log->active && log->active->tail + size <= log->active->ready;
+}
 /* Reserve space for a frame of `size` bytes at *to, in preallocated mapped memory. Starts a new
  * segment if the active one is full. Returns VEL_LOG_FULL while log_preallocate is running or too
  * many segments wait to be sealed, and with `nonblock` instead of making a system call that can
@@ -198,10 +203,9 @@ VEL_INLINE uint64_t log_prealloc_size(const vel_log *log) {
 VEL_INLINE vel_status log_begin(vel_log *log, uint64_t size, bool nonblock, uint8_t **to,
                                 vel_error *error) {
     log_requires_lock(log);
-    const vel_segment *s = log->active;
-    if (vel_unlikely(!s || s->tail + size > s->ready || !fence_is_current(log->directory)))
+    if (vel_unlikely(!log_has_space(log, size) || !fence_is_current(log->directory)))
         return log_reserve(log, size, nonblock, to, error);
-    *to = s->map + s->tail;
+    *to = log->active->map + log->active->tail;
     return VEL_OK;
 }
 /* The slow path of log_check_stored, after a failed mapped write or a pause. */
@@ -243,6 +247,8 @@ VEL_INLINE bool log_needs_prealloc(vel_log *log) {
  * call. Errors are ignored; the append that needs the space reports them. Requires: commit_lock is
  * not held. */
 void log_preallocate(vel_log *log, vel_commit_lock *commit_lock);
+/* Like log_preallocate, for one large frame, whose pages it also faults in. */
+void log_prepare_frame(vel_log *log, vel_commit_lock *commit_lock, uint64_t size);
 /* If little was written since the last call, free the space that was preallocated for more, and
  * return true. Requires: commit_lock is not held. */
 bool log_trim(vel_log *log, vel_commit_lock *commit_lock);

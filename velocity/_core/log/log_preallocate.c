@@ -7,6 +7,7 @@
 
 #include "log/manifest.h"
 #include "platform/entropy.h"
+#include "platform/pages.h"
 
 #define FILL_STEP ((uint64_t)256 << 10)
 #define FILL_PART ((uint64_t)1 << 20)
@@ -14,6 +15,7 @@
 #define FILL_CHUNK_LARGE ((uint32_t)64 << 10)
 #define HEADROOM_MAX ((uint64_t)256 << 10)
 #define PROBE_MAX ((uint64_t)1 << 20)
+#define PREPARED_MARGIN LOG_PREALLOC_MIN  /* bytes for the frames of other writers */
 #define STORES_MAX 3u                    /* attempts to write one frame through the mapping */
 
 static uint64_t random_u64(void) {
@@ -326,17 +328,17 @@ static bool preallocate_active(vel_log *log, vel_commit_lock *commit_lock, vel_s
     return true;
 }
 
+/* Create the next segment with p.size bytes, unless there is one. */
 static void preallocate_next(vel_log *log, vel_commit_lock *commit_lock, preallocation p) {
     vel_segment *next = NULL;
     commit_lock_interleave(commit_lock);
-    bool needed = !log->prealloc_id && log->active;
+    bool needed = !log->prealloc_id;
     uint64_t id = log->next_id, map_size = log_segment_size(log);
-    uint64_t size = p.size < map_size ? p.size : map_size;
-    if (size > 2 * FILL_PART) size = 2 * FILL_PART;
     if (needed) log->prealloc_id = log->next_id++;
     commit_lock_release(commit_lock);
     if (!needed) return;
-    size &= ~(PAGE - 1);
+    uint64_t size = p.size & ~(PAGE - 1);
+    if (map_size < size) map_size = size;
     bool made = !segment_create(log, id, map_size, size, p.left, p.chunk, &next, NULL);
     commit_lock_interleave(commit_lock);
     log->next = next;
@@ -377,21 +379,71 @@ bool log_trim(vel_log *log, vel_commit_lock *commit_lock) {
     return true;
 }
 
+/* The fields that growing a file needs. `synced` belongs to the sync leader. */
+static void copy_for_growth(const vel_segment *s, vel_segment *copy) {
+    *copy = (vel_segment){.fd = s->fd, .map_size = s->map_size, .allocated = s->allocated,
+                          .ready = s->ready, .chunk = s->chunk};
+    memcpy(copy->path, s->path, sizeof copy->path);
+}
+
 void log_preallocate(vel_log *log, vel_commit_lock *commit_lock) {
     if (fence_check(log->directory, NULL)) return;
     pthread_mutex_lock(&log->prealloc_lock);
     commit_lock_interleave(commit_lock);
     vel_segment *s = log->active, copy;
     preallocation p = {s ? log_prealloc_size(log) : 0, headroom(log), fill_chunk(log)};
-    if (s) {  /* do not copy `synced`, which belongs to the sync leader */
-        copy = (vel_segment){.fd = s->fd, .map_size = s->map_size, .allocated = s->allocated,
-                             .ready = s->ready, .chunk = s->chunk};
-        memcpy(copy.path, s->path, sizeof copy.path);
-    }
+    uint64_t segment_size = log_segment_size(log);
+    if (s) copy_for_growth(s, &copy);
     commit_lock_release(commit_lock);
     /* prealloc_lock prevents other threads from sealing the segment or growing its file. */
     bool grown = p.size && !atomic_get_acquire(&log->failed) &&
                  preallocate_active(log, commit_lock, s, &copy, p);
+    if (p.size > segment_size) p.size = segment_size;
+    if (p.size > 2 * FILL_PART) p.size = 2 * FILL_PART;
     if (grown && copy.map_size - copy.ready < PAGE) preallocate_next(log, commit_lock, p);
+    pthread_mutex_unlock(&log->prealloc_lock);
+}
+
+/* Give the active segment space for the small frames that are appended concurrently, and for the
+ * large one if that fits. Returns whether it does. Requires prealloc_lock. */
+static bool prepare_active(vel_log *log, vel_commit_lock *commit_lock, preallocation p) {
+    commit_lock_interleave(commit_lock);
+    vel_segment *s = log->active, copy;
+    uint64_t tail = s ? s->tail : 0;
+    if (s) copy_for_growth(s, &copy);
+    commit_lock_release(commit_lock);
+    if (!s) return false;
+    bool fits = tail + p.size <= copy.map_size;
+    uint64_t end = tail + (fits ? p.size : 0) + PREPARED_MARGIN;
+    p.size = end > copy.ready ? end - copy.ready : 0;
+    if (preallocate_active(log, commit_lock, s, &copy, p) && fits) {
+        uint64_t first = platform_page_ceil(tail);
+        if (first < copy.ready) platform_prefault(s->map + first, copy.ready - first);
+    }
+    return fits;
+}
+
+/* Requires prealloc_lock, under which only this thread replaces log->next. */
+static void prepare_next(vel_log *log, vel_commit_lock *commit_lock, preallocation p) {
+    p.size += SEGMENT_HEADER_SIZE + PREPARED_MARGIN;
+    if (p.size > SEGMENT_SIZE_MAX) return;
+    commit_lock_interleave(commit_lock);
+    vel_segment *smaller = log->next;
+    log->next = NULL;
+    log->prealloc_id = 0;
+    commit_lock_release(commit_lock);
+    if (smaller) log_segment_drop(log, smaller);
+    log_measure_free_space(log);
+    preallocate_next(log, commit_lock, p);
+    if (log->next) platform_prefault(log->next->map, log->next->ready);
+}
+
+void log_prepare_frame(vel_log *log, vel_commit_lock *commit_lock, uint64_t size) {
+    if (fence_check(log->directory, NULL) || atomic_get_acquire(&log->failed)) return;
+    pthread_mutex_lock(&log->prealloc_lock);
+    commit_lock_interleave(commit_lock);
+    preallocation p = {size, headroom(log), fill_chunk(log)};
+    commit_lock_release(commit_lock);
+    if (!prepare_active(log, commit_lock, p)) prepare_next(log, commit_lock, p);
     pthread_mutex_unlock(&log->prealloc_lock);
 }

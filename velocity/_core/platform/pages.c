@@ -30,10 +30,13 @@ void platform_trim_heap(void) {
 #define ALLOW_SEALING 2u
 #define ADD_SEALS 1033
 #define SEALS (1 | 2 | 4)  /* forbid further seals, shrinking and growing */
+#define POPULATE_WRITE 23  /* likewise from linux/mman.h; kernels before 5.14 reject it */
 
 void platform_advise_huge(void *at, size_t size, bool huge) {
     (void)madvise(at, size, huge ? MADV_HUGEPAGE : MADV_NOHUGEPAGE);
 }
+
+void platform_prefault(void *at, size_t size) { (void)madvise(at, size, POPULATE_WRITE); }
 
 bool platform_discard(void *at, size_t size) { return !madvise(at, size, MADV_DONTNEED); }
 
@@ -56,6 +59,8 @@ int platform_open_sealed(size_t size) {
 #include <mach/vm_inherit.h>
 
 void platform_advise_huge(void *at, size_t size, bool huge) {}
+
+void platform_prefault(void *at, size_t size) {}
 
 /* MADV_DONTNEED frees nothing here, and MADV_FREE_REUSABLE needs a second call before the pages are
  * used again. A new mapping replaces the old pages in one step. */

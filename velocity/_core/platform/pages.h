@@ -13,6 +13,8 @@
 size_t platform_page_ceil(size_t bytes);
 /* Ask for huge pages, or opt out of them. This is only a hint. */
 void platform_advise_huge(void *at, size_t size, bool huge);
+/* Take the page faults of writing to a range now. This is only a hint, and changes no byte. */
+void platform_prefault(void *at, size_t size);
 /* Return pages of a private anonymous mapping to the system. They stay mapped, and read as zeros.
  * Returns false if they were kept. */
 bool platform_discard(void *at, size_t size);

@@ -30,6 +30,8 @@
 #define CACHED_MAX 256u  /* operations; the plans of a larger batch exceed the CPU caches */
 #define STACK_PLANS 4u   /* enough for a small transaction */
 #define PREFETCH_DISTANCE 8u  /* operations; used only for such batches */
+#define PREFAULTED_MIN ((uint64_t)1 << 20)  /* bytes of a frame: about a millisecond of faults */
+#define TOUCH_STEP 4096u      /* bytes; the smallest page size */
 #define MEMORY_ROUNDS_MAX 16u  /* concurrent queries may refill the column cache */
 
 /* --- reserving -------------------------------------------------------------------------------- */
@@ -117,7 +119,7 @@ VEL_INLINE vel_status reserve_slots(batch *b, size_t count) {
         last = i;
     }
     if (!total) return VEL_OK;
-    if (total > 1) return slots_reserve(b->writes, b->plans, count, total);
+    if (total > 1) return slots_reserve(b->e, b->writes, b->plans, count, total);
     return table_reserve(&b->writes[last].collection->table, &b->writes[last].hash, 1);
 }
 
@@ -142,6 +144,16 @@ static vel_status reserve_expiries(vel_engine *e, const vel_write *writes, size_
         x->pending = 0;
     }
     return status ? status : expiries_charge(e);
+}
+
+/* No thread can interleave while a frame is written, so a large batch takes the page faults of its
+ * blocks and of the log before that. */
+VEL_INLINE bool prefaults(const batch *b, size_t count) {
+    return count > 1 && b->frame_size >= PREFAULTED_MIN && yield_is_allowed(b->e);
+}
+
+static void touch_pages(uint8_t *block, uint64_t size) {
+    for (uint64_t at = 0; at < size; at += TOUCH_STEP) block[at] = 0;
 }
 
 /* Reserve blocks, slots and expiry entries. */
@@ -170,11 +182,13 @@ VEL_INLINE vel_status reserve(batch *b, size_t count) {
         write_plan *p = &b->plans[i];
         if (!p->writes || p->deletes) continue;
         if (count > 1) yield_step(e, "blocks");
-        status = alloc_block(e, block_size(e, p->record.size), &p->ref);
+        uint64_t size = block_size(e, p->record.size);
+        status = alloc_block(e, size, &p->ref);
         if (vel_unlikely(status)) {
             release(e, b->writes, b->plans, count, i);
             return status;
         }
+        if (prefaults(b, count)) touch_pages(slab_at(&e->slab, p->ref), size);
         uint32_t next = i + 1 < count ? b->plans[i + 1].record.size : 0;
         if (next) slab_prefetch(&e->slab, block_size(e, next));
         /* Blocks that were evicted together are usually contiguous. */
@@ -196,6 +210,12 @@ static int64_t block_growth(const vel_engine *e, const write_plan *plans, size_t
             growth -= (int64_t)slab_block_size(&e->slab, p->old.ref);
     }
     return growth;
+}
+
+static void prepare_log(vel_engine *e, uint64_t frame_size) {
+    vel_yielder *y = yield_suspend(e);
+    log_prepare_frame(&e->log, &e->commit_lock, frame_size);
+    yield_resume(e, y);
 }
 
 /* --- writing ---------------------------------------------------------------------------------- */
@@ -421,6 +441,8 @@ VEL_INLINE vel_status apply_locked(vel_engine *e, vel_write *writes, write_plan 
     if (!status) status = reserve(&b, count);
     if (vel_unlikely(headroom)) e->slab.overdraws = false;
     if (!status && e->directory) {
+        if (prefaults(&b, count) && !log_has_space(&e->log, b.frame_size))
+            prepare_log(e, b.frame_size);
         status = begin_frame(&b, count, flags, &frame, outcome, error);
         if (status) release(e, writes, plans, count, count);
     }

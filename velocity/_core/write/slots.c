@@ -1,16 +1,24 @@
 /* slots.c: see slots.h. */
 #include "write/slots.h"
 
-vel_status slots_reserve(const vel_write *writes, const write_plan *plans, size_t count,
-                         size_t total) {
+#include "db/yield.h"
+
+static void step(void *engine) { yield_step(engine, "slots"); }
+
+vel_status slots_reserve(vel_engine *e, const vel_write *writes, const write_plan *plans,
+                         size_t count, size_t total) {
+    engine_requires_lock(e);
     vel_status status = VEL_OK;
     size_t at = 0;
     uint64_t *hashes = malloc(total * sizeof *hashes);
-    for (size_t i = 0; i < count; i++)
+    for (size_t i = 0; i < count; i++) {
+        step(e);
         if (plan_needs_slot(&plans[i])) writes[i].collection->batch_slots++;
+    }
     for (size_t i = 0; hashes && i < count; i++) {
         vel_collection *c = writes[i].collection;
         if (!plan_needs_slot(&plans[i])) continue;
+        step(e);
         if (!c->batch_placed) {
             c->batch_placed = true;
             c->batch_at = at;
@@ -23,8 +31,8 @@ vel_status slots_reserve(const vel_write *writes, const write_plan *plans, size_
         vel_collection *c = writes[i].collection;
         if (!c->batch_slots) continue;
         if (!status)
-            status = table_reserve(&c->table, hashes + c->batch_at - c->batch_slots,
-                                   c->batch_slots);
+            status = table_reserve_in_steps(&c->table, hashes + c->batch_at - c->batch_slots,
+                                            c->batch_slots, (table_step){step, e});
         c->batch_slots = 0;
         c->batch_placed = false;
     }

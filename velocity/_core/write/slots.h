@@ -12,7 +12,7 @@ VEL_INLINE bool plan_needs_slot(const write_plan *p) {
 }
 /* Call table_reserve once per collection, with all hashes that the batch inserts there: a second
  * call would replace the first. total: how many plans need a slot. Returns as table_reserve. */
-vel_status slots_reserve(const vel_write *writes, const write_plan *plans, size_t count,
-                         size_t total);
+vel_status slots_reserve(vel_engine *e, const vel_write *writes, const write_plan *plans,
+                         size_t count, size_t total);
 
 #endif
