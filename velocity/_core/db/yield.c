@@ -128,7 +128,7 @@ static bool may_interleave(const vel_engine *e, const vel_write *writes, size_t 
 vel_status interleave_writes(vel_engine *e, const vel_write *writes, size_t count, bool exclusive) {
     engine_requires_lock(e);
     while (engine_is_interleaving(e) && (exclusive || !may_interleave(e, writes, count))) {
-        if (declines_waits && count && writes->name) {
+        if (interleave_declines(writes, count)) {
             commit_lock_release(&e->commit_lock);
             return VEL_BUSY;
         }
@@ -138,6 +138,10 @@ vel_status interleave_writes(vel_engine *e, const vel_write *writes, size_t coun
 }
 
 void interleave_decline_waits(bool declines) { declines_waits = declines; }
+
+bool interleave_declines(const vel_write *writes, size_t count) {
+    return declines_waits && count && writes->name;
+}
 
 bool interleave_end_for_repair(vel_engine *e, vel_status status) {
     engine_requires_lock(e);

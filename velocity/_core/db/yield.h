@@ -88,9 +88,11 @@ VEL_INLINE void interleave_collection(vel_engine *e, vel_collection *c) {
  * with `exclusive`, until no batch is suspended. Returns VEL_OK, or VEL_BUSY without the lock if
  * the thread declines to wait. */
 vel_status interleave_writes(vel_engine *e, const vel_write *writes, size_t count, bool exclusive);
-/* While this is set, the thread's writes return VEL_BUSY instead of waiting for the end of a
- * suspended batch. The engine's own writes still wait. Needs no lock. */
+/* While this is set, the thread applies only writes that can interleave: a larger batch, or one
+ * that would wait for the end of a suspended one, returns VEL_BUSY. The engine's own writes are
+ * exempt. Neither function needs the lock. */
 void interleave_decline_waits(bool declines);
+bool interleave_declines(const vel_write *writes, size_t count);
 
 /* If an interleaving read has failed in a way that keyspaces_repair handles, wait until the lock is
  * exclusive. Returns whether it did, so that the caller repeats the read. */

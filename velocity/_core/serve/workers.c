@@ -5,7 +5,7 @@
 #include "serve/connection.h"
 #include "write/apply.h"
 
-#define SHORT_WRITE_MAX ((size_t)128 << 10)  /* bytes of a request: a few milliseconds of work */
+#define SHORT_WRITE_MAX ((size_t)128 << 10)  /* bytes of a request */
 
 void server_done(vel_server *s, vel_job *job) {
     job_queue_put(&s->done, job);

@@ -26,6 +26,7 @@ vel_status commit_begin(vel_engine *e, vel_write *writes, size_t count, int flag
     /* Write stall: the checkpointer has fallen behind the writers, and memory is bounded. */
     bool full = atomic_get_relaxed(&e->keyspaces.write_buffer.bytes) > e->keyspaces.buffer_limit;
     if (!(flags & APPLY_NONBLOCK)) {
+        if (count > INTERLEAVED_MAX && interleave_declines(writes, count)) return VEL_BUSY;
         bool preload = atomic_get_relaxed(&e->has_cold) && (!count || writes->id);
         if (preload) engine_preload(e, writes, count);
         commit_lock_interleave(&e->commit_lock);
