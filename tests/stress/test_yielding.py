@@ -94,7 +94,9 @@ def test_small_calls_run_in_each_phase(store, phase):
 @pytest.mark.parametrize("sync_writes", [False, True])
 @pytest.mark.parametrize("phase", ["plan", "publish"])
 @pytest.mark.parametrize(
-    "backend", ["embedded", "asyncio", "served", "tcp", "shared", "local"], indirect=True
+    "backend",
+    ["embedded", "asyncio", "asyncio-tcp", "served", "tcp", "shared", "local"],
+    indirect=True,
 )
 def test_and_through_each_way_in(backend, persistent, phase, sync_writes):
     db = open_filled(persistent, sync_writes=sync_writes)
