@@ -87,7 +87,7 @@ def test_small_calls_run_in_each_phase(store, phase):
     with suspended(lambda: bulk.put_many(DOCUMENTS), phase) as written:
         assert_small_calls_work(db)
         assert ("d1" in bulk) == (phase == "publish")
-    assert written.result() == COUNT == bulk.count({"n": {"$gte": 0}})
+    assert written.result(0) == COUNT == bulk.count({"n": {"$gte": 0}})
 
 
 @pytest.mark.unsampled
@@ -103,7 +103,7 @@ def test_and_through_each_way_in(backend, persistent, phase, sync_writes):
     bulk = create_bulk(db)
     with suspended(lambda: bulk.put_many(DOCUMENTS), phase) as written:
         assert_small_calls_work(db)
-    assert written.result() == COUNT == len(bulk)
+    assert written.result(0) == COUNT == len(bulk)
 
 
 LARGE_CALLS = {
@@ -126,7 +126,7 @@ def test_and_during_each_kind_of_large_call(backend, persistent, large):
     create_bulk(db).put_many(DOCUMENTS)
     with suspended(lambda: LARGE_CALLS[large](db), "publish") as called:
         assert_small_calls_work(db)
-    called.result()
+    called.result(0)
 
 
 def test_and_if_the_documents_are_only_on_disk(persistent):
@@ -179,7 +179,7 @@ def test_writes_that_share_a_collection_follow_the_batch(db, phase):
             for _ in range(200):
                 without_waiting(lambda: other.put("beat", {}))
             assert not any(each.done() for each in waiting)
-        committed.result()
+        committed.result(0)
         assert [each.result(DEADLINE) for each in waiting][:2] == [2, 2]
     assert (bulk["d1"]["n"], "d2" in bulk, len(other)) == (1, False, COUNT + 2)
 

@@ -57,7 +57,7 @@ def suspended(large: Callable[[], object], phase: str, steps: int = 50) -> Itera
         future = thread.submit(large)
         try:
             eventually(lambda: reached.is_set() or future.done(), every=0.0005)
-            assert reached.is_set(), f"the call has no phase {phase!r}: {future.result()}"
+            assert reached.is_set(), f"the call has no phase {phase!r}: {future.result(0)}"
             yield future
             assert not future.done()
         finally:
