@@ -11,13 +11,16 @@ import pytest
 
 import velocity
 from support.backends import OWNERS
+from support.clocks import engines_ahead
 from support.core_calls import READS, WRITES, fill
 from support.queues import BRIEF, HOUR, outlives_lease
-from support.serving import Caller
+from support.serving import Caller, Raw, send_wait
 from support.suspension import PHASES, on_suspension, suspended, without_waiting
 from support.waiting import DEADLINE, eventually, wait_until_set
 from velocity import BatchOperation
 from velocity._core import engine
+from velocity.py.api.queue.store import READY
+from velocity.py.wire.values import decoded
 
 COUNT = 2000
 DOCUMENTS = [(f"d{n}", {"n": n, "text": "x" * 100}) for n in range(COUNT)]
@@ -236,23 +239,121 @@ def test_interleaving_writes_are_synced_in_the_background(durable):
             wait_until_set(synced)
 
 
-def test_interleaving_writes_cannot_outgrow_the_cache(persistent):
+def test_a_busy_collection_neither_outgrows_the_cache_nor_keeps_out_others(persistent):
     db = persistent.open()
-    bulk, other, beats = create_bulk(db), db.create_collection("other"), db.create_collection("b")
+    bulk, busy, beats = create_bulk(db), db.create_collection("busy"), db.create_collection("b")
 
     def load():
         for n in range(400):
-            other.put(str(n), {"bytes": bytes(50_000)})
+            busy.put(str(n), {"bytes": bytes(50_000)})
 
     with ThreadPoolExecutor(1) as thread:
         with suspended(lambda: bulk.put_many(DOCUMENTS), "publish"):
             loaded = thread.submit(load)
-            eventually(lambda: "50" in other)
-            for _ in range(500):
-                without_waiting(lambda: beats.put("beat", {}))
-            assert "90" not in other
+            eventually(lambda: "30" in busy)
+            without_waiting(lambda: [beats.put(str(n), {"n": n}) for n in range(2000)])
+            assert "50" not in busy
         loaded.result(DEADLINE)
-    assert len(other) == 400
+    assert len(busy) == 400
+
+
+def test_a_small_write_leaves_the_flush_of_a_large_batch_to_others(persistent):
+    """The checkpointer is held in its first flush, so the next large batch must do the second."""
+    db = persistent.open()
+    bulk, beats = create_bulk(db), db.create_collection("beats")
+    caller, flushers, resume = threading.get_ident(), [], threading.Event()
+
+    def load(prefix):
+        bulk.put_many((f"{prefix}{n}", {"n": f"{n:0500}"}) for n in range(15_000))
+
+    def watch(point, path, _to, done, _error):
+        if point == "open" and ".run" in path and not done:
+            flushers.append(threading.get_ident())
+            if flushers[-1] != caller:
+                wait_until_set(resume)
+            elif len(beats) == 1:
+                without_waiting(lambda: beats.put("during the flush", {}))
+
+    engine.file_watch(watch)
+    try:
+        load("a")
+        eventually(lambda: flushers)
+        load("b")
+        beats.put("after the batch", {})
+        assert caller not in flushers
+        load("c")
+        assert caller in flushers and len(beats) == 2
+    finally:
+        resume.set()
+        engine.file_watch(None)
+
+
+def test_a_pending_catalog_change_does_not_delay_syncs(small_segments, durable):
+    db = durable.open(sync_writes=True)
+    bulk, beats, queue = create_bulk(db), db.create_collection("beats"), db.queue("jobs")
+    with ThreadPoolExecutor(1) as thread:
+        with suspended(lambda: bulk.put_many(DOCUMENTS), "plan"):
+            configured = thread.submit(queue.configure, max_attempts=3)
+            for _ in range(100):  # most begin a segment, whose first sync stores the manifest
+                without_waiting(lambda: beats.put("beat", {"bytes": bytes(20_000)}))
+        configured.result(DEADLINE)
+
+
+def test_calls_that_wait_for_a_batch_precede_the_next(scratch):
+    """A thread may be too slow to begin waiting, so a series of successes decides."""
+    db = scratch.open()
+    first, second, beats = (db.create_collection(name) for name in ("first", "second", "beats"))
+
+    def stats_precede(threads):
+        second.clear()
+        with suspended(lambda: first.put_many(DOCUMENTS), "plan"):
+            loaded = threads.submit(second.put_many, DOCUMENTS)
+            stats = threads.submit(db._backend.engine.stats)
+            for _ in range(50):
+                without_waiting(lambda: beats.put("beat", {}))
+        loaded.result(DEADLINE)
+        return stats.result(DEADLINE)["documents"] == COUNT + 1
+
+    with ThreadPoolExecutor(2) as threads:
+        eventually(lambda: all(stats_precede(threads) for _ in range(25)))
+
+
+def test_expiry_and_change_streams_of_other_collections_continue(db):
+    bulk, beats = create_bulk(db), db.create_collection("beats")
+    with beats.watch() as stream, suspended(lambda: bulk.put_many(DOCUMENTS), "publish"):
+        without_waiting(lambda: beats.put("gone", {}, ttl=HOUR))
+        with engines_ahead(2 * HOUR):
+            assert without_waiting(lambda: len(beats)) == 0
+        assert without_waiting(lambda: [next(stream).kind for _ in "ab"]) == ["insert", "expire"]
+
+
+@pytest.mark.parametrize("backend", ["tcp"], indirect=True)
+def test_validations_and_waits_for_jobs_do_not_occupy_the_servers_threads(backend, persistent):
+    db = persistent.open()
+    owner, bulk = OWNERS[db], db.create_collection("bulk", {"fields": {"n": "int"}})
+    busy, other = db.queue("busy"), db.queue("other")
+
+    def large():
+        with owner.transaction() as tx:
+            for id, fields in DOCUMENTS:
+                tx.put("bulk", id, fields)
+            tx.enqueue(owner.queue("busy"), "job")
+
+    def put_without_commit():
+        with pytest.raises(velocity.SchemaError), db.transaction() as tx:
+            tx.put("bulk", "valid", {"n": 1})
+            tx.put("bulk", "invalid", {"n": "one"})
+
+    with ExitStack() as stack:
+        server = stack.enter_context(velocity.serve(owner, "127.0.0.1:0"))
+        raw = stack.enter_context(Raw(*server.addresses))
+        raw.greet()
+        with suspended(large, "plan"):
+            without_waiting(put_without_commit)
+            send_wait(raw, 2, owner.queue("busy"))
+            assert decoded(raw.channel.receive().payload)["value"] == READY
+            assert without_waiting(lambda: other.claim(wait=BRIEF)) is None
+    assert busy.claim(renew=False).body == "job" and len(bulk) == COUNT
 
 
 def test_a_batch_yields_in_its_optional_phases(persistent):

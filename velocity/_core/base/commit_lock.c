@@ -5,17 +5,27 @@ void commit_lock_open(vel_commit_lock *l) {
     memset(l, 0, sizeof *l);
     mutex_begin(&l->mutex);
     cond_init(&l->turns_taken);
-    cond_init(&l->finished);
+    cond_init(&l->changed);
 }
 
 void commit_lock_close(vel_commit_lock *l) {
-    pthread_cond_destroy(&l->finished);
+    pthread_cond_destroy(&l->changed);
     pthread_cond_destroy(&l->turns_taken);
     pthread_mutex_destroy(&l->mutex);
 }
 
+/* --- exclusive holders ------------------------------------------------------------------------ */
+
+static void stop_being_ahead(vel_commit_lock *l) {
+    if (!--l->ahead) pthread_cond_broadcast(&l->changed);
+}
+
 void commit_lock_await_finish(vel_commit_lock *l) {
-    while (l->suspended) pthread_cond_wait(&l->finished, &l->mutex);
+    if (!l->suspended) return;
+    uint32_t finishes = l->finishes;
+    l->kept_out++;
+    while (l->finishes == finishes) pthread_cond_wait(&l->changed, &l->mutex);
+    stop_being_ahead(l);
 }
 
 void commit_lock_wait(vel_commit_lock *l, pthread_cond_t *condition) {
@@ -23,7 +33,27 @@ void commit_lock_wait(vel_commit_lock *l, pthread_cond_t *condition) {
     commit_lock_await_finish(l);
 }
 
+void commit_lock_prevent_suspension(vel_commit_lock *l) {
+    commit_lock_take(l);
+    l->ahead++;
+    commit_lock_release(l);
+}
+
+void commit_lock_allow_suspension(vel_commit_lock *l) {
+    commit_lock_take(l);
+    stop_being_ahead(l);
+    commit_lock_release(l);
+}
+
+/* --- suspending ------------------------------------------------------------------------------- */
+
+void commit_lock_take_last(vel_commit_lock *l) {
+    pthread_mutex_lock(&l->mutex);
+    while (!commit_lock_may_suspend(l)) pthread_cond_wait(&l->changed, &l->mutex);
+}
+
 void commit_lock_suspend(vel_commit_lock *l) {
+    vel_assert(commit_lock_may_suspend(l));
     l->suspended = true;
     l->turns = atomic_get_relaxed(&l->waiting);
     pthread_mutex_unlock(&l->mutex);
@@ -36,30 +66,19 @@ void commit_lock_resume(vel_commit_lock *l) {
 }
 
 void commit_lock_finish(vel_commit_lock *l) {
-    /* The deferred threads count as waiting at once, because the next holder may overtake them. */
-    atomic_add_relaxed(&l->waiting, l->deferred);
-    l->deferred = 0;
+    l->ahead = l->kept_out;
+    l->kept_out = 0;
     l->finishes++;
-    pthread_cond_broadcast(&l->finished);
+    pthread_cond_broadcast(&l->changed);
 }
 
-/* A thread that counts as waiting has got the mutex. */
-static void take_turn(vel_commit_lock *l) {
-    atomic_add_relaxed(&l->waiting, -1);
-    if (l->turns && !--l->turns) pthread_cond_signal(&l->turns_taken);
-}
+/* --- interleaving ----------------------------------------------------------------------------- */
 
 void commit_lock_interleave(vel_commit_lock *l) {
     assert_may_block();
     if (!pthread_mutex_trylock(&l->mutex)) return;
     atomic_add_relaxed(&l->waiting, 1);
     pthread_mutex_lock(&l->mutex);
-    take_turn(l);
-}
-
-void commit_lock_defer(vel_commit_lock *l) {
-    uint32_t finishes = l->finishes;
-    l->deferred++;
-    while (l->finishes == finishes) pthread_cond_wait(&l->finished, &l->mutex);
-    take_turn(l);
+    atomic_add_relaxed(&l->waiting, -1);
+    if (l->turns && !--l->turns) pthread_cond_signal(&l->turns_taken);
 }

@@ -4,6 +4,7 @@
 #include "checkpoint/pack_keydirs.h"
 #include "checkpoint/warm_up.h"
 #include "db/wake.h"
+#include "db/yield.h"
 #include "index/index.h"
 #include "keydir/evict.h"
 #include "keydir/partition.h"
@@ -97,6 +98,7 @@ static void flush_begin(vel_engine *e, flush *f) {
     atomic_set_relaxed(&j->bytes, 0);
     j->published = 0;
     atomic_set_relaxed(&s->retry_bytes, 0);
+    atomic_set_relaxed(&s->deferred_limit, 0);
     pthread_mutex_unlock(&s->lock);
 }
 
@@ -182,12 +184,18 @@ void checkpoint_flush(vel_engine *e) {
     flush_end(e, &f);
 }
 
-void checkpoint_try_flush(vel_engine *e) {
-    engine_requires_lock(e);
+static void try_flush(vel_engine *e, bool may_suspend) {
     flush f;
     if (!flush_try_begin(e, false, &f)) return;
+    vel_yielder *batch = may_suspend ? yield_suspend(e) : NULL;
     flush_write(e, &f);
+    if (batch) yield_resume(e, batch);
     flush_end(e, &f);
+}
+
+void checkpoint_try_flush(vel_engine *e) {
+    engine_requires_lock(e);
+    try_flush(e, false);
 }
 
 void checkpoint_flush_if_full(vel_engine *e) {
@@ -202,7 +210,7 @@ void checkpoint_relieve_stall(vel_engine *e) {
     if (e->keyspaces.write_buffer.bytes <= e->keyspaces.buffer_limit) return;
     atomic_set_relaxed(&e->keyspaces.stale, true);
     /* If merging is also far behind, let the write buffer exceed its limit. */
-    if (keyspaces_most_runs(&e->keyspaces) < RUNS_MAX / 2) checkpoint_try_flush(e);
+    if (keyspaces_most_runs(&e->keyspaces) < RUNS_MAX / 2) try_flush(e, yield_is_allowed(e));
     background_wake_checkpointer(e);
 }
 

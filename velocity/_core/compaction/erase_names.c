@@ -105,9 +105,9 @@ static vel_status erase_without_readers(vel_engine *e, vel_error *error) {
     if (status) return status;
     if (!readers_exclude(e->directory))
         return warn_kept(e, "the directory may be open with read_only=True. Close it there");
-    pthread_mutex_lock(&e->manifest_lock);
+    catalog_lock_manifest(e);
     status = erase_unused(e, error);
-    pthread_mutex_unlock(&e->manifest_lock);
+    catalog_unlock_manifest(e);
     readers_admit(e->directory);
     return status;
 }

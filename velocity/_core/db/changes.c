@@ -3,6 +3,7 @@
 
 #include "db/engine.h"
 #include "db/wake.h"
+#include "db/yield.h"
 #include "log/pins.h"
 
 /* The last frame that can no longer be rolled back, and so is or may be acknowledged. */
@@ -285,13 +286,19 @@ static vel_status scan_segment(change_scan *k) {
     return status;
 }
 
+/* A batch's changes are delivered once it has ended. */
+static void lock_for_reading(const vel_changes *r) {
+    if (r->collection) interleave_collection(r->engine, r->collection);
+    else commit_lock_take(&r->engine->commit_lock);
+}
+
 /* Look up the segment of frame seq + 1 and take an epoch pin. Returns VEL_END if that frame does
  * not exist yet. */
 static vel_status scan_begin(change_scan *k, epoch_slot **slot) {
     vel_changes *r = k->r;
     vel_engine *e = r->engine;
     uint64_t floor;
-    commit_lock_take(&e->commit_lock);
+    lock_for_reading(r);
     vel_status status = engine_usable(e);
     k->limit = visible_seq(e);
     if (!status && r->seq >= k->limit) status = VEL_END;
@@ -332,7 +339,7 @@ vel_status changes_read(vel_changes *r, vel_buffer *out, size_t *count, vel_erro
     if (e->directory) {
         status = read_log(r, out, count, error);
     } else {
-        commit_lock_take(&e->commit_lock);
+        lock_for_reading(r);
         status = ring_read(&e->ring, r, out, count);
         commit_lock_release(&e->commit_lock);
     }

@@ -63,6 +63,8 @@ typedef struct vel_collection {
     struct vel_collection *next_in_batch;
     uint32_t lane;            /* atomic: that of its latest batch (publication.h) */
     uint32_t suspension;      /* identifies the last batch on it that has yielded (yield.h) */
+    uint32_t interleaved_with;  /* likewise, the last one with which its writes have interleaved, */
+    int64_t interleaved_bytes;  /* and the memory that they have added */
     /* Guarded by the lock of the snapshot list (snapshot/snapshot.h). */
     struct vel_view *views;   /* the newest one, or NULL; atomic */
     struct vel_versions *versions;  /* NULL: none */

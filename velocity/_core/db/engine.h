@@ -104,6 +104,8 @@ typedef struct {
     struct index_batch *index_batch;  /* owned: the one that is not in use */
     /* While a batch is suspended: */
     int64_t memory_limit;             /* for interleaving batches */
+    vel_collection *admitted;         /* the last one's first collection, or NULL */
+    int64_t used_at_admission;        /* the memory that was in use before it */
     bool is_publishing;               /* it holds the publication latch */
 } vel_yielding;
 
@@ -185,14 +187,15 @@ struct vel_engine {
     manifest_tail manifest_tail;  /* append position in the manifest file; manifest_lock */
 
     /* Background threads (background.c): */
-    pthread_t flusher, compactor, preallocator, checkpointer, hot_set_thread;
+    pthread_t flusher, compactor, preallocator, checkpointer, hot_set_thread, syncer;
     bool hot_set_started;               /* constant after engine_open */
     bool threads_started;               /* the flusher is running; constant after engine_open */
     /* Set when the thread is started, on its first request; wake_lock. */
-    bool compactor_started, preallocator_started, checkpointer_started;
+    bool compactor_started, preallocator_started, checkpointer_started, syncer_started;
     pthread_mutex_t wake_lock;          /* innermost; guards stop, *_requested and the conditions */
     pthread_cond_t flusher_wake, compactor_wake, preallocator_wake, checkpointer_wake, space_wake;
-    pthread_cond_t hot_set_wake;
+    pthread_cond_t hot_set_wake, syncer_wake;
+    int64_t sync_at;                    /* ns: see background_request_sync; 0: none; wake_lock */
     bool stop, flush_requested, compaction_requested, preallocation_requested, checkpoint_requested;
     unsigned space_demand;              /* for the next pass (log/space_policy.h); wake_lock */
     bool compacts;                      /* atomic: background compaction may begin */

@@ -32,7 +32,8 @@ vel_status rules_install(vel_engine *e, vel_collection *c, vel_schema *schema) {
 
 vel_status rules_validate(vel_engine *e, vel_collection *c, const uint8_t *body, size_t size,
                           int fit, call_mode mode, vel_buffer *out, vel_error *error) {
-    if (interleave_collections(e, &c, 1, mode != MODE_BLOCKING)) return VEL_BUSY;
+    /* No batch changes a schema. */
+    if (interleave_collections(e, NULL, 0, mode != MODE_BLOCKING)) return VEL_BUSY;
     const vel_schema *schema = c->rules ? c->rules->schema : NULL;
     vel_status status = schema ? schema_fit(schema, body, size, fit, out, error) : VEL_OK;
     commit_lock_release(&e->commit_lock);

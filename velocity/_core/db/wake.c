@@ -1,7 +1,9 @@
 /* wake.c: see wake.h. */
 #include "db/wake.h"
 
+#include "base/thread.h"
 #include "db/engine.h"
+#include "platform/threads.h"
 
 #include <unistd.h>
 
@@ -52,6 +54,46 @@ void background_retry_later(vel_engine *e) {
     e->retry_at = clock_monotonic_ns() + RETRY_DELAY;
     pthread_cond_signal(e->preallocator_started ? &e->preallocator_wake : &e->flusher_wake);
     pthread_mutex_unlock(&e->wake_lock);
+}
+
+/* Wait until a sync is due. Returns false at shutdown. */
+static bool syncer_wait(vel_engine *e) {
+    pthread_mutex_lock(&e->wake_lock);
+    while (!e->stop && !e->sync_at) pthread_cond_wait(&e->syncer_wake, &e->wake_lock);
+    for (int64_t left; !e->stop && (left = e->sync_at - clock_monotonic_ns()) > 0;)
+        cond_wait_ns(&e->syncer_wake, &e->wake_lock, left);
+    e->sync_at = 0;
+    bool stop = e->stop;
+    pthread_mutex_unlock(&e->wake_lock);
+    return !stop;
+}
+
+static void *syncer_main(void *argument) {
+    platform_name_thread("vel-sync");
+    vel_engine *e = argument;
+    vel_error error;
+    while (syncer_wait(e)) {
+        commit_lock_interleave(&e->commit_lock);  /* after the last write that has requested it */
+        uint64_t seq = e->log.seq;
+        commit_lock_release(&e->commit_lock);
+        /* A failure is recorded in the log. The flusher retries a transient one. */
+        (void)log_sync(&e->log, &e->commit_lock, seq, &error);
+    }
+    return NULL;
+}
+
+bool background_request_sync(vel_engine *e) {
+    engine_requires_lock(e);
+    leaf_lock(&e->wake_lock);
+    if (!e->syncer_started && !e->stop)
+        e->syncer_started = !thread_start(&e->syncer, syncer_main, e);
+    bool runs = e->syncer_started && !e->stop;
+    if (runs && !e->sync_at) {
+        e->sync_at = clock_monotonic_ns() + e->options.flush_interval;
+        pthread_cond_signal(&e->syncer_wake);
+    }
+    pthread_mutex_unlock(&e->wake_lock);
+    return runs;
 }
 
 void background_unlock_filled(vel_engine *e) {

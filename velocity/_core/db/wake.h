@@ -19,6 +19,11 @@ void background_wake_checkpointer(vel_engine *e);
  * Locking as above. */
 void background_retry_later(vel_engine *e);
 
+/* Have the log synced within flush_interval, even while the flusher waits for a suspended batch.
+ * A thread of its own does that, the *syncer*, which the first call starts. Returns false if there
+ * is none. Requires: commit_lock, held until the write is in the log. */
+bool background_request_sync(vel_engine *e);
+
 /* Whether the slab needs its next region of huge pages (slab.h). If so, the caller wakes the
  * preallocator. Requires: commit_lock. */
 VEL_INLINE bool background_request_region(vel_engine *e) {

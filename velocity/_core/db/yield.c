@@ -1,6 +1,7 @@
 /* yield.c: see yield.h. */
 #include "db/yield.h"
 
+#include "db/wake.h"
 #include "log/faults.h"
 
 /* The time for which a batch continues once a thread waits, in ns. It is several times the cost of
@@ -9,8 +10,6 @@
 /* Where memory is bounded, interleaving threads may add this part of the cache's budget. */
 #define ALLOWANCE_SHARE 8u
 #define ALLOWANCE_MIN ((int64_t)4 << 20)
-/* A batch needs this multiple of its size, so the smallest ones are the last to be admitted. */
-#define ALLOWANCE_FACTOR 8
 
 uint32_t yield_interval;
 
@@ -21,17 +20,38 @@ static int64_t memory_used(const vel_engine *e) {
     return (int64_t)(slab_in_use(&e->slab) - e->limbo.bytes + e->keyspaces.write_buffer.bytes);
 }
 
+/* Attribute the growth since the last admission to the collection that it was for. */
+static void charge_last_admitted(vel_engine *e) {
+    vel_yielding *y = &e->yielding;
+    int64_t used = memory_used(e);
+    if (y->admitted) y->admitted->interleaved_bytes += used - y->used_at_admission;
+    y->admitted = NULL;
+    y->used_at_admission = used;
+}
+
+static uint64_t body_bytes(const vel_write *writes, size_t count) {
+    uint64_t bytes = 0;
+    for (const vel_write *w = writes; w < writes + count; w++) bytes += w->body_size;
+    return bytes;
+}
+
+bool batch_is_large(const vel_write *writes, size_t count) {
+    return count > INTERLEAVED_MAX ||
+           (count > 1 && body_bytes(writes, count) > INTERLEAVED_BYTES_MAX);
+}
+
 /* --- the batch that yields -------------------------------------------------------------------- */
 
 void yield_begin(vel_engine *e, vel_yielder *y, const vel_write *writes, size_t count) {
     engine_requires_lock(e);
-    *y = (vel_yielder){.writes = writes, .count = count};
+    *y = (vel_yielder){.writes = writes, .count = count, .is_large = batch_is_large(writes, count)};
     e->yielding.batch = y;
 }
 
 void yield_end(vel_engine *e) {
     engine_requires_lock(e);
     if (e->yielding.batch->has_yielded) commit_lock_finish(&e->commit_lock);
+    if (e->yielding.batch->is_large) keyspaces_defer_stall(&e->keyspaces);
     e->yielding.batch = NULL;
 }
 
@@ -72,6 +92,7 @@ vel_yielder *yield_suspend(vel_engine *e) {
 
 void yield_resume(vel_engine *e, vel_yielder *y) {
     commit_lock_resume(&e->commit_lock);
+    charge_last_admitted(e);
     buffer_free(&e->scratch);
     e->scratch = y->scratch;
     e->first_in_batch = y->first_in_batch;
@@ -111,37 +132,32 @@ vel_status interleave_collections(vel_engine *e, vel_collection *const *collecti
                                   bool nonblock) {
     if (nonblock) return commit_lock_acquire(&e->commit_lock, true);
     commit_lock_interleave(&e->commit_lock);
-    while (any_is_suspended(e, collections, count)) commit_lock_defer(&e->commit_lock);
+    if (any_is_suspended(e, collections, count)) commit_lock_await_finish(&e->commit_lock);
     return VEL_OK;
 }
 
-static bool may_interleave(const vel_engine *e, const vel_write *writes, size_t count) {
-    int64_t size = 0;
-    if (count > INTERLEAVED_MAX) return false;
-    for (const vel_write *w = writes; w < writes + count; w++) {
-        if (collection_is_suspended(e, w->collection)) return false;
-        size += w->body_size;
-    }
-    return memory_used(e) + ALLOWANCE_FACTOR * size < e->yielding.memory_limit;
+/* A collection may add no more than it leaves, so a busy one does not keep out the others. */
+static bool has_allowance(vel_engine *e, vel_collection *c, int64_t size) {
+    charge_last_admitted(e);
+    if (c->interleaved_with != suspended_batch(e)) c->interleaved_bytes = 0;
+    c->interleaved_with = suspended_batch(e);
+    int64_t left = e->yielding.memory_limit - memory_used(e) - size;
+    return left > 0 && left > c->interleaved_bytes + size;
 }
 
-vel_status interleave_writes(vel_engine *e, const vel_write *writes, size_t count, bool exclusive) {
+bool interleave_admit(vel_engine *e, const vel_write *writes, size_t count) {
     engine_requires_lock(e);
-    while (engine_is_interleaving(e) && (exclusive || !may_interleave(e, writes, count))) {
-        if (interleave_declines(writes, count)) {
-            commit_lock_release(&e->commit_lock);
-            return VEL_BUSY;
-        }
-        commit_lock_defer(&e->commit_lock);
-    }
-    return VEL_OK;
+    for (const vel_write *w = writes; w < writes + count; w++)
+        if (collection_is_suspended(e, w->collection)) return false;
+    if (!count || !has_allowance(e, writes->collection, (int64_t)body_bytes(writes, count)))
+        return false;
+    e->yielding.admitted = writes->collection;
+    return !e->directory || e->options.sync_writes || background_request_sync(e);
 }
 
 void interleave_decline_waits(bool declines) { declines_waits = declines; }
 
-bool interleave_declines(const vel_write *writes, size_t count) {
-    return declines_waits && count && writes->name;
-}
+bool interleave_declines_waits(void) { return declines_waits; }
 
 bool interleave_end_for_repair(vel_engine *e, vel_status status) {
     engine_requires_lock(e);

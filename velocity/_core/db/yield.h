@@ -8,6 +8,7 @@
  * including those that it only checks. An interleaving thread leaves them intact:
  *   - It uses none of those collections. It may use the log, the slab and the cache's queues.
  *   - It has its own scratch, index batch, list of batch_seq.h and overlay (publication.h).
+ *   - Its writes are synced by a thread of their own, because the flusher may wait (wake.h).
  *   - It does not evict, defragment, flush, rebuild or trim the undo entries. The memory that it
  *     may add is therefore limited, and a batch that needs one of these is repeated exclusively.
  *
@@ -23,7 +24,11 @@
 
 #include "db/engine.h"
 
-#define INTERLEAVED_MAX 1024u  /* operations of a batch that may interleave */
+#define INTERLEAVED_MAX 1024u                    /* operations */
+#define INTERLEAVED_BYTES_MAX ((uint64_t)4 << 20)  /* of the bodies of several operations */
+
+/* Whether a batch is too large to interleave. */
+bool batch_is_large(const vel_write *writes, size_t count);
 
 /* --- the batch that yields -------------------------------------------------------------------- */
 
@@ -33,13 +38,14 @@ typedef struct vel_yielder {
     size_t count;
     int64_t due;        /* monotonic ns: when the waiting threads get their turn; 0: none waits */
     uint64_t steps;     /* counted only for yield_interval_set */
-    bool has_yielded;
+    bool is_large, has_yielded;
     int64_t allowance;  /* bytes that interleaving threads may still add */
     /* The engine's fields of these names, while it is suspended: */
     vel_buffer scratch;
     vel_collection *first_in_batch;
 } vel_yielder;
 
+/* Requires: commit_lock_may_suspend. */
 void yield_begin(vel_engine *e, vel_yielder *y, const vel_write *writes, size_t count);
 void yield_end(vel_engine *e);
 VEL_INLINE bool yield_is_allowed(const vel_engine *e) { return vel_unlikely(e->yielding.batch); }
@@ -84,15 +90,14 @@ VEL_INLINE void interleave_collection(vel_engine *e, vel_collection *c) {
     (void)interleave_collections(e, &c, 1, false);
 }
 
-/* After commit_lock_interleave has found a suspended batch, wait until these writes may be applied:
- * with `exclusive`, until no batch is suspended. Returns VEL_OK, or VEL_BUSY without the lock if
- * the thread declines to wait. */
-vel_status interleave_writes(vel_engine *e, const vel_write *writes, size_t count, bool exclusive);
-/* While this is set, the thread applies only writes that can interleave: a larger batch, or one
- * that would wait for the end of a suspended one, returns VEL_BUSY. The engine's own writes are
- * exempt. Neither function needs the lock. */
+/* After commit_lock_interleave has found a suspended batch, whether a batch that is not large may
+ * be applied at once. If so, the caller must apply it. */
+bool interleave_admit(vel_engine *e, const vel_write *writes, size_t count);
+
+/* While this is set, the thread applies only batches that can interleave. A large one, or one that
+ * would wait for the end of a suspended one, returns VEL_BUSY. Neither function needs the lock. */
 void interleave_decline_waits(bool declines);
-bool interleave_declines(const vel_write *writes, size_t count);
+bool interleave_declines_waits(void);
 
 /* If an interleaving read has failed in a way that keyspaces_repair handles, wait until the lock is
  * exclusive. Returns whether it did, so that the caller repeats the read. */

@@ -139,6 +139,16 @@ static vel_status record_result(vel_engine *e, vel_status status, const vel_erro
     return status;
 }
 
+void catalog_lock_manifest(vel_engine *e) {
+    commit_lock_prevent_suspension(&e->commit_lock);
+    pthread_mutex_lock(&e->manifest_lock);
+}
+
+void catalog_unlock_manifest(vel_engine *e) {
+    pthread_mutex_unlock(&e->manifest_lock);
+    commit_lock_allow_suspension(&e->commit_lock);
+}
+
 vel_status catalog_store_locked(vel_engine *e, bool *in_place, vel_error *error) {
     return record_result(e, store(e, false, NULL, in_place, error), error);
 }
@@ -250,7 +260,7 @@ static vel_status change_store(vel_engine *e, catalog_change *x, vel_error *erro
     bool in_place = false;
     vel_status status = e->directory ? log_sync_all(&e->log, &e->commit_lock, error) : VEL_OK;
     if (status) return status;
-    pthread_mutex_lock(&e->manifest_lock);
+    catalog_lock_manifest(e);
     change_swap(e, x);
     if (e->directory && (status = store_collection(e, x->c, &in_place, error))) {
         vel_error revert_error;
@@ -262,7 +272,7 @@ static vel_status change_store(vel_engine *e, catalog_change *x, vel_error *erro
     if (e->directory) status = record_result(e, status, error);
     if (!status) catalog_adopt_types(e, x->c);
     if (!status && catalog_detect_queue(e, x->c)) log_fit_reserve(&e->log, &e->commit_lock);
-    pthread_mutex_unlock(&e->manifest_lock);
+    catalog_unlock_manifest(e);
     return status;
 }
 
@@ -524,7 +534,7 @@ static vel_status replacement_store(vel_engine *e, const replacement *r, catalog
     mark_catalog();
     vel_status status = e->directory ? log_sync_all(&e->log, &e->commit_lock, error) : VEL_OK;
     if (status) return status;
-    pthread_mutex_lock(&e->manifest_lock);
+    catalog_lock_manifest(e);
     if (e->directory) {
         bool in_place = false;
         status = record_result(e, store(e, false, r, &in_place, error), error);
@@ -541,7 +551,7 @@ static vel_status replacement_store(vel_engine *e, const replacement *r, catalog
         catalog_mark_dropped(e, r->c);
         commit_lock_release(&e->commit_lock);
     }
-    pthread_mutex_unlock(&e->manifest_lock);
+    catalog_unlock_manifest(e);
     return status;
 }
 

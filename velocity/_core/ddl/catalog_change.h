@@ -41,6 +41,10 @@ bool catalog_detect_queue(vel_engine *e, const vel_collection *c);
 /* Rewrite the manifest from the engine's state. Takes manifest_lock. The log calls it as
  * vel_log.segment_synced. */
 vel_status catalog_store(void *engine, vel_error *error);
+/* Take manifest_lock, for a holder that also needs commit_lock exclusively. No batch is suspended
+ * until the release: the first sync of a segment, which needs manifest_lock, would wait for it. */
+void catalog_lock_manifest(vel_engine *e);
+void catalog_unlock_manifest(vel_engine *e);
 /* Like catalog_store, but requires manifest_lock. `in_place`: as in file_replace. */
 vel_status catalog_store_locked(vel_engine *e, bool *in_place, vel_error *error);
 /* Sync the log, then store the manifest, so that the manifest is not ahead of the durable log. */

@@ -9,7 +9,6 @@
 #include "compaction/compaction.h"
 #include "db/cache_growth.h"
 #include "db/wake.h"
-#include "db/yield.h"
 #include "ddl/catalog_change.h"
 #include "keydir/evict.h"
 #include "platform/threads.h"
@@ -39,7 +38,7 @@ static int64_t next_reap(const vel_engine *e) {
  * accordingly, under the lock that writers hold. */
 static int64_t flusher_delay(vel_engine *e, bool reap_failed) {
     int64_t delay = -1, next = next_reap(e);
-    commit_lock_interleave(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     bool dirty = e->directory && e->log.seq > atomic_get_relaxed(&e->log.durable_seq) &&
                  !atomic_get_relaxed(&e->log.failed);
     bool trims = e->slab.trims || slab_is_open(&e->overflow);
@@ -67,31 +66,16 @@ static void update_manifest(vel_engine *e, uint64_t *stored) {
     pthread_mutex_unlock(&e->catalog_lock);
 }
 
-static void flusher_sync(vel_engine *e) {
-    vel_error error;
-    /* A failure puts the log in the failed state; health and the next write report it. */
-    (void)log_sync_all(&e->log, &e->commit_lock, &error);
-    /* In sync_writes mode, announce the writes of background threads, which await no sync. */
-    if (e->options.sync_writes) changes_wake(e);
-    (void)log_seal(&e->log, &e->commit_lock, false, &error);
-}
-
-/* Whether to postpone everything but syncs. That work would wait for a large batch, and leave the
- * writes that interleave with it unsynced. *postponed_for is the batch, or 0: a series of them must
- * not postpone the work for ever. */
-static bool only_syncs(vel_engine *e, uint32_t *postponed_for) {
-    commit_lock_interleave(&e->commit_lock);
-    uint32_t batch = suspended_batch(e);
-    commit_lock_release(&e->commit_lock);
-    *postponed_for = !*postponed_for || *postponed_for == batch ? batch : 0;
-    return *postponed_for;
-}
-
 /* Returns true if reaping failed, so that it is retried after a delay rather than immediately. */
 static bool flusher_work(vel_engine *e, uint64_t *stored) {
     vel_error error;
     bool more, reap_failed;
     if (e->directory) {
+        /* A failure puts the log in the failed state; health and the next write report it. */
+        (void)log_sync_all(&e->log, &e->commit_lock, &error);
+        /* In sync_writes mode, announce the writes of background threads, which await no sync. */
+        if (e->options.sync_writes) changes_wake(e);
+        (void)log_seal(&e->log, &e->commit_lock, false, &error);
         catalog_rewind_stamps(e);
         update_manifest(e, stored);
     }
@@ -171,13 +155,13 @@ static void *compactor_main(void *argument) {
 
 /* Map and prefault a slab region: the first touch of a huge page takes 0.2 ms or more. */
 static void preallocate_region(vel_engine *e) {
-    commit_lock_interleave(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     bool requested = e->spare_requested;
     e->spare_requested = false;
     commit_lock_release(&e->commit_lock);
     uint8_t *base = requested ? slab_spare_map() : NULL;
     if (!base) return;
-    commit_lock_interleave(&e->commit_lock);
+    commit_lock_take(&e->commit_lock);
     slab_spare_add(&e->slab, base);
     commit_lock_release(&e->commit_lock);
 }
@@ -350,9 +334,9 @@ static void *flusher_main(void *argument) {
     vel_engine *e = argument;
     bool reap_failed = false, trimmed = true, postponed = false;
     uint64_t stored = 0;
-    uint32_t postponed_for = 0;
     int64_t columns_checked_at = 0, log_checked_at = clock_monotonic_ns();
     for (;;) {
+        trim_columns(e, &columns_checked_at);
         int64_t delay = flusher_delay(e, reap_failed);
         int64_t wait = delay < 0 ? upkeep_delay(e, trimmed, postponed) : delay;
         pthread_mutex_lock(&e->wake_lock);
@@ -362,17 +346,10 @@ static void *flusher_main(void *argument) {
         bool stop = e->stop;
         pthread_mutex_unlock(&e->wake_lock);
         if (stop) return NULL;
-        if (has_work && e->directory) flusher_sync(e);
-        if (only_syncs(e, &postponed_for)) {
-            reap_failed = true;
-            trimmed = false;
-            continue;
-        }
         if (has_work) reap_failed = flusher_work(e, &stored);
         else buffers_trim();
         trimmed = trim_log(e, &log_checked_at) && !(has_work && e->directory);
         postponed = compaction_review(e);
-        trim_columns(e, &columns_checked_at);
     }
 }
 
@@ -384,6 +361,7 @@ static void stop_threads(vel_engine *e) {
     pthread_cond_broadcast(&e->preallocator_wake);
     pthread_cond_broadcast(&e->checkpointer_wake);
     pthread_cond_broadcast(&e->hot_set_wake);
+    pthread_cond_broadcast(&e->syncer_wake);
     pthread_cond_broadcast(&e->space_wake);
     pthread_mutex_unlock(&e->wake_lock);
 }
@@ -395,6 +373,7 @@ vel_status background_start(vel_engine *e, vel_error *error) {
     cond_init(&e->preallocator_wake);
     cond_init(&e->checkpointer_wake);
     cond_init(&e->hot_set_wake);
+    cond_init(&e->syncer_wake);
     cond_init(&e->space_wake);
     e->slab.has_preallocator = true;
     int failed = thread_start(&e->flusher, flusher_main, e);
@@ -421,4 +400,5 @@ void background_stop(vel_engine *e) {
     if (e->preallocator_started) pthread_join(e->preallocator, NULL);
     if (e->checkpointer_started) pthread_join(e->checkpointer, NULL);
     if (e->hot_set_started) pthread_join(e->hot_set_thread, NULL);
+    if (e->syncer_started) pthread_join(e->syncer, NULL);
 }

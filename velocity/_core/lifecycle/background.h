@@ -12,6 +12,8 @@
  * The hybrid mode has a fifth thread, which loads the hot set and then saves it at intervals
  * (checkpoint/hot_set.h). Loading can take minutes, for which no other thread's work could wait.
  *
+ * The syncer (db/wake.h) starts once a write interleaves with a large batch.
+ *
  * Threads: the thread that opens or closes the engine calls start and stop. It must hold no lock,
  * because the threads take the engine's locks.
  */

@@ -15,7 +15,7 @@
 #define FILL_CHUNK_LARGE ((uint32_t)64 << 10)
 #define HEADROOM_MAX ((uint64_t)256 << 10)
 #define PROBE_MAX ((uint64_t)1 << 20)
-#define PREPARED_MARGIN LOG_PREALLOC_MIN  /* bytes for the frames of other writers */
+#define PREPARED_MARGIN FILL_STEP        /* bytes for the frames of other writers */
 #define STORES_MAX 3u                    /* attempts to write one frame through the mapping */
 
 static uint64_t random_u64(void) {

@@ -44,8 +44,9 @@ static void load(vel_queue *q, const uint64_t *hashes, size_t left) {
 
 void read_ahead(vel_queue *q, job_topics topics, const job_view *job) {
     uint64_t hashes[JOBS_MAX];
-    interleave_collection(q->e, q->c);
-    size_t count = queue_open(q) ? 0 : list_next(q, topics, job, hashes);
+    commit_lock_interleave(&q->e->commit_lock);
+    bool is_usable = !collection_is_suspended(q->e, q->c) && !queue_open(q);
+    size_t count = is_usable ? list_next(q, topics, job, hashes) : 0;
     if (count) atomic_set_relaxed(&q->c->queue->reads_ahead, true);
     commit_lock_release(&q->e->commit_lock);
     if (!count) return;

@@ -52,7 +52,7 @@ static bool run_upkeep(vel_queue *q) {
         (void)engine_wait_synced(e, q->seq, q->error);
         engine_leave(e);
     }
-    interleave_collection(e, q->c);
+    commit_lock_interleave(&e->commit_lock);
     return !status || status == VEL_END;
 }
 
@@ -75,6 +75,7 @@ static void examine(vel_engine *e, vel_collection *c, int64_t now) {
     if (!rechecks && all->due > q.now) return;
     error_begin(&error);
     bool advances = all->due <= q.now ? run_upkeep(&q) : does_upkeep(e);
+    if (collection_is_suspended(e, c)) return;
     if (queue_open(&q)) {
         waiters_wake_all(e, c);
         return;
@@ -165,10 +166,12 @@ bool job_wait_begin(vel_engine *e, vel_collection *c, vel_waiter *w, call_mode m
     int64_t due = INT64_MAX;
     bool begun = true;
     error_begin(&error);
-    if (interleave_collections(e, &c, 1, mode != MODE_BLOCKING)) return false;
+    if (interleave_collections(e, NULL, 0, mode != MODE_BLOCKING)) return false;
     w->collection = NULL;
     bool is_over = w->deadline <= clock_monotonic_ns();
-    vel_status status = e->job_timer.stopped ? VEL_E_CLOSED : outlook(&q, w->topics, &due);
+    /* It is the consumer's claim that waits for a batch on the queue. */
+    bool claims = e->job_timer.stopped || collection_is_suspended(e, c);
+    vel_status status = claims ? VEL_OK : outlook(&q, w->topics, &due);
     if (status == VEL_BUSY && mode != MODE_BLOCKING) begun = false;
     else if (status != VEL_NOT_FOUND) w->wake(w, WAIT_READY);
     else if (due <= engine_now(e) && (is_over || !does_upkeep(e))) w->wake(w, WAIT_DUE);

@@ -413,6 +413,8 @@ VEL_INLINE vel_status begin_frame(batch *b, size_t count, int flags, uint8_t **f
                                   vel_outcome *outcome, vel_error *error) {
     vel_engine *e = b->e;
     bool nonblock = flags & APPLY_NONBLOCK;
+    if (count > 1 && yield_has_suspended(e) && atomic_get_acquire(&e->log.failed))
+        return log_refuse(&e->log, error);
     vel_status status = e->options.sync_writes ? engine_undo_reserve(e, b->write_count) : VEL_OK;
     if (status) return status;
     e->log.reserve_use = disk_full_reserve_use(e, only_deletes(b, count), flags);
@@ -528,7 +530,7 @@ static vel_status apply_in_turn(vel_engine *e, vel_write *writes, size_t count, 
  * the memory that is in use at one moment. */
 VEL_INLINE bool may_yield(const vel_engine *e, size_t count, int flags, const retry_state *r) {
     return count > 1 && !(flags & (APPLY_NONBLOCK | APPLY_EXCLUSIVE | APPLY_WANT_CURRENT)) &&
-           !r->headroom && !engine_is_interleaving(e) && !e->options.deterministic;
+           !r->headroom && !e->options.deterministic;
 }
 
 VEL_INLINE vel_status apply_chosen(vel_engine *e, vel_write *writes, size_t count,
@@ -542,11 +544,11 @@ VEL_INLINE vel_status apply_chosen(vel_engine *e, vel_write *writes, size_t coun
     if (count > STACK_PLANS && !(plans = malloc(count * sizeof *plans))) return VEL_E_NOMEM;
     vel_status status;
     retry_state retry = {.disk.reclaims_seen = UINT64_MAX};
-    while (!(status = commit_begin(e, writes, count, flags | retry.exclusive, error))) {
+    vel_yielder yielder;
+    while (!(status = commit_begin(e, writes, count, flags | retry.exclusive,
+                                   may_yield(e, count, flags, &retry) ? &yielder : NULL, error))) {
         int64_t rebuilt_at = e->keyspaces.rebuilt_at;
         int64_t next_expiry = engine_next_expiry(e);
-        vel_yielder yielder;
-        if (may_yield(e, count, flags, &retry)) yield_begin(e, &yielder, writes, count);
         if (choose) status = choose(context, writes, error);
         if (write_locks_any(&e->write_locks) && !status &&
             write_locks_block(&e->write_locks, writes, count)) {

@@ -55,7 +55,7 @@ static vel_status evict_bytes(vel_engine *e, bool main, uint64_t bytes, int64_t 
     vel_status status = VEL_OK;
     while (!status && d.bytes < d.target) {
         vel_outcome outcome = {0};
-        write_begin(writes, NULL, NULL, 0, NULL, 0, WRITE_DELETE, REQUIRE_NONE);
+        memset(writes, 0, sizeof writes);
         status = apply_batch(e, writes, CACHE_BATCH, choose_victims, &d, now,
                              (flags & APPLY_ATTACHED) | APPLY_EXCLUSIVE, &outcome, error);
     }

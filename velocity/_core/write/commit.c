@@ -3,7 +3,6 @@
 
 #include "db/batch_seq.h"
 #include "db/wake.h"
-#include "db/yield.h"
 #include "index/index.h"
 #include "keydir/evict.h"
 #include "keydir/read.h"
@@ -19,32 +18,54 @@ static bool only_checks(const vel_write *writes, size_t count) {
     return only;
 }
 
+/* Acquire the lock, perhaps by interleaving. Returns VEL_OK, or VEL_BUSY if the thread declines. */
+static vel_status lock_waiting(vel_engine *e, vel_write *writes, size_t count, int flags) {
+    vel_commit_lock *lock = &e->commit_lock;
+    bool is_large = batch_is_large(writes, count);
+    if (is_large && interleave_declines_waits()) return VEL_BUSY;
+    if (atomic_get_relaxed(&e->has_cold) && (!count || writes->id))
+        engine_preload(e, writes, count);
+    if (is_large) commit_lock_take_last(lock);
+    else commit_lock_interleave(lock);
+    if (!engine_is_interleaving(e)) return VEL_OK;
+    if (!(flags & APPLY_EXCLUSIVE) && interleave_admit(e, writes, count)) return VEL_OK;
+    if (interleave_declines_waits()) {
+        commit_lock_release(lock);
+        return VEL_BUSY;
+    }
+    commit_lock_await_finish(lock);
+    return VEL_OK;
+}
+
+/* The last step of commit_begin, for a batch that may block. */
+static void begin_waiting(vel_engine *e, vel_write *writes, size_t count, vel_yielder *yielder) {
+    if (engine_is_interleaving(e)) return;
+    bool yields = yielder && commit_lock_may_suspend(&e->commit_lock);
+    if (yields) yield_begin(e, yielder, writes, count);
+    if (keyspaces_stall(&e->keyspaces, yields && yielder->is_large)) e->keyspaces.relieve_stall(e);
+}
+
 vel_status commit_begin(vel_engine *e, vel_write *writes, size_t count, int flags,
-                        vel_error *error) {
+                        vel_yielder *yielder, vel_error *error) {
     vel_status status = engine_usable(e);
     if (status) return status;
-    /* Write stall: the checkpointer has fallen behind the writers, and memory is bounded. */
-    bool full = atomic_get_relaxed(&e->keyspaces.write_buffer.bytes) > e->keyspaces.buffer_limit;
     if (!(flags & APPLY_NONBLOCK)) {
-        if (count > INTERLEAVED_MAX && interleave_declines(writes, count)) return VEL_BUSY;
-        bool preload = atomic_get_relaxed(&e->has_cold) && (!count || writes->id);
-        if (preload) engine_preload(e, writes, count);
-        commit_lock_interleave(&e->commit_lock);
-        if (engine_is_interleaving(e) &&
-            (status = interleave_writes(e, writes, count, flags & APPLY_EXCLUSIVE)))
-            return status;
-        if (vel_unlikely(full) && !engine_is_interleaving(e)) e->keyspaces.relieve_stall(e);
-    } else if (vel_unlikely(full) || !commit_lock_try(&e->commit_lock)) {
+        if ((status = lock_waiting(e, writes, count, flags))) return status;
+    } else if (keyspaces_stall(&e->keyspaces, false) || !commit_lock_try(&e->commit_lock)) {
         return VEL_BUSY;
     }
     status = engine_usable(e);
     if (!status && vel_unlikely(atomic_get_relaxed(&e->log.failed)) && !only_checks(writes, count))
         status = log_refuse(&e->log, error);
-    if (status) commit_lock_release(&e->commit_lock);
+    if (status) {
+        commit_lock_release(&e->commit_lock);
+        return status;
+    }
+    if (!(flags & APPLY_NONBLOCK)) begin_waiting(e, writes, count, yielder);
 #ifndef VEL_FREE_THREADED
-    else e->limbo.attached = (flags & APPLY_HAS_GIL) != 0;
+    e->limbo.attached = (flags & APPLY_HAS_GIL) != 0;
 #endif
-    return status;
+    return VEL_OK;
 }
 
 void commit_end(vel_engine *e, const vel_outcome *outcome, int64_t next_expiry) {

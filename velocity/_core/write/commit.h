@@ -5,12 +5,14 @@
 #ifndef VEL_COMMIT_H
 #define VEL_COMMIT_H
 
+#include "db/yield.h"
 #include "write/apply.h"
 
 /* Acquire the lock if the engine accepts writes. The batch may be interleaving
- * (db/yield.h). Returns VEL_OK with the lock held; VEL_BUSY as engine_apply does; VEL_E_*. */
+ * (db/yield.h). Otherwise it may yield, unless `yielder` is NULL.
+ * Returns VEL_OK with the lock held; VEL_BUSY as engine_apply does; VEL_E_*. */
 vel_status commit_begin(vel_engine *e, vel_write *writes, size_t count, int flags,
-                        vel_error *error);
+                        vel_yielder *yielder, vel_error *error);
 /* Free temporary memory, release the lock, and wake the threads that now have work. next_expiry:
  * the earliest expiry before the batch. */
 void commit_end(vel_engine *e, const vel_outcome *outcome, int64_t next_expiry);

@@ -2,6 +2,7 @@
 #include "write/reap.h"
 
 #include "db/wake.h"
+#include "db/yield.h"
 #include "keydir/expiries.h"
 #include "keydir/partition.h"
 #include "keydir/prune.h"
@@ -127,7 +128,7 @@ static vel_status reap_batch(vel_engine *e, vel_collection *c, int64_t now, vel_
     vel_status found = find_some(&r, &left), status = VEL_OK;
     vel_write *writes = writes_of(&r, &count);
     if (count) status = engine_apply(e, writes, count, now, APPLY_NO_WAIT, &outcome, error);
-    commit_lock_take(&e->commit_lock);
+    interleave_collection(e, c);
     give_back(&r, status ? r.count : left);
     atomic_set_relaxed(&c->reaping_behind, c->next_expiry <= now);
     if (!status) e->expired_count += count;
@@ -145,7 +146,9 @@ static bool may_reap(const vel_engine *e) {
 
 vel_status reap_step(vel_engine *e, vel_collection *c, int64_t now, vel_error *error) {
     if (!may_reap(e)) return VEL_END;
-    commit_lock_take(&e->commit_lock);
+    interleave_collection(e, c);
+    /* Loading entries also fills the heaps of other collections. */
+    if (expiries_are_missing(c, now)) commit_lock_await_finish(&e->commit_lock);
     vel_status status = keyspaces_adoption_pending(e) ? VEL_BUSY : VEL_OK;
     bool taken = c->expiry->taken != INT64_MAX;
     if (!status && !taken && !c->dropped && c->next_expiry <= now)
