@@ -413,6 +413,9 @@ VEL_INLINE vel_status begin_frame(batch *b, size_t count, int flags, uint8_t **f
                                   vel_outcome *outcome, vel_error *error) {
     vel_engine *e = b->e;
     bool nonblock = flags & APPLY_NONBLOCK;
+    /* The log may have failed during a suspension, after the check of commit_begin. */
+    if (count > 1 && vel_unlikely(atomic_get_relaxed(&e->log.failed)))
+        return log_refuse(&e->log, error);
     vel_status status = e->options.sync_writes ? engine_undo_reserve(e, b->write_count) : VEL_OK;
     if (status) return status;
     e->log.reserve_use = disk_full_reserve_use(e, only_deletes(b, count), flags);
