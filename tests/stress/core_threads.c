@@ -6,7 +6,7 @@
  * free-threaded interpreter (built with VEL_FREE_THREADED). In each storage mode, threads put,
  * merge, compare and swap, delete and read in every way. They run concurrently with syncs,
  * compaction, expiry, the creation and dropping of collections, other kinds of readers
- * (core_queries.c), and finally a close while calls are active.
+ * (core_queries.c), large batches (core_batches.c), and finally a close while calls are active.
  *
  * With CANARY, one read that must be atomic is not: ThreadSanitizer has to report it.
  *
@@ -28,6 +28,7 @@
 #define IDS 200
 #define COUNTERS 3
 #define MANY 64
+#define RECORD_MAX 8192  /* bytes */
 
 /* --- documents: {n, copy, text}, which agree with each other ---------------------------------- */
 
@@ -68,8 +69,8 @@ int64_t record_number(const uint8_t *record, vel_record *r) {
     return n;
 }
 
-static vel_write write_of(const scene *s, uint8_t kind, const char *id) {
-    vel_write w = {.collection = s->users, .kind = kind, .id = (const uint8_t *)id};
+vel_write write_of(const scene *s, vel_collection *c, uint8_t kind, const char *id) {
+    vel_write w = {.collection = c, .kind = kind, .id = (const uint8_t *)id};
     w.id_size = (uint32_t)strlen(id);
     w.hash = engine_hash(s->engine, id, w.id_size);
     return w;
@@ -107,7 +108,7 @@ static vel_status put_many(worker *w, size_t count, bool expires) {
     char ids[16][16];
     uint32_t n = (uint32_t)rand_r(&w->chance) % 100000;
     for (size_t i = 0; i < count; i++) {
-        writes[i] = write_of(w->scene, WRITE_PUT, any_id(w, ids[i]));
+        writes[i] = write_of(w->scene, w->scene->users, WRITE_PUT, any_id(w, ids[i]));
         writes[i].body = bodies[i];
         writes[i].body_size = (uint32_t)body_make(bodies[i], n + (uint32_t)i, true);
         if (expires) writes[i].expiry = clock_wall_ns() + 1000000;
@@ -118,7 +119,7 @@ static vel_status put_many(worker *w, size_t count, bool expires) {
 static vel_status merge(worker *w) {
     char id[16];
     uint8_t body[128];
-    vel_write write = write_of(w->scene, WRITE_MERGE, any_id(w, id));
+    vel_write write = write_of(w->scene, w->scene->users, WRITE_MERGE, any_id(w, id));
     write.body = body;
     write.body_size = (uint32_t)body_make(body, (uint32_t)rand_r(&w->chance) % 1000, false);
     return apply(w->scene, &write, 1);
@@ -126,25 +127,25 @@ static vel_status merge(worker *w) {
 
 static vel_status delete_one(worker *w) {
     char id[16];
-    vel_write write = write_of(w->scene, WRITE_DELETE, any_id(w, id));
+    vel_write write = write_of(w->scene, w->scene->users, WRITE_DELETE, any_id(w, id));
     return apply(w->scene, &write, 1);
 }
 
-static vel_status read_one(const scene *s, const char *id, vel_buffer *out) {
+vel_status read_one(const scene *s, vel_collection *c, const char *id, vel_buffer *out) {
     vel_engine *e = s->engine;
     vel_error error;
     size_t size = strlen(id), got;
     uint64_t hash = engine_hash(e, id, size);
     const uint8_t *bytes = (const uint8_t *)id;
-    if (buffer_reserve(out, 256)) return VEL_E_NOMEM;
+    if (buffer_reserve(out, RECORD_MAX)) return VEL_E_NOMEM;
 #ifdef CANARY
-    (void)*(volatile uint64_t *)&s->users->change_count;
+    (void)*(volatile uint64_t *)&c->change_count;
 #endif
-    vel_status status = engine_read(e, s->users, hash, bytes, size, out->data, 256, &got);
+    vel_status status = engine_read(e, c, hash, bytes, size, out->data, RECORD_MAX, &got);
     if (status != VEL_BUSY) return status;
     if ((status = engine_enter(e))) return status;
     out->size = 0;
-    status = engine_read_cold(e, s->users, hash, bytes, size, out, &error);
+    status = engine_read_cold(e, c, hash, bytes, size, out, &error);
     engine_leave(e);
     return status;
 }
@@ -155,10 +156,10 @@ static vel_status count_up(worker *w) {
     vel_buffer current = {0};
     vel_record r;
     sprintf(id, "counter%d", rand_r(&w->chance) % COUNTERS);
-    vel_status status = read_one(w->scene, id, &current);
+    vel_status status = read_one(w->scene, w->scene->users, id, &current);
     if (!status) {
         int64_t n = record_number(current.data, &r);
-        vel_write write = write_of(w->scene, WRITE_PUT, id);
+        vel_write write = write_of(w->scene, w->scene->users, WRITE_PUT, id);
         write.flags = WRITE_IF_VERSION;
         write.expected_version = r.version;
         write.body = body;
@@ -207,7 +208,7 @@ static vel_status any_step(worker *w) {
     vel_buffer out = {0};
     vel_record r;
     vel_status status;
-    switch (rand_r(&w->chance) % 10) {
+    switch (rand_r(&w->chance) % 11) {
     case 0: case 1: return put_many(w, 1, false);
     case 2: return put_many(w, 16, false);
     case 3: return put_many(w, 2, true);
@@ -216,8 +217,9 @@ static vel_status any_step(worker *w) {
     case 6: return count_up(w);
     case 7: return read_many(w, rand_r(&w->chance) % 2);
     case 8: return query_any(w);
+    case 9: return batch_read(w);
     default:
-        status = read_one(w->scene, any_id(w, id), &out);
+        status = read_one(w->scene, w->scene->users, any_id(w, id), &out);
         if (!status) (void)record_number(out.data, &r);
         buffer_free(&out);
         return status;
@@ -280,32 +282,40 @@ static void start(scene *s, worker *workers) {
         workers[i] = (worker){.scene = s, .chance = i + 1};
         CHECK(pthread_create(&workers[i].thread, NULL, work, &workers[i]) == 0);
     }
+    batches_start(s);
 }
 
-static uint64_t join(worker *workers) {
+static uint64_t join(scene *s, worker *workers) {
     uint64_t won = 0;
     for (int i = 0; i < THREADS; i++) {
         pthread_join(workers[i].thread, NULL);
         won += workers[i].won;
     }
+    batches_join(s);
     return won;
 }
 
-static void fill(scene *s) {
-    static const char *const names[] = {"n", "copy", "text"};
+vel_collection *collection_make(vel_engine *e, const char *name) {
+    static const char *const fields[] = {"n", "copy", "text"};
+    vel_collection *c;
     uint32_t number;
     vel_error error;
-    CHECK(catalog_create(s->engine, "users", 5, 0, NULL, 0, &s->users, &error) == VEL_OK);
+    CHECK(catalog_create(e, name, strlen(name), 0, NULL, 0, &c, &error) == VEL_OK);
     for (uint32_t i = 0; i < 3; i++) {
-        const uint8_t *name = (const uint8_t *)names[i];
-        CHECK(names_add(s->users->names, name, strlen(names[i]), &number) == VEL_OK);
+        const uint8_t *field = (const uint8_t *)fields[i];
+        CHECK(names_add(c->names, field, strlen(fields[i]), &number) == VEL_OK);
         CHECK(number == i + 1);
     }
+    return c;
+}
+
+static void fill(scene *s) {
+    s->users = collection_make(s->engine, "users");
     for (int i = 0; i < COUNTERS; i++) {
         char id[16];
         uint8_t body[128];
         sprintf(id, "counter%d", i);
-        vel_write w = write_of(s, WRITE_PUT, id);
+        vel_write w = write_of(s, s->users, WRITE_PUT, id);
         w.body = body;
         w.body_size = (uint32_t)body_make(body, 0, true);
         CHECK(apply(s, &w, 1) == VEL_OK);
@@ -319,7 +329,7 @@ static uint64_t counted(const scene *s) {
         char id[16];
         vel_buffer out = {0};
         sprintf(id, "counter%d", i);
-        CHECK(read_one(s, id, &out) == VEL_OK);
+        CHECK(read_one(s, s->users, id, &out) == VEL_OK);
         sum += (uint64_t)record_number(out.data, &r);
         CHECK(r.version == (uint64_t)int_of(&r, 1) + 1);
         buffer_free(&out);
@@ -340,15 +350,16 @@ static void run(const vel_options *options, int rounds) {
     CHECK(engine_open(options, &s.engine, &error) == VEL_OK);
     fill(&s);
     queries_open(&s);
+    batches_open(&s);
     CHECK(pthread_create(&watcher, NULL, watch, &s) == 0);
     start(&s, workers);
     maintain(&s);
-    CHECK(join(workers) == counted(&s));
+    CHECK(join(&s, workers) == counted(&s));
     s.until_closed = true;
     start(&s, workers);
     CHECK(engine_flush(s.engine, &error) == VEL_OK);
     CHECK(engine_close(s.engine, &error) == VEL_OK);
-    join(workers);
+    join(&s, workers);
     pthread_join(watcher, NULL);
     queries_close(&s);
     engine_free(s.engine);

@@ -1,5 +1,6 @@
 /* core_threads.h: declarations shared by the stress program. core_threads.c has the threads and
- * their writes, and core_queries.c has the reads that are not by id.
+ * their writes, core_queries.c has the reads that are not by id, and core_batches.c has the large
+ * batches.
  */
 #ifndef CORE_THREADS_H
 #define CORE_THREADS_H
@@ -8,6 +9,7 @@
 #include "query/filter_scan.h"
 
 #define THREADS 4
+#define LOADERS 2     /* threads that apply large batches */
 #define NAMES 300     /* field names added while other threads look them up */
 #define ABOVE 500     /* the shared filter selects n > ABOVE */
 
@@ -17,9 +19,18 @@ static inline void check_failed(const char *what, const char *file, int line) {
     abort();
 }
 
+/* A thread, and the collection that it writes in large batches. */
 typedef struct {
+    struct scene *scene;
+    vel_collection *collection;
+    uint32_t committed;   /* atomic: the n of its last batch */
+    pthread_t thread;
+} loader;
+
+typedef struct scene {
     vel_engine *engine;
     vel_collection *users;
+    loader loaders[LOADERS];
     int rounds;
     uint32_t workers;     /* atomic: running workers */
     bool until_closed;    /* else `rounds` times */
@@ -37,6 +48,18 @@ typedef struct {
 size_t body_make(uint8_t *body, uint32_t n, bool text);
 /* Checks that the record is consistent, and returns its n. */
 int64_t record_number(const uint8_t *record, vel_record *r);
+/* Create a collection with the field names of body_make. */
+vel_collection *collection_make(vel_engine *e, const char *name);
+vel_write write_of(const scene *s, vel_collection *c, uint8_t kind, const char *id);
+vel_status read_one(const scene *s, vel_collection *c, const char *id, vel_buffer *out);
+
+/* Create the loaders' collections. */
+void batches_open(scene *s);
+/* The loaders stop early if the workers have finished or the engine closes. */
+void batches_start(scene *s);
+void batches_join(scene *s);
+/* Reads two documents of a loader, and checks that its batches are atomic. */
+vel_status batch_read(worker *w);
 
 /* Create the shared filter and an index on n before the threads start; clean up afterwards. */
 void queries_open(scene *s);
