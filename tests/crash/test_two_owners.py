@@ -19,6 +19,7 @@ import pytest
 import velocity
 from support import owners
 from support.cluster.clusters import free_ports
+from support.crash.interleaved import History
 from support.owners.contender import REPLACED, Contender, Refused, contents, stored_ids
 from support.preload import build_preload
 from support.waiting import DEADLINE, eventually
@@ -161,6 +162,42 @@ def test_replaced_owner_returns_no_stale_documents(start, path, through_guest):
         with pytest.raises(Refused, match=f"StorageError.*{REPLACED}"):
             reader(f"bool({read})")
     assert REPLACED in reader("db.health().checks['log']")
+
+
+SUSPEND = """
+from support.crash.interleaved import History, create
+create(db)
+history = History({phase!r})
+holding = history.suspended(db)
+large = holding.__enter__()
+history.write_small(db, 3)
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("sync", [False, True], ids=["", "sync"])
+@pytest.mark.parametrize("phase", ["blocks", "publish"])
+@pytest.mark.parametrize("interleaves", [False, True], ids=["", "interleaving"])
+def test_owner_is_replaced_while_a_batch_is_suspended(start, path, interleaves, phase, sync):
+    old = start().own(path, sync_writes=sync)
+    old(f"exec({SUSPEND.format(phase=phase)!r}, globals())")
+    old.pause()
+    take_over(start(), path)("put('new'), close()")
+    files = contents(path)
+    old.resume()
+    old("imitate(clock_offset=3)")
+    if interleaves:
+        with pytest.raises(Refused, match=f"StorageError.*{REPLACED}"):
+            old("history.write_small(db)")
+    old("holding.__exit__(None, None, None)")
+    if phase == "blocks":
+        with pytest.raises(Refused, match=f"StorageError.*{REPLACED}"):
+            old("large.result()")
+    old.send("close()")
+    old.succeeds()
+    assert contents(path) == files and stored_ids(path) == {"new"}
+    with velocity.open(path) as db:
+        assert History().state(db) == (phase == "publish", 3)
 
 
 @pytest.mark.parametrize("mount", [{}, HOST], ids=["sandbox", "host"])
