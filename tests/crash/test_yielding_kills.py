@@ -55,8 +55,8 @@ def check_recovery(store, history, has_large):
     assert history.state(store.reopen()) == (True, history.steps)
 
 
-def check_kill(store, phase, sync, rolls, large_padding=100):
-    arguments = (phase, large_padding, 3000)
+def check_kill(store, phase, sync, rolls, large_padding=100, small_padding=3000):
+    arguments = (phase, large_padding, small_padding)
     with start(store, 16384 if rolls else 0, sync_writes=sync) as owner:
         owner.do(f"history = History{arguments}; (holding := history.suspended(db)).__enter__()")
         manifest, files = (store.path / "MANIFEST").read_bytes(), segments(store.path)
@@ -82,7 +82,8 @@ def test_kill_in_each_phase(durable, phase, sync, rolls):
 @pytest.mark.parametrize("rolls", [False, True], ids=["one segment", "many segments"])
 @pytest.mark.parametrize("sync", [False, True], ids=["", "sync"])
 def test_kill_while_the_batch_evicts(persistent, sync, rolls):
-    check_kill(persistent, "evict", sync, rolls, large_padding=10_000)
+    """The small writes fill the margin of the segment that was prepared for the batch."""
+    check_kill(persistent, "evict", sync, rolls, large_padding=10_000, small_padding=30_000)
 
 
 # The segment size, and the file operation after which the process is killed.
@@ -98,14 +99,15 @@ PREPARATIONS = [
 @pytest.mark.parametrize("sync", [False, True], ids=["", "sync"])
 @pytest.mark.parametrize(("segment_size", "point", "after"), PREPARATIONS)
 def test_kill_while_the_log_is_prepared(durable, segment_size, point, after, sync):
-    history = History("prepare")
+    history, count = History("prepare"), 2 if segment_size else 1
+    file = f"{count}.seg"
     with start(durable, segment_size, sync_writes=sync) as owner:
         owner.do("history = History('prepare')")
-        owner.do(f"holding = preparing(lambda: history.write_large(db), {point!r}, {after})")
+        owner.do(f"holding = preparing(lambda: history.write_large(db), *{point, after, file})")
         owner.do("holding.__enter__(); history.write_small(db, 3); without_waiting(db.flush)")
         owner.kill()
     history.steps = 3
-    assert len(segments(durable.path)) == (2 if segment_size else 1)
+    assert len(segments(durable.path)) == count
     check_recovery(durable, history, has_large=False)
 
 

@@ -136,15 +136,19 @@ class History:
 
 
 @contextmanager
-def preparing(large: Callable[[], object], point: str, after: int = 0) -> Iterator[Future]:
+def preparing(
+    large: Callable[[], object], point: str, after: int = 0, file: str = ""
+) -> Iterator[Future]:
     """Run a call in a thread, and hold it during the block while it prepares the log for its frame.
 
-    It is held once `after` file operations of the kind `point` and one more have returned.
+    It is held once `after` file operations of the kind `point` and one more have returned. Only
+    paths that end with `file` count.
     """
     reached, resume, calls = threading.Event(), threading.Event(), []
 
-    def hold(current: str, _path: str, _to: object, done: bool, _error: int) -> None:
-        if current == point and done and threading.current_thread().name.startswith("large"):
+    def hold(current: str, path: str, _to: object, done: bool, _error: int) -> None:
+        is_own = threading.current_thread().name.startswith("large")
+        if current == point and done and is_own and path.endswith(file):
             calls.append(current)
             if len(calls) == after + 1:
                 reached.set()
