@@ -8,7 +8,7 @@ from dataclasses import dataclass
 import pytest
 
 import velocity
-from support.container.imitated import statistics
+from support.container.imitated import using
 from support.threads import run_threads
 
 pytestmark = pytest.mark.slow
@@ -111,8 +111,7 @@ def test_calls_right_after_each_start(enter, tmp_path, seed):
         compare(db, model)
 
     for _ in range(STARTS):
-        counters = statistics(inactive_file=0)
-        enter({"memory.max": chance.choice(LIMITS), "memory.current": 1, "memory.stat": counters})
+        enter(using(1, chance.choice(LIMITS)))
         with velocity.open(tmp_path / "data") as db:
             run_threads(work, len(models))
             assert db.health().ok

@@ -8,7 +8,7 @@ import threading
 import pytest
 
 import velocity
-from support.container.imitated import MIB, statistics
+from support.container.imitated import MIB, using
 from support.threads import run_threads
 from support.waiting import eventually, run_async
 from velocity._core import engine
@@ -18,12 +18,6 @@ BUDGET = 8 * MIB
 MOST = BUDGET * 5 // 4 + 12 * MIB  # with the tables, the write buffer and partly used regions
 TEXT = "x" * 4000
 PER_MIB = 256
-
-
-def using(used, limit=512):
-    """The files of a container in which all processes together use that many MiB."""
-    counters = statistics(inactive_file=0)
-    return {"memory.max": limit, "memory.current": used, "memory.stat": counters}
 
 
 def fill(pages, mebibytes, first=0):

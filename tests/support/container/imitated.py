@@ -35,3 +35,9 @@ def enter(tmp_path, monkeypatch):
 
 def statistics(**mebibytes):
     return "".join(f"{name} {value * MIB}\n" for name, value in mebibytes.items())
+
+
+def using(used, limit=512):
+    """The files of a container in which all processes together use that many MiB."""
+    counters = statistics(inactive_file=0)
+    return {"memory.max": limit, "memory.current": used, "memory.stat": counters}
