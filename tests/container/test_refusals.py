@@ -101,15 +101,41 @@ def test_a_large_update_is_refused_in_a_nearly_full_container(run):
     run(code, 256 * MIB)
 
 
-def test_concurrent_calls_share_the_memory(run):
+@pytest.mark.parametrize("threads", [4, 16, 32])
+def test_concurrent_calls_share_the_memory(run, threads):
+    run(f"""
+        from concurrent.futures import ThreadPoolExecutor
+
+        new = lambda: ((f"new{{n}}", {{"text": "x" * 10_000}}) for n in range(20_000))
+        calls = pages.find, lambda: list(pages.cursor()), lambda: pages.put_many(new())
+        with ThreadPoolExecutor({threads}) as pool:
+            assert all(pool.map(is_refused, calls * {threads}))
+        assert "new0" not in pages
+    """)
+
+
+def test_concurrent_cursors_are_refused_within_their_first_batch(run):
     run("""
         from concurrent.futures import ThreadPoolExecutor
 
-        new = lambda: ((f"new{n}", {"text": "x" * 10_000}) for n in range(20_000))
-        calls = pages.find, lambda: list(pages.cursor()), lambda: pages.put_many(new())
-        with ThreadPoolExecutor(4) as pool:
-            assert all(pool.map(is_refused, calls * 4))
-        assert "new0" not in pages
+        read = lambda: list(pages.cursor())
+        assert is_refused(read) and is_refused(pages.find)
+        with ThreadPoolExecutor(8) as pool:
+            own = b"x" * (left() - 20 * MIB)  # less than their first batches
+            assert all(pool.map(is_refused, [read] * 24))
+    """)
+
+
+def test_idle_threads_keep_no_memory_of_their_refused_calls(run):
+    run("""
+        from concurrent.futures import ThreadPoolExecutor
+
+        read = lambda: list(pages.values())
+        assert bytearray(30 * MIB)  # freeing it raises malloc's threshold for trimming
+        assert is_refused(read)
+        own = b"x" * (left() - 14 * MIB)
+        pools = [ThreadPoolExecutor(1) for _ in range(16)]
+        assert all(pool.submit(is_refused, read).result() for pool in pools)
     """)
 
 

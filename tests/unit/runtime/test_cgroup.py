@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import nullcontext
 
 import pytest
 
 import velocity
-from support.container.imitated import MIB, V1, V2, statistics
-from support.waiting import DEADLINE
-from velocity._core.limits import unlimited
+from support.container.imitated import MIB, V1, V2, statistics, using
+from support.waiting import DEADLINE, eventually
+from velocity._core.limits import expect, unlimited
 from velocity.py.platform import cgroup
 from velocity.py.server.limits import query_memory
 
@@ -192,6 +193,34 @@ def test_a_large_batch_requires_memory_that_is_left(enter, case):
         assert pages.put_many(pairs[:10]) == 10
         with unlimited(must_complete=True):
             assert pages.put_many(pairs, timeout=DEADLINE) == len(pairs)
+
+
+def is_admitted(mebibytes):
+    try:
+        expect(mebibytes * MIB)
+    except velocity.MemoryLimitError:
+        return False
+    return True
+
+
+@pytest.mark.slow
+def test_two_threads_are_not_admitted_to_the_same_memory(enter):
+    def excludes():
+        return other.submit(is_admitted, 60).result(DEADLINE) and not is_admitted(60)
+
+    enter(using(412) | {"memory.swap.max": "0\n"})
+    with velocity.open(), ThreadPoolExecutor(1) as other:
+        eventually(excludes)  # a reservation expires if this thread is delayed
+        assert is_admitted(20)
+        eventually(lambda: is_admitted(60))
+        assert is_admitted(60)  # its own reservation does not count
+
+
+def test_a_call_with_limits_ends_its_reservation(enter):
+    enter(using(412) | {"memory.swap.max": "0\n"})
+    with velocity.open(), ThreadPoolExecutor(1) as other:
+        assert other.submit(unlimited().run, is_admitted, 60).result(DEADLINE)
+        assert is_admitted(84)
 
 
 def test_usage_in_v1(enter):

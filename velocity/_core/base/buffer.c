@@ -46,8 +46,17 @@ static bool may_copy(size_t used) {
     return used < PRESSURE_MIN || !pressure_is_on() || pressure_admits(0, used);
 }
 
+/* A thread that is done with a large array has made the allocation that it announced. */
+static void end_allocation(size_t size) {
+    if (size >= PRESSURE_MIN) pressure_release(PRESSURE_STEP);
+}
+
 void *array_resize(void *old, size_t used, size_t size) {
-    if (may_copy(used)) return realloc(old, size);
+    if (may_copy(used)) {
+        void *resized = realloc(old, size);
+        end_allocation(used);
+        return resized;
+    }
     uint8_t *from = old, *to = malloc(size);
     if (!to) return NULL;
     for (size_t at = 0, step; at < used; at += step) {
@@ -81,6 +90,7 @@ static array array_take(size_t capacity) {
 }
 
 void buffer_free_array(uint8_t *data, size_t capacity) {
+    end_allocation(capacity);
     bool keep =
         capacity >= BUFFER_LARGE && capacity <= POOL_BYTES_MAX && atomic_get_relaxed(&pool_enabled);
     if (!keep || pthread_mutex_trylock(&lock)) {

@@ -32,6 +32,7 @@ void limits_leave(vel_limits *l) {
     vel_limits *before = pthread_getspecific(key);
     if (before == l) {
         pthread_setspecific(key, l->next);  /* cannot fail: the thread has its slot */
+        if (!l->next) pressure_release(0);
         return;
     }
     while (before && before->next != l) before = before->next;

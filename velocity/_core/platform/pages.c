@@ -20,6 +20,12 @@ void platform_trim_heap(void) {
 #endif
 }
 
+void platform_trim_heap_on_free(void) {
+#ifdef __GLIBC__
+    mallopt(M_TRIM_THRESHOLD, 128 << 10);  /* the initial value, which glibc then stops raising */
+#endif
+}
+
 #ifdef __linux__
 
 #include <fcntl.h>

@@ -20,6 +20,9 @@ void platform_prefault(void *at, size_t size);
 bool platform_discard(void *at, size_t size);
 /* Return the free pages of malloc's heap to the system, where malloc keeps them. */
 void platform_trim_heap(void);
+/* From now on, let malloc return the free end of a heap at once. glibc otherwise keeps up to 64 MiB
+ * there in the heap of each thread, which platform_trim_heap does not reach. */
+void platform_trim_heap_on_free(void);
 /* Grow an anonymous mapping, which may move. Returns NULL if it was left as it is. */
 void *platform_remap(void *at, size_t old_size, size_t size);
 /* Leave a mapping out of forked children. Returns 0, or -1 with errno. */

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 from velocity._core.engine import decoded_size, detect_fork
 from velocity._core.errors import QueryError
 from velocity._core.foreign import plain
-from velocity._core.limits import Growth, check, within
+from velocity._core.limits import Growth, checked, within
 from velocity.py.language.arguments import checked_count, sort_of
 from velocity.py.runtime.deferred import Deferred
 from velocity.py.runtime.threads import released_on_fork
@@ -159,8 +159,7 @@ class LocalBatches:
         batch, left = [], BATCH_BYTES
         try:
             with self._running:
-                for result in self._results:
-                    check()
+                for result in checked(self._results):
                     batch.append(result)
                     left -= self._measure(result)
                     if len(batch) == self._size or left < 0:
