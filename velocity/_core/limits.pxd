@@ -35,6 +35,7 @@ cdef extern from "base/limits.h" nogil:
 cdef pthread_key_t shared_key() noexcept
 cdef vel_pressure *shared_pressure() noexcept
 cpdef bint is_bounded() noexcept
+cpdef list checked_copy(object items)
 # Enter `Limits(memory=memory)`, and leave that result. They are faster than a `with` block.
 cdef object enter_budget(uint64_t memory)
 cdef int leave_budget(object limits) except -1

@@ -118,3 +118,6 @@ def checked(items: Iterable[_T]) -> Iterable[_T]:
 
 def held(items: Iterable[_T]) -> Iterable[_T]:
     """Like `checked`, for items that the caller keeps: they also count against the budget."""
+
+def checked_copy(items: Iterable[_T]) -> list[_T]:
+    """Return the items as a new list. Raise MemoryLimitError if it does not fit the container."""

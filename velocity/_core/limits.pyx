@@ -385,3 +385,10 @@ def checked(items):
 
 def held(items):
     return checking(items, True)
+
+
+cpdef list checked_copy(object items):
+    if type(items) is not list:
+        return list(checking(items, False))
+    check_fit(0, len(<list>items) * sizeof(void *))
+    return list(items)

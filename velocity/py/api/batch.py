@@ -23,6 +23,7 @@ from velocity._core.errors import (
 )
 from velocity._core.foreign import Default, plain
 from velocity._core.limits import checked as interruptible
+from velocity._core.limits import checked_copy
 from velocity._core.suggestions import similar
 from velocity.py.api.attempts import Attempts
 from velocity.py.api.backend import IF_PRESENT, Op, OpKind
@@ -172,7 +173,7 @@ def checked(
     if not isinstance(operations, Iterable):
         kind = type(operations).__name__
         raise QueryError(f"operations must be an iterable of BatchOperation, got {kind}")
-    result, default = list(interruptible(operations)), None if db is None else db._opened.default
+    result, default = checked_copy(operations), None if db is None else db._opened.default
     for position, operation in enumerate(interruptible(result)):
         try:
             if default is not None and isinstance(operation, BatchOperation):
@@ -399,9 +400,8 @@ def transact(
         raise QueryError(f"compare must be an iterable, got {type(compare).__name__}")
     conditions = [checked_condition(item, at, db) for at, item in enumerate(interruptible(compare))]
     branches = checked(otherwise, BRANCH_KINDS, db), checked(then, BRANCH_KINDS, db)
-    operations = branches[0] + branches[1]
-    items: list[BatchOperation | Compare] = [*conditions, *operations]
-    for op in operations:
+    items: list[BatchOperation | Compare] = checked_copy(chain(conditions, *branches))
+    for op in chain(*branches):
         if op.reads:
             return _committed(db, "transact", items, partial(_transact_in, conditions, branches))
     with _attempts(db, "transact", items) as attempts:

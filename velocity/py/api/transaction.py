@@ -40,7 +40,7 @@ from velocity._core.errors import (
     document_not_found,
 )
 from velocity._core.foreign import Fields, TimeToLive, plain
-from velocity._core.limits import Growth, checked, within
+from velocity._core.limits import Growth, checked, checked_copy, within
 from velocity.py.api.backend import Op, OpKind
 from velocity.py.api.bulk import id_and_fields
 from velocity.py.api.collection import Collection
@@ -244,7 +244,7 @@ class Transaction:
         """
         if isinstance(ids, str) or not isinstance(ids, Iterable):
             raise SchemaError(f"get_many requires an iterable of ids, got {type(ids).__name__}")
-        self._prefetch(collection, ids := list(checked(ids)))
+        self._prefetch(collection, ids := checked_copy(ids))
         found = (self._document(collection, id) for id in checked(ids))
         return [None if each is None else _for_caller(each) for each in found]
 

@@ -29,7 +29,7 @@ from velocity._core.engine import (
     write_ids,
 )
 from velocity._core.errors import ConflictError, MemoryLimitError, QueryError, SchemaError
-from velocity._core.limits import hold
+from velocity._core.limits import checked_copy, hold
 from velocity.py.api.attempts import Attempts
 from velocity.py.api.backend import Op
 from velocity.py.api.batched_writes import all_ids, next_batch
@@ -237,7 +237,7 @@ def first_match(
 def _documents(
     collection: EmbeddedCollection, ids: Iterable[str]
 ) -> Iterator[tuple[str, Document | None]]:
-    wanted, at = list(ids), 0
+    wanted, at = checked_copy(ids), 0
     while at < len(wanted):
         some = read_ids(collection, wanted, at)
         yield from zip(wanted[at : at + len(some)], some)

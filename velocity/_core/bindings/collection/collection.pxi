@@ -471,9 +471,7 @@ cdef class CollectionBase:
         if consistency is not None:
             self._check_level(consistency, False)
         # Copy the list: the id bytes must stay alive while the GIL is released.
-        if type(ids) is list:
-            check_fit(0, len(<list>ids) * sizeof(void *))
-        id_list = list(ids if type(ids) is list else checked(each(ids, "get", "ids")))
+        id_list = checked_copy(ids if type(ids) is list else each(ids, "get", "ids"))
         self._check()
         start = clock_wall_ns() if self.e.calls != NULL else 0
         if self.view == NULL and len(id_list) <= READ_AT_ONCE:

@@ -21,6 +21,10 @@ cdef extern from "db/engine.h" nogil:
     bint engine_evicts_to_log(const vel_engine *e)
 
 
+cdef extern from "db/cache_growth.h" nogil:
+    bint cache_has_outgrown(const vel_engine *e)
+
+
 cdef extern from "platform/files.h" nogil:
     enum: PLATFORM_PATH_MAX
     int platform_directory_path(int fd, char *out)
@@ -201,7 +205,7 @@ cdef class Engine:
 
     @property
     def outgrown_limit(self):
-        return self.e.options.container_limit if engine_evicts_to_log(self.e) else 0
+        return self.e.options.container_limit if cache_has_outgrown(self.e) else 0
 
     @property
     def writes_may_wait(self):
