@@ -15,7 +15,7 @@ from support.growth.dataset import id_of
 from support.waiting import DEADLINE
 from velocity import BatchOperation, Compare, HistoryLostError, Query, Schema
 
-FITTING_BYTES = 8 << 20  # of documents in a call that must work beside the largest cache
+FITTING_BYTES = 24 << 20  # of documents in a large call that must work
 KEY_MAX = 1000  # characters that an index can hold
 EVERY = {"n": {"$gte": 0}}  # by an index
 IN_PYTHON = {"$redact": "$$KEEP"}  # this and the later stages are never pushed down
@@ -129,7 +129,7 @@ READS = {
     "find computed": Greedy(lambda d: d.users.find({}, fields={"data": {"$toUpper": "$data"}})),
     "find last page": Case(lambda d: d.users.find({}, "m", 3, d.size - 100)),
     "find fitting": Case(lambda d: len(d.users.find(some(d), "-m")) == fitting(d)),
-    "find to_pandas": Greedy(lambda d: len(d.users.find(limit=9 * fitting(d)).to_pandas())),
+    "find to_pandas": Greedy(lambda d: len(d.users.find(limit=3 * fitting(d)).to_pandas())),
     "find_one sorted": Case(lambda d: d.users.find_one({}, "data")),
     "count by text": Case(lambda d: d.users.count({"data": {"$gt": "8"}})),
     "count by text repeated": Case(

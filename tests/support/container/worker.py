@@ -11,8 +11,6 @@ import time
 import traceback
 from contextlib import closing
 from copy import copy
-from importlib import import_module
-from importlib.util import find_spec
 from pathlib import Path
 from subprocess import PIPE
 from typing import Any, NamedTuple
@@ -29,7 +27,6 @@ from support.waiting import DEADLINE, read_some
 CASES = {name: case for name, case in growth.CASES.items() if name != "cluster"} | greedy.CASES
 WORKED, REFUSED = "worked", "refused"
 PROGRESS_SECONDS = 10
-LARGE_PACKAGES = "pandas", "pyarrow", "tantivy"
 
 
 class Outcome(NamedTuple):
@@ -148,8 +145,6 @@ def report_progress() -> None:
 
 def main() -> None:
     threading.Thread(target=report_progress, daemon=True).start()
-    for package in filter(find_spec, LARGE_PACKAGES):  # before memory-first takes the free memory
-        import_module(package)
     root, mode, shape = json.loads(sys.argv[1])
     data = Dataset(Path(root), mode, Shape(*shape))
     for line in sys.stdin:
