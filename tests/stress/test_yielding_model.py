@@ -145,6 +145,8 @@ def test_interleaved_batches_match_a_model(hash_mask, small_segments, store, syn
     for name in model.state:
         db.create_collection(name).create_index("n")
         db[name].create_index("tags")
+        if not store.durable:
+            assert not contents(db[name])  # the first scan needs the lock to sort the ids
     with ExitStack() as stack:
         streams = {name: stack.enter_context(db[name].watch()) for name in model.state}
         for number in range(5):
