@@ -35,6 +35,7 @@ typedef struct vel_collection {
     vel_names *names;
     uint32_t name_size;       /* bytes */
     uint8_t level;            /* consistency: 0 local .. 3 strong */
+    uint8_t ready;            /* atomic: set once the Python layer has installed its schema */
     /* Used only by the thread that applies a replicated log (write/replica.h). */
     bool tracked;             /* `checksum` is maintained */
     uint64_t checksum;
@@ -51,9 +52,10 @@ typedef struct vel_collection {
     bool rebuilding;          /* atomic: see partitions_set_rebuilding */
     bool records_keydir;      /* keydir changes are recorded in the write buffer */
     bool listed;              /* in the current or next manifest; also needs manifest_lock */
+    uint8_t lane;             /* atomic: that of its latest batch (publication.h) */
     uint32_t handles;         /* atomic: Python references; after a drop the last frees `names` */
     uint32_t names_logged;    /* the numbers up to it are defined in the log or the manifest */
-    uint32_t ready;           /* atomic: the Python layer has installed its schema */
+    uint32_t suspension;      /* identifies the last batch on it that has yielded (yield.h) */
     uint32_t dropped;         /* being created, or dropped: must not be used */
     uint32_t metadata_size;
     uint8_t *metadata;        /* malloc'ed or NULL; the Python layer's; also needs manifest_lock */
@@ -61,10 +63,6 @@ typedef struct vel_collection {
     uint64_t change_count;    /* incremented by each applied operation */
     vel_seqlock batch_seq;    /* see batch_seq.h */
     struct vel_collection *next_in_batch;
-    uint32_t lane;            /* atomic: that of its latest batch (publication.h) */
-    uint32_t suspension;      /* identifies the last batch on it that has yielded (yield.h) */
-    uint32_t interleaved_with;  /* likewise, the last one with which its writes have interleaved, */
-    int64_t interleaved_bytes;  /* and the memory that they have added */
     /* Guarded by the lock of the snapshot list (snapshot/snapshot.h). */
     struct vel_view *views;   /* the newest one, or NULL; atomic */
     struct vel_versions *versions;  /* NULL: none */

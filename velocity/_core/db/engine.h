@@ -98,6 +98,8 @@ typedef struct {
     uint64_t saved_uses;  /* cache hits, misses and writes since open, as of the last save */
 } vel_hot_set;
 
+#define YIELD_ACCOUNTS 64u  /* further collections share the memory allowance of another */
+
 /* See yield.h. */
 typedef struct {
     struct vel_yielder *batch;        /* the holder of commit_lock, if it may yield */
@@ -107,6 +109,7 @@ typedef struct {
     vel_collection *admitted;         /* the last one's first collection, or NULL */
     int64_t used_at_admission;        /* the memory that was in use before it */
     bool is_publishing;               /* it holds the publication latch */
+    int64_t bytes_added[YIELD_ACCOUNTS];  /* indexed by collection id, modulo the size */
 } vel_yielding;
 
 /* A batch publishes in lane 1 if it interleaves, and otherwise in lane 0 (publication.h). */

@@ -20,11 +20,15 @@ static int64_t memory_used(const vel_engine *e) {
     return (int64_t)(slab_in_use(&e->slab) - e->limbo.bytes + e->keyspaces.write_buffer.bytes);
 }
 
+static int64_t *bytes_added(vel_engine *e, const vel_collection *c) {
+    return &e->yielding.bytes_added[c->id % YIELD_ACCOUNTS];
+}
+
 /* Attribute the growth since the last admission to the collection that it was for. */
 static void charge_last_admitted(vel_engine *e) {
     vel_yielding *y = &e->yielding;
     int64_t used = memory_used(e);
-    if (y->admitted) y->admitted->interleaved_bytes += used - y->used_at_admission;
+    if (y->admitted) *bytes_added(e, y->admitted) += used - y->used_at_admission;
     y->admitted = NULL;
     y->used_at_admission = used;
 }
@@ -64,6 +68,7 @@ static int64_t first_allowance(const vel_engine *e) {
 static void prepare_first_suspension(vel_engine *e, vel_yielder *y) {
     for (size_t i = 0; i < y->count; i++)
         y->writes[i].collection->suspension = e->commit_lock.finishes + 1;
+    memset(e->yielding.bytes_added, 0, sizeof e->yielding.bytes_added);
     y->allowance = first_allowance(e);
     y->has_yielded = true;
 }
@@ -139,10 +144,8 @@ vel_status interleave_collections(vel_engine *e, vel_collection *const *collecti
 /* A collection may add no more than it leaves, so a busy one does not keep out the others. */
 static bool has_allowance(vel_engine *e, vel_collection *c, int64_t size) {
     charge_last_admitted(e);
-    if (c->interleaved_with != suspended_batch(e)) c->interleaved_bytes = 0;
-    c->interleaved_with = suspended_batch(e);
     int64_t left = e->yielding.memory_limit - memory_used(e) - size;
-    return left > 0 && left > c->interleaved_bytes + size;
+    return left > 0 && left > *bytes_added(e, c) + size;
 }
 
 bool interleave_admit(vel_engine *e, const vel_write *writes, size_t count) {

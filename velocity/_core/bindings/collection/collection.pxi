@@ -252,10 +252,10 @@ cdef class CollectionBase:
     @property
     def _ready(self):
         """Whether the Python layer has installed the collection's schema."""
-        return atomic_get_acquire(&self.c.ready) != 0
+        return atomic_get_byte(&self.c.ready) != 0
 
     def _set_ready(self):
-        atomic_set_release(&self.c.ready, 1)
+        atomic_set_byte(&self.c.ready, 1)
 
     cdef int _check(self, bint write=False) except -1:
         """Raise if the database is closed or, with `write`, read-only, or if the collection was
