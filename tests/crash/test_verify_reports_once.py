@@ -4,11 +4,10 @@ data.
 
 from __future__ import annotations
 
-import shutil
-
 import pytest
 
 import velocity
+from support.crash.files import image
 
 
 def filled(path):
@@ -37,7 +36,7 @@ def assert_reported_once(path, segment):
 
 def test_corruption_in_the_active_segment_is_reported_once(tmp_path):
     db = filled(tmp_path / "d")
-    shutil.copytree(tmp_path / "d", tmp_path / "copy")
+    image(tmp_path / "d", tmp_path / "copy")
     db.close()
     assert_reported_once(tmp_path / "copy", flip_middle_of_a_segment(tmp_path / "copy"))
 

@@ -12,7 +12,7 @@ import pytest
 
 import velocity
 from support.backends import DURABLE
-from support.crash.files import state
+from support.crash.files import image, state
 from support.processes.children import run_in_fork
 from support.processes.owner import Owner
 from support.store import contents
@@ -85,7 +85,7 @@ def test_an_older_copy_in_the_directory_is_reported(copy_while_open, later_write
     db = velocity.open(data)
     db.create_collection("users").put("kept", {})
     db.flush() if copy_while_open else db.close()
-    shutil.copytree(data, copy)
+    image(data, copy)
     with velocity.open(data) as again:
         again["users"].put("lost", {})
     db.close()

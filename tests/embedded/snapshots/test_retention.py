@@ -2,12 +2,12 @@
 
 import errno
 import gc
-import shutil
 from itertools import islice
 
 import pytest
 
 import velocity
+from support.crash.files import image
 from support.faults import fault
 from support.snapshot_model import held_by_snapshots
 from support.waiting import eventually
@@ -116,13 +116,14 @@ def test_retained_files_restore_nothing_after_a_crash(persistent, small_segments
         jobs.delete_where({"n": {"$gt": 0}})
         db.compact()
         assert held_by_snapshots(db)["snapshot_disk"]
-        derived = shutil.ignore_patterns("*.run", "RUNS*", "LOCK")
-        image = shutil.copytree(persistent.path, tmp_path / "image", ignore=derived)
-    with velocity.open(image, read_only=True) as reader:
+        crashed = image(persistent.path, tmp_path / "image")
+    for derived in [*crashed.glob("*.run"), *crashed.glob("RUNS*")]:
+        derived.unlink()
+    with velocity.open(crashed, read_only=True) as reader:
         assert list(reader["jobs"]) == ["j0"]
-    with velocity.open(image) as recovered:
+    with velocity.open(crashed) as recovered:
         assert list(recovered["jobs"]) == ["j0"]
-    assert segment_bytes(image) < 100_000
+    assert segment_bytes(crashed) < 100_000
 
 
 READS = [

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import contextlib
 import errno
-import shutil
 
 import pytest
 
 import velocity
 from support.compaction import PLAIN as KEY
 from support.compaction import traces
+from support.crash.files import image
 from support.faults import fault
 from support.field_names import flood
 from support.waiting import DEADLINE
@@ -44,8 +44,7 @@ def erase(db, path):
 
 def crashed(path):
     """Open a copy of the directory, as a kill would leave it."""
-    copy = shutil.copytree(path, path.with_name("crashed"), ignore=lambda *_: ["LOCK"])
-    return velocity.open(copy)
+    return velocity.open(image(path, path.with_name("crashed")))
 
 
 def assert_has_card(db, id="eve"):
@@ -221,7 +220,7 @@ def test_a_chain_of_backups_spans_the_erasure(db, path, returns):
 def test_repair_finds_a_key_that_was_stored_again(db, path):
     erase(db, path)
     db["users"].put("eve", CARD)
-    copy = shutil.copytree(path, path.with_name("crashed"), ignore=lambda *_: ["LOCK"])
+    copy = image(path, path.with_name("crashed"))
     velocity.repair(copy, path.with_name("repaired"))
     with velocity.open(path.with_name("repaired")) as repaired:
         assert_has_card(repaired)

@@ -8,6 +8,7 @@ import time
 import pytest
 
 import velocity
+from support.crash.files import image
 from velocity._core.engine import set_fixed_time
 
 HOUR = 3600 * 10**9
@@ -55,7 +56,7 @@ def test_lost_writes_keep_their_revisions(tmp_path, now, clock, way):
         kept = db.create_collection("leases").setdefault("kept").revision
         db.backup(tmp_path / "backup")
         db.flush()
-        shutil.copytree(tmp_path / "data", tmp_path / "image")
+        image(tmp_path / "data", tmp_path / "image")
     revisions = []
     for attempt in range(3):  # each starts from the same state, with the same readings
         path = tmp_path / str(attempt)

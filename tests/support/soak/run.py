@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import gc
-import shutil
 import time
 from collections.abc import Iterator
 from dataclasses import dataclass, field
@@ -12,13 +11,13 @@ from pathlib import Path
 
 import velocity
 from bench.harness.sizes import disk_bytes, private_bytes
+from support.crash.files import image
 from support.processes.children import run_in_fork
 from support.soak.measures import Sample
 from support.soak.pauses import Pause, Stopwatch, Witness
 from support.soak.workers import SESSIONS, USERS, Reader, Writer, check
 from support.store import Store, contents
 from support.threads import run_threads
-from support.waiting import attempts
 
 DOCUMENT_BYTES = 100  # per document in addition to its data: id, field names, numbers, header
 # Intervals in rounds. They differ, so that the actions occur in varying combinations.
@@ -185,15 +184,7 @@ class Soak:
     def _check_copy(self) -> None:
         """Check that a file-by-file copy of the directory has the same contents."""
         self.database.flush()
-        manifest = self._store.path / "MANIFEST"
-        # Compaction and expiry continue. If the manifest is unchanged, its files were all copied.
-        for _ in attempts():
-            before = manifest.read_bytes()
-            with contextlib.suppress(shutil.Error):
-                shutil.copytree(self._store.path, self._copy.path)
-                if manifest.read_bytes() == before:
-                    break
-            shutil.rmtree(self._copy.path)
+        image(self._store.path, self._copy.path)
         try:
             self._copy.verify()
             self.check(self._open(self._copy))
