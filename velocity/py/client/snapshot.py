@@ -58,9 +58,6 @@ class RemoteSnapshot(RpcSnapshot):
             self._holder.close()
             raise
 
-    def __del__(self) -> None:
-        self._holder.close()
-
     def _disown(self) -> None:
         self._closed = self._is_inherited = True
 

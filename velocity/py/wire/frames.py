@@ -10,7 +10,7 @@ import os
 import socket
 import struct
 from collections.abc import Callable, Iterator
-from typing import Any, NamedTuple, cast
+from typing import Any, ClassVar, NamedTuple, cast
 
 from velocity._core.errors import UnavailableError
 from velocity.py.platform.sockets import shut_down
@@ -72,8 +72,13 @@ def _fragments(request: int, kind: int, payload: bytes) -> Iterator[bytes | memo
 class FramedSocket:
     """Messages over a connected socket. One thread at a time may send, and one may receive."""
 
+    # Keeps each socket out of garbage cycles. In one, it could be finalized before `__del__` has
+    # closed it, which causes a ResourceWarning.
+    _owned: ClassVar[set[socket.socket]] = set()
+
     def __init__(self, connected: socket.socket) -> None:
         self.socket = closed_on_fork(connected)
+        self._owned.add(connected)
         self.encrypted = hasattr(connected, "peer_names")
         # For the core: the underlying socket and its TLS filter, or None if it cannot use them.
         self.native = getattr(connected, "native", (connected, None))
@@ -85,6 +90,7 @@ class FramedSocket:
 
     def __del__(self) -> None:
         if hasattr(self, "socket"):  # an interrupt may have ended __init__
+            self._owned.discard(self.socket)
             self.close()
 
     def peer_names(self) -> list[str] | None:
