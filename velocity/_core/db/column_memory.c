@@ -90,7 +90,6 @@ void column_cache_close(vel_collection *c) {
     free(x->tags);
     free(c->changed_tags);
     free(x);
-    c->changed_tags = NULL;
     c->columns = NULL;
 }
 
