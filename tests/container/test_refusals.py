@@ -101,6 +101,29 @@ def test_a_large_update_is_refused_in_a_nearly_full_container(run):
     run(code, 256 * MIB)
 
 
+GROWING = {"window": {"documents": ["unbounded", "current"]}}
+WINDOW_OUTPUTS = [
+    {"$rank": {}},
+    {"$denseRank": {}},
+    {"$shift": {"output": {"$add": ["$n", 0.5]}, "by": 1}},
+    {"$expMovingAvg": {"input": "$n", "N": 3}},
+    {"$locf": {"$add": ["$n", 0.5]}},
+    {"$linearFill": {"$add": ["$n", 0.5]}},
+    {"$sum": "$n", **GROWING},
+]
+
+
+@pytest.mark.parametrize("output", WINDOW_OUTPUTS, ids=lambda output: next(iter(output)))
+def test_the_outputs_of_a_window_stage_are_computed_or_refused(run, output):
+    run(f"""
+        outputs = {{f"f{{n}}": {output} for n in range(200)}}  # as lists, they take 160 MB
+        stage = {{"$setWindowFields": {{"sortBy": {{"n": 1}}, "output": outputs}}}}
+        pipeline = [{{"$project": {{"n": 1}}}}, stage, {{"$limit": 1}}]
+        is_streamed = {"$rank" in output or "$denseRank" in output}
+        assert is_refused(lambda: list(pages.aggregate(pipeline))) != is_streamed
+    """)
+
+
 @pytest.mark.parametrize("threads", [4, 16, 32])
 def test_concurrent_calls_share_the_memory(run, threads):
     run(f"""

@@ -83,8 +83,7 @@ static const char *any_id(worker *w, char *id) {
 
 /* --- writing ---------------------------------------------------------------------------------- */
 
-/* Like a thread of a free-threaded interpreter: first non-blocking and attached, then blocking. */
-static vel_status apply(const scene *s, vel_write *writes, size_t count) {
+vel_status apply(const scene *s, vel_write *writes, size_t count) {
     vel_engine *e = s->engine;
     vel_outcome outcome = {0};
     vel_error error;
@@ -150,7 +149,7 @@ vel_status read_one(const scene *s, vel_collection *c, const char *id, vel_buffe
     return status;
 }
 
-static vel_status count_up(worker *w) {
+vel_status count_up(worker *w) {
     char id[16];
     uint8_t body[128];
     vel_buffer current = {0};
@@ -322,7 +321,7 @@ static void fill(scene *s) {
     }
 }
 
-static uint64_t counted(const scene *s) {
+uint64_t counted(const scene *s) {
     uint64_t sum = 0;
     vel_record r;
     for (int i = 0; i < COUNTERS; i++) {
@@ -349,12 +348,13 @@ static void run(const vel_options *options, int rounds) {
     uint64_t records;
     CHECK(engine_open(options, &s.engine, &error) == VEL_OK);
     fill(&s);
+    uint64_t won = s.engine->lock_free ? lock_free_threads(&s) : 0;
     queries_open(&s);
     batches_open(&s);
     CHECK(pthread_create(&watcher, NULL, watch, &s) == 0);
     start(&s, workers);
     maintain(&s);
-    CHECK(join(&s, workers) == counted(&s));
+    CHECK(won + join(&s, workers) == counted(&s));
     s.until_closed = true;
     start(&s, workers);
     CHECK(engine_flush(s.engine, &error) == VEL_OK);

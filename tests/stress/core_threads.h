@@ -1,6 +1,6 @@
 /* core_threads.h: declarations shared by the stress program. core_threads.c has the threads and
- * their writes, core_queries.c has the reads that are not by id, and core_batches.c has the large
- * batches.
+ * their writes, core_queries.c has the reads that are not by id, core_batches.c has the large
+ * batches, and core_lock_free.c has threads that only overwrite.
  */
 #ifndef CORE_THREADS_H
 #define CORE_THREADS_H
@@ -51,6 +51,12 @@ int64_t record_number(const uint8_t *record, vel_record *r);
 /* Create a collection with the field names of body_make. */
 vel_collection *collection_make(vel_engine *e, const char *name);
 vel_write write_of(const scene *s, vel_collection *c, uint8_t kind, const char *id);
+/* Like a thread of a free-threaded interpreter: first non-blocking and attached, then blocking. */
+vel_status apply(const scene *s, vel_write *writes, size_t count);
+/* Increment a counter with a compare-and-swap, and count it in `won` if that succeeds. */
+vel_status count_up(worker *w);
+/* The sum of the counters. */
+uint64_t counted(const scene *s);
 vel_status read_one(const scene *s, vel_collection *c, const char *id, vel_buffer *out);
 
 /* Create the loaders' collections. */
@@ -60,6 +66,10 @@ void batches_start(scene *s);
 void batches_join(scene *s);
 /* Reads two documents of a loader, and checks that its batches are atomic. */
 vel_status batch_read(worker *w);
+
+/* Run threads that increment the counters, until enough of their commits were lock-free. Returns
+ * the number of increments. Requires: no other thread is using the engine. */
+uint64_t lock_free_threads(scene *s);
 
 /* Create the shared filter and an index on n before the threads start; clean up afterwards. */
 void queries_open(scene *s);

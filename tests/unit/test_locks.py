@@ -29,7 +29,7 @@ def requiring(header):
         declared = set(re.findall(CAN_CHECK_LOCK, declarations))
         if REQUIRES.search(unwrapped(comment)):
             names |= declared
-        elif "Takes commit_lock" in unwrapped(comment):
+        elif re.search("Takes commit_lock|Needs no lock", unwrapped(comment)):
             names -= declared
     return names
 
@@ -48,4 +48,6 @@ def test_functions_check_the_lock_that_they_require():
     for name in sorted(required):
         body = re.search(rf"^\w[\w *]*\b{name}\([^;{{}}]*\) {{\n(.*)", code, re.MULTILINE)
         assert body, name
-        assert "_requires_lock(" in body[1], f"{name} does not begin with the check"
+        assert re.search(r"_requires_(lock|mutex)\(", body[1]), (
+            f"{name} does not begin with the check"
+        )

@@ -1089,6 +1089,9 @@ def segment_size_set(size_min: int) -> None:
 def yield_interval_set(steps: int) -> None:
     """For tests: suspend large batches at the pause point `batch` after this many steps."""
 
+def lock_free_pauses_set(pauses: bool) -> None:
+    """For tests: pass the pause point `lock_free` after each step of a lock-free commit."""
+
 def work_count_start() -> None:
     """For tests: count the examined documents, and pool no buffers. Call it before any open."""
 

@@ -1,16 +1,11 @@
 """A full backup has the state at its beginning, or a later one if its snapshot cannot last."""
 
-import os
-import shutil
-from contextlib import contextmanager
-
 import pytest
 
 import velocity
+from support.stalled_backup import stalled_backup
 from support.threads import running
 from support.waiting import eventually
-from velocity._core.engine import write_backup
-from velocity.py.embedded.backend import engine_of
 
 COUNT = 10_000
 
@@ -22,21 +17,6 @@ def contents(db):
 def write(collection, turn, step=1):
     for n in range(0, COUNT, step):
         collection.put(f"d{n}", {"turn": turn, "pad": "x" * 300})
-
-
-@contextmanager
-def stalled_backup(db, file):
-    """Run the block while a backup waits for its reader, as for a slow client."""
-    source, sink = os.pipe()
-
-    def back_up():
-        with open(sink, "wb"):
-            assert write_backup(engine_of(db), sink, "pipe", None, None)
-
-    with running(back_up), open(source, "rb") as pipe, file.open("wb") as out:
-        out.write(pipe.read(1000))
-        yield
-        shutil.copyfileobj(pipe, out)
 
 
 def restored(folder):

@@ -14,6 +14,21 @@ void commit_lock_close(vel_commit_lock *l) {
     pthread_mutex_destroy(&l->mutex);
 }
 
+/* --- the gate --------------------------------------------------------------------------------- */
+
+void commit_lock_settle(vel_commit_lock *l) {
+    if (!commit_lock_gate_is_open(l)) return;
+    commit_lock_interleave(l);
+    commit_lock_release(l);
+}
+
+bool commit_lock_try_settle(vel_commit_lock *l) {
+    if (!commit_lock_gate_is_open(l)) return true;
+    if (!commit_lock_try(l)) return false;
+    commit_lock_release(l);
+    return true;
+}
+
 /* --- exclusive holders ------------------------------------------------------------------------ */
 
 static void stop_being_ahead(vel_commit_lock *l) {
@@ -26,11 +41,13 @@ void commit_lock_await_finish(vel_commit_lock *l) {
     l->kept_out++;
     while (l->finishes == finishes) pthread_cond_wait(&l->changed, &l->mutex);
     stop_being_ahead(l);
+    commit_lock_close_gate(l);
 }
 
 void commit_lock_wait(vel_commit_lock *l, pthread_cond_t *condition) {
     pthread_cond_wait(condition, &l->mutex);
     commit_lock_await_finish(l);
+    commit_lock_close_gate(l);
 }
 
 void commit_lock_prevent_suspension(vel_commit_lock *l) {
@@ -50,6 +67,7 @@ void commit_lock_allow_suspension(vel_commit_lock *l) {
 void commit_lock_take_last(vel_commit_lock *l) {
     pthread_mutex_lock(&l->mutex);
     while (!commit_lock_may_suspend(l)) pthread_cond_wait(&l->changed, &l->mutex);
+    commit_lock_close_gate(l);
 }
 
 void commit_lock_suspend(vel_commit_lock *l) {
@@ -74,11 +92,15 @@ void commit_lock_finish(vel_commit_lock *l) {
 
 /* --- interleaving ----------------------------------------------------------------------------- */
 
-void commit_lock_interleave(vel_commit_lock *l) {
-    assert_may_block();
-    if (!pthread_mutex_trylock(&l->mutex)) return;
+static void wait_for_turn(vel_commit_lock *l) {
     atomic_add_relaxed(&l->waiting, 1);
     pthread_mutex_lock(&l->mutex);
     atomic_add_relaxed(&l->waiting, -1);
     if (l->turns && !--l->turns) pthread_cond_signal(&l->turns_taken);
+}
+
+void commit_lock_interleave(vel_commit_lock *l) {
+    assert_may_block();
+    if (pthread_mutex_trylock(&l->mutex)) wait_for_turn(l);
+    commit_lock_close_gate(l);
 }

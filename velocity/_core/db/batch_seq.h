@@ -5,8 +5,9 @@
  * with the documents. A collection's `batch_seq` is a seqlock that is odd from a batch's first
  * change of a tree or a document until the whole batch is published or rolled back.
  *
- * It is odd only while the writer holds commit_lock. A reader whose validation fails can therefore
- * repeat its read under that lock, or by interleaving (yield.h).
+ * It is odd only while the writer holds commit_lock, or during a lock-free commit, which taking the
+ * lock finishes. A reader whose validation fails can therefore repeat its read under that lock, or
+ * by interleaving (yield.h).
  */
 #ifndef VEL_BATCH_SEQ_H
 #define VEL_BATCH_SEQ_H

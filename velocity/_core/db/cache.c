@@ -205,7 +205,7 @@ void cache_insert(vel_engine *e, vel_collection *of, vel_ref ref, uint64_t hash)
 }
 
 void cache_replace(vel_engine *e, vel_ref old, vel_ref ref) {
-    engine_requires_lock(e);
+    engine_requires_mutex(e);
     const cached *from = cached_at(e, old);
     cached *block = cached_at(e, ref);
     uint64_t visited = from->state & WRITTEN ? BLOCK_VISITED
@@ -349,7 +349,7 @@ static uint64_t memory_used(const vel_engine *e) {
 }
 
 bool cache_has_space(const vel_engine *e, uint64_t more) {
-    engine_requires_lock(e);
+    engine_requires_mutex(e);
     return memory_used(e) + more <= e->cache.budget;
 }
 

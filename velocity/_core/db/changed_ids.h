@@ -3,7 +3,8 @@
  *
  * A point in a collection's history is its change_count. Writers append the ids of the collections
  * that are tracked to one ring buffer. Tracking needs no end: it lapses once the ring has been
- * overwritten completely. A reader whose point is no longer covered takes a write lock instead.
+ * overwritten completely. Lock-free writes record nothing, and resume TRACKED_NS after it was last
+ * renewed. A reader whose point is no longer covered takes a write lock instead.
  *
  * Threads: commit_lock, unless stated otherwise.
  *
@@ -15,10 +16,13 @@
 
 #include "db/write.h"
 
+#define TRACKED_NS ((int64_t)5000000000)
+
 typedef struct {
     uint8_t *ring;     /* [capacity]; NULL until the first change is recorded */
     size_t capacity;   /* a power of two; constant */
     uint64_t written;  /* bytes since open; read relaxed */
+    int64_t renewed;   /* atomic: ns since 1970, for any collection */
 } vel_changed_ids;
 
 /* max_memory: the engine's limit, or 0. */
@@ -26,17 +30,26 @@ void changed_ids_open(vel_changed_ids *x, uint64_t max_memory);
 void changed_ids_close(vel_changed_ids *x);
 
 /* Start or renew tracking, and return the current point. Needs no lock. */
-VEL_INLINE uint64_t changed_ids_track(const vel_changed_ids *x, vel_collection *c) {
+VEL_INLINE uint64_t changed_ids_track(vel_changed_ids *x, vel_collection *c) {
+    atomic_set_relaxed(&x->renewed, clock_wall_ns());
     uint64_t until = atomic_get_relaxed(&x->written) + x->capacity;
     if (atomic_get_relaxed(&c->tracked_until) != until) atomic_set_seq(&c->tracked_until, until);
     return collection_changes(c);
 }
 
+/* Whether the locked writes to a collection record their ids. Needs no lock. */
+VEL_INLINE bool changed_ids_are_tracked(const vel_changed_ids *x, const vel_collection *c) {
+    return vel_unlikely(atomic_get_relaxed(&c->tracked_until) > atomic_get_relaxed(&x->written));
+}
+/* Whether a reader has recently asked for them. Needs no lock. */
+VEL_INLINE bool changed_ids_are_wanted(const vel_changed_ids *x, const vel_collection *c,
+                                       int64_t now) {
+    return now - atomic_get_relaxed(&x->renewed) < TRACKED_NS && changed_ids_are_tracked(x, c);
+}
 void changed_ids_append(vel_changed_ids *x, const vel_write *w);
 /* Record an operation, directly after it has raised its collection's change_count. */
 VEL_INLINE void changed_ids_record(vel_changed_ids *x, const vel_write *w) {
-    if (vel_unlikely(atomic_get_relaxed(&w->collection->tracked_until) > x->written))
-        changed_ids_append(x, w);
+    if (changed_ids_are_tracked(x, w->collection)) changed_ids_append(x, w);
 }
 
 /* `id` is valid only during the call. A status other than VEL_OK ends the visit. */

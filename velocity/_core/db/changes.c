@@ -91,6 +91,17 @@ void changes_close(vel_changes *r) {
     commit_lock_release(&e->commit_lock);
 }
 
+bool changes_are_read(vel_engine *e, const vel_collection *c) {
+    engine_requires_mutex(e);
+    if (!atomic_get_relaxed(&e->changes)) return false;
+    leaf_lock(&e->watch_lock);
+    bool is_read = false;
+    for (const vel_changes *r = e->changes; r && !is_read; r = r->next)
+        is_read = (!r->collection || r->collection == c) && !atomic_get_relaxed(&r->stopped);
+    pthread_mutex_unlock(&e->watch_lock);
+    return is_read;
+}
+
 void changes_trim(vel_engine *e) {
     engine_requires_lock(e);
     if (!atomic_get_relaxed(&e->changes)) ring_close(&e->ring, e);

@@ -99,6 +99,8 @@ VEL_INLINE void changes_weaken(vel_changes *r) { atomic_set_relaxed(&r->weak, 1)
 /* Never waits for a commit, because any thread may drop the last reference to a change stream.
  * Requires: no active call on the reader. Call without the GIL. */
 void changes_close(vel_changes *r);
+/* Whether a running reader includes this collection. Requires: commit_lock, so that none opens. */
+bool changes_are_read(vel_engine *e, const vel_collection *c);
 /* Free the ring if it has no reader, as after a close during a commit. Requires commit_lock. */
 void changes_trim(vel_engine *e);
 

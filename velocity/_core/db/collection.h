@@ -60,8 +60,6 @@ typedef struct vel_collection {
     uint32_t metadata_size;
     uint8_t *metadata;        /* malloc'ed or NULL; the Python layer's; also needs manifest_lock */
     uint64_t metadata_changes;  /* atomic: count since open; a change invalidates cached plans */
-    uint64_t change_count;    /* incremented by each applied operation */
-    vel_seqlock batch_seq;    /* see batch_seq.h */
     struct vel_collection *next_in_batch;
     /* Guarded by the lock of the snapshot list (snapshot/snapshot.h). */
     struct vel_view *views;   /* the newest one, or NULL; atomic */
@@ -82,6 +80,9 @@ typedef struct vel_collection {
     vel_btree ids;            /* root 0: none */
     vel_latch ids_latch;      /* write-locked to change `ids` or `ids_complete` */
     uint64_t ids_added;       /* atomic: ids inserted, or possibly inserted, since open */
+    /* Lock-free writers change these two, so they are a cache line away from what those read. */
+    uint64_t change_count;    /* incremented by each applied operation */
+    vel_seqlock batch_seq;    /* see batch_seq.h */
     /* Cached columns (column_cache.h) and, to update them, the tags of the most recently changed
      * documents, indexed by change_count. Replacing `changed_tags` and `changed_mask` requires both
      * columns_lock and commit_lock. */

@@ -1,5 +1,5 @@
 /* engine.h: the database engine: collections of records built on the slab, hash tables and the
- * write-ahead log, with a single path for all writes.
+ * write-ahead log.
  *
  * Threads and locks (see also docs/guides/concurrency.md):
  *   - Readers take no lock. They pin an epoch (epoch.h), probe, copy the record out and unpin. For
@@ -9,7 +9,8 @@
  *     to the log and publishes. Documents are published in log order. A thread that holds the GIL
  *     only tries the lock (APPLY_ATTACHED); on VEL_BUSY it releases the GIL and retries. No thread
  *     therefore waits for a core lock while holding the GIL. A large batch lets small ones on other
- *     collections interleave (yield.h).
+ *     collections interleave (yield.h). While nobody holds the lock, overwrites of one document can
+ *     commit without it (write/lock_free.h).
  *   - One thread at a time syncs the log, as the sync leader (`syncs` in vel_log). The others wait
  *     for it to finish (group commit).
  *   - `catalog_lock` serializes changes to the set of collections or the segment list: create,
@@ -133,6 +134,7 @@ struct vel_engine {
     struct vel_write *marker;  /* owned by the caller; may be NULL (write/deterministic.h) */
     const void *applier;      /* atomic: the thread that may change a replica; NULL: none */
     int64_t clock_offset;     /* atomic: engine_now minus the steady clock; 0: use the wall clock */
+    struct lock_free *lock_free;  /* owned; NULL: every write takes commit_lock */
     int lock_fd;
     bool opened;              /* engine_open has finished */
     uint64_t recovered_seq;   /* last sequence number in the log at open */
@@ -144,6 +146,7 @@ struct vel_engine {
     bool superseded;          /* atomic: see engine_is_superseded */
     const struct vel_overlay *overlays[LANES];  /* atomic; NULL between batches */
     char pad[64];             /* separates read-mostly fields from those that writes modify */
+    uint32_t lock_free_delay; /* atomic: see LOCK_FREE_DELAY */
     vel_commit_lock commit_lock;
     pthread_mutex_t catalog_lock, compaction_lock, manifest_lock, lookup_lock;
     uint32_t catalog_waiters;  /* atomic: creates and drops that wait for catalog_lock */
@@ -182,6 +185,7 @@ struct vel_engine {
     struct index_batch *index_batch;  /* owned: index changes of the batch being planned */
     vel_keyspaces keyspaces;  /* the trees' runs and write buffers */
     uint64_t expired_count, write_count;  /* since open */
+    uint64_t locked_commits, lock_free_commits;  /* likewise */
 
     vel_hot_set hot_set;
     vel_throttle throttle;
@@ -234,7 +238,10 @@ struct vel_engine {
 
 /* The first statement of a function that requires commit_lock. Debug builds check it, except during
  * open, when no other thread can access the engine. */
-#define engine_requires_lock(e) vel_assert(!(e)->opened || mutex_is_held(&(e)->commit_lock.mutex))
+#define engine_requires_lock(e) \
+    (engine_requires_mutex(e), vel_assert(!(e)->commit_lock.gate_is_open))
+/* Likewise for one that is correct beside lock-free writes, whose gate may thus be open. */
+#define engine_requires_mutex(e) vel_assert(!(e)->opened || mutex_is_held(&(e)->commit_lock.mutex))
 /* Whether this thread has commit_lock while a batch is suspended (yield.h). */
 VEL_INLINE bool engine_is_interleaving(const vel_engine *e) {
     return vel_unlikely(e->commit_lock.suspended);

@@ -7,12 +7,17 @@ void publication_begin_all(vel_engine *e) {
     publication_begin(e, &unknown);
 }
 
-bool publication_try_enter(vel_engine *e, vel_collection *const *collections, size_t count) {
-    if (latch_join(&e->publication)) return true;
+static bool are_unaffected(vel_collection *const *collections, size_t count) {
     size_t unaffected = 0;
     while (unaffected < count && collection_batch_seq(collections[unaffected]) % 2 == 0)
         unaffected++;
-    if (count && unaffected == count) return true;
+    return count && unaffected == count;
+}
+
+bool publication_try_enter(vel_engine *e, vel_collection *const *collections, size_t count) {
+    bool is_free = latch_join(&e->publication);
+    if (commit_lock_try_settle(&e->commit_lock) && (is_free || are_unaffected(collections, count)))
+        return true;
     publication_leave(e);
     return false;
 }

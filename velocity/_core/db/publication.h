@@ -8,6 +8,7 @@
  *
  * The writer also closes the engine's publication latch. A thread that has entered it sees the
  * documents between two batches, without waiting for the planning or the log write of the next.
+ * Entering closes the gate of lock-free writes, which does not open again until it has left.
  *
  * A batch can be published while another is suspended in its own publication (yield.h). Each has a
  * *lane* for the overlay, which readers find through the collection.
@@ -54,7 +55,8 @@ VEL_INLINE void publication_end(vel_engine *e, bool has_overlay) {
 }
 
 /* Keep the documents of some collections, or of all if `count` is 0, unchanged until
- * publication_leave. Returns false if a batch that changes them is being published. */
+ * publication_leave. Returns false if a batch that changes them is being published, or if the gate
+ * cannot be closed at once. */
 bool publication_try_enter(vel_engine *e, vel_collection *const *collections, size_t count);
 VEL_INLINE void publication_leave(vel_engine *e) { latch_leave(&e->publication); }
 

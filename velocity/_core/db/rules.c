@@ -14,6 +14,11 @@ void rules_free(vel_rules *r) {
     free(r);
 }
 
+void rules_retire_schema(vel_engine *e, vel_schema *schema) {
+    if (schema) gate_await_writers(e->commit_lock.gate);
+    schema_free(schema);
+}
+
 vel_status rules_install(vel_engine *e, vel_collection *c, vel_schema *schema) {
     vel_schema *old = schema;
     vel_status status = VEL_OK;
@@ -26,7 +31,7 @@ vel_status rules_install(vel_engine *e, vel_collection *c, vel_schema *schema) {
         status = VEL_E_NOMEM;
     }
     commit_lock_release(&e->commit_lock);
-    schema_free(old);
+    rules_retire_schema(e, old);
     return status;
 }
 

@@ -22,6 +22,9 @@ typedef struct vel_rules {
 } vel_rules;
 
 void rules_free(vel_rules *r);
+/* Free a schema that has been replaced, once no lock-free write can be using it. It may be NULL.
+ * Needs no lock. */
+void rules_retire_schema(vel_engine *e, vel_schema *schema);
 /* Set the schema for writes (NULL: none) without validating existing documents, at open or create.
  * The collection takes ownership, even on failure. Takes commit_lock. Returns VEL_OK or
  * VEL_E_NOMEM. */

@@ -42,11 +42,19 @@ typedef struct {
 
 /* The slow path of stamp_before. Returns the time that the next timestamp must exceed. */
 int64_t stamp_floor(struct vel_engine *e, int64_t now);
+/* The highest timestamp of this phase that does not exceed `floor`. */
+VEL_INLINE int64_t stamp_align(int64_t floor, uint8_t phase, int64_t step) {
+    return floor - ((floor - phase) & (step - 1));
+}
+/* The timestamp that follows `last`, if none needs a gap or a rewind. Takes no lock. */
+VEL_INLINE int64_t stamp_after(int64_t last, int64_t now, uint8_t phase) {
+    return stamp_align(now > last ? now - 1 : last, phase, STAMP_STEP) + STAMP_STEP;
+}
 /* The next timestamp minus `step`, which is STAMP_STEP, or 1 with monotonic_stamps. */
 VEL_INLINE int64_t stamp_before(struct vel_engine *e, const vel_stamps *s, int64_t now,
                                 int64_t step) {
     int64_t floor = vel_likely(now > s->last && s->started) ? now - 1 : stamp_floor(e, now);
-    return floor - ((floor - s->phase) & (step - 1));
+    return stamp_align(floor, s->phase, step);
 }
 /* Call it for each record that is published. */
 VEL_INLINE void stamp_note(vel_stamps *s, int64_t stamp) {

@@ -27,7 +27,7 @@ bool background_request_sync(vel_engine *e);
 /* Whether the slab needs its next region of huge pages (slab.h). If so, the caller wakes the
  * preallocator. Requires: commit_lock. */
 VEL_INLINE bool background_request_region(vel_engine *e) {
-    engine_requires_lock(e);
+    engine_requires_mutex(e);
     if (vel_likely(!e->slab.spare_needed)) return false;
     e->slab.spare_needed = false;
     return e->spare_requested = true;

@@ -41,7 +41,7 @@ void evolve_end(vel_engine *e, vel_collection *c, bool take) {
     r->evolving = r->both = false;
     buffer_free(&r->suspects);
     commit_lock_release(&e->commit_lock);
-    schema_free(old);
+    rules_retire_schema(e, old);
 }
 
 /* --- validating documents --------------------------------------------------------------------- */

@@ -50,9 +50,10 @@ vel_status follow_index_names(vel_engine *e, const vel_collection *c, vel_buffer
 int64_t follow_lag(const vel_follower *f);
 /* Why the last poll did not apply everything; "" if it did. */
 void follow_failure(vel_follower *f, char *out, size_t size);
-/* Whether the engine that owns the directory, in this process, has frames that `e` lacks. */
+/* Whether the engine that owns the directory, in this process, may have frames that `e` lacks. */
 VEL_INLINE bool follow_is_behind(const vel_engine *e, const vel_engine *owner) {
-    return atomic_get_acquire(&e->log.seq) < atomic_get_acquire(&owner->log.seq);
+    return commit_lock_gate_is_open(&owner->commit_lock) ||
+           atomic_get_acquire(&e->log.seq) < atomic_get_acquire(&owner->log.seq);
 }
 /* Call it when a collection's indexes have changed: it invalidates the cached query plans. */
 VEL_INLINE void follow_replan(vel_collection *c) { collection_metadata_changed(c); }

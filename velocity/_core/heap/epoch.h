@@ -72,6 +72,17 @@ VEL_INLINE epoch_slot *epoch_slot_attached(void) { return &epoch_gil_slot; }
 /* Take and pin a slot, for code that runs without the GIL. Yields while all slots are in use. */
 epoch_slot *epoch_pin_take(void);
 void epoch_pin_give(epoch_slot *slot);
+/* Pin and unpin in either way, for code that may or may not have an attached thread state. */
+VEL_INLINE epoch_slot *epoch_enter(bool attached) {
+    if (!attached) return epoch_pin_take();
+    epoch_slot *slot = epoch_slot_attached();
+    epoch_pin(slot);
+    return slot;
+}
+VEL_INLINE void epoch_leave(epoch_slot *slot, bool attached) {
+    if (attached) epoch_unpin(slot);
+    else epoch_pin_give(slot);
+}
 
 /* The limbo list: an engine's retired blocks that are not freed yet. Guarded by its commit lock. A
  * zeroed list is empty. */

@@ -8,13 +8,6 @@
  */
 #include "heap/slab_region.h"
 
-static unsigned class_of(uint64_t size) {
-    if (size <= 128) return (unsigned)((size + 7) / 8 - 1);
-    uint64_t last = size - 1;
-    unsigned top = 63 - (unsigned)__builtin_clzll(last);
-    return 16 + (top - 7) * 8 + ((last >> (top - 3)) & 7);
-}
-
 static uint32_t class_size(unsigned class) {
     if (class < 16) return (class + 1) * 8;
     unsigned power = (class - 16) / 8, step = (class - 16) % 8;
@@ -23,7 +16,7 @@ static uint32_t class_size(unsigned class) {
 
 uint64_t slab_class_size(uint64_t size) {
     return size > SLAB_BLOCK_SIZE_MAX ? slab_large_bytes(size) - LARGE_TAIL
-                                      : class_size(class_of(size));
+                                      : class_size(slab_class_of(size));
 }
 
 /* Regions of a class. */
@@ -138,7 +131,7 @@ static vel_status block_open(vel_slab *s, slab_class *c, vel_ref *out) {
 
 void slab_prefetch(const vel_slab *s, uint64_t size) {
     if (size > SLAB_BLOCK_SIZE_MAX) return;
-    uint64_t number = s->p->classes[class_of(size)].partial;
+    uint64_t number = s->p->classes[slab_class_of(size)].partial;
     if (!number) return;
     uint64_t granule = s->p->regions[number].free;
     __builtin_prefetch(slab_at(s, number << SLAB_REF_REGION_SHIFT | granule), 1);
@@ -147,7 +140,7 @@ void slab_prefetch(const vel_slab *s, uint64_t size) {
 vel_status slab_alloc(vel_slab *s, uint64_t size, vel_ref *out) {
     vel_assert(size > 0 && size <= UINT32_MAX);
     if (vel_unlikely(size > SLAB_BLOCK_SIZE_MAX)) return slab_large_alloc(s, size, out);
-    unsigned class = class_of(size);
+    unsigned class = slab_class_of(size);
     slab_class *c = &s->p->classes[class];
     if (vel_unlikely(c->overdrawn)) {
         c->overdrawn = slab_exceeds_budget(s);

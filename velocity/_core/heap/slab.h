@@ -87,6 +87,13 @@ void slab_trim(vel_slab *s);
 bool slab_spare_drop(vel_slab *s);
 /* The usable size of a block: that of its class. */
 uint64_t slab_block_size(const vel_slab *s, vel_ref ref);
+/* The number of the class that holds 1 to SLAB_BLOCK_SIZE_MAX bytes. The smallest is 0. */
+VEL_INLINE unsigned slab_class_of(uint64_t size) {
+    if (size <= 128) return (unsigned)((size + 7) / 8 - 1);
+    uint64_t last = size - 1;
+    unsigned top = 63 - (unsigned)__builtin_clzll(last);
+    return 16 + (top - 7) * 8 + ((last >> (top - 3)) & 7);
+}
 /* The result of slab_block_size for a block of `size` bytes. Allocates nothing. */
 uint64_t slab_class_size(uint64_t size);
 /* Charge external memory to the budget. For positive `bytes`, returns VEL_E_MEMORY_LIMIT if the

@@ -24,7 +24,7 @@
  * Threads: writers hold the owner's commit lock. Readers take no lock: they pin an epoch, then
  * probe. Writers change only the current leaf, so a reader that is still in a replaced leaf sees a
  * complete one, no older than its acquire load. A writer updates an existing id with a single
- * atomic store to its slot.
+ * atomic store to its slot. While nobody holds the lock, a swap may do so too (write/lock_free.h).
  *
  * Ordering: a directory, a leaf or a block is filled with plain stores, and published by a release
  * store to `directory`, an entry or a slot. Readers acquire each of these in turn, which also shows

@@ -107,6 +107,12 @@ typedef struct index_list {
     vel_index *at[];
 } index_list;
 
+/* Bring list->fields up to date. Returns VEL_OK or VEL_E_NOMEM. Requires: commit_lock. */
+VEL_INLINE vel_status index_fields_refresh(index_list *list, const vel_names *names) {
+    if (vel_likely(list->fields && list->fields->names_seen == names_added(names))) return VEL_OK;
+    return index_fields_make(list, names);
+}
+
 VEL_INLINE index_state index_state_of(const vel_index *ix) {
     return (index_state)atomic_get_acquire(&ix->state);
 }

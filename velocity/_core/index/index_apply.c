@@ -368,9 +368,7 @@ vel_status index_plan(vel_engine *e, index_write *w, int64_t now, bool nonblock,
     engine_requires_lock(e);
     index_list *list = w->collection->indexes;
     const vel_names *names = w->collection->names;
-    vel_status status = VEL_OK;
-    if (vel_unlikely(!list->fields || list->fields->names_seen != names_added(names)))
-        status = index_fields_make(list, names);
+    vel_status status = index_fields_refresh(list, names);
     if (status || (!atomic_get_relaxed(&w->collection->marks) &&
                    index_fields_untouched(list->fields, w->changes)))
         return status;

@@ -131,3 +131,45 @@ uint64_t index_fields_find(index_fields *f, index_body before, index_body after,
         changed |= (uint64_t)!same_value(&f->before[i], &f->after[i]) << i % 64;
     return changed;
 }
+
+/* --- masks ------------------------------------------------------------------------------------ */
+
+vel_status index_mask_make(index_list *list, const vel_names *names, index_mask *out) {
+    vel_status status = index_fields_refresh(list, names);
+    *out = (index_mask){0};
+    for (uint32_t i = 0; !status && i < list->fields->count; i++) {
+        uint32_t number = list->fields->names[i].number;
+        out->words[number / 64 % 4] |= (uint64_t)1 << number % 64;
+    }
+    return status;
+}
+
+/* The next field that is in the mask, including its name. */
+VEL_INLINE index_value next_masked(const index_mask *m, vel_fields *it) {
+    while (it->left && it->at) {
+        uint32_t number;
+        const uint8_t *field = it->at, *value;
+        it->left--;
+        it->at = field_skim(field, it->end, &number, &value);
+        if (it->at && m->words[number / 64 % 4] >> number % 64 & 1)
+            return (index_value){field, it->at};
+    }
+    return (index_value){0};
+}
+
+bool index_mask_any_in(const index_mask *m, index_body body) {
+    vel_fields it;
+    return fields_begin(&it, body.body, body.size) || next_masked(m, &it).at;
+}
+
+bool index_mask_differs(const index_mask *m, index_body before, index_body after) {
+    vel_fields first, second;
+    if (fields_begin(&first, before.body, before.size) ||
+        fields_begin(&second, after.body, after.size))
+        return true;
+    for (;;) {
+        index_value a = next_masked(m, &first), b = next_masked(m, &second);
+        if (!same_value(&a, &b)) return true;
+        if (!a.at) return false;
+    }
+}

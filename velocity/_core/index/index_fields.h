@@ -4,7 +4,7 @@
  * A write finds all these fields in one pass over the old document and one over the new one. If
  * none of an index's fields changed, that index is skipped. The others take their values from here.
  *
- * Threads: everything requires commit_lock.
+ * Threads: commit_lock, except for reading an index_mask.
  */
 #ifndef VEL_INDEX_FIELDS_H
 #define VEL_INDEX_FIELDS_H
@@ -47,5 +47,19 @@ uint64_t index_fields_find(index_fields *f, index_body before, index_body after,
                            index_body changes);
 /* True only if a merge certainly sets none of the fields, so its document need not be examined. */
 bool index_fields_untouched(const index_fields *f, index_body changes);
+
+/* A copy of which fields are indexed: bit number % 256 for each name, and bit 0 for inline ones.
+ * Other fields can share a bit only in a collection with more names than that. */
+typedef struct { uint64_t words[4]; } index_mask;
+
+/* The mask covers the names that were findable before the call. VEL_OK or VEL_E_NOMEM. */
+vel_status index_mask_make(index_list *list, const vel_names *names, index_mask *out);
+VEL_INLINE bool index_mask_is_empty(const index_mask *m) {
+    return !(m->words[0] | m->words[1] | m->words[2] | m->words[3]);
+}
+/* Whether a valid body has one of the fields. */
+bool index_mask_any_in(const index_mask *m, index_body body);
+/* Whether two valid bodies differ in these fields, or in their order. */
+bool index_mask_differs(const index_mask *m, index_body before, index_body after);
 
 #endif

@@ -16,12 +16,14 @@
 VEL_INLINE uint64_t evict_memory_used(const vel_engine *e) {
     return e->slab.used + e->slab.charged - e->limbo.bytes;
 }
+VEL_INLINE bool evict_is_due(const vel_engine *e) {
+    return vel_unlikely(evict_memory_used(e) > e->keyspaces.evict_at);
+}
 /* Requires: the caller no longer needs anything it faulted in, and no batch is being applied. A
  * suspended batch evicts for those that interleave, when it ends. */
 VEL_INLINE void evict_if_needed(vel_engine *e) {
     engine_requires_lock(e);
-    if (vel_unlikely(evict_memory_used(e) > e->keyspaces.evict_at) && !engine_is_interleaving(e))
-        e->keyspaces.evict(e);
+    if (evict_is_due(e) && !engine_is_interleaving(e)) e->keyspaces.evict(e);
 }
 /* Make the next evict_if_needed run an eviction check even if memory has not grown. */
 VEL_INLINE void evict_request(vel_engine *e) {

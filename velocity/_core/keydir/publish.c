@@ -62,6 +62,13 @@ void publish_put(vel_engine *e, vel_collection *c, uint64_t hash, const vel_publ
     announce(e, c, hash, old->ref);
 }
 
+void publish_account(vel_engine *e, vel_collection *c, uint64_t hash, vel_ref old, vel_ref with) {
+    engine_requires_mutex(e);
+    if (e->options.bounded) publish_cached(e, c, hash, old, with);
+    count_live(e, c, hash, &(vel_published){.ref = with}, 1);
+    count_live(e, c, hash, &(vel_published){.ref = old}, -1);
+}
+
 void publish_delete(vel_engine *e, vel_collection *c, uint64_t hash, const vel_published *old) {
     engine_requires_lock(e);
     table_remove(&c->table, hash, old->ref);

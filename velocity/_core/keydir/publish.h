@@ -16,6 +16,9 @@ typedef struct { vel_ref ref; uint32_t size; int64_t expiry; } vel_published;
 void publish_put(vel_engine *e, vel_collection *c, uint64_t hash, const vel_published *old,
                  const vel_published *with);
 void publish_delete(vel_engine *e, vel_collection *c, uint64_t hash, const vel_published *old);
+/* The bookkeeping of publish_put for a logged overwrite without an expiry, whose slot and change
+ * count were swapped earlier (write/lock_free.h). The caller publishes the write buffer. */
+void publish_account(vel_engine *e, vel_collection *c, uint64_t hash, vel_ref old, vel_ref with);
 /* Prefetch the memory that they read for a document. */
 void publish_prefetch(const vel_engine *e, const vel_collection *c, uint64_t hash);
 

@@ -14,6 +14,7 @@
 #include "platform/threads.h"
 #include "query/column_cache.h"
 #include "write/ids.h"
+#include "write/lock_free.h"
 #include "write/reap.h"
 #include "write/throttle.h"
 
@@ -35,17 +36,18 @@ static int64_t next_reap(const vel_engine *e) {
 }
 
 /* Nanoseconds until the flusher has work: 0 for now, -1 if none is pending. Sets flusher_idle
- * accordingly, under the lock that writers hold. */
-static int64_t flusher_delay(vel_engine *e, bool reap_failed) {
+ * accordingly, under the lock that writers hold. *is_synced: a log has nothing to sync. */
+static int64_t flusher_delay(vel_engine *e, bool reap_failed, bool *is_synced) {
     int64_t delay = -1, next = next_reap(e);
     commit_lock_take(&e->commit_lock);
     bool dirty = e->directory && e->log.seq > atomic_get_relaxed(&e->log.durable_seq) &&
                  !atomic_get_relaxed(&e->log.failed);
-    bool trims = e->slab.trims || slab_is_open(&e->overflow);
+    bool trims = e->slab.trims || slab_is_open(&e->overflow) || lock_free_has_stock(e);
     /* Without a log, a write wakes the flusher only to trim memory, and not if a trim is
      * pending. */
     e->flusher_idle = !dirty && (e->directory || !trims);
     commit_lock_release(&e->commit_lock);
+    *is_synced = e->directory && !dirty;
     if (trims) delay = TRIM_AFTER;
     if (dirty) delay = e->options.flush_interval;
     if (next != INT64_MAX && !atomic_get_relaxed(&e->log.failed)) {
@@ -88,6 +90,7 @@ static bool flusher_work(vel_engine *e, uint64_t *stored) {
     } while (more && !atomic_get_relaxed(&e->closing) && clock_monotonic_ns() < end);
     commit_lock_take(&e->commit_lock);
     evict_if_needed(e);
+    lock_free_trim(e);
     epoch_collect(&e->limbo, &e->slab);
     slab_trim(&e->slab);
     ids_trim(e);
@@ -337,12 +340,13 @@ static void *flusher_main(void *argument) {
     int64_t columns_checked_at = 0, log_checked_at = clock_monotonic_ns();
     for (;;) {
         trim_columns(e, &columns_checked_at);
-        int64_t delay = flusher_delay(e, reap_failed);
+        bool is_synced;
+        int64_t delay = flusher_delay(e, reap_failed, &is_synced);
         int64_t wait = delay < 0 ? upkeep_delay(e, trimmed, postponed) : delay;
         pthread_mutex_lock(&e->wake_lock);
-        bool has_work = !flusher_wait(e, wait) || delay >= 0;
+        bool is_woken = !flusher_wait(e, wait), has_work = is_woken || delay >= 0;
         e->flush_requested = false;
-        if (has_work && delay < 0 && e->directory) wait_for_more_writes(e);
+        if (is_woken && is_synced) wait_for_more_writes(e);
         bool stop = e->stop;
         pthread_mutex_unlock(&e->wake_lock);
         if (stop) return NULL;

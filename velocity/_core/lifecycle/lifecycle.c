@@ -26,6 +26,7 @@
 #include "queue/timer.h"
 #include "snapshot/snapshot.h"
 #include "write/headroom.h"
+#include "write/lock_free.h"
 
 #include <unistd.h>
 
@@ -232,6 +233,7 @@ static vel_status open_once(const vel_options *options, char *refused, vel_engin
     e->log.context = e;
     e->log.writers_wait = e->options.sync_writes;
     if (!status && e->options.read_only) open_files_raise_limit(&e->log.files);
+    if (!status) status = lock_free_open(e);
     if (!status) status = open_parts(e, error);
     if (!status && e->options.max_memory && warm_up_is_due(e)) status = warm_up_now(e, error);
     if (status) {
@@ -305,6 +307,7 @@ vel_status engine_close(vel_engine *e, vel_error *error) {
     vel_status status = stores ? store_all(e, error) : VEL_OK;
     if (!status && e->hot_set_started) hot_set_save(e);
     commit_lock_take(&e->commit_lock);
+    lock_free_drop_stock(e);
     assert_consistent(e);
     release(e);
     commit_lock_release(&e->commit_lock);
@@ -323,6 +326,7 @@ void engine_free(vel_engine *e) {
     free(e->alive_hashes);
     catalog_free_old_names(e);
     free(e->calls);
+    lock_free_close(e);
     commit_lock_close(&e->commit_lock);
     pthread_mutex_destroy(&e->catalog_lock);
     pthread_mutex_destroy(&e->lookup_lock);

@@ -7,6 +7,7 @@
 #include "db/yield.h"
 #include "log/faults.h"
 #include "log/log.h"
+#include "write/lock_free.h"
 
 #include <pthread.h>
 
@@ -15,6 +16,7 @@ static const char *const POINTS[FAULT_POINTS] = {
     [FAULT_ALLOCATE] = "allocate", [FAULT_TRUNCATE] = "truncate", [FAULT_RENAME] = "rename",
     [FAULT_REMOVE] = "remove", [FAULT_SYNC_DIRECTORY] = "sync_directory", [FAULT_MAP] = "map",
     [PAUSE_COMMIT] = "commit", [PAUSE_COMPACTION] = "compaction", [PAUSE_BATCH] = "batch",
+    [PAUSE_LOCK_FREE] = "lock_free",
 };
 #define FILE_POINTS ((1u << PAUSE_COMMIT) - 1)
 
@@ -111,6 +113,11 @@ static PyObject *set_yield_interval(PyObject *module, PyObject *interval) {
     Py_RETURN_NONE;
 }
 
+static PyObject *set_lock_free_pauses(PyObject *module, PyObject *pauses) {
+    lock_free_pauses_set(pauses == Py_True);
+    Py_RETURN_NONE;
+}
+
 static PyObject *start_work_count(PyObject *module, PyObject *unused) {
     work_count_start();
     Py_RETURN_NONE;
@@ -153,6 +160,9 @@ static PyMethodDef METHODS[] = {
     {"yield_interval_set", set_yield_interval, METH_O,
      "yield_interval_set($module, steps)\n--\n\n"
      "Suspend large batches at the pause point `batch` after this many steps. 0: never."},
+    {"lock_free_pauses_set", set_lock_free_pauses, METH_O,
+     "lock_free_pauses_set($module, pauses)\n--\n\n"
+     "Whether each step of a lock-free commit passes the pause point `lock_free`."},
     {"work_count_start", start_work_count, METH_NOARGS,
      "work_count_start($module)\n--\n\n"
      "Count the examined documents, and pool no buffers (db/work.h)."},

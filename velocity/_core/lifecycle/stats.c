@@ -63,6 +63,8 @@ void engine_stats(vel_engine *e, vel_stats *out) {
     out->sequence = e->log.seq;
     out->durable_sequence = atomic_get_relaxed(&e->log.durable_seq);
     out->writes = e->write_count;
+    out->locked_commits = e->locked_commits;
+    out->lock_free_commits = e->lock_free_commits;
     out->expired = e->expired_count;
     out->compactions = e->compaction_count;
     out->compacted_bytes = e->compaction_reclaimed;

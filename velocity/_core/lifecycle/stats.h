@@ -20,6 +20,7 @@ typedef struct {
     uint64_t disk_usage, live_bytes, garbage_bytes, segments;
     uint64_t cache_hits, cache_misses, sequence, durable_sequence;
     uint64_t writes, expired, compactions, compacted_bytes;
+    uint64_t locked_commits, lock_free_commits;
     uint64_t indexes_building;
     uint64_t hot_set_loading;  /* 1 or 0 */
     double index_progress;  /* fraction covered by the least complete index; 1 if none */

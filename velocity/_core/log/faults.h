@@ -25,6 +25,7 @@ typedef enum {
     PAUSE_COMMIT,      /* writes are in the log, and the sync that makes them durable is next */
     PAUSE_COMPACTION,  /* a pass has sealed its inputs, and has not read them yet */
     PAUSE_BATCH,       /* a batch is suspended (yield_interval_set in db/yield.h); cannot fail */
+    PAUSE_LOCK_FREE,   /* a step of a lock-free commit (write/lock_free.h); cannot fail */
     FAULT_POINTS
 } fault_point;
 enum { FAULT_ONCE = 1, FAULT_SHORT = 2 };

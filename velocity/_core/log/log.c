@@ -280,7 +280,8 @@ static vel_status sync_unsealed(vel_log *log, vel_commit_lock *commit_lock, vel_
     }
     for (uint32_t i = 0; !status && i < count; i++) {
         vel_segment *s = list[i];
-        if (s->synced >= tails[i]) continue;
+        /* The removal of a failed frame must be durable before later segments are. */
+        if (s->synced >= tails[i] && !atomic_get_relaxed(&s->has_failed_frame)) continue;
         created |= s->synced == 0;
         /* Writing the preallocated zeros doubles the bytes written. It pays only if every write is
          * synced, because the file system's metadata then changes once for many syncs. */
@@ -345,6 +346,7 @@ vel_status log_sync(vel_log *log, vel_commit_lock *commit_lock, uint64_t seq, ve
 }
 
 vel_status log_sync_all(vel_log *log, vel_commit_lock *commit_lock, vel_error *error) {
+    commit_lock_settle(commit_lock);
     return log_sync(log, commit_lock, atomic_get_acquire(&log->seq), error);
 }
 
@@ -354,6 +356,13 @@ void log_retry_listing(vel_log *log, vel_commit_lock *commit_lock) {
     if (log->unlisted && !atomic_get_acquire(&log->failed))
         record_sync_result(log, commit_lock, sync_unsealed(log, commit_lock, &error), &error);
     sync_queue_leave(&log->syncs, &log->durable_seq, &log->failed);
+}
+
+/* Requires: the caller is the sync leader. Other threads may sync while it waits. */
+static void wait_for_helpers(vel_log *log, vel_gate *helpers) {
+    sync_queue_leave(&log->syncs, &log->durable_seq, &log->failed);
+    gate_await_writers(helpers);
+    sync_queue_enter(&log->syncs, UINT64_MAX, &log->durable_seq, &log->failed);
 }
 
 vel_status log_seal(vel_log *log, vel_commit_lock *commit_lock, bool all, vel_error *error) {
@@ -382,11 +391,13 @@ vel_status log_seal(vel_log *log, vel_commit_lock *commit_lock, bool all, vel_er
         commit_lock_interleave(commit_lock);
         uint8_t *map = s->map;
         uint64_t map_size = s->map_size;
+        vel_gate *helpers = s->helpers;
         s->map = NULL;
         if (truncated) s->allocated = s->tail;
         s->sealed = true;
         atomic_add_relaxed(&log->seal_count, 1);
         commit_lock_release(commit_lock);
+        if (helpers) wait_for_helpers(log, helpers);
         file_unmap(map, map_size);  /* compaction may have freed the segment by now */
         log_fit_reserve(log, commit_lock);
     }

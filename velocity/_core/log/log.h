@@ -16,6 +16,9 @@
  * contents below a committed tail never change, except for its watermark slots. No batch is
  * suspended while it writes a frame, so the functions that take commit_lock interleave.
  *
+ * A running lock-free write may store an earlier frame again (write/lock_free.h). The mapping of a
+ * segment with `helpers` is therefore removed or restored only after gate_await_writers.
+ *
  * Ordering: `map` and its `count` release the items, and `failed` its cause. A segment is mapped,
  * and `next_address` raised, before a slot or a write buffer publishes an address in it. A reader
  * has acquired that address, so it loads `next_address` relaxed.
@@ -219,14 +222,20 @@ VEL_INLINE vel_status log_check_stored(vel_log *log, vel_error *error) {
     bool stored = !mapped_lost(log->active->map) && fence_is_current(log->directory);
     return vel_likely(stored) ? VEL_OK : log_recover_store(log, error);
 }
-/* Commit that frame: advance the tail and the sequence number. Requires commit_lock. */
-VEL_INLINE void log_end(vel_log *log, uint64_t size) {
+/* Commit `count` stored frames of `size` bytes in total: advance the tail and the sequence number.
+ * Requires commit_lock. */
+VEL_INLINE void log_end(vel_log *log, uint64_t size, uint64_t count) {
     log_requires_lock(log);
     log->active->tail += size;
     log->appended += size;
     vel_assert(log->active->tail <= log->active->ready);
-    log->active->last_seq = log->seq + 1;
-    atomic_set_release(&log->seq, log->seq + 1);
+    log->active->last_seq = log->seq + count;
+    atomic_set_release(&log->seq, log->seq + count);
+}
+/* The lag (segment.h) of the frame `seq`, if it is written now. Takes no lock. */
+VEL_INLINE uint32_t log_lag(const vel_log *log, uint64_t seq) {
+    uint64_t lag = seq - atomic_get_relaxed(&log->durable_seq);
+    return lag < FRAME_LAG_MAX ? (uint32_t)lag : FRAME_LAG_MAX;
 }
 
 /* After a failure to grow, use a temporary file to test whether the disk has space again, and clear

@@ -110,11 +110,25 @@ static vel_status segment_create(vel_log *log, uint64_t id, uint64_t map_size, u
     return status;
 }
 
+/* A failed mapped write can leave a frame, or a part of one, after the last segment's tail.
+ * Recovery would end the log there, so truncate the file before another segment follows it. */
+static vel_status drop_failed_frame(vel_log *log, vel_error *error) {
+    vel_segment *s = log->count ? log->list[log->count - 1] : NULL;
+    if (!s || s->sealed || !s->has_failed_frame) return VEL_OK;
+    vel_status status = segment_hold(s, error);
+    if (status) return status;
+    status = file_truncate(s->fd, s->path, s->tail, error);
+    segment_release(s);
+    if (!status) s->allocated = s->ready = s->tail;
+    return status;
+}
+
 /* Start a new active segment with space for a frame of `size` bytes. Requires prealloc_lock. */
 static vel_status segment_begin(vel_log *log, uint64_t size, uint64_t left, vel_error *error) {
     uint64_t target = (SEGMENT_HEADER_SIZE + size + PAGE - 1) & ~(PAGE - 1);
     vel_segment *s = log->next;
-    vel_status status = VEL_OK;
+    vel_status status = drop_failed_frame(log, error);
+    if (status) return status;
     if (s && s->ready < target) {
         log_segment_drop(log, s);  /* a segment with a lower id must not remain unused */
         s = log->next = NULL;
@@ -226,6 +240,8 @@ vel_status log_recover_store(vel_log *log, vel_error *error) {
     uint64_t bytes = 0;
     if (log_check_owner(log, error)) return VEL_E_FAILED;
     if (!mapped_lost(s->map)) return VEL_OK;
+    atomic_set_relaxed(&s->has_failed_frame, true);
+    gate_await_writers(s->helpers);
     vel_status status = file_remap(s->fd, s->path, s->map_size, s->map, error);
     if (!status) status = file_size(s->fd, s->path, &bytes, error);
     if (!status && bytes < s->tail)

@@ -48,12 +48,11 @@ static bool replace_page(uintptr_t at) {
     }
     if (!node) return false;
     atomic_set_seq(&ever_lost, true);
-    void *page = mmap((void *)(at & ~(page_size - 1)), page_size, PROT_READ | PROT_WRITE,
-                      MAP_PRIVATE | MAP_ANONYMOUS | MAP_FIXED, -1, 0);
-    if (page == MAP_FAILED) return false;
-    if (!__atomic_exchange_n(&node->lost, 1, __ATOMIC_SEQ_CST))
-        __atomic_fetch_add(&mapped_losses, 1, __ATOMIC_SEQ_CST);
-    return true;
+    __atomic_fetch_add(&mapped_losses, 1, __ATOMIC_SEQ_CST);
+    if (__atomic_exchange_n(&node->lost, 1, __ATOMIC_SEQ_CST))
+        __atomic_fetch_sub(&mapped_losses, 1, __ATOMIC_SEQ_CST);
+    return mmap((void *)(at & ~(page_size - 1)), page_size, PROT_READ | PROT_WRITE,
+                MAP_PRIVATE | MAP_ANONYMOUS | MAP_FIXED, -1, 0) != MAP_FAILED;
 }
 
 static void on_bus_error(int number, siginfo_t *info, void *context) {

@@ -12,10 +12,11 @@
  * Signals for other addresses are forwarded to the previous handler. If the program installs a
  * handler later, this one is reinstalled in front of it when the next file is mapped.
  *
- * Thread-safe; only one thread at a time may write to a mapping and check it.
+ * Thread-safe; no thread may write to a mapping while it is restored.
  *
  * Ordering: the handler runs in the writing thread, so a compiler fence keeps the check after the
- * stores. It skips a mapping that is being registered, which cannot be the faulting one.
+ * stores. It sets the flag before it replaces the page, to which other threads then store without
+ * a fault. It skips a mapping that is being registered, which cannot be the faulting one.
  */
 #ifndef VEL_MAPPED_H
 #define VEL_MAPPED_H

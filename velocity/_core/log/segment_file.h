@@ -44,7 +44,9 @@ struct vel_segment {
     uint64_t tail;            /* bytes in use; the size once sealed */
     uint64_t synced;          /* bytes known to be durable; owned by the sync leader */
     bool sealed;              /* truncated, durable and immutable */
+    bool has_failed_frame;    /* atomic: one may lie after `tail`; set under commit_lock */
     bool on_disk;             /* header and directory entry are synced: the manifest may list it */
+    struct vel_gate *helpers; /* its writers may store to `map` (log.h); commit_lock */
     vel_segment *next_obsolete; /* link in the log's `obsolete` or `retired` list */
     uint64_t retained;        /* atomic: its replaced records that snapshots refer to */
     uint64_t visited;         /* the round of compaction that wrote or skipped it; commit_lock */

@@ -62,6 +62,7 @@ static vel_status list_pointer(void *context, uint64_t tag, uint64_t pointer) {
 static vel_status list_unlocked(walk_step *s) {
     vel_walk *walk = s->walk;
     uint64_t changes = collection_changes(s->c);
+    if (commit_lock_gate_is_open(&s->e->commit_lock)) return VEL_BUSY;  /* the keydir may lag */
     uint64_t documents = collection_count(s->c), from = walk_reached(walk);
     uint64_t count = RUN_VIEW_DOCUMENTS + pace_catch_up(&walk->pace, documents, PACE_GAIN);
     uint64_t to = from + 1 + count * TABLE_TAGS / (documents + 1);

@@ -43,6 +43,8 @@ VEL_INLINE uint32_t record_size(const uint8_t *r) { return load_u32(r); }
 VEL_INLINE uint16_t record_id_size(const uint8_t *r) { return load_u16(r + 4); }
 VEL_INLINE uint8_t record_flags(const uint8_t *r) { return r[6]; }
 VEL_INLINE int64_t record_stamp(const uint8_t *r) { return load_i64(r + 8); }
+/* Requires: the record is not published yet, and has RECORD_CREATED with an earlier time. */
+VEL_INLINE void record_set_stamp(uint8_t *r, int64_t stamp) { store_i64(r + 8, stamp); }
 VEL_INLINE uint32_t record_header_size(uint8_t flags) {
     /* Each of the three low flags that is set adds one word. */
     return RECORD_HEADER_SIZE + 8 * (uint32_t)((flags & 1) + (flags >> 1 & 1) + (flags >> 2 & 1));

@@ -20,6 +20,7 @@
 #include "write/disk_full.h"
 #include "write/headroom.h"
 #include "write/ids.h"
+#include "write/lock_free.h"
 #include "write/queue_notes.h"
 #include "write/request_mark.h"
 #include "write/slots.h"
@@ -280,9 +281,8 @@ VEL_INLINE void write_records(batch *b, size_t count, uint8_t *frame, const vel_
     if (frame) {
         w.frame = frame;
         w.to = frame + FRAME_HEADER_SIZE;
-        uint64_t seq = e->log.seq + 1, lag = seq - atomic_get_relaxed(&e->log.durable_seq);
-        if (lag > FRAME_LAG_MAX) lag = FRAME_LAG_MAX;
-        w.checksum = frame_seal_begin(frame, seq, b->op_count, (uint32_t)lag, s->salt);
+        uint64_t seq = e->log.seq + 1;
+        w.checksum = frame_seal_begin(frame, seq, b->op_count, log_lag(&e->log, seq), s->salt);
         if (defines->size) w = write_defines(defines, w, s->salt);
     }
     for (size_t i = 0; i < count; i++) {
@@ -407,6 +407,12 @@ VEL_INLINE bool writes_to_queue(const vel_write *writes, const write_plan *plans
     return vel_unlikely(any);
 }
 
+/* Whether a batch of one operation suggests that the next can commit without the lock. */
+VEL_INLINE bool resembles_lock_free(const batch *b) {
+    return b->plans->old.ref && !b->plans->record.expiry && !b->indexed &&
+           lock_free_accepts(b->writes);
+}
+
 /* Reserve the undo entries and the space in the log. The batch must not yield again until it
  * publishes, because another would take them. */
 VEL_INLINE vel_status begin_frame(batch *b, size_t count, int flags, uint8_t **frame,
@@ -457,7 +463,7 @@ VEL_INLINE vel_status apply_locked(vel_engine *e, vel_write *writes, write_plan 
     }
     if (vel_unlikely(status)) defines_revert(&defines);
     if (!status) {
-        if (frame) log_end(&e->log, b.frame_size);
+        if (frame) log_end(&e->log, b.frame_size, 1);
         else atomic_set_release(&e->log.seq, e->log.seq + 1);
         b.seq = e->log.seq;
         outcome->seq = frame ? b.seq : 0;
@@ -465,6 +471,9 @@ VEL_INLINE vel_status apply_locked(vel_engine *e, vel_write *writes, write_plan 
         publish(&b, count, index);
         if (writes_to_queue(writes, plans, count)) queues_note_batch(e, writes, plans, count);
         e->write_count += b.op_count;
+        e->locked_commits++;
+        if (count == 1 && resembles_lock_free(&b)) lock_free_advance(e);
+        else lock_free_postpone(e);
         if (e->options.bounded && frame) cache_evict(e, 0);
     }
     buffer_free(&defines);
@@ -619,6 +628,10 @@ vel_status engine_apply_resolved(vel_engine *e, vel_write *w, size_t count, vel_
 
 vel_status engine_apply(vel_engine *e, vel_write *writes, size_t count, int64_t now, int flags,
                         vel_outcome *outcome, vel_error *error) {
+    if (lock_free_is_due(e) && count == 1 && lock_free_accepts(writes)) {
+        vel_status status = lock_free_apply(e, writes, now, flags, outcome);
+        if (vel_likely(status != VEL_END)) return status;
+    }
     if ((flags & APPLY_WANT_CURRENT) && count == 1) {
         comparison result = compare_unlocked(e, writes, flags, outcome);
         if (result == COMPARISON_FAILS) return VEL_MISMATCH;

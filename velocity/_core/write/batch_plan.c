@@ -87,7 +87,13 @@ typedef struct {
     vel_error *error;
     bool collision;         /* of the current operation, as in batch_match */
     given_fields merged;    /* fields that the current operation merges; size 0: not a merge */
+    vel_buffer *scratch;
+    vel_rules *rules;       /* of the current operation's collection */
 } planner;
+
+VEL_INLINE const uint8_t *planned_body(const planner *b, const write_plan *p) {
+    return plan_body_in(b->scratch, p);
+}
 
 /* Initialize a plan to "no document, no write". Skips the members that plan_put sets. */
 VEL_INLINE void plan_begin(write_plan *p) {
@@ -117,7 +123,7 @@ VEL_INLINE vel_status load_current(planner *b, const vel_write *w, write_plan *p
     vel_status status = find(b->e, w->collection, w->hash, w->id, w->id_size, w, b->nonblock,
                              &found, b->error);
     if (status || !found.ref) return status;
-    const uint8_t *record = found.record ? found.record : b->e->scratch.data + found.scratch_at;
+    const uint8_t *record = found.record ? found.record : b->scratch->data + found.scratch_at;
     record_read(record, &p->record);
     p->record.id = w->id;  /* the same bytes, at a stable address */
     if (!found.record) p->body_at = found.scratch_at + (size_t)(p->record.body - record) + 1;
@@ -130,7 +136,7 @@ VEL_INLINE vel_status load_current(planner *b, const vel_write *w, write_plan *p
 
 VEL_INLINE document_state planned_state(const planner *b, const write_plan *p) {
     if (!p->present) return (document_state){.stamp = p->old_stamp};
-    return (document_state){true, p->old_stamp, p->record.version, plan_body(b->e, p),
+    return (document_state){true, p->old_stamp, p->record.version, planned_body(b, p),
                             p->record.body_size};
 }
 
@@ -145,17 +151,17 @@ VEL_INLINE vel_unmet unmet_condition(planner *b, const vel_write *w, const write
 }
 
 static const uint8_t *given_body(const planner *b, const given_fields *given) {
-    return given->at ? b->e->scratch.data + given->at - 1 : given->body;
+    return given->at ? b->scratch->data + given->at - 1 : given->body;
 }
 
 /* Merge fields into p's body, in scratch. */
 static vel_status plan_merge(planner *b, const given_fields *w, write_plan *p) {
-    vel_buffer *scratch = &b->e->scratch;
+    vel_buffer *scratch = b->scratch;
     /* Reserve first: the old body may itself be in scratch, which must not move during a merge. */
     vel_status status = buffer_reserve(scratch, (size_t)p->record.body_size + w->size + 64);
     if (status) return status;
     size_t at = scratch->size;
-    status = body_merge(plan_body(b->e, p), p->record.body_size, given_body(b, w), w->size,
+    status = body_merge(planned_body(b, p), p->record.body_size, given_body(b, w), w->size,
                         scratch);
     if (status == VEL_E_TOO_LARGE)
         return vel_fail(b->error, status, 0, NULL, 0,
@@ -171,32 +177,32 @@ static vel_status plan_merge(planner *b, const given_fields *w, write_plan *p) {
 }
 
 /* Validate fields against the collection's schema, and convert them to their stored form. */
-static vel_status validate_fields(planner *b, const vel_write *w, int mode, given_fields *fields) {
-    const vel_schema *schema = w->collection->rules->schema;
-    size_t at = b->e->scratch.size;
+static vel_status validate_fields(planner *b, int mode, given_fields *fields) {
+    const vel_schema *schema = b->rules->schema;
+    size_t at = b->scratch->size;
     if (!schema) return VEL_OK;
     vel_status status =
-        schema_fit(schema, fields->body, fields->size, mode, &b->e->scratch, b->error);
+        schema_fit(schema, fields->body, fields->size, mode, b->scratch, b->error);
     if (status != VEL_MISMATCH) return status;
     fields->at = at + 1;
-    fields->size = (uint32_t)(b->e->scratch.size - at);
+    fields->size = (uint32_t)(b->scratch->size - at);
     return VEL_OK;
 }
 
 /* Convert the planned document's fields to their stored form. fields->at 0: no change needed. */
-static vel_status validate_existing(planner *b, const vel_write *w, const write_plan *p, int mode,
+static vel_status validate_existing(planner *b, const write_plan *p, int mode,
                                     given_fields *fields) {
-    const vel_schema *schema = w->collection->rules ? w->collection->rules->schema : NULL;
+    const vel_schema *schema = b->rules ? b->rules->schema : NULL;
     vel_buffer filled = {0};
     *fields = (given_fields){0};
     if (!schema) return VEL_OK;
     vel_status status =
-        schema_fit(schema, plan_body(b->e, p), p->record.body_size, mode, &filled, b->error);
-    if (status == VEL_MISMATCH && !(status = buffer_reserve(&b->e->scratch, filled.size))) {
-        fields->at = b->e->scratch.size + 1;
+        schema_fit(schema, planned_body(b, p), p->record.body_size, mode, &filled, b->error);
+    if (status == VEL_MISMATCH && !(status = buffer_reserve(b->scratch, filled.size))) {
+        fields->at = b->scratch->size + 1;
         fields->size = (uint32_t)filled.size;
-        memcpy(b->e->scratch.data + fields->at - 1, filled.data, filled.size);
-        b->e->scratch.size += filled.size;
+        memcpy(b->scratch->data + fields->at - 1, filled.data, filled.size);
+        b->scratch->size += filled.size;
     }
     buffer_free(&filled);
     return status;
@@ -205,10 +211,10 @@ static vel_status validate_existing(planner *b, const vel_write *w, const write_
 /* Turn p, which has its new body, into the next version of the document. */
 VEL_INLINE vel_status plan_version(planner *b, vel_write *w, write_plan *p) {
     vel_record *r = &p->record;
-    vel_rules *rules = w->collection->rules;
+    vel_rules *rules = b->rules;
     vel_status status;
     if (vel_unlikely(rules != NULL && rules->next) &&
-        (status = rules_check_next(rules, w->id, w->id_size, plan_body(b->e, p), r->body_size,
+        (status = rules_check_next(rules, w->id, w->id_size, planned_body(b, p), r->body_size,
                                    b->error)))
         return status;
     r->modified = b->stamp += b->step;
@@ -227,18 +233,18 @@ VEL_INLINE vel_status plan_version(planner *b, vel_write *w, write_plan *p) {
 
 VEL_INLINE vel_status plan_put(planner *b, vel_write *w, write_plan *p) {
     vel_record *r = &p->record;
-    vel_rules *rules = w->collection->rules;
+    vel_rules *rules = b->rules;
     given_fields fields = {0, w->body, w->body_size};
     bool merges = w->kind == WRITE_MERGE && p->present;
     vel_status status = VEL_OK;
     if (w->kind == WRITE_FILL) {
         if (!p->present) return VEL_OK;
-        if ((status = validate_existing(b, w, p, SCHEMA_FILL, &fields)) || !fields.at)
+        if ((status = validate_existing(b, p, SCHEMA_FILL, &fields)) || !fields.at)
             return status;
     } else if (vel_unlikely(rules != NULL)) {
         int mode = merges ? SCHEMA_PARTIAL
                    : w->flags & WRITE_NO_DEFAULTS ? SCHEMA_FULL : SCHEMA_FILL;
-        if ((status = validate_fields(b, w, mode, &fields))) return status;
+        if ((status = validate_fields(b, mode, &fields))) return status;
     }
     if (merges) {
         if ((status = plan_merge(b, &fields, p))) return status;
@@ -254,19 +260,19 @@ VEL_INLINE vel_status plan_put(planner *b, vel_write *w, write_plan *p) {
 /* Apply an edit program to p's body, in scratch. A result that violates the schema is declined too,
  * because the general path validates only the assigned fields of some updates. */
 static VEL_ONE_COPY vel_status plan_edit(planner *b, vel_write *w, write_plan *p) {
-    vel_buffer *scratch = &b->e->scratch;
+    vel_buffer *scratch = b->scratch;
     vel_record *r = &p->record;
     given_fields converted = {0};
     size_t at = scratch->size;
     /* Reserve first: the old body may itself be in scratch. */
     vel_status status = p->present ? buffer_reserve(scratch, r->body_size) : VEL_MISMATCH;
     if (!status)
-        status = body_edit(plan_body(b->e, p), r->body_size, w->body, w->body_size,
+        status = body_edit(planned_body(b, p), r->body_size, w->body, w->body_size,
                            w->collection->names, b->now, scratch);
     if (!status) {
         p->body_at = at + 1;
         r->body_size = (uint32_t)(scratch->size - at);
-        if (w->collection->rules) status = validate_existing(b, w, p, SCHEMA_FULL, &converted);
+        if (b->rules) status = validate_existing(b, p, SCHEMA_FULL, &converted);
     }
     if (status == VEL_E_NOMEM) return status;
     if (status) {
@@ -319,7 +325,7 @@ static vel_status copy_current(planner *b, const write_plan *p) {
     out->size = 0;
     if (!p->present) return VEL_OK;
     vel_record r = p->record;
-    r.body = plan_body(b->e, p);
+    r.body = planned_body(b, p);
     vel_status status = buffer_reserve(out, r.size);
     if (status) return status;
     record_write(&r, out->data);
@@ -330,7 +336,7 @@ static vel_status copy_current(planner *b, const write_plan *p) {
 /* The body that is, or will be, in the hash table. */
 static index_body stored_body(const planner *b, const write_plan *p) {
     if (!p->record.size || (p->record.flags & RECORD_TOMBSTONE)) return (index_body){0};
-    return (index_body){plan_body(b->e, p), p->record.body_size};
+    return (index_body){planned_body(b, p), p->record.body_size};
 }
 
 /* Plan the operation's index changes. `before`: the plan as load_current left it. */
@@ -360,7 +366,7 @@ VEL_INLINE vel_status plan_change(planner *b, vel_write *w, write_plan *p) {
 static uint64_t stored_checksum(const planner *b, const vel_write *w, const write_plan *p) {
     vel_record r = p->record;
     if (!r.size || (r.flags & RECORD_TOMBSTONE)) return 0;
-    r.body = plan_body(b->e, p);
+    r.body = planned_body(b, p);
     return record_checksum(&r, w->collection->names);
 }
 
@@ -389,6 +395,7 @@ VEL_INLINE vel_status plan_one(planner *b, size_t i, int flags) {
     write_plan *p = &b->plans[i];
     w->version = 0;
     w->existed = 0;
+    b->rules = w->collection->rules;
     vel_status status = VEL_OK;
     vel_unmet unmet = UNMET_NONE;
     if (collection_gone(w->collection, w->name)) {
@@ -510,10 +517,25 @@ vel_status plan_batch(vel_engine *e, vel_write *writes, write_plan *plans, size_
     int64_t before = !step ? now : stamp_before(e, &e->stamps, now, step);
     planner b =
         {e,       writes, plans, now,   before, step, (flags & APPLY_NONBLOCK) != 0,
-         outcome, error,  false, {0}};
+         outcome, error,  false, {0},   &e->scratch, NULL};
     e->scratch.size = 0;
     vel_assert(!e->index_batch->count);
     return count == 1 ? plan_all(&b, NULL, 1, flags) : plan_all(&b, index, count, flags);
+}
+
+bool plan_overwrite(vel_engine *e, vel_write *w, vel_schema *schema, int64_t now, write_plan *p,
+                    vel_buffer *scratch) {
+    vel_rules rules = {.schema = schema};
+    vel_outcome declined;
+    planner b;  /* not cleared, which is slow: the other members are for batches */
+    b.e = e, b.now = now, b.stamp = INT64_MAX, b.step = 0, b.outcome = &declined, b.error = NULL;
+    b.scratch = scratch, b.rules = schema ? &rules : NULL;
+    p->body_at = 0;
+    p->present = true;
+    if (w->kind == WRITE_EDIT ? plan_edit(&b, w, p) : plan_put(&b, w, p)) return false;
+    p->record.body = planned_body(&b, p);
+    w->existed = true;
+    return true;
 }
 
 plan_delay plan_measure_delay(vel_engine *e, const vel_write *writes, const write_plan *plans,

@@ -1,12 +1,13 @@
 /* batch_plan.h: decides what each operation of a batch does.
  *
- * Threads: commit_lock, for all of it.
+ * Threads: commit_lock, for all but plan_overwrite.
  */
 #ifndef VEL_BATCH_PLAN_H
 #define VEL_BATCH_PLAN_H
 
 #include "db/batch_index.h"
 #include "keydir/publish.h"
+#include "value/schema.h"
 #include "write/apply.h"
 
 /* The planned effect of one operation. */
@@ -37,9 +38,17 @@ VEL_INLINE uint64_t plan_memory(uint64_t old_size, uint64_t new_size) {
 vel_status plan_batch(vel_engine *e, vel_write *writes, write_plan *plans, size_t count,
                       batch_index *index, int64_t now, int flags, vel_outcome *outcome,
                       vel_error *error);
-VEL_INLINE const uint8_t *plan_body(const vel_engine *e, const write_plan *p) {
-    return p->body_at ? e->scratch.data + p->body_at - 1 : p->record.body;
+VEL_INLINE const uint8_t *plan_body_in(const vel_buffer *scratch, const write_plan *p) {
+    return p->body_at ? scratch->data + p->body_at - 1 : p->record.body;
 }
+VEL_INLINE const uint8_t *plan_body(const vel_engine *e, const write_plan *p) {
+    return plan_body_in(&e->scratch, p);
+}
+/* Turn p->record into its next version, as plan_batch would for a put, a merge or an edit whose
+ * preconditions hold. The caller assigns the timestamp. The body may be in `scratch`. Returns false
+ * instead of an error. Needs no lock. */
+bool plan_overwrite(vel_engine *e, vel_write *w, vel_schema *schema, int64_t now, write_plan *p,
+                    vel_buffer *scratch);
 
 /* Moves a batch's timestamps past those of the batches that have interleaved (db/yield.h). */
 typedef struct {

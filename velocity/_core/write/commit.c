@@ -62,25 +62,17 @@ vel_status commit_begin(vel_engine *e, vel_write *writes, size_t count, int flag
         return status;
     }
     if (!(flags & APPLY_NONBLOCK)) begin_waiting(e, writes, count, yielder);
-#ifndef VEL_FREE_THREADED
-    e->limbo.attached = (flags & APPLY_HAS_GIL) != 0;
-#endif
+    commit_note_gil(e, flags);
     return VEL_OK;
 }
 
-void commit_end(vel_engine *e, const vel_outcome *outcome, int64_t next_expiry) {
-    if (vel_unlikely(e->scratch.capacity > SCRATCH_MAX)) buffer_free(&e->scratch);
-    if (vel_unlikely(e->index_batch->count)) index_batch_clear(e->index_batch);
-    batch_seq_end(e);
-    if (yield_is_allowed(e)) yield_end(e);
-    evict_if_needed(e);
+void commit_release(vel_engine *e, bool has_frames, int64_t next_expiry) {
     /* Without a log, the flusher's only work is to release memory. */
-    bool first = e->flusher_idle && (outcome->seq || e->slab.trims);
+    bool first = e->flusher_idle && (has_frames || e->slab.trims);
     bool wake = first || engine_next_expiry(e) < next_expiry;
     if (first) e->flusher_idle = false;  /* wake it once, not on every write until it runs */
     if (vel_unlikely(e->limbo.bytes > LIMBO_MAX)) epoch_collect(&e->limbo, &e->slab);
     e->limbo.attached = false;
-    if (vel_unlikely(e->ring.data)) changes_trim(e);
     bool watched = atomic_get_relaxed(&e->changes) && !e->options.sync_writes;
     bool preallocate = background_request_region(e) | log_needs_prealloc(&e->log);
     bool checkpoint = keyspaces_should_flush(&e->keyspaces) && !e->keyspaces.checkpointer_notified;
@@ -90,4 +82,14 @@ void commit_end(vel_engine *e, const vel_outcome *outcome, int64_t next_expiry) 
     if (vel_unlikely(preallocate)) background_wake_preallocator(e);
     if (vel_unlikely(checkpoint)) background_wake_checkpointer(e);
     if (vel_unlikely(watched)) changes_wake(e);
+}
+
+void commit_end(vel_engine *e, const vel_outcome *outcome, int64_t next_expiry) {
+    if (vel_unlikely(e->scratch.capacity > SCRATCH_MAX)) buffer_free(&e->scratch);
+    if (vel_unlikely(e->index_batch->count)) index_batch_clear(e->index_batch);
+    batch_seq_end(e);
+    if (yield_is_allowed(e)) yield_end(e);
+    evict_if_needed(e);
+    if (vel_unlikely(e->ring.data)) changes_trim(e);
+    commit_release(e, outcome->seq, next_expiry);
 }

@@ -4,14 +4,12 @@
 #include "keydir/read.h"
 #include "write/conditions.h"
 
-/* `record` is the document's, or NULL. */
-VEL_INLINE comparison compare_record(const vel_write *w, const uint8_t *record,
-                                     vel_outcome *outcome) {
+comparison compare_record(const vel_write *w, const uint8_t *record, vel_outcome *outcome) {
     document_state document = {0};
     if (record) {
         vel_record r;
         record_read(record, &r);
-        document = (document_state){true, r.modified, r.version, r.body, r.body_size};
+        document = record_state(&r);
     }
     vel_unmet unmet = conditions_unmet(w, document);
     if (!unmet) {
@@ -58,11 +56,9 @@ comparison compare_unlocked(vel_engine *e, const vel_write *w, int flags, vel_ou
     /* A replica compares at the time of its log's entry. A failed log rejects every write. */
     if (e->options.deterministic || atomic_get_relaxed(&e->log.failed)) return COMPARISON_UNDECIDED;
     bool attached = flags & APPLY_HAS_GIL;
-    epoch_slot *pin = attached ? epoch_slot_attached() : epoch_pin_take();
-    if (attached) epoch_pin(pin);
+    epoch_slot *pin = epoch_enter(attached);
     comparison result = compare_resident(e, w, outcome);
-    if (attached) epoch_unpin(pin);
-    else epoch_pin_give(pin);
+    epoch_leave(pin, attached);
     if (result != COMPARISON_COLD || flags & APPLY_NONBLOCK) return result;
     return compare_cold(e, w, outcome);
 }

@@ -21,5 +21,7 @@ typedef enum {
 /* Evaluate the preconditions of one operation, as engine_apply does with these `flags`, which have
  * APPLY_WANT_CURRENT. */
 comparison compare_unlocked(vel_engine *e, const vel_write *w, int flags, vel_outcome *outcome);
+/* The comparison itself, with the document's record, or NULL. The caller may be pinned. */
+comparison compare_record(const vel_write *w, const uint8_t *record, vel_outcome *outcome);
 
 #endif

@@ -18,6 +18,10 @@ typedef struct {
     uint32_t body_size;
 } document_state;
 
+VEL_INLINE document_state record_state(const vel_record *r) {
+    return (document_state){true, r->modified, r->version, r->body, r->body_size};
+}
+
 /* The first precondition that fails. WRITE_IF_EXPIRY, which also concerns expired records, is left
  * to the caller. */
 VEL_INLINE vel_unmet conditions_unmet(const vel_write *w, document_state d) {

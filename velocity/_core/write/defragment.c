@@ -5,6 +5,7 @@
 #include "index/index.h"
 #include "keydir/evict.h"
 #include "keydir/prune.h"
+#include "write/lock_free.h"
 #include "write/undo.h"
 
 #define IDLE_SHARE 32u  /* as a fraction of the budget: 1/32 */
@@ -91,7 +92,9 @@ bool defragment(vel_engine *e, uint64_t turnover) {
     uint64_t idle = e->slab.memory - e->slab.used, least = e->idle_memory;
     least -= turnover / IDLE_SHARE < least ? turnover / IDLE_SHARE : least;
     atomic_set_relaxed(&e->idle_memory, idle < least ? idle : least);
-    if (!defragment_is_due(e) || !sort_free_blocks(e)) return false;
+    if (!defragment_is_due(e)) return false;
+    lock_free_drop_stock(e);
+    if (!sort_free_blocks(e)) return false;
     move_all(e);
     release_moved(e, false);
     return true;

@@ -29,6 +29,8 @@ void mark_leave(void) {
     current = NULL;
 }
 
+bool mark_is_current(void) { return current; }
+
 void mark_frame(uint64_t seq) {
     if (current && !atomic_get_relaxed(&current->seq)) atomic_set_release(&current->seq, seq);
 }

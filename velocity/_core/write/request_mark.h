@@ -40,6 +40,12 @@ void mark_enter(vel_mark *m);
 
 void mark_leave(void);
 
+bool mark_is_current(void);
+/* Whether this thread's writes must be marked. */
+VEL_INLINE bool mark_is_entered(void) {
+    return vel_unlikely(atomic_get_relaxed(&marked_threads)) && mark_is_current();
+}
+
 void mark_frame(uint64_t seq);
 /* Call it before a frame is complete. */
 VEL_INLINE void mark_write(uint64_t seq) {

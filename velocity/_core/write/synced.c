@@ -29,7 +29,7 @@ vel_status engine_wait_synced(vel_engine *e, uint64_t seq, vel_error *error) {
 
 vel_status engine_flush(vel_engine *e, vel_error *error) {
     if (!e->directory || e->options.read_only) return VEL_OK;
-    vel_status status = log_sync(&e->log, &e->commit_lock, atomic_get_acquire(&e->log.seq), error);
+    vel_status status = log_sync_all(&e->log, &e->commit_lock, error);
     if (!status && atomic_get_acquire(&e->log.failed)) return log_refuse(&e->log, error);
     return status ? status : log_check_exists(&e->log, &e->commit_lock, false, error);
 }

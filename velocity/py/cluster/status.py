@@ -14,9 +14,10 @@ from velocity.py.records.results import Level, level_of
 SUMMED = (
     "cache_hits", "cache_memory", "cache_misses", "column_memory", "compacted_bytes",
     "compactions", "disk_usage", "expired", "garbage_bytes", "hot_set_loading", "index_memory",
-    "indexes_building", "live_bytes", "memory_overhead", "memory_usage", "name_memory",
-    "record_memory", "segments", "snapshot_disk", "snapshot_documents", "snapshot_memory",
-    "snapshots", "snapshots_revoked", "table_memory", "writes",
+    "indexes_building", "live_bytes", "lock_free_commits", "locked_commits", "memory_overhead",
+    "memory_usage", "name_memory", "record_memory", "segments", "snapshot_disk",
+    "snapshot_documents", "snapshot_memory", "snapshots", "snapshots_revoked", "table_memory",
+    "writes",
 )  # fmt: skip
 
 

@@ -50,6 +50,8 @@ GAUGES = {
 }
 COUNTERS = {
     "writes": ("writes", "Documents written or deleted."),
+    "lock_free_commits": ("lock_free_commits", "Commits that took no lock."),
+    "locked_commits": ("locked_commits", "Commits under the commit lock."),
     "cache_hits": ("cache_hits", "Document reads served from memory."),
     "cache_misses": ("cache_misses", "Document reads served from disk."),
     "expired": ("expired", "Documents removed because their TTL expired."),

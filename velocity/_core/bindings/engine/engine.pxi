@@ -457,6 +457,8 @@ cdef class Engine:
             "compactions": s.compactions, "compacted_bytes": s.compacted_bytes,
             "indexes_building": s.indexes_building, "index_progress": s.index_progress,
             "hot_set_loading": s.hot_set_loading,
+            "lock_free_commits": s.lock_free_commits,
+            "locked_commits": s.locked_commits,
             **snapshot_statistics(self),
         }
 

@@ -23,7 +23,7 @@ cdef extern from "db/engine.h" nogil:
     ctypedef vel_status (*changed_id_visitor)(void *context, const uint8_t *id,
                                               size_t id_size) noexcept nogil
     vel_changed_ids *engine_changed_ids(vel_engine *e)
-    uint64_t changed_ids_track(const vel_changed_ids *x, vel_collection *c)
+    uint64_t changed_ids_track(vel_changed_ids *x, vel_collection *c)
     vel_status changed_ids_visit(const vel_changed_ids *x, const vel_collection *c, uint64_t since,
                                  changed_id_visitor visit, void *context)
 

@@ -15,6 +15,7 @@ from velocity.py.language.aggregate.spooling import spooled
 from velocity.py.language.decimal_math import calculate, comparable, is_numeric
 from velocity.py.language.expressions.arithmetic import check_same_class
 from velocity.py.language.expressions.date_units import checked_unit, shifted
+from velocity.py.language.expressions.sort import sorted_first
 from velocity.py.language.expressions.values import (
     MISSING,
     Fields,
@@ -120,11 +121,11 @@ class _Densify:
         yield from map(rows.__getitem__, rest)
         if not self._by and not parts and not isinstance(self._bounds, str):
             parts[b""] = []  # explicit bounds are filled even without input
-        values = [value for part in parts.values() for value, _ in part]
+        values = [value for part in parts.values() for value, _ in checked(part)]
         ends = [min(values, key=comparable), max(values, key=comparable)] if values else []
         made = 0
-        for _, part in sorted(parts.items()):
-            part.sort(key=lambda pair: comparable(pair[0]))
+        for key in sorted_first(parts, bytes, None):
+            part = sorted_first(parts.pop(key), lambda pair: comparable(pair[0]), None)
             for document, new in self._fill_gaps(rows, part, ends):
                 made += new
                 if made > DOCUMENTS_MAX:
@@ -139,7 +140,7 @@ class _Densify:
         if self._bounds == "partition":
             ends = [part[0][0], part[-1][0]]
         start, end = self._bounds if explicit else ends
-        end, present = comparable(end), [comparable(value) for value, _ in part]
+        end, present = comparable(end), [comparable(value) for value, _ in checked(part)]
         common: Fields = {}
         for path in self._by:
             value = value_at(rows[part[0][1]], path)

@@ -76,10 +76,10 @@ class _Partitions:
 def _with_outputs(partitions: _Partitions, outputs: Outputs) -> Stage:
     def compute(documents: Iterable[Fields]) -> Iterator[Fields]:
         for partition in partitions(documents):
-            columns = [(parts, of(partition)) for parts, of in outputs]
-            for at, document in enumerate(partition.documents):
+            columns = [(parts, iter(of(partition))) for parts, of in checked(outputs)]
+            for document in partition.documents:
                 for parts, column in columns:
-                    document = with_value(document, parts, column[at])
+                    document = with_value(document, parts, next(column))
                 yield document
 
     return compute
@@ -146,8 +146,8 @@ def _accumulating(accumulated: Accumulated, bounds: Bounds, context: Context) ->
                 continue
             if start != before[0] or end < before[1]:
                 state, before = accumulated.start({}, scope), (start, start)
-            for value in values[before[1] : end]:
-                state.add(value)
+            for at in checked(range(before[1], end)):
+                state.add(values[at])
             before = start, end
             result = state.result()
             meter.add(result)

@@ -9,9 +9,11 @@ from __future__ import annotations
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import date, timezone
+from itertools import repeat
 from typing import Any
 
 from velocity._core.errors import QueryError
+from velocity._core.limits import checked
 from velocity._core.suggestions import similar
 from velocity.py.language.aggregate.registry import Context
 from velocity.py.language.decimal_math import comparable, is_numeric, plus
@@ -27,7 +29,7 @@ _KEYWORDS = ("unbounded", "current")
 
 def everything(values: Sequence[Any]) -> Iterator[tuple[int, int]]:
     """The unbounded window: the entire partition for each document."""
-    return iter([(0, len(values))] * len(values))
+    return repeat((0, len(values)), len(values))
 
 
 def read_window(context: Context, spec: Any, sorted_by: int) -> Bounds:
@@ -86,7 +88,7 @@ def _by_value(
             context.fail(f"sortBy values must be {expected}, got {kind_of(value)}")
     if values and unit:  # they are sorted by class
         check_same_class(context.location, values[0], values[-1])
-    ordered = list(map(comparable, values))
+    ordered = list(map(comparable, checked(values)))
     if ordered and ordered[0] > ordered[-1]:
         context.fail("sortBy must be ascending")
 

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import date, timedelta
 from decimal import Decimal
-from itertools import chain, pairwise
+from itertools import chain, groupby, pairwise
 from typing import Any, NamedTuple
 
+from velocity._core.limits import checked
 from velocity.py.language.aggregate.registry import Context
 from velocity.py.language.decimal_math import (
     calculate,
@@ -38,7 +39,8 @@ class Partition(NamedTuple):
 
 
 OfWindow = Callable[[Partition, int, int], Any]  # (partition, start, end) -> value
-OfPartition = Callable[[Partition], Sequence[Any]]  # one value per document
+# One value per document. It must check the limits in each loop that builds a list.
+OfPartition = Callable[[Partition], Iterable[Any]]
 
 
 class WindowFunction(NamedTuple):
@@ -79,12 +81,12 @@ def _rank(context: Context, argument: Any) -> OfPartition:
     """Rank, with gaps after ties."""
     _check_empty(context, argument)
 
-    def rank(partition: Partition) -> list[int]:
-        ranks: list[int] = []
+    def rank(partition: Partition) -> Iterator[int]:
+        current = 1
         for at, key in enumerate(partition.keys):
-            same = at and key == partition.keys[at - 1]
-            ranks.append(ranks[-1] if same else at + 1)
-        return ranks
+            if at and key != partition.keys[at - 1]:
+                current = at + 1
+            yield current
 
     return rank
 
@@ -94,9 +96,9 @@ def _dense_rank(context: Context, argument: Any) -> OfPartition:
     """Rank, without gaps."""
     _check_empty(context, argument)
 
-    def rank(partition: Partition) -> list[int]:
-        known: dict[bytes, int] = {}
-        return [known.setdefault(key, len(known) + 1) for key in partition.keys]
+    def rank(partition: Partition) -> Iterator[int]:
+        ties = enumerate(groupby(partition.keys), 1)
+        return (current for current, (_, keys) in ties for _ in keys)
 
     return rank
 
@@ -111,12 +113,12 @@ def _shift(context: Context, argument: Any) -> OfPartition:
     if not is_integer(by):
         context.fail(f"by must be an integer, got {parts['by']!r:.80}")
 
-    def shift(partition: Partition) -> list[Any]:
-        values = [output(each, context.scope) for each in partition.documents]
+    def shift(partition: Partition) -> Iterator[Any]:
+        values = [output(each, context.scope) for each in checked(partition.documents)]
         count = len(values)
         default = other({}, context.scope)
         moved = (values[at + by] if 0 <= at + by < count else MISSING for at in range(count))
-        return [default if value is MISSING else value for value in moved]
+        return (default if value is MISSING else value for value in moved)
 
     return shift
 
@@ -146,7 +148,7 @@ def _moving_average(context: Context, argument: Any) -> OfPartition:
     def average(partition: Partition) -> list[Any]:
         mean: Any = None
         means = []
-        for document in partition.documents:
+        for document in checked(partition.documents):
             value = source(document, context.scope)
             if is_numeric(value):
                 mean = value if mean is None else advanced(mean, value)
@@ -164,7 +166,7 @@ def _last_observed(context: Context, argument: Any) -> OfPartition:
     def fill(partition: Partition) -> list[Any]:
         last: Any = None
         values = []
-        for document in partition.documents:
+        for document in checked(partition.documents):
             value = source(document, context.scope)
             last = last if is_nullish(value) else value
             values.append(last)
@@ -198,10 +200,10 @@ def _linear(context: Context, argument: Any) -> OfPartition:
         return start + (end - start) / width * offset
 
     def fill(partition: Partition) -> list[Any]:
-        values = [source(each, context.scope) for each in partition.documents]
+        values = [source(each, context.scope) for each in checked(partition.documents)]
         sort_values = _sort_values(context, partition)
         before: int | None = None
-        for at, value in enumerate(values):
+        for at, value in enumerate(checked(values)):
             if is_nullish(value):
                 values[at] = None
                 continue
@@ -211,7 +213,7 @@ def _linear(context: Context, argument: Any) -> OfPartition:
                 width = _distance(context, sort_values[before], sort_values[at])
                 if not width:
                     context.fail("cannot interpolate between documents with the same sortBy value")
-                for gap in range(before + 1, at):
+                for gap in checked(range(before + 1, at)):
                     offset = _distance(context, sort_values[before], sort_values[gap])
                     values[gap] = filled(values[before], value, offset, width)
             before = at
@@ -258,7 +260,7 @@ def _curve(
                 "unit is required if sortBy values are datetimes, and not allowed otherwise"
             )
         found = []
-        for sort_value, document in zip(sort_values, partition.documents[start:end]):
+        for sort_value, document in zip(sort_values, checked(partition.documents[start:end])):
             value = source(document, context.scope)
             if isinstance(value, date):
                 value = since_epoch(value) / _MILLISECOND
@@ -266,9 +268,10 @@ def _curve(
                 found.append((_distance(context, sort_values[0], sort_value), value))
         if context.compiler.native_input and has_native(found):
             return [
-                (calculate(context.location, CONTEXT.divide, x, size or 1), y) for x, y in found
+                (calculate(context.location, CONTEXT.divide, x, size or 1), y)
+                for x, y in checked(found)
             ]
-        return [(x / (size or 1), y) for x, y in found]
+        return [(x / (size or 1), y) for x, y in checked(found)]
 
     return points
 
@@ -307,7 +310,7 @@ def _integral(context: Context, argument: Any) -> OfWindow:
             return None
         if isinstance(found[0][0], Decimal):
             return calculate(context.location, _area, *chain.from_iterable(found))
-        return sum((b[0] - a[0]) * (a[1] + b[1]) / 2 for a, b in zip(found, found[1:]))
+        return sum((b[0] - a[0]) * (a[1] + b[1]) / 2 for a, b in pairwise(found))
 
     return integral
 
@@ -319,14 +322,14 @@ def _covariance(name: str, description: str, correction: int) -> None:
         def covariance(partition: Partition, start: int, end: int) -> Any:
             pairs = [
                 (left(each, context.scope), right(each, context.scope))
-                for each in partition.documents[start:end]
+                for each in checked(partition.documents[start:end])
             ]
             if context.compiler.native_input:
-                pairs = [(inexact(a), inexact(b)) for a, b in pairs]
-            known = [(a, b) for a, b in pairs if is_number(a) and is_number(b)]
+                pairs = [(inexact(a), inexact(b)) for a, b in checked(pairs)]
+            known = [(a, b) for a, b in checked(pairs) if is_number(a) and is_number(b)]
             if len(known) <= correction:
                 return None
-            means = [sum(side) / len(known) for side in zip(*known)]
+            means = [sum(pair[side] for pair in known) / len(known) for side in (0, 1)]
             total = Sum()
             for a, b in known:
                 total.add((a - means[0]) * (b - means[1]))
