@@ -200,9 +200,9 @@ VEL_INLINE bool bytes_equal(const void *a, const void *b, size_t size) {
 #define atomic_set_release(p, v) __atomic_store_n((p), (v), __ATOMIC_RELEASE)
 #define atomic_set_seq(p, v) __atomic_store_n((p), (v), __ATOMIC_SEQ_CST)
 #define atomic_exchange_acq_rel(p, v) __atomic_exchange_n((p), (v), __ATOMIC_ACQ_REL)
-/* Compare and swap, with acquire and release. On failure, *expected gets the current value. */
+/* Compare and swap, sequentially consistent. On failure, *expected gets the current value. */
 #define atomic_swap(p, expected, v) \
-    __atomic_compare_exchange_n((p), (expected), (v), false, __ATOMIC_ACQ_REL, __ATOMIC_ACQUIRE)
+    __atomic_compare_exchange_n((p), (expected), (v), false, __ATOMIC_SEQ_CST, __ATOMIC_SEQ_CST)
 #define atomic_add_relaxed(p, v) __atomic_fetch_add((p), (v), __ATOMIC_RELAXED)
 
 /* A growable byte array. A zeroed buffer is empty. Not thread-safe. */

@@ -16,9 +16,6 @@
 #define RESIZE_SHARE 4u
 #define MARGIN_USUAL ((uint64_t)16 << 20)
 
-#define swap_if(p, expected, v) \
-    __atomic_compare_exchange_n((p), (expected), (v), false, __ATOMIC_SEQ_CST, __ATOMIC_SEQ_CST)
-
 static vel_pressure own;
 vel_pressure *pressure_state = &own;
 
@@ -92,11 +89,11 @@ static vel_reservation *take_slot(vel_pressure *p, int64_t now) {
     for (uint32_t i = 0; i < PRESSURE_THREADS; i++) {
         vel_reservation *r = &p->reservations[i];
         int64_t seen = atomic_get_seq(&r->expires_at);
-        if (seen > now || !swap_if(&r->expires_at, &seen, now + RESERVED_NS)) continue;
+        if (seen > now || !atomic_swap(&r->expires_at, &seen, now + RESERVED_NS)) continue;
         atomic_set_seq(&r->bytes, 0);
         atomic_set_seq(&r->thread, (uintptr_t)pthread_self());
         uint32_t used = atomic_get_seq(&p->slots_used);
-        while (used <= i && !swap_if(&p->slots_used, &used, i + 1)) {}
+        while (used <= i && !atomic_swap(&p->slots_used, &used, i + 1)) {}
         return r;
     }
     return NULL;
