@@ -1,4 +1,4 @@
-"""Calls that read a whole collection beyond the cache finish while writers keep adding to it."""
+"""Calls that read a whole collection finish while writers keep adding to it."""
 
 from __future__ import annotations
 
@@ -57,6 +57,14 @@ def test_index_build(events, unique):
 def test_index_build_beside_writers_that_always_queue_for_the_lock(events):
     beside_inserts(events, lambda: events.create_index("key"), writers=16, batch=1500)
     assert events.indexes[0].entries == len(events)
+
+
+def test_index_build_in_memory_beside_small_batches():
+    with velocity.open() as db:
+        events = db.create_collection("events")
+        insert_batch(events, 0, COUNT)
+        beside_inserts(events, lambda: events.create_index("key"), writers=16, batch=1000)
+        assert events.indexes[0].entries == len(events)
 
 
 def test_duplicates_beyond_the_inserted_keys_are_found(events):

@@ -98,7 +98,8 @@ static vel_status end_step(grower *g, vel_status status) {
     commit_lock_release(&e->commit_lock);
     if (status) return status;
     await_flush(g, false);
-    if (atomic_get_relaxed(&e->has_cold)) background_yield();
+    if (atomic_get_relaxed(&e->has_cold) || commit_lock_is_wanted(&e->commit_lock))
+        background_yield();
     return index_build_limits(e);
 }
 
