@@ -8,6 +8,7 @@ import os
 import random
 import shutil
 import threading
+from contextlib import suppress
 
 import pytest
 
@@ -215,6 +216,38 @@ def test_a_power_loss_does_not_bring_a_failed_frame_back(
         with store.open() as db:
             assert set(db["users"]) == {"a", "next"}, fate
         shutil.rmtree(store.path)
+
+
+@pytest.mark.parametrize("error", [errno.EIO, errno.ENOSPC])
+def test_a_failed_frame_that_cannot_be_truncated_hides_no_later_write(durable, error):
+    acknowledged, copies = {"a"}, []
+
+    def write_and_copy(*_):
+        with suppress(StorageError):
+            users.put("next", {})  # begins a segment
+            acknowledged.add("next")
+        copies.append(image(durable.path, durable.path.parent / f"killed{len(copies)}"))
+
+    db = durable.open(flush_interval=3600)
+    users = db.create_collection("users")
+    users.put("a", {})
+    users.put("a", {})
+    db.flush()
+    os.truncate(segments(durable.path)[-1], mmap.PAGESIZE)
+    with fault("write", errno.EIO), pytest.raises(StorageError):
+        users.put("failed", {"text": "x" * mmap.PAGESIZE})
+    engine.file_watch(write_and_copy, "compaction")
+    try:
+        with fault("truncate", error, once=True), suppress(StorageError):
+            db.compact()
+    finally:
+        engine.file_watch(None)
+    write_and_copy()
+    with suppress(StorageError):
+        db.close()
+    for copy in copies:
+        with velocity.open(copy) as recovered:
+            assert set(recovered["users"]) == acknowledged
 
 
 @pytest.fixture

@@ -358,6 +358,15 @@ void log_retry_listing(vel_log *log, vel_commit_lock *commit_lock) {
     sync_queue_leave(&log->syncs, &log->durable_seq, &log->failed);
 }
 
+/* A file that cannot be truncated only wastes space, because the manifest records its size. But
+ * until then, recovery would end the log at a failed frame, and lose the later segments. */
+static vel_status truncate_at_tail(const vel_segment *s, bool *truncated, vel_error *error) {
+    bool is_required = atomic_get_relaxed(&s->has_failed_frame);
+    vel_status status = file_truncate(s->fd, s->path, s->tail, is_required ? error : NULL);
+    *truncated = !status;
+    return is_required ? status : VEL_OK;
+}
+
 /* Requires: the caller is the sync leader. Other threads may sync while it waits. */
 static void wait_for_helpers(vel_log *log, vel_gate *helpers) {
     sync_queue_leave(&log->syncs, &log->durable_seq, &log->failed);
@@ -380,8 +389,8 @@ vel_status log_seal(vel_log *log, vel_commit_lock *commit_lock, bool all, vel_er
         log_prealloc_wait(log);  /* the segment is not active, so its file stops growing */
         if (s->synced < s->tail) status = sync_unsealed(log, commit_lock, error);
         if (!status) record_sync_result(log, commit_lock, VEL_OK, NULL);
-        /* A file that cannot be truncated only wastes space: the manifest records its size. */
-        bool truncated = !status && !file_truncate(s->fd, s->path, s->tail, NULL);
+        bool truncated = false;
+        if (!status) status = truncate_at_tail(s, &truncated, error);
         if (!status) status = file_sync_mapped(s->fd, s->path, s->map, s->tail, error);
         if (status) {
             record_sync_result(log, commit_lock, status, error);
