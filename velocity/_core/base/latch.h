@@ -22,6 +22,8 @@ typedef struct {
     uint32_t readers;         /* atomic: readers that hold it or are about to check `closed` */
 } vel_latch;
 
+/* Pause a loop that waits for another thread, longer as its number of failed `checks` grows. */
+void spin_backoff(uint32_t checks);
 /* Wait until *word is 0. */
 void latch_wait(const uint32_t *word);
 

@@ -24,6 +24,7 @@
 
 #include <sched.h>
 
+#include "base/latch.h"
 #include "platform/threads.h"
 
 #define COLLECT_COUNT 128             /* retired blocks between reclamations */
@@ -143,7 +144,7 @@ static uint64_t pin_oldest(void) {
 void epoch_wait(void) {
     assert_may_block();
     uint64_t now = epoch_advance(false);
-    while (pin_oldest() < now) sched_yield();
+    for (uint32_t i = 0; pin_oldest() < now; i++) spin_backoff(i);
 }
 
 /* The limbo list. Labels never decrease from head to tail, so reclamation stops at the first block

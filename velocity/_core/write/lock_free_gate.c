@@ -2,6 +2,7 @@
  * and the writers' stock. See lock_free.h. */
 #include "write/lock_free_state.h"
 
+#include "base/latch.h"
 #include "db/block.h"
 #include "db/rules.h"
 #include "db/scan_marks.h"
@@ -10,8 +11,6 @@
 #include "keydir/publish.h"
 #include "write/commit.h"
 #include "write/throttle.h"
-
-#include <sched.h>
 
 #define STOCK_MIN 4u  /* blocks of a class */
 #define STOCK_MAX (3 * SETTLE_EVERY)
@@ -81,7 +80,7 @@ static void await_writers(vel_gate *gate) {
     __atomic_thread_fence(__ATOMIC_SEQ_CST);
     for (lane *l = f->lanes; l < f->lanes + THREAD_STRIPES; l++) {
         uint32_t uses = atomic_get_acquire(&l->uses);
-        while (uses % 2 && atomic_get_acquire(&l->uses) == uses) sched_yield();
+        for (uint32_t i = 0; uses % 2 && atomic_get_acquire(&l->uses) == uses; i++) spin_backoff(i);
     }
 }
 
