@@ -238,7 +238,7 @@ def test_a_failed_frame_that_cannot_be_truncated_hides_no_later_write(durable, e
         users.put("failed", {"text": "x" * mmap.PAGESIZE})
     engine.file_watch(write_and_copy, "compaction")
     try:
-        with fault("truncate", error, once=True), suppress(StorageError):
+        with fault("truncate", error, once=True), pytest.raises(StorageError):
             db.compact()
     finally:
         engine.file_watch(None)

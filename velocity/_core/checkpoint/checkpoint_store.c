@@ -59,9 +59,11 @@ vel_status checkpoint_capture(vel_engine *e, checkpoint_snapshot *m) {
     m->deferred = e->log.defers_replacement;
     m->l.next_keyspace = s->next;
     uint64_t hash = 0;
-    for (uint32_t i = 0; i < e->log.count; i++) {
+    uint32_t count = e->log.count;
+    /* Recovery may remove empty segments at the end of the log. */
+    while (count && e->log.list[count - 1]->tail == SEGMENT_HEADER_SIZE) count--;
+    for (uint32_t i = 0; i < count; i++) {
         const vel_segment *x = e->log.list[i];
-        if (x->tail == SEGMENT_HEADER_SIZE) break;  /* a segment without frames may be removed */
         m->l.segments = hash = run_manifest_hash(hash, x->id, x->salt, x->bitmap);
         m->l.segment = x->id;
         m->l.offset = x->tail;

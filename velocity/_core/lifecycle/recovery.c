@@ -259,6 +259,11 @@ static vel_status drop_from(recovery *r, uint32_t position) {
     return status;
 }
 
+/* Whether the next segment begins at the sequence number that the log has reached. */
+static bool is_continued(const vel_log *log, uint32_t position) {
+    return position + 1 < log->count && log->list[position + 1]->base_seq == log->seq + 1;
+}
+
 static vel_status find_end(recovery *r) {
     vel_log *log = &r->e->log;
     vel_status status = VEL_OK;
@@ -280,15 +285,17 @@ static vel_status find_end(recovery *r) {
         if (status) break;
         snprintf(end_path, sizeof end_path, "%s", s->path);
         end = s->tail;
+        /* A write that begins a segment and then fails leaves it empty, but the log continues. */
         bool empty = s->tail == SEGMENT_HEADER_SIZE;
-        if (torn || empty) {  /* a missing first frame also ends the log */
+        bool ends_log = torn || (empty && !is_continued(log, i));
+        if (ends_log) {
             snprintf(r->e->torn_text, sizeof r->e->torn_text,
                      "%s an incomplete write (torn tail) at %.200s offset %llu",
                      r->e->options.read_only ? "skipped" : "truncated", s->path,
                      (unsigned long long)s->tail);
             status = drop_from(r, i + 1);
         }
-        if (!status) status = empty ? drop_from(r, i) : seal_found(r, s);
+        if (!status) status = empty && ends_log ? drop_from(r, i) : seal_found(r, s);
     }
     if (!status && log->seq < r->durable_seq)
         return vel_fail(r->error, VEL_E_CORRUPT, 0, end_path, end,
