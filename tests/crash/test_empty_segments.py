@@ -5,8 +5,10 @@ from __future__ import annotations
 import errno
 import mmap
 import os
+import struct
 
 import pytest
+from xxhash import xxh3_64_intdigest
 
 import velocity
 from support.crash.files import image
@@ -16,6 +18,7 @@ from velocity import StorageError
 from velocity._core import engine
 
 HEADER_SIZE = 128
+TOTALS_SIZE = 40  # of a segment in RUNS
 LARGER_THAN_A_SEGMENT = {"text": "x" * 100_000}
 
 
@@ -89,6 +92,28 @@ def test_a_checkpoint_covers_the_segments_after_an_empty_one(small_segments, dur
     db["users"].put_many((str(n), {}) for n in range(5))
     garbage = db.stats().garbage_bytes
     assert durable.reopen().stats().garbage_bytes == garbage
+
+
+def test_a_checkpoint_that_stopped_at_an_empty_segment_is_rejected(small_segments, durable):
+    """In release 0.3.0, its runs included later writes, but its position and totals did not."""
+    expected = {str(n): {"n": n} for n in range(200)}
+    users = durable.open().create_collection("users")
+    users.put("0", expected["0"])
+    fail_in_a_new_segment(users)
+    db = durable.reopen()
+    first = (durable.path / "RUNS").read_bytes()
+    db["users"].put_many(expected)
+    db.close()
+    last = (durable.path / "RUNS").read_bytes()
+    assert (first[60], last[60]) == (1, 3)  # the number of segments
+    stopped = (
+        last[:16] + first[16:40] + last[40:60] + first[60:64] + last[64 : -8 - 2 * TOTALS_SIZE]
+    )
+    (durable.path / "RUNS").write_bytes(stopped + struct.pack("<Q", xxh3_64_intdigest(stopped)))
+    db = durable.open()
+    assert "rebuilt" not in str(db.health())  # as it would be for a corrupt file
+    db.compact()
+    check(durable.reopen(), expected)
 
 
 def test_readers_of_the_log_pass_an_empty_segment(small_segments, durable):
