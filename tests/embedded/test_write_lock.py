@@ -118,7 +118,7 @@ def test_interrupt_at_any_step_releases_the_lock(db):
                 sys.setprofile(None)
                 break
             except KeyboardInterrupt:  # its traceback keeps the frames alive
-                pool.submit(without_commit_wait, db["a"].put, "x", {}).result(DEADLINE)
+                pool.submit(within, DEADLINE, db["a"].put, "x", {}).result(2 * DEADLINE)
     assert steps > 5
 
 
