@@ -70,6 +70,11 @@ void commit_lock_take_last(vel_commit_lock *l) {
     commit_lock_close_gate(l);
 }
 
+void commit_lock_await_ahead(vel_commit_lock *l) {
+    while (l->ahead && !l->suspended) pthread_cond_wait(&l->changed, &l->mutex);
+    commit_lock_close_gate(l);
+}
+
 void commit_lock_suspend(vel_commit_lock *l) {
     vel_assert(commit_lock_may_suspend(l));
     l->suspended = true;

@@ -107,6 +107,8 @@ void commit_lock_allow_suspension(vel_commit_lock *l);
 
 /* commit_lock_take, after the threads that are ahead. */
 void commit_lock_take_last(vel_commit_lock *l);
+/* Wait until no thread is ahead, or a holder is suspended. Requires: commit_lock_interleave. */
+void commit_lock_await_ahead(vel_commit_lock *l);
 VEL_INLINE bool commit_lock_may_suspend(const vel_commit_lock *l) {
     return !l->suspended && !l->ahead;
 }

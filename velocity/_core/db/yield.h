@@ -61,7 +61,8 @@ void yield_resume(vel_engine *e, vel_yielder *y);
 
 extern uint32_t yield_interval;  /* atomic */
 /* For tests: suspend every batch that may yield after this many steps, and pass PAUSE_BATCH with
- * the phase as its path (log/faults.h). 0 restores the default. Any thread. */
+ * the phase as its path (log/faults.h). So that it can, even one that is not large waits for the
+ * threads that are ahead. 0 restores the default. Any thread. */
 VEL_INLINE void yield_interval_set(uint32_t steps) { atomic_set_relaxed(&yield_interval, steps); }
 
 /* The slow path of yield_step. */

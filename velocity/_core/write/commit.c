@@ -19,7 +19,8 @@ static bool only_checks(const vel_write *writes, size_t count) {
 }
 
 /* Acquire the lock, perhaps by interleaving. Returns VEL_OK, or VEL_BUSY if the thread declines. */
-static vel_status lock_waiting(vel_engine *e, vel_write *writes, size_t count, int flags) {
+static vel_status lock_waiting(vel_engine *e, vel_write *writes, size_t count, int flags,
+                               bool may_yield) {
     vel_commit_lock *lock = &e->commit_lock;
     bool is_large = batch_is_large(writes, count);
     if (is_large && interleave_declines_waits()) return VEL_BUSY;
@@ -27,6 +28,7 @@ static vel_status lock_waiting(vel_engine *e, vel_write *writes, size_t count, i
         engine_preload(e, writes, count);
     if (is_large) commit_lock_take_last(lock);
     else commit_lock_interleave(lock);
+    if (may_yield && atomic_get_relaxed(&yield_interval)) commit_lock_await_ahead(lock);
     if (!engine_is_interleaving(e)) return VEL_OK;
     if (!(flags & APPLY_EXCLUSIVE) && interleave_admit(e, writes, count)) return VEL_OK;
     if (interleave_declines_waits()) {
@@ -50,7 +52,7 @@ vel_status commit_begin(vel_engine *e, vel_write *writes, size_t count, int flag
     vel_status status = engine_usable(e);
     if (status) return status;
     if (!(flags & APPLY_NONBLOCK)) {
-        if ((status = lock_waiting(e, writes, count, flags))) return status;
+        if ((status = lock_waiting(e, writes, count, flags, yielder != NULL))) return status;
     } else if (keyspaces_stall(&e->keyspaces, false) || !commit_lock_try(&e->commit_lock)) {
         return VEL_BUSY;
     }
