@@ -94,26 +94,50 @@ def test_a_checkpoint_covers_the_segments_after_an_empty_one(small_segments, dur
     assert durable.reopen().stats().garbage_bytes == garbage
 
 
-def test_a_checkpoint_that_stopped_at_an_empty_segment_is_rejected(small_segments, durable):
+@pytest.mark.parametrize("omitted", [2, 1], ids=["still there", "compacted away"])
+def test_a_checkpoint_that_stopped_at_an_empty_segment_is_rejected(
+    small_segments, durable, omitted
+):
     """In release 0.3.0, its runs included later writes, but its position and totals did not."""
     expected = {str(n): {"n": n} for n in range(200)}
     users = durable.open().create_collection("users")
     users.put("0", expected["0"])
-    fail_in_a_new_segment(users)
+    if omitted == 2:
+        fail_in_a_new_segment(users)
     db = durable.reopen()
     first = (durable.path / "RUNS").read_bytes()
+    expected["large"] = LARGER_THAN_A_SEGMENT
     db["users"].put_many(expected)
     db.close()
     last = (durable.path / "RUNS").read_bytes()
-    assert (first[60], last[60]) == (1, 3)  # the number of segments
-    stopped = (
-        last[:16] + first[16:40] + last[40:60] + first[60:64] + last[64 : -8 - 2 * TOTALS_SIZE]
-    )
+    assert (first[60], last[60]) == (1, 1 + omitted)  # the number of segments
+    header = last[:16] + first[16:40] + last[40:60] + first[60:64]
+    stopped = header + last[64 : -8 - omitted * TOTALS_SIZE]
     (durable.path / "RUNS").write_bytes(stopped + struct.pack("<Q", xxh3_64_intdigest(stopped)))
     db = durable.open()
     assert "rebuilt" not in str(db.health())  # as it would be for a corrupt file
     db.compact()
     check(durable.reopen(), expected)
+
+
+def test_the_log_continues_after_a_failed_frame(small_segments, durable):
+    """Release 0.3.0 began the next segment before it removed the frame."""
+    expected = {"a": {"n": 0}, "large": LARGER_THAN_A_SEGMENT}
+    db = durable.open(flush_interval=3600)
+    users = db.create_collection("users")
+    users.put("a", expected["a"])
+    fail_in_a_new_segment(users)
+    users.put("large", expected["large"])
+    db.flush()
+    copy = Store(durable.mode, image(durable.path, durable.path.parent / "copy"))
+    with open(sorted(copy.path.glob("*.seg"))[1], "r+b") as empty:
+        empty.seek(HEADER_SIZE)
+        empty.write(struct.pack("<I", 50_104) + b"x" * 100)  # a length, and less than that
+    with velocity.open(copy.path, read_only=True) as reader:
+        check(reader, expected)
+    with copy.open() as recovered:
+        check(recovered, expected)
+    copy.verify()
 
 
 def test_readers_of_the_log_pass_an_empty_segment(small_segments, durable):

@@ -167,11 +167,14 @@ static bool has_collections(vel_engine *e, const run_manifest *l) {
     return true;
 }
 
-/* Release 0.3.0 put the position before the first empty segment, even if the runs covered later
- * ones. Replaying those again would count their documents as garbage. */
-static bool stops_at_empty_segment(const vel_log *log, const run_manifest *l) {
-    return l->segment_count < log_count_used(log) &&
-           log->list[l->segment_count]->tail == SEGMENT_HEADER_SIZE;
+/* Whether the segment totals count every document of the runs. Otherwise compaction would delete
+ * some as garbage. Release 0.3.0 omitted the segments after an empty one. */
+static bool counts_all_documents(const run_manifest *l) {
+    uint64_t live = 0, documents = 0;
+    for (uint32_t i = 0; i < l->segment_count; i++) live += l->totals[i].live_count;
+    for (uint32_t i = 0; i < l->tree_count; i++)
+        if (l->trees[i].definition == TREE_KEYDIR) documents += l->trees[i].count;
+    return live >= documents;
 }
 
 /* Adopt the keydirs of all collections, with no document resident. */
@@ -239,7 +242,7 @@ vel_status checkpoint_open(vel_engine *e) {
     if (!status && (run_manifest_most_runs(l) > RUNS_MAX * 3 / 4 ||
                     l->segment_count != (l->segment ? position + 1 : 0) || !has_collections(e, l)))
         status = VEL_NOT_FOUND;
-    if (!status && stops_at_empty_segment(log, l)) status = VEL_NOT_FOUND;
+    if (!status && !counts_all_documents(l)) status = VEL_NOT_FOUND;
     bool has_tail = log->count && (position + 1 < log->count ||
                                    l->offset < log->list[position]->tail);
     /* A test's hash mask may make documents share their hashes. */

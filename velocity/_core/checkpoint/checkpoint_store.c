@@ -59,7 +59,9 @@ vel_status checkpoint_capture(vel_engine *e, checkpoint_snapshot *m) {
     m->deferred = e->log.defers_replacement;
     m->l.next_keyspace = s->next;
     uint64_t hash = 0;
-    uint32_t count = log_count_used(&e->log);  /* recovery may remove the others */
+    uint32_t count = e->log.count;
+    /* Recovery may remove empty segments at the end of the log. */
+    while (count && e->log.list[count - 1]->tail == SEGMENT_HEADER_SIZE) count--;
     for (uint32_t i = 0; i < count; i++) {
         const vel_segment *x = e->log.list[i];
         m->l.segments = hash = run_manifest_hash(hash, x->id, x->salt, x->bitmap);

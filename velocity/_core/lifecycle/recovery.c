@@ -187,10 +187,17 @@ static vel_status corruption(recovery *r, const vel_segment *s, uint64_t at, uin
                     (unsigned long long)seq, (unsigned long long)r->durable_seq, why);
 }
 
-/* Scan an unsealed segment. Sets *torn if its valid frames end before the data in its file does, or
- * if its sequence numbers do not continue the log. */
-static vel_status walk_segment(recovery *r, vel_segment *s, vel_entries *entries, bool *torn) {
+/* Whether the next segment begins at the sequence number that the log has reached. If so, no frame
+ * is missing: whatever else the segment holds was left by a failed write. */
+static bool is_continued(const vel_log *log, uint32_t position) {
+    return position + 1 < log->count && log->list[position + 1]->base_seq == log->seq + 1;
+}
+
+/* Scan an unsealed segment. Sets *torn if its sequence numbers do not continue the log, or if no
+ * segment continues it and it is empty or ends in an invalid frame. */
+static vel_status walk_segment(recovery *r, uint32_t position, bool *torn) {
     vel_engine *e = r->e;
+    vel_segment *s = e->log.list[position];
     uint64_t at = SEGMENT_HEADER_SIZE;
     const char *why = NULL;
     vel_status status = segment_load(s, &r->data, r->error);
@@ -215,16 +222,22 @@ static vel_status walk_segment(recovery *r, vel_segment *s, vel_entries *entries
             if (!*torn) why = "a frame is missing";
             break;
         }
-        status = entries_add_frame(entries, s, r->data.data, &frame, e->hash_seed);
+        status = entries_add_frame(&r->scanned[position], s, r->data.data, &frame, e->hash_seed);
         if (frame.durable_seq > r->durable_seq) r->durable_seq = frame.durable_seq;
         s->last_seq = e->log.seq = frame.seq;
         at += frame.length;
     }
     if (status) return status;
+    if (is_continued(&e->log, position)) {
+        *torn = false;
+        s->tail = at;
+        return VEL_OK;
+    }
     if ((*torn && e->log.seq < r->durable_seq) ||
         frame_search_durable(r->data.data, s->tail, at, s->salt, e->log.seq + 1))
         return corruption(r, s, at, e->log.seq + 1, why);
     if (*torn) e->torn_bytes += s->tail - at;
+    *torn |= at == SEGMENT_HEADER_SIZE;
     s->tail = at;
     return VEL_OK;
 }
@@ -259,11 +272,6 @@ static vel_status drop_from(recovery *r, uint32_t position) {
     return status;
 }
 
-/* Whether the next segment begins at the sequence number that the log has reached. */
-static bool is_continued(const vel_log *log, uint32_t position) {
-    return position + 1 < log->count && log->list[position + 1]->base_seq == log->seq + 1;
-}
-
 static vel_status find_end(recovery *r) {
     vel_log *log = &r->e->log;
     vel_status status = VEL_OK;
@@ -281,21 +289,19 @@ static vel_status find_end(recovery *r) {
             if (s->last_seq > log->seq) log->seq = s->last_seq;
             continue;
         }
-        status = walk_segment(r, s, &r->scanned[i], &torn);
+        status = walk_segment(r, i, &torn);
         if (status) break;
         snprintf(end_path, sizeof end_path, "%s", s->path);
         end = s->tail;
-        /* A write that begins a segment and then fails leaves it empty, but the log continues. */
-        bool empty = s->tail == SEGMENT_HEADER_SIZE;
-        bool ends_log = torn || (empty && !is_continued(log, i));
-        if (ends_log) {
+        if (torn) {
             snprintf(r->e->torn_text, sizeof r->e->torn_text,
                      "%s an incomplete write (torn tail) at %.200s offset %llu",
                      r->e->options.read_only ? "skipped" : "truncated", s->path,
                      (unsigned long long)s->tail);
             status = drop_from(r, i + 1);
         }
-        if (!status) status = empty && ends_log ? drop_from(r, i) : seal_found(r, s);
+        bool empty = s->tail == SEGMENT_HEADER_SIZE;
+        if (!status) status = torn && empty ? drop_from(r, i) : seal_found(r, s);
     }
     if (!status && log->seq < r->durable_seq)
         return vel_fail(r->error, VEL_E_CORRUPT, 0, end_path, end,

@@ -359,7 +359,7 @@ void log_retry_listing(vel_log *log, vel_commit_lock *commit_lock) {
 }
 
 /* A file that cannot be truncated only wastes space, because the manifest records its size. But
- * until then, recovery would end the log at a failed frame, and lose the later segments. */
+ * until then, readers of the log would stop at a failed frame, and miss the later segments. */
 static vel_status truncate_at_tail(const vel_segment *s, bool *truncated, vel_error *error) {
     bool is_required = atomic_get_relaxed(&s->has_failed_frame);
     vel_status status = file_truncate(s->fd, s->path, s->tail, is_required ? error : NULL);

@@ -140,12 +140,6 @@ VEL_INLINE vel_segment *log_segment(const vel_log *log, uint64_t address) {
     return map->items[log_position(map, address)].segment;
 }
 
-/* The number of segments, without the empty ones at the end. */
-VEL_INLINE uint32_t log_count_used(const vel_log *log) {
-    uint32_t count = log->count;
-    while (count && log->list[count - 1]->tail == SEGMENT_HEADER_SIZE) count--;
-    return count;
-}
 /* The end of the log: all existing operations have lower addresses, and no future one does.
  * Requires commit_lock. */
 VEL_INLINE uint64_t log_end_address(const vel_log *log) {

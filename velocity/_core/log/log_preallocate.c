@@ -111,7 +111,7 @@ static vel_status segment_create(vel_log *log, uint64_t id, uint64_t map_size, u
 }
 
 /* A failed mapped write can leave a frame, or a part of one, after the last segment's tail.
- * Recovery would end the log there, so truncate the file before another segment follows it. */
+ * Readers of the log would stop there, so truncate the file before another segment follows it. */
 static vel_status drop_failed_frame(vel_log *log, vel_error *error) {
     vel_segment *s = log->count ? log->list[log->count - 1] : NULL;
     if (!s || s->sealed || !s->has_failed_frame) return VEL_OK;
