@@ -19,6 +19,7 @@ from velocity._core import engine
 
 HEADER_SIZE = 128
 TOTALS_SIZE = 40  # of a segment in RUNS
+LIVE_COUNT_FROM_END = 16  # of those totals
 LARGER_THAN_A_SEGMENT = {"text": "x" * 100_000}
 
 
@@ -118,6 +119,21 @@ def test_a_checkpoint_that_stopped_at_an_empty_segment_is_rejected(
     assert "rebuilt" not in str(db.health())  # as it would be for a corrupt file
     db.compact()
     check(durable.reopen(), expected)
+
+
+def test_a_checkpoint_with_a_negative_total_is_rejected(durable):
+    """Release 0.3.0 subtracted deleted documents from segments whose totals it had omitted."""
+    expected = {str(n): {"n": n} for n in range(20)}
+    db = durable.open()
+    db.create_collection("users").put_many(expected)
+    db.close()
+    runs = bytearray((durable.path / "RUNS").read_bytes()[:-8])
+    struct.pack_into("<q", runs, len(runs) - LIVE_COUNT_FROM_END, -1)
+    (durable.path / "RUNS").write_bytes(runs + struct.pack("<Q", xxh3_64_intdigest(runs)))
+    check(durable.open(), expected)
+    durable.reopen().close()
+    runs = (durable.path / "RUNS").read_bytes()[:-8]
+    assert struct.unpack_from("<q", runs, len(runs) - LIVE_COUNT_FROM_END) == (len(expected),)
 
 
 def test_the_log_continues_after_a_failed_frame(small_segments, durable):

@@ -174,7 +174,7 @@ static bool counts_all_documents(const run_manifest *l) {
     for (uint32_t i = 0; i < l->segment_count; i++) live += l->totals[i].live_count;
     for (uint32_t i = 0; i < l->tree_count; i++)
         if (l->trees[i].definition == TREE_KEYDIR) documents += l->trees[i].count;
-    return live >= documents;
+    return live == documents;
 }
 
 /* Adopt the keydirs of all collections, with no document resident. */
