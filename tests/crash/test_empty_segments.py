@@ -8,10 +8,9 @@ import os
 import struct
 
 import pytest
-from xxhash import xxh3_64_intdigest
 
 import velocity
-from support.crash.files import image
+from support.crash.files import image, overwrite, sealed, segments
 from support.store import Store
 from support.waiting import eventually
 from velocity import StorageError
@@ -114,7 +113,7 @@ def test_a_checkpoint_that_stopped_at_an_empty_segment_is_rejected(
     assert (first[60], last[60]) == (1, 1 + omitted)  # the number of segments
     header = last[:16] + first[16:40] + last[40:60] + first[60:64]
     stopped = header + last[64 : -8 - omitted * TOTALS_SIZE]
-    (durable.path / "RUNS").write_bytes(stopped + struct.pack("<Q", xxh3_64_intdigest(stopped)))
+    (durable.path / "RUNS").write_bytes(sealed(stopped))
     db = durable.open()
     assert "rebuilt" not in str(db.health())  # as it would be for a corrupt file
     db.compact()
@@ -129,7 +128,7 @@ def test_a_checkpoint_with_a_negative_total_is_rejected(durable):
     db.close()
     runs = bytearray((durable.path / "RUNS").read_bytes()[:-8])
     struct.pack_into("<q", runs, len(runs) - LIVE_COUNT_FROM_END, -1)
-    (durable.path / "RUNS").write_bytes(runs + struct.pack("<Q", xxh3_64_intdigest(runs)))
+    (durable.path / "RUNS").write_bytes(sealed(runs))
     check(durable.open(), expected)
     durable.reopen().close()
     runs = (durable.path / "RUNS").read_bytes()[:-8]
@@ -146,9 +145,8 @@ def test_the_log_continues_after_a_failed_frame(small_segments, durable):
     users.put("large", expected["large"])
     db.flush()
     copy = Store(durable.mode, image(durable.path, durable.path.parent / "copy"))
-    with open(sorted(copy.path.glob("*.seg"))[1], "r+b") as empty:
-        empty.seek(HEADER_SIZE)
-        empty.write(struct.pack("<I", 50_104) + b"x" * 100)  # a length, and less than that
+    truncated_frame = struct.pack("<I", 50_104) + b"x" * 100  # a length, and less than that
+    overwrite(segments(copy.path)[1], HEADER_SIZE, truncated_frame)
     with velocity.open(copy.path, read_only=True) as reader:
         check(reader, expected)
     with copy.open() as recovered:

@@ -9,16 +9,13 @@ from pathlib import Path
 from xxhash import xxh3_64_intdigest as checksum
 
 import velocity
+from support.crash.files import sealed
 
 PAGE = 4096
 PAGES_MAX = 6
 HEIGHT_MAX = 12
 FILTER = b"\xff\xff\0\0"  # the level of its pages
 ID = 1000  # of the run
-
-
-def sealed(data):
-    return data + struct.pack("<Q", checksum(data))
 
 
 def pages_of(data):

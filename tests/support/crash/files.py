@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import shutil
+import struct
 from pathlib import Path
+
+from xxhash import xxh3_64_intdigest
 
 from support.waiting import attempts
 
@@ -52,6 +55,11 @@ def segments(directory: Path) -> list[Path]:
 def used_size(path: Path) -> int:
     """Return the size without trailing zeros (preallocated space), rounded up to 8 bytes."""
     return (len(path.read_bytes().rstrip(b"\0")) + 7) // 8 * 8
+
+
+def sealed(data: bytes) -> bytes:
+    """Append the checksum that ends RUNS and the header of a run."""
+    return data + struct.pack("<Q", xxh3_64_intdigest(data))
 
 
 def flip(path: Path, offset: int, bit: int = 0) -> None:
