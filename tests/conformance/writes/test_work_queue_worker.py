@@ -103,10 +103,15 @@ def test_slow_handlers_delay_no_other_job_and_none_is_claimed_ahead(run):
     async def test(scene):
         async def handler(job):
             if job.body == "slow":
+                started.append(job.id)
                 await until(scene.stop.is_set)
 
+        def is_saturated():  # a stop would release a held job whose handler has not started
+            return len(started) == 4 and counted(scene.queue) == {"done": 7, "held": 4, "ready": 4}
+
+        started = []
         scene.queue.put_many(["fast", "slow", "fast"] * 5)
-        await scene.work_until(scene.has(done=7, held=4, ready=4), handler, concurrency=4)
+        await scene.work_until(is_saturated, handler, concurrency=4)
         assert counted(scene.queue) == {"done": 11, "ready": 4}
 
     run(test)
