@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 import velocity
+from support.waiting import attempts
 from velocity.py.client.fast_path import result_of
 from velocity.py.server import welcome
 from velocity.py.wire.features import OFFERED, REVISIONS, features_of
@@ -83,11 +84,15 @@ def test_batches_are_written_by_whichever_side_can(offered, monkeypatch):
 def test_timeout_between_batches_reports_the_progress():
     with velocity.open() as db, velocity.serve(db, "127.0.0.1:0") as server:
         c = db.create_collection("c")
-        c.put_many((f"d{n}", {}) for n in range(20_000))
         with velocity.connect(*server.addresses) as remote:
-            for timeout in (0.05 * 2**n for n in range(10)):
-                with pytest.raises(velocity.QueryTimeoutError) as raised:
+            timeout = 0.05
+            for _ in attempts(lambda: "no call timed out after its first batch"):
+                c.put_many((f"d{n}", {}) for n in range(20_000))
+                try:
                     remote["c"].delete_where({}, batch_size=1, timeout=timeout)
-                if len(c) < 20_000:
-                    break
-            assert f"Earlier batches have written {20_000 - len(c):,} of" in str(raised.value)
+                    timeout /= 2
+                except velocity.QueryTimeoutError as error:
+                    if deleted := 20_000 - len(c):
+                        assert f"Earlier batches have written {deleted:,} of" in str(error)
+                        break
+                    timeout *= 2
