@@ -7,6 +7,7 @@ import signal
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from urllib.error import HTTPError
 from urllib.request import Request, urlopen
 
@@ -100,6 +101,25 @@ def test_revoked_watch_receives_no_later_change(served):
         db["jobs"].put("after", {})
         with denied():
             waiting.result(DEADLINE)
+
+
+@pytest.mark.parametrize("served", ["unix"], indirect=True)
+def test_a_request_that_overlaps_the_revocation_receives_no_later_change(served, request):
+    db, connect = served
+    jobs = connect()["jobs"]
+    request.addfinalizer(partial(sys.setswitchinterval, sys.getswitchinterval()))
+    sys.setswitchinterval(1e-6)  # so that a revocation can follow the request's authorization
+    with ThreadPoolExecutor(1) as thread:
+        for number in range(1000):
+            velocity.set_access(db, grants("read-only"))
+            with jobs.watch() as watch:
+                waiting = thread.submit(watch.next, DEADLINE)
+                for _ in range(number):  # varies how far the request has come
+                    db["jobs"].get("a")
+                velocity.set_access(db, OTHERS)
+                db["jobs"].put("after", {"n": number})
+                with denied():
+                    waiting.result(DEADLINE)
 
 
 def test_busy_clients_lose_no_call_until_they_are_revoked(served):

@@ -103,7 +103,12 @@ class Guard:
         run = self._execute if self._identity.permissions.is_admin else self._execute_restricted
         if call.method.bounded:
             return self.queries.run(call, run, db, call, session)
-        return run(db, call, session)
+        try:
+            return run(db, call, session)
+        finally:
+            # A revocation closes only the watches that are open, and may have preceded this one.
+            if call.method.name == "watch":
+                self._enforce(self._authorize, call)
 
     def _execute_restricted(self, db: VelocityDB, call: WireCall, session: Session) -> Any:
         self._enforce(self._authorize, call)
