@@ -141,7 +141,7 @@ static vel_collection *with_id(const vel_engine *e, uint32_t id) {
 
 vel_collection *catalog_by_id(vel_engine *e, uint32_t id) {
     /* mutex_is_held briefly takes a lock that is not held, so the lock order applies here too. */
-    vel_assert(!e->opened || mutex_is_held(&e->commit_lock.mutex) ||
+    vel_assert(!atomic_get_relaxed(&e->opened) || mutex_is_held(&e->commit_lock.mutex) ||
                mutex_is_held(&e->catalog_lock));
     return with_id(e, id);
 }

@@ -136,7 +136,7 @@ struct vel_engine {
     int64_t clock_offset;     /* atomic: engine_now minus the steady clock; 0: use the wall clock */
     struct lock_free *lock_free;  /* owned; NULL: every write takes commit_lock */
     int lock_fd;
-    bool opened;              /* engine_open has finished */
+    bool opened;              /* atomic: engine_open has finished */
     uint64_t recovered_seq;   /* last sequence number in the log at open */
 
     uint32_t closing;         /* atomic: set by the closing thread; long operations stop early */
@@ -237,11 +237,12 @@ struct vel_engine {
 };
 
 /* The first statement of a function that requires commit_lock. Debug builds check it, except during
- * open, when no other thread can access the engine. */
+ * open, whose recovery runs before any other thread can access the engine. */
 #define engine_requires_lock(e) \
     (engine_requires_mutex(e), vel_assert(!(e)->commit_lock.gate_is_open))
 /* Likewise for one that is correct beside lock-free writes, whose gate may thus be open. */
-#define engine_requires_mutex(e) vel_assert(!(e)->opened || mutex_is_held(&(e)->commit_lock.mutex))
+#define engine_requires_mutex(e) \
+    vel_assert(!atomic_get_relaxed(&(e)->opened) || mutex_is_held(&(e)->commit_lock.mutex))
 /* Whether this thread has commit_lock while a batch is suspended (yield.h). */
 VEL_INLINE bool engine_is_interleaving(const vel_engine *e) {
     return vel_unlikely(e->commit_lock.suspended);

@@ -143,7 +143,8 @@ static vel_status open_reader(vel_engine *e, uint32_t keyspace, const uint64_t *
     merge_iter *in = keyspaces_reader(s, keyspace);
     bool same = in->count && in->changes == atomic_get_relaxed(&runs->changes);
     vel_status status = same ? VEL_OK : open_runs(s, runs, in);
-    if ((atomic_add_relaxed(&runs->seeks, 1) + 1) % RUNS_SEEKS == 0 && e->opened && s->read)
+    if ((atomic_add_relaxed(&runs->seeks, 1) + 1) % RUNS_SEEKS == 0 &&
+        atomic_get_relaxed(&e->opened) && s->read)
         background_wake_checkpointer(e);
     in->trees = 0;
     for (uint32_t i = 0; i < IMMUTABLE_MAX && !status; i++)

@@ -64,7 +64,7 @@ typedef struct {
     uint64_t no_evict_seq;    /* evict no document from a table until this frame is durable */
     uint64_t tail_reads;      /* reads needed to replay the write buffer's changes at open
                                * (keydir/keydir.h); read relaxed */
-    uint64_t buffer_limit;    /* maximum bytes of the write buffer; UINT64_MAX: unlimited */
+    uint64_t buffer_limit;    /* atomic: maximum bytes of the write buffer; UINT64_MAX: none */
     uint64_t deferred_limit;  /* atomic: see keyspaces_defer_stall; 0 after a flush */
     /* Atomic. A flush that did not fit is retried at this size of the buffer, or free space. */
     uint64_t retry_bytes, retry_free;
@@ -104,13 +104,14 @@ VEL_INLINE uint32_t keyspaces_most_runs(const vel_keyspaces *s) {
 }
 /* Whether to flush the write buffer now, before it reaches its limit. Takes no lock. */
 VEL_INLINE bool keyspaces_should_flush(const vel_keyspaces *s) {
-    return atomic_get_relaxed(&s->write_buffer.bytes) >= s->buffer_limit / 8 * 5;
+    uint64_t limit = atomic_get_relaxed(&s->buffer_limit);
+    return atomic_get_relaxed(&s->write_buffer.bytes) >= limit / 8 * 5;
 }
 /* Whether a batch must flush the write buffer first, because the checkpointer has fallen behind the
  * writers and memory is bounded. Takes no lock. */
 VEL_INLINE bool keyspaces_stall(const vel_keyspaces *s, bool is_large) {
     uint64_t bytes = atomic_get_relaxed(&s->write_buffer.bytes);
-    return vel_unlikely(bytes > s->buffer_limit) &&
+    return vel_unlikely(bytes > atomic_get_relaxed(&s->buffer_limit)) &&
            (is_large || bytes > atomic_get_relaxed(&s->deferred_limit));
 }
 /* A large batch has ended. Flushing its keys would take long, so leave that to the checkpointer or

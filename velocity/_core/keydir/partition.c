@@ -142,7 +142,7 @@ static vel_status fault_in_partitions(vel_engine *e, vel_collection *c, uint64_t
         if (!partition_bit_is_set(p, *at)) continue;
         atomic_set_release(&p->nonresident[*at / 64],
                            p->nonresident[*at / 64] & ~((uint64_t)1 << *at % 64));
-        if (!--p->left && e->opened) background_wake_checkpointer(e);
+        if (!--p->left && atomic_get_relaxed(&e->opened)) background_wake_checkpointer(e);
     }
     return VEL_OK;
 }

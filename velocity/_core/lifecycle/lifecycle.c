@@ -120,20 +120,19 @@ static void reserve_write_buffer(vel_engine *e) {
     _Static_assert(HEADROOM_BYTES_MAX <= WRITE_BUFFER_FULL, "the headroom must fit at open");
     if (!e->slab.budget || !e->directory) return;
     uint64_t part = e->options.max_memory / 16;
-    e->keyspaces.buffer_limit = part < WRITE_BUFFER_FULL ? part : WRITE_BUFFER_FULL;
-    e->slab.budget -= e->keyspaces.buffer_limit;
+    uint64_t limit = part < WRITE_BUFFER_FULL ? part : WRITE_BUFFER_FULL;
+    atomic_set_relaxed(&e->keyspaces.buffer_limit, limit);
+    e->slab.budget -= limit;
 }
 
 static void enable_memtables(vel_engine *e) {
     if (!engine_uses_memtables(e)) return;
-    commit_lock_take(&e->commit_lock);
     uint64_t share = e->options.container_limit / WRITE_BUFFER_SHARE;
-    if (engine_bounds_tables(e))
-        e->keyspaces.buffer_limit = share > WRITE_BUFFER_LIMIT ? share : WRITE_BUFFER_LIMIT;
+    uint64_t limit = share > WRITE_BUFFER_LIMIT ? share : WRITE_BUFFER_LIMIT;
+    if (engine_bounds_tables(e)) atomic_set_relaxed(&e->keyspaces.buffer_limit, limit);
     write_buffer_publish(&e->keyspaces.write_buffer);  /* the keys of a rebuild from the log */
     e->keyspaces.read = !e->keyspaces.lost;
     evict_request(e);
-    commit_lock_release(&e->commit_lock);
 }
 
 /* The consistency checks that every debug build runs at close. */
@@ -246,12 +245,16 @@ static vel_status open_once(const vel_options *options, char *refused, vel_engin
         engine_free(e);
         return status;
     }
+    commit_lock_take(&e->commit_lock);  /* the background threads are already running */
     reserve_write_buffer(e);
     enable_memtables(e);
+    commit_lock_release(&e->commit_lock);
     catalog_rewind_stamps(e);
     compaction_begin(e);
-    e->opened = true;
+    commit_lock_take(&e->commit_lock);
+    atomic_set_relaxed(&e->opened, true);
     e->log.guard = &e->commit_lock.mutex;
+    commit_lock_release(&e->commit_lock);
     if (warm_up_is_due(e)) background_wake_checkpointer(e);
     if (e->options.keeps_hot_set) background_start_hot_set(e);
     *out = e;
