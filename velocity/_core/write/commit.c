@@ -53,10 +53,13 @@ vel_status commit_begin(vel_engine *e, vel_write *writes, size_t count, int flag
     if (status) return status;
     if (!(flags & APPLY_NONBLOCK)) {
         if ((status = lock_waiting(e, writes, count, flags, yielder != NULL))) return status;
-    } else if (keyspaces_stall(&e->keyspaces, false) || !commit_lock_try(&e->commit_lock)) {
+    } else if (!commit_lock_try(&e->commit_lock)) {
         return VEL_BUSY;
     }
     status = engine_usable(e);
+    /* Close does not wait for a write that cannot block, and frees the write buffer. */
+    if (!status && (flags & APPLY_NONBLOCK) && keyspaces_stall(&e->keyspaces, false))
+        status = VEL_BUSY;
     if (!status && vel_unlikely(atomic_get_relaxed(&e->log.failed)) && !only_checks(writes, count))
         status = log_refuse(&e->log, error);
     if (status) {
