@@ -40,6 +40,14 @@ GENERATED = "build/generated"  # Cython's output
 PROGRESS_SECONDS = 5
 # Cython spends a quarter of its time on garbage collection. Without it, it needs about 400 MB.
 CYTHON = "import gc, runpy; gc.disable(); runpy.run_module('cython', run_name='__main__')"
+# Cython's `dict.get` borrows the value. Without the GIL, another thread may free it before it is
+# referenced, so the function's body is prefixed with a lookup that returns a strong reference.
+DICT_GET = "__Pyx_PyDict_GetItemDefault(PyObject* d, PyObject* key, PyObject* default_value) {"
+SAFE_DICT_GET = f"""{DICT_GET}
+#ifdef Py_GIL_DISABLED
+    PyObject *found;
+    return PyDict_GetItemRef(d, key, &found) ? found : Py_NewRef(default_value);
+#endif"""
 
 # The layers of the core. Each uses only those before it. An extension is one .pyx file plus the C
 # files of some layers. `engine` is the database; the others allow parts to be tested and measured
@@ -293,9 +301,11 @@ class BuildExtensions(build_ext):
 
         def step() -> list[str]:
             subprocess.run([sys.executable, "-c", CYTHON, *arguments], check=True)
+            code = Path(output).read_text("utf-8")
+            Path(output).write_text(code.replace(DICT_GET, SAFE_DICT_GET), "utf-8")
             return Path(f"{output}.dep").read_text().split()
 
-        self.cache.update(output, [Cython.__version__, *arguments], step)
+        self.cache.update(output, [Cython.__version__, SAFE_DICT_GET, *arguments], step)
         return output
 
     def compile(self, source: str, extension: Extension) -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import random
 import threading
 
 import pytest
@@ -161,6 +162,28 @@ def test_queries_during_index_changes_and_close():
                 assert done.is_set()
 
         run_threads(lambda number: (change if number == 0 else read)(number), 4)
+
+
+@pytest.mark.slow
+def test_a_cached_plan_outlives_its_replacement_by_another_thread():
+    with velocity.open() as db:
+        c = db.create_collection("c")
+        c.create_index("k")
+
+        def work(number):
+            chance = random.Random(number)
+            for step in range(50_000):
+                k, id = chance.randrange(1000), f"d{chance.randrange(50)}"
+                if number % 2:
+                    c.update_where({"k": k}, {"$set": {"seen": True}}, limit=2)
+                    continue
+                if step % 200 < 100:  # a plan is obsolete once the size has changed enough
+                    c.put(id, {"k": k})
+                else:
+                    c.delete(id)
+                assert all(each["k"] == k for each in c.find({"k": k}))
+
+        run_threads(work, 8)
 
 
 def test_concurrent_upserts_by_id_create_one_document():
