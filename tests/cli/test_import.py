@@ -82,7 +82,7 @@ def test_collection_option_overrides_the_records(load, stored):
     other = '{"collection": "jobs", "id": "u1", "fields": {}}'
     code, _, err = load(line % "x" + other, "-c", "restored")
     assert code == 2
-    assert "line 2: --collection restored would mix documents of 'users' and 'jobs'" in err
+    assert "line 2: collection 'restored' would mix documents of 'users' and 'jobs'" in err
 
 
 @pytest.mark.parametrize(

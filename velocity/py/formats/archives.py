@@ -9,6 +9,7 @@ from zipfile import ZIP_DEFLATED, ZIP_STORED, BadZipFile, ZipFile, ZipInfo
 
 from velocity.py.formats.compressions import check_expansion, decompressed
 from velocity.py.formats.errors import CorruptInputError, InputError, not_found
+from velocity.py.formats.spelling import option
 from velocity.py.formats.streams import temporary_copy
 
 MAGIC = (b"PK\x03\x04", b"PK\x05\x06")  # the second: without files
@@ -57,7 +58,7 @@ def _selected(archive: ZipFile, member: str | None) -> ZipInfo:
     if len(files) > 1:
         listed = ", ".join(f"{each.filename!r:.200}" for each in files[:NAMES_SHOWN])
         more = ", ..." * (len(files) > NAMES_SHOWN)
-        remedy = "Select one with --member" if member is None else EXTRACT
+        remedy = f"Select one with {option('member')}" if member is None else EXTRACT
         raise InputError(f"the zip archive contains {len(files)} files ({listed}{more}). {remedy}")
     return files[0]
 

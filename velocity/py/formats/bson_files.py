@@ -14,6 +14,7 @@ from velocity.py.formats.extended_json import binary, date, timestamp
 from velocity.py.formats.limits import DOCUMENT_MAX, ENCODED_MAX, too_deep
 from velocity.py.formats.notes import Notes
 from velocity.py.formats.selection import Selection
+from velocity.py.formats.spelling import option
 from velocity.py.values.native import is_naive
 
 _EMPTY = 5  # bytes of an empty document
@@ -32,7 +33,7 @@ class _Fields(dict[str, Any]):
 
 
 def _bson() -> Any:
-    return library("bson", "--format bson", "pymongo")
+    return library("bson", option("format", "bson"), "pymongo")
 
 
 def documents(file: IO[bytes], notes: Notes) -> Iterator[tuple[int, Any]]:

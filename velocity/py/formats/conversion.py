@@ -12,6 +12,7 @@ from typing import Any
 from uuid import UUID
 
 from velocity.py.formats.errors import InputError
+from velocity.py.formats.spelling import native_types_option, option
 
 NeedsText = Callable[[str], bool]  # whether a top-level field is read as a Literal
 
@@ -81,7 +82,7 @@ def number(value: Decimal) -> int | float:
     if Decimal(repr(nearest)) != value:
         raise InputError(
             f"{value!s:.80} has more digits than a float can hold. Convert it to a string with "
-            "--types, or use --native-types"
+            f"{option('types')}, or use {native_types_option()}"
         )
     return nearest
 

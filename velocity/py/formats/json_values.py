@@ -14,7 +14,7 @@ from typing import Any
 from velocity.py.formats.conversion import Literal, NeedsText, duplicate_field, is_rounded
 from velocity.py.formats.errors import CorruptInputError, InputError, not_found
 from velocity.py.formats.json_text import is_out_of_float_range
-from velocity.py.formats.limits import TABLE_ADVICE, too_deep
+from velocity.py.formats.limits import table_advice, too_deep
 from velocity.py.formats.notes import Notes
 from velocity.py.formats.stored_size import LARGE, JsonSize
 from velocity.py.formats.streams import Text
@@ -271,5 +271,5 @@ class _Json:
 def _check_length(characters: int) -> None:
     if characters > VALUE_MAX:
         raise InputError(
-            f"the document has more than {VALUE_MAX >> 20} million characters. {TABLE_ADVICE}"
+            f"the document has more than {VALUE_MAX >> 20} million characters. {table_advice()}"
         )

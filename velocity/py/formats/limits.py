@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 from velocity.py.formats.errors import InputError
+from velocity.py.formats.spelling import option
 
 DOCUMENT_MAX = 1 << 24  # bytes of a stored document, in which every value takes at least one
 ENCODED_MAX = 4 * DOCUMENT_MAX  # bytes of a document in a binary format
 DEPTH_MAX = 128  # levels of a stored document
 
-TABLE_ADVICE = "To import a list that it contains, use --table"
 YEARS = "between the years 1 and 9999"
+
+
+def table_advice() -> str:
+    return f"To import a list that it contains, use {option('table')}"
 
 
 def too_large() -> InputError:
@@ -18,7 +22,7 @@ def too_large() -> InputError:
 
 def too_large_for_one() -> InputError:
     """Return the error for a format in which the document may be a wrapper around many."""
-    return InputError(f"{too_large()}. {TABLE_ADVICE}")
+    return InputError(f"{too_large()}. {table_advice()}")
 
 
 def too_deep() -> InputError:

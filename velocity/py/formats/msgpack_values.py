@@ -10,6 +10,7 @@ from velocity.py.formats.conversion import object_of
 from velocity.py.formats.errors import CorruptInputError, InputError, library, not_found
 from velocity.py.formats.limits import ENCODED_MAX, YEARS, too_large_for_one
 from velocity.py.formats.notes import Notes
+from velocity.py.formats.spelling import option
 from velocity.py.formats.stored_size import LARGE, check_msgpack
 from velocity.py.formats.streams import CHUNK
 
@@ -18,7 +19,7 @@ _ARRAYS = (*range(0x90, 0xA0), 0xDC, 0xDD)
 
 
 def msgpack() -> Any:
-    return library("msgpack", "--format msgpack")
+    return library("msgpack", option("format", "msgpack"))
 
 
 def is_msgpack(start: bytes) -> bool:
@@ -35,7 +36,9 @@ def values(file: io.BufferedReader, table: str | None, notes: Notes) -> Iterator
     Raises CorruptInputError.
     """
     if file.peek(1).startswith((b"{", b"[")):
-        raise CorruptInputError("the file looks like JSON, not msgpack. Use --format json")
+        raise CorruptInputError(
+            f"the file looks like JSON, not msgpack. Use {option('format', 'json')}"
+        )
     return enumerate(_Objects(file, notes).values(table), 1)
 
 

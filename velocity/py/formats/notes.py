@@ -14,6 +14,21 @@ def quoted(texts: Sequence[str]) -> str:
     return ", ".join(shown[:QUOTED_MAX] + ["..."] * (len(shown) > QUOTED_MAX))
 
 
+class Remedy(str):
+    """A note that names the option which converts the strings of a column."""
+
+    column: str
+
+    def __new__(cls, column: str, reason: str) -> Remedy:
+        note = super().__new__(cls, strings_note(column, reason))
+        note.column = column
+        return note
+
+
+def strings_note(column: str, reason: str) -> str:
+    return f"column {column!r} is imported as strings because {reason}"
+
+
 class Notes:
     """Appends one note per subject to a list. The subject of a note is its text by default."""
 

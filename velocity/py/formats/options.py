@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Mapping
 from datetime import tzinfo
 from typing import NamedTuple
+
+from velocity.py.formats.spelling import option
 
 ALL_COLUMNS = "*"  # in `types`, the columns that are not named
 
@@ -107,8 +108,8 @@ def unused_options(format: str, options: ReadOptions) -> list[str]:
     """Return a warning for each option that was given, but has no effect on a format."""
     conversions = ("decimal", "dates") if options.types or options.target_types else ()
     return [
-        f"--{name.replace('_', '-')} has no effect on {format} files"
-        + (", except together with --types" if name in ("decimal", "dates") else "")
+        f"{option(name)} has no effect on {format} files"
+        + (f", except together with {option('types')}" if name in ("decimal", "dates") else "")
         for name, formats in _FORMATS_OF.items()
         if getattr(options, name) is not None and format not in formats and name not in conversions
     ]
@@ -118,14 +119,19 @@ def types_option(name: str, type: str) -> str:
     return named_option("types", name, type)
 
 
-def named_option(option: str, name: str, value: str) -> str:
-    """Return an option for one column, quoted for a shell."""
+def named_option(keyword: str, name: str, value: str) -> str:
+    """Return an option for one column."""
     shown = name if name.isprintable() and 0 < len(name) <= 80 else "NAME"
-    return f"--{option} {shlex.quote(f'{shown}={value}')}"
+    return option(keyword, {shown: value})
+
+
+def either_order() -> str:
+    """Return the two options for the order of day and month."""
+    return f"{option('dates', 'dmy')} or {option('dates', 'mdy')}"
 
 
 def null_advice(cell: str) -> str:
     """Return a sentence that suggests --null if the cell may be a marker such as n/a, else ""."""
     if len(cell) > 8 or not cell.isprintable() or any(c.isdigit() or c in " ," for c in cell):
         return ""
-    return f". Use --null {shlex.quote(cell)} to import such cells as null"
+    return f". Use {option('null', [cell])} to import such cells as null"

@@ -32,6 +32,7 @@ from velocity.py.formats.extensions import extension_of, format_of
 from velocity.py.formats.json_text import Wrappers
 from velocity.py.formats.notes import Notes
 from velocity.py.formats.options import ReadOptions, unused_options
+from velocity.py.formats.spelling import option
 from velocity.py.formats.streams import (
     START,
     Text,
@@ -139,7 +140,10 @@ def _unpacked(
         if found := archives.extracted(file, member, opened):
             return found
     if member is not None:
-        raise InputError("--member requires a zip archive. To select a sheet or table, use --table")
+        raise InputError(
+            f"{option('member')} requires a zip archive. To select a sheet or table, use "
+            f"{option('table')}"
+        )
     return decompressed(file, path), path
 
 
@@ -172,8 +176,8 @@ def _with_format_advice(values: Iterator[tuple[int, Any]]) -> Iterator[tuple[int
         if not isinstance(value, dict):
             error = value if isinstance(value, InputError) else InputError("not a JSON object")
             value = type(error)(
-                f"{error}. If the file is not JSON, specify its format, such as --format csv "
-                "--separator ' '"
+                f"{error}. If the file is not JSON, specify its format, such as "
+                f"{option('format', 'csv')} with {option('separator', ' ')}"
             )
         yield line, value
     yield from values

@@ -14,6 +14,7 @@ from velocity._core.document import Document
 from velocity.py.api.arrow_types import DecimalWidth, kind_of
 from velocity.py.api.collection import Collection
 from velocity.py.formats.errors import InputError
+from velocity.py.formats.spelling import option
 from velocity.py.language.id_field import ID
 from velocity.py.platform.temporary import temporary_directory
 from velocity.py.wire.values import decode_value, encode_value
@@ -68,7 +69,7 @@ class Selection:
             if document.expires is not None:
                 self.add_warning(
                     "expiry times are not exported. To keep them, export JSON or msgpack without "
-                    "--id-field"
+                    f"{option('id_field')}"
                 )
             rest = fields if self.id_field in fields else {self.id_field: id, **fields}
             yield document.id, {**rest, self.id_field: id}
@@ -107,8 +108,8 @@ class Selection:
         if type(own) not in (str, int) or str(own) != document.id:
             raise InputError(
                 f"document {document.id!r} in {self.collection.name!r} already has a field "
-                f"{self.id_field!r} with a different value ({own!r:.80}). Use --id-field to export "
-                "ids to another field"
+                f"{self.id_field!r} with a different value ({own!r:.80}). Use "
+                f"{option('id_field')} to export ids to another field"
             )
         return own
 

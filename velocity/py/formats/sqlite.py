@@ -24,6 +24,7 @@ from velocity.py.formats.json_text import (
 )
 from velocity.py.formats.limits import ENCODED_MAX, too_large
 from velocity.py.formats.selection import Selection, Table
+from velocity.py.formats.spelling import option
 from velocity.py.formats.tabular.cells import text_of
 from velocity.py.platform.temporary import temporary_sqlite_name
 from velocity.py.runtime.sqlite_files import read_only_uri
@@ -103,7 +104,9 @@ def _table(connection: sqlite3.Connection, requested: str | None) -> str:
         raise InputError("the SQLite database has no tables")
     if requested is None and len(names) > 1:
         available = ", ".join(map(repr, names))
-        raise InputError(f"the file has more than one table ({available}). Select one with --table")
+        raise InputError(
+            f"the file has more than one table ({available}). Select one with {option('table')}"
+        )
     if requested is not None and requested not in names:
         raise not_found("table", requested, names)
     return names[0] if requested is None else requested

@@ -15,6 +15,7 @@ from contextlib import ExitStack, suppress
 from typing import IO, Any, TextIO
 
 from velocity.py.formats.errors import CorruptInputError, InputError
+from velocity.py.formats.spelling import option
 from velocity.py.platform.temporary import temporary_directory
 
 CHUNK = 1 << 16  # bytes read at a time
@@ -160,8 +161,8 @@ class Text:
                 return "the file is neither text nor a supported binary format"
         return (
             f"the file is not valid {self._name.upper().removesuffix('-SIG')}: {reason}. Specify "
-            "its encoding, such as --encoding windows-1252 for CSV from Excel in Western Europe or "
-            "the Americas"
+            f"its encoding, such as {option('encoding', 'windows-1252')} for CSV from Excel in "
+            "Western Europe or the Americas"
         )
 
 

@@ -13,6 +13,7 @@ from velocity.py.formats.extended_json import WRAPPER_NAMES
 from velocity.py.formats.json_text import dump_json, to_plain
 from velocity.py.formats.msgpack_values import msgpack
 from velocity.py.formats.selection import Selection
+from velocity.py.formats.spelling import option
 
 SINGLE_COLLECTION = ("csv", "tsv", "parquet", "arrow", "bson", "yaml")  # one collection per file
 
@@ -45,7 +46,7 @@ def _objects(file: IO[bytes], selections: Sequence[Selection], format: str) -> N
         if selection is not selections[0]:
             selection.add_warning(
                 "its documents follow those of another collection, and plain documents do not name "
-                "theirs. To keep collections apart, omit --id-field"
+                f"theirs. To keep collections apart, omit {option('id_field')}"
             )
         for _, fields in selection.rows():
             file.write(pack(fields))

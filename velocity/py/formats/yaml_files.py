@@ -29,9 +29,10 @@ from velocity.py.formats.conversion import (
 from velocity.py.formats.errors import CorruptInputError, InputError, library, not_found
 from velocity.py.formats.extended_json import NANOSECONDS
 from velocity.py.formats.json_text import is_out_of_float_range
-from velocity.py.formats.limits import DEPTH_MAX, TABLE_ADVICE, too_deep
+from velocity.py.formats.limits import DEPTH_MAX, table_advice, too_deep
 from velocity.py.formats.notes import Notes
 from velocity.py.formats.selection import Selection
+from velocity.py.formats.spelling import option
 from velocity.py.formats.streams import Text
 
 TEXT_MAX = 1 << 26  # characters per file, which is read into memory
@@ -58,7 +59,7 @@ def documents(
 
     Raises CorruptInputError.
     """
-    yaml = library("ruamel.yaml", "--format yaml")
+    yaml = library("ruamel.yaml", option("format", "yaml"))
     try:
         yield from enumerate(_Builder(yaml, _read_all(text), notes, needs_text).documents(table), 1)
     except yaml.error.MarkedYAMLError as error:
@@ -165,7 +166,8 @@ class _Builder:
         self._values += 1
         if self._values > VALUES_MAX or (self._values == _VALUES_LARGE and self._is_too_long()):
             raise CorruptInputError(
-                f"a YAML document must have at most {VALUES_MAX:,} values and lines. {TABLE_ADVICE}"
+                f"a YAML document must have at most {VALUES_MAX:,} values and lines. "
+                f"{table_advice()}"
             )
         self._anchors.pop(event.anchor, None)
         size, earlier, self._problem = self._size, self._problem, None
@@ -323,8 +325,8 @@ def write(file: IO[bytes], selection: Selection) -> None:
             if not all(map(_has_plain_offset, datetimes_in(value))):
                 selection.warn(name, id, "datetimes whose UTC offset has seconds become strings")
             if selection.native_types and _has_decimal(value):
-                effect = "decimals become strings. Import them with --types NAME=decimal"
-                selection.warn(name, id, effect)
+                remedy = option("types", {"NAME": "decimal"})
+                selection.warn(name, id, f"decimals become strings. Import them with {remedy}")
         text = io.StringIO()
         yaml.dump([fields], text)
         data = text.getvalue()
@@ -361,7 +363,7 @@ def _has_plain_offset(value: datetime) -> bool:
 
 
 def _dumper() -> Any:
-    library("ruamel.yaml", "--format yaml")
+    library("ruamel.yaml", option("format", "yaml"))
     from ruamel.yaml import YAML
     from ruamel.yaml.representer import SafeRepresenter
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 from collections.abc import Mapping
 from contextlib import suppress
-from dataclasses import replace
 from typing import Any
 
 from velocity._core.errors import SchemaError, VelocityError
@@ -17,11 +16,11 @@ from velocity.py.api.database import VelocityDB
 from velocity.py.api.handles import ProxyCollection
 from velocity.py.embedded.backend import EmbeddedBackend
 from velocity.py.formats.errors import InputError
+from velocity.py.formats.spelling import keyword_spelling
 from velocity.py.records.importing import ImportOptions, ImportReport, Paths
 from velocity.py.transfer.documents import Model
 from velocity.py.transfer.generated_ids import state_directory
 from velocity.py.transfer.importing import import_files
-from velocity.py.transfer.keywords import as_keywords
 from velocity.py.transfer.progress import NoProgress
 from velocity.py.transfer.settings import settings_of
 from velocity.py.transfer.target import Define
@@ -39,18 +38,17 @@ def import_file(
         )
         raise TypeError(f"import_file() got an unexpected keyword argument {name!r}{advice}")
     try:
-        settings = settings_of(collection.name, options)
-        report = import_files(_paths(path), settings, _Target(collection), model)
+        with keyword_spelling():
+            settings = settings_of(collection.name, options)
+            report = import_files(_paths(path), settings, _Target(collection), model)
     except InputError as error:
-        raise SchemaError(as_keywords(str(error))) from None
+        raise SchemaError(str(error)) from None
     if report.repeated and not (settings.dry_run or settings.insert_only):
         warn_application(
             f"{counted(report.repeated, 'rows')} replaced an earlier row with the same id. "
             "To keep all, pass auto_id=True, or several columns as id_field"
         )
-    return replace(
-        report, notes=[*map(as_keywords, report.notes)], errors=[*map(as_keywords, report.errors)]
-    )
+    return report
 
 
 def _paths(path: Paths) -> list[str]:
@@ -105,8 +103,8 @@ class _Target:
         """The report lists it."""
 
     def warn(self, note: str) -> None:
-        warn_application(as_keywords(note))
+        warn_application(note)
 
     def stopped(self, error: BaseException, hint: str) -> None:
         if isinstance(error, VelocityError):
-            error.amend(effect=f"The import stopped {as_keywords(hint)}")
+            error.amend(effect=f"The import stopped {hint}")

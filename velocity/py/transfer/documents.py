@@ -10,8 +10,10 @@ from velocity._core.errors import VelocityError
 from velocity.py.formats.csv.reader import Delimited, Run
 from velocity.py.formats.errors import CorruptInputError, InputError
 from velocity.py.formats.json_text import Wrappers, from_plain, parse_time, wrappers_of
+from velocity.py.formats.notes import Remedy
 from velocity.py.formats.options import ReadOptions
 from velocity.py.formats.readers import Source
+from velocity.py.formats.spelling import option
 from velocity.py.language.id_field import ID
 from velocity.py.transfer.destination import Destination
 from velocity.py.transfer.ids import IdFields, field_list
@@ -79,6 +81,7 @@ class Documents:
             else:
                 self._add(*each)
         self._plan.dated |= (values if isinstance(values, Delimited) else self._retyping).dated
+        self._plan.advised |= {note.column for note in source.notes if isinstance(note, Remedy)}
         if isinstance(values, Delimited):
             self._plan.check_notations(values.notations(), prefix)
 
@@ -86,9 +89,9 @@ class Documents:
         settings, reading = self._settings, self._settings.reading
         notes = self._nesting.notes() + self._normalizer.notes()
         if not self._is_plain and (reading.nulls or reading.types or settings.nest):
-            notes.append("--null, --types and --nest have no effect on export records")
+            notes.append(_no_effect("null", "types", "nest"))
         if not self._is_plain and (settings.rename or reading.date_formats or reading.timezone):
-            notes.append("--rename, --date-format and --timezone have no effect on export records")
+            notes.append(_no_effect("rename", "date_format", "timezone"))
         return notes
 
     def _add(self, line: int, value: Any) -> None:
@@ -169,12 +172,14 @@ class Documents:
         id, plain = value.get("id"), value.get("fields")
         if not isinstance(id, str) or not isinstance(plain, dict):
             names = f" with one of {field_list(value)}," if value else ""
-            raise InputError(f"no id field given. Use --id-field{names} or --auto-id")
+            raise InputError(
+                f"no id field given. Use {option('id_field')}{names} or {option('auto_id', True)}"
+            )
         if not RECORD_KEYS.issuperset(value):
             extra = next(name for name in value if name not in RECORD_KEYS)
             raise InputError(
                 f"unexpected key {extra!r} in an export record. "
-                "Use --id-field id to import the entire object as a document"
+                f"Use {option('id_field', 'id')} to import the entire object as a document"
             )
         collection = self._collection_for(value.get("collection"))
         expiry = _expiry(value.get("expires"))
@@ -188,15 +193,20 @@ class Documents:
         requested = self._settings.collection
         if requested is None:
             if named is None:
-                raise InputError("the record has no collection. Use --collection")
+                raise InputError(f"the record has no collection. Use {option('collection')}")
             return named
         self._collection = self._collection or named
         if named and named != self._collection:
             raise InputError(
-                f"--collection {requested} would mix documents of {self._collection!r} and "
-                f"{named!r}. Export them separately, or import without --collection"
+                f"collection {requested!r} would mix documents of {self._collection!r} and "
+                f"{named!r}. Export them separately, or run 'velocity import' without --collection"
             )
         return requested
+
+
+def _no_effect(*names: str) -> str:
+    *others, last = (option(name) for name in names)
+    return f"{', '.join(others)} and {last} have no effect on export records"
 
 
 def _expiry(expires: Any) -> int:

@@ -18,6 +18,7 @@ from velocity.py.formats.errors import InputError
 from velocity.py.formats.excel.workbooks import Workbook, reporting_corruption
 from velocity.py.formats.excel.writer import titles
 from velocity.py.formats.selection import Selection
+from velocity.py.formats.spelling import option
 from velocity.py.formats.sqlite import staged
 from velocity.py.formats.sqlite_tables import replace_tables
 from velocity.py.formats.streams import open_stream, seekable
@@ -50,8 +51,8 @@ def check_replaceable(path: str, format: str, selections: Sequence[Selection]) -
     for container, (magic, description) in _CONTAINERS.items():
         if format != container and start.startswith(magic):
             raise InputError(
-                f"{path} is {description}, which format {format} would overwrite. Use --format "
-                f"{container}, or export to another file"
+                f"{path} is {description}, which format {format} would overwrite. Use "
+                f"{option('format', container)}, or export to another file"
             )
         if format == container and start and not start.startswith(magic):
             raise InputError(f"{path} exists and is not {description}. {_REMEDY}")

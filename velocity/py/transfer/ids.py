@@ -11,6 +11,7 @@ from velocity._core.suggestions import did_you_mean
 from velocity.py.formats.conversion import legacy_value
 from velocity.py.formats.errors import InputError
 from velocity.py.formats.options import types_option
+from velocity.py.formats.spelling import option
 
 FIELDS_SHOWN = 10  # in an error message
 
@@ -78,7 +79,7 @@ def _missing_id_field(name: str, fields: dict[str, Any]) -> str:
         return message + suggestion
     message += f". The document's fields are: {field_list(fields) or 'none'}"
     if lists := _lists_in(fields):
-        message += f". Use --table {lists[0]} to import that list"
+        message += f". Use {option('table', lists[0])} to import that list"
     return message
 
 

@@ -75,7 +75,7 @@ def import_files(
     except MemoryError:
         raise InputError(f"{OUT_OF_MEMORY} (0 documents imported)") from None
     if settings.is_plain:
-        notes += plan.notes(notes, len(paths) > 1)
+        notes += plan.notes(len(paths) > 1)
     for mismatch in plan.mismatches():
         may_be_repair = mismatch.stored == "string" and summary.replaced >= plan.stored_count
         if not (may_be_repair or settings.dry_run):

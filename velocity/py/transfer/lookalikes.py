@@ -7,6 +7,7 @@ from typing import Any
 
 from velocity._core.plurals import counted
 from velocity.py.formats.errors import InputError
+from velocity.py.formats.spelling import option
 from velocity.py.transfer.summary import Position
 
 _NO_BREAK = "\u00a0\u202f"
@@ -56,7 +57,7 @@ class Normalizer:
         return [
             f"{fields} surrounding spaces, no-break spaces or combining "
             "accents, so queries for the usual spelling will not match them "
-            f"(first: {self._first}). Use --clean to normalize them"
+            f"(first: {self._first}). Use {option('clean', True)} to normalize them"
         ]
 
 
@@ -75,7 +76,10 @@ def _normalized_fields(fields: dict[Any, Any]) -> dict[str, Any]:
     for name, value in fields.items():
         key = _normalized_value(name)
         if key in result:
-            raise InputError(f"--clean would merge two fields into {key!r:.80}. Rename one of them")
+            raise InputError(
+                f"{option('clean', True)} would merge two fields into {key!r:.80}. Rename one of "
+                "them"
+            )
         result[key] = _normalized_value(value)
     return result
 

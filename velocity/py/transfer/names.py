@@ -7,6 +7,7 @@ from typing import Any
 
 from velocity.py.formats.errors import InputError
 from velocity.py.formats.options import named_option
+from velocity.py.formats.spelling import option, option_problem
 
 NAMES_SHOWN = 10
 
@@ -38,9 +39,9 @@ class Nesting:
         listing = ", ".join([*names, "..."] if len(self._dotted) > NAMES_SHOWN else names)
         can_nest = any(all(name.split(".")) for name in self._dotted)
         advice = (
-            "Use --nest to import them as nested fields"
+            f"Use {option('nest', True)} to import them as nested fields"
             if can_nest
-            else "Rename them with --rename"
+            else f"Rename them with {option('rename')}"
         )
         return [f"queries cannot reach fields whose names contain a dot ({listing}). {advice}"]
 
@@ -57,7 +58,8 @@ def _place(document: dict[str, Any], name: str, value: Any) -> None:
     if isinstance(inner, dict) and inner.get(last) is None:
         inner[last] = value
     elif value is not None:
-        raise InputError(f"--nest: {name!r:.80} overlaps another field. Rename one of them")
+        problem = f"{name!r:.80} overlaps another field. Rename one of them"
+        raise InputError(option_problem("nest", problem))
 
 
 def renamed(fields: dict[str, Any], rename: Mapping[str, str]) -> dict[str, Any]:
@@ -67,11 +69,12 @@ def renamed(fields: dict[str, Any], rename: Mapping[str, str]) -> dict[str, Any]
         fields = dict(zip(names, fields.values()))
         if len(fields) < len(names):
             merged = next(name for name in rename.values() if names.count(name) > 1)
-            raise InputError(f"--rename: two fields would have the name {merged!r:.80}")
+            problem = f"two fields would have the name {merged!r:.80}"
+            raise InputError(option_problem("rename", problem))
     for name in fields:
         if type(name) is str and name[:1] == "$":
-            option = named_option("rename", name, name.lstrip("$ ")[:80] or "amount")
+            remedy = named_option("rename", name, name.lstrip("$ ")[:80] or "amount")
             raise InputError(
-                f"top-level field names must not start with $, got {name!r:.80}. Use {option}"
+                f"top-level field names must not start with $, got {name!r:.80}. Use {remedy}"
             )
     return fields

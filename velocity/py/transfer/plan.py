@@ -16,6 +16,7 @@ from velocity.py.formats.csv.inference import Notation
 from velocity.py.formats.errors import InputError
 from velocity.py.formats.notes import Notes, quoted
 from velocity.py.formats.options import ALL_COLUMNS, ReadOptions, TargetType, types_option
+from velocity.py.formats.spelling import native_types_option, option, option_problem
 from velocity.py.formats.tabular.advice import advice, are_iso_dates
 from velocity.py.formats.tabular.cells import text_of
 from velocity.py.formats.tabular.converters import NATIVE_TYPES
@@ -86,6 +87,7 @@ class Plan:
 
     Attributes:
         dated: The columns to which --date-format was applied.
+        advised: The columns of strings for which a reader has named the option that converts them.
     """
 
     def __init__(
@@ -124,6 +126,7 @@ class Plan:
         self._notes = Notes(self._lines)
         self._notations: dict[tuple[str, str], Notation] = {}
         self.dated: set[str] = set()
+        self.advised: set[str] = set()
 
     def read_options(self) -> ReadOptions:
         """Return the options for the next file. Its columns continue those of earlier files."""
@@ -206,7 +209,8 @@ class Plan:
         )
         if first < second:
             raise InputError(
-                f"{value} does not exist in {zone}, where clocks were set forward. Check --timezone"
+                f"{value} does not exist in {zone}, where clocks were set forward. Check "
+                f"{option('timezone')}"
             )
         if first > second:
             text = (
@@ -220,11 +224,12 @@ class Plan:
         formats, seen = self._options.date_formats, self._columns
         if not seen:
             return
-        for option, names in ("rename", self._settings.rename), ("date-format", formats):
+        for keyword, names in ("rename", self._settings.rename), ("date_format", formats):
             for name in sorted(names.keys() - {ALL_COLUMNS, *seen}):
-                yield f"--{option}: column {name!r} not found{did_you_mean(name, seen)}"
+                problem = f"column {name!r} not found{did_you_mean(name, seen)}"
+                yield option_problem(keyword, problem)
         if ALL_COLUMNS in formats and not self.dated - formats.keys():
-            yield f"--date-format {formats[ALL_COLUMNS]!r} fits the first value of no column"
+            yield f"{option('date_format', formats[ALL_COLUMNS])} fits the first value of no column"
 
     def columns(self) -> list[ImportColumn]:
         rename = self._settings.rename
@@ -250,19 +255,18 @@ class Plan:
                 continue
             yield Mismatch(column.name, column.type, stored)
 
-    def notes(self, earlier: Iterable[str], has_several_files: bool) -> list[str]:
-        """Report columns whose type may be unintended, unless an `earlier` note has a remedy."""
+    def notes(self, has_several_files: bool) -> list[str]:
+        """Report columns whose type may be unintended, unless they are `advised`."""
         options, iso = self._options, []
-        advised = "\n".join(note for note in earlier if " --" in note)
         for name in sorted(options.types.keys() - {ALL_COLUMNS, *self._columns}):
-            self._notes.add(f"--types: no document has a field {name!r}")
+            self._notes.add(option_problem("types", f"no document has a field {name!r}"))
         for mismatch in self.mismatches():
             self._notes.add(str(mismatch))
         for name, column in self._columns.items():
             if note := self._type_note(name, column, has_several_files):
                 self._notes.add(note)
             is_open = options.type_of(name) == "auto" and name not in (ID, options.id_field)
-            if is_open and f"column {name!r} is imported as strings" not in advised:
+            if is_open and name not in self.advised:
                 if note := advice(name, column.texts, options):
                     self._notes.add(note)
                 elif self._is_new and are_iso_dates(list(column.texts)):
@@ -270,7 +274,7 @@ class Plan:
         if iso:
             self._notes.add(
                 f"the dates in {quoted(iso)} are stored as strings. For date values, use "
-                "--native-types"
+                f"{native_types_option()}"
             )
         return self._lines
 
@@ -279,10 +283,11 @@ class Plan:
         if options.type_of(name) in ("decimal", "naive_time") and not options.native_types:
             return (
                 f"column {name!r} is stored with the type {column.type}. The type "
-                f"{options.type_of(name)} requires a collection that is created with --native-types"
+                f"{options.type_of(name)} requires a collection that is created with "
+                f"{native_types_option()}"
             )
         if has_several_files and " or " in column.type:
-            return f"column {name!r} has the type {column.type}. Select one with --types"
+            return f"column {name!r} has the type {column.type}. Select one with {option('types')}"
         return ""
 
 

@@ -14,6 +14,7 @@ from velocity._core.suggestions import suggest_or_list
 from velocity.py.formats.errors import InputError
 from velocity.py.formats.options import ALL_COLUMNS, CellRange, ReadOptions
 from velocity.py.formats.readers import FORMATS
+from velocity.py.formats.spelling import option
 from velocity.py.formats.tabular.cells import DATE_ORDERS
 from velocity.py.formats.tabular.converters import TYPES
 from velocity.py.formats.tabular.date_formats import checked_format
@@ -56,22 +57,24 @@ def settings_of(collection: str | None, options: Mapping[str, Any]) -> Settings:
             if value is not None:
                 given[name] = _CHECKS[name](value)
         except ValueError as error:
-            raise InputError(f"--{name.replace('_', '-')} {error}") from None
+            raise InputError(f"{option(name)} {error}") from None
     rename = given.pop("rename", {})
     old = {new: name for name, new in rename.items() if new not in rename}
     ids = tuple(dict.fromkeys(old.get(name, name) for name in given.pop("id_field", ())))
     if ids and given.get("auto_id"):
-        raise InputError("--id-field and --auto-id cannot be used together")
+        raise InputError(f"{option('id_field')} and {option('auto_id')} cannot be used together")
     if (ids or given.get("auto_id")) and not collection:
-        raise InputError("--id-field and --auto-id require --collection")
+        raise InputError(
+            f"{option('id_field')} and {option('auto_id')} require {option('collection')}"
+        )
     if "header_row" in given and given.get("range", CellRange()).top not in (
         None,
         given["header_row"],
     ):
-        raise InputError("--header-row must be the first row of --range")
+        raise InputError(f"{option('header_row')} must be the first row of {option('range')}")
     types, formats = (
-        {old.get(name, name): each for name, each in given.pop(option, {}).items()}
-        for option in ("types", "date_format")
+        {old.get(name, name): each for name, each in given.pop(keyword, {}).items()}
+        for keyword in ("types", "date_format")
     )
     reading = ReadOptions(
         types=types,

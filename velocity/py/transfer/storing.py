@@ -20,6 +20,7 @@ from velocity.py.api.backend import Op
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.formats.errors import InputError
+from velocity.py.formats.spelling import option
 from velocity.py.records.operation import BatchOperation
 from velocity.py.transfer.settings import Settings
 from velocity.py.transfer.summary import ERRORS_SHOWN, InputDocument, Position, Summary
@@ -66,7 +67,7 @@ class Store:
 
     def resume_hint(self, action: str) -> str:
         done = f"({counted(self.summary.documents, 'documents', separator='')} imported)"
-        return f"{done}. {action} with --skip {self._read}" if self._read else done
+        return f"{done}. {action} with {option('skip', self._read)}" if self._read else done
 
     def store(self, batch: list[InputDocument]) -> None:
         """Store a batch. If a document is rejected, those before it are still stored."""

@@ -7,6 +7,7 @@ from itertools import repeat
 from typing import Any, NamedTuple
 
 from velocity.py.formats.errors import CorruptInputError
+from velocity.py.formats.spelling import option
 
 ERRORS_SHOWN = 20
 OWN = -1  # in place of the commit timestamp of a document that this import has written
@@ -113,7 +114,8 @@ class Summary:
             notes.append(
                 f"{self.repeated} of {total} {self.unit}s repeated an earlier id "
                 f"(first: {self._first_repeated}). The {kept} document with each id was kept. To "
-                "keep all, use --auto-id, or --id-field for each column of a compound id"
+                f"keep all, use {option('auto_id', True)}, or {option('id_field')} for each column "
+                "of a compound id"
             )
         if self.replaced:
             notes.append(f"existing documents replaced: {self.replaced}")
@@ -124,7 +126,7 @@ class Summary:
         if self.hidden_ids:
             notes.append(
                 "the imported field '_id' cannot be queried, because '_id' in a query refers to "
-                "the document's id. Use --id-field _id to make it the id"
+                f"the document's id. Use {option('id_field', '_id')} to make it the id"
             )
         if self.invalid:
             notes.append(f"invalid documents skipped: {self.invalid}")

@@ -10,6 +10,7 @@ from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.dry_run import validate_ops
 from velocity.py.formats.errors import InputError
+from velocity.py.formats.spelling import option
 from velocity.py.records.index_info import IndexInfo
 from velocity.py.transfer.destination import Destination
 from velocity.py.transfer.generated_ids import IdGenerator
@@ -72,7 +73,7 @@ class Validation(Destination):
             more = "more than " if count > ERRORS_SHOWN else ""
             raise InputError(
                 f"{self.summary.errors[0]} (0 documents imported). Found {more}{found}. "
-                "Fix the input, or use --on-error skip"
+                f"Fix the input, or use {option('on_error', 'skip')}"
             )
 
     def _copy_definition(self, name: str) -> None:

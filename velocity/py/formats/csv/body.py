@@ -11,14 +11,15 @@ from typing import NamedTuple
 from velocity.py.formats.csv.arrow_parser import arrow_parser
 from velocity.py.formats.csv.blocks import Block, Cells, block_of
 from velocity.py.formats.csv.dialect import Dialect
-from velocity.py.formats.csv.tokenizer import PIECE, QUOTE_ADVICE, Tokenizer
+from velocity.py.formats.csv.tokenizer import PIECE, Tokenizer, quote_advice
 from velocity.py.formats.errors import CorruptInputError, InputError
 from velocity.py.formats.options import ReadOptions
+from velocity.py.formats.spelling import option
 from velocity.py.formats.tabular.header import (
-    EMPTY_ROW,
-    REPEATED_HEADER,
     Header,
     Occurrences,
+    empty_rows,
+    repeated_headers,
     too_many_cells,
 )
 
@@ -26,11 +27,11 @@ MISSING_MAX = 1000  # cells that a row may lack, so that a small file cannot pro
 
 _SHORT = (
     "the row has fewer cells than the header, and the missing ones are imported as null. Check "
-    "whether the file is truncated, or use --skip-footer if it ends with remarks"
+    "whether the file is truncated, or use {} if it ends with remarks"
 )
 _SPANNING = "a quoted cell spans lines that could each be a row"
 _QUOTED_EMPTY = (
-    'empty cells in quotes ("") are imported as null. Use --no-guess to keep them as empty strings'
+    'empty cells in quotes ("") are imported as null. Use {} to keep them as empty strings'
 )
 
 
@@ -68,17 +69,17 @@ class Body:
 
         Raises InputError if the quoting is ambiguous.
         """
-        self._short = Occurrences("line", _SHORT)
-        self._spanning = Occurrences("line", f"{_SPANNING}. {QUOTE_ADVICE}")
-        self._repeated = Occurrences("line", REPEATED_HEADER)
+        self._short = Occurrences("line", _SHORT.format(option("skip_footer")))
+        self._spanning = Occurrences("line", f"{_SPANNING}. {quote_advice()}")
+        self._repeated = repeated_headers("line")
         self._kept = Occurrences("line", "the row equals the header, and is imported as data")
-        self._empty = Occurrences("line", EMPTY_ROW)
+        self._empty = empty_rows("line")
         is_noted = not self._options.guess
         try:
             while piece := tokenizer.piece():
                 if not is_noted and notes is not None and self._has_quoted_empty(piece):
                     is_noted = True
-                    notes.append(_QUOTED_EMPTY)
+                    notes.append(_QUOTED_EMPTY.format(option("no_guess", True)))
                 block = self._regular(piece, tokenizer.line + 1, totals_line)
                 if block:
                     tokenizer.line += len(block.lines)
@@ -185,8 +186,9 @@ class Body:
         if is_quoted or fits[True] <= fits[False]:
             return
         if separator not in ",;":  # tabs are rare within cells, and TSV is often not quoted
+            remedy = option("quote", '"')
             raise InputError(
-                f"line {line}: {_SPANNING}. {QUOTE_ADVICE}. If they enclose cells, use --quote '\"'"
+                f"line {line}: {_SPANNING}. {quote_advice()}. If they enclose cells, use {remedy}"
             )
         self._spanning.add(line)
 

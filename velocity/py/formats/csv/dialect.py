@@ -12,6 +12,7 @@ from typing import IO, Any, NamedTuple
 
 from velocity.py.formats.errors import InputError
 from velocity.py.formats.options import ReadOptions
+from velocity.py.formats.spelling import option
 from velocity.py.language.id_field import ID
 
 SAMPLE = 1 << 16  # characters from which the delimiter is detected
@@ -89,13 +90,17 @@ def detect(sample: str, options: ReadOptions, notes: list[str]) -> Dialect:
     if options.guess and not options.separator and not (usual == "\t" and usual in sample):
         separator = _separator(sample, Dialect(usual, quote, escape=escape))
         if separator != "," and separator != usual:
-            notes.append(f"the delimiter is {_SEPARATORS[separator]}. Use --separator to change it")
+            notes.append(
+                f"the delimiter is {_SEPARATORS[separator]}. Use {option('separator')} to change it"
+            )
     if separator == quote:
         raise InputError(f"the delimiter and the quote must differ, got {quote!r} for both")
     spaced, quoted = sample.count(f"{separator} "), sample.count(f'{separator}"')
     is_spaced = options.guess and 0 < spaced == sample.count(separator) - quoted
     if is_spaced and separator != " ":
-        notes.append("spaces after the delimiters are skipped. Use --no-guess to keep them")
+        notes.append(
+            f"spaces after the delimiters are skipped. Use {option('no_guess', True)} to keep them"
+        )
     return Dialect(separator, quote, is_spaced or separator == " ", escape)
 
 
@@ -112,11 +117,11 @@ def _separator(sample: str, dialect: Dialect) -> str:
     likely = [each for each, share in shares.items() if share == max(shares.values())]
     if len(likely) > 1:
         choices = " or ".join(_SEPARATORS[each] for each in likely)
-        raise InputError(f"the delimiter may be {choices}. Specify it with --separator")
+        raise InputError(f"the delimiter may be {choices}. Specify it with {option('separator')}")
     if not likely and _is_aligned(sample):
         raise InputError(
-            "the columns may be separated by spaces. If so, use --separator ' '. If the file has "
-            "one column, use --separator ','"
+            f"the columns may be separated by spaces. If so, use {option('separator', ' ')}. If "
+            f"the file has one column, use {option('separator', ',')}"
         )
     first = sample.lstrip().partition("\n")[0]  # most rows may lack their last cells
     return likely[0] if likely else max(fits, key=first.count)

@@ -13,8 +13,9 @@ from typing import NamedTuple
 
 from velocity.py.formats.csv.blocks import Cells
 from velocity.py.formats.errors import InputError
-from velocity.py.formats.notes import quoted
-from velocity.py.formats.options import ReadOptions, null_advice, types_option
+from velocity.py.formats.notes import Remedy, quoted, strings_note
+from velocity.py.formats.options import ReadOptions, either_order, null_advice, types_option
+from velocity.py.formats.spelling import option
 from velocity.py.formats.tabular.cells import (
     DATES,
     NUMBERS,
@@ -231,7 +232,9 @@ class Column:
             decision = self._dates(options, usual.order)
         elif type == "string" and options.stored_type(self.name) and self.is_numeric():
             advice = types_option(self.name, "auto")
-            decision = self._strings(f"an earlier file has strings. To convert it, use {advice}")
+            decision = self._strings_with_remedy(
+                f"an earlier file has strings. To convert it, use {advice}"
+            )
         elif type != "auto":
             decision = Decision(type)
         elif self.is_numeric():
@@ -257,13 +260,18 @@ class Column:
         return stored == "naive_time" and self.kinds() <= DATES
 
     def _strings(self, reason: str) -> Decision:
-        return Decision("string", [f"column {self.name!r} is imported as strings because {reason}"])
+        return Decision("string", [strings_note(self.name, reason)])
+
+    def _strings_with_remedy(self, reason: str) -> Decision:
+        return Decision("string", [Remedy(self.name, reason)])
 
     def _text(self) -> Decision:
         if not self.shapes or 2 * self._texts > self.filled:
             return Decision("string")
         if text := self.shapes.get(TEXT):
-            return self._strings(f"line {text.line} has {text.cell!r}{null_advice(text.cell)}")
+            reason = f"line {text.line} has {text.cell!r}"
+            advice = null_advice(text.cell)
+            return self._strings_with_remedy(reason + advice) if advice else self._strings(reason)
         return Decision("string")
 
     def _unproven_group(self, mark: str | None) -> Example | None:
@@ -294,7 +302,7 @@ class Column:
         mark = self._mark(None, None if is_doubtful else usual.mark)
         note = (
             f"column {self.name!r}: {three} is read with the decimal mark {mark!r}. To change "
-            "that, use --decimal"
+            f"that, use {option('decimal')}"
         )
         return Decision("decimal", [note], mark)
 
@@ -306,11 +314,11 @@ class Column:
     def notations(self, decision: Decision, options: ReadOptions) -> Iterator[Notation]:
         kinds = self.kinds()
         if decision.type in NUMBER_TYPES and (self.marks() or kinds & {"point3", "comma3"}):
-            remedy = "" if self.marks() else "Specify it with --decimal"
+            remedy = "" if self.marks() else f"Specify it with {option('decimal')}"
             yield Notation(self.name, "decimal mark", decision.mark, remedy)
         if decision.order and kinds & {"day2", "dotted"}:
             is_known = options.dates or self._first(lambda shape: shape.order)
-            remedy = "" if is_known else "Specify it with --dates"
+            remedy = "" if is_known else f"Specify it with {option('dates')}"
             yield Notation(self.name, "order", decision.order, remedy)
 
     def _numbers(self, decimal: str | None, usual: Conventions) -> Decision:
@@ -322,18 +330,18 @@ class Column:
             return self._strings(f"{marked} is not a number with the decimal mark {decimal!r}")
         may_be_list = separator == "," or (separator != ";" and self.is_irregular())
         if not decimal and marks == {","} and may_be_list and not self.is_certain():
-            return self._strings(
-                f"{marked} may be a list or a code. If it is a number, use --decimal ',' or "
-                f"{types_option(self.name, 'float')}"
+            return self._strings_with_remedy(
+                f"{marked} may be a list or a code. If it is a number, use "
+                f"{option('decimal', ',')} or {types_option(self.name, 'float')}"
             )
         if not decimal and separator == "," and (group := self._unproven_group(".")):
-            return self._strings(
+            return self._strings_with_remedy(
                 f"{group} may be a list or a code. If it is a number, specify the decimal mark "
-                "with --decimal '.' or --decimal ','"
+                f"with {option('decimal', '.')} or {option('decimal', ',')}"
             )
         if self._collision:
             advice = types_option(self.name, "float")
-            return self._strings(f"{self._collision}. To convert them, use {advice}")
+            return self._strings_with_remedy(f"{self._collision}. To convert them, use {advice}")
         mark = self._mark(decimal, usual.mark)
         thousands = "comma3" if mark == "." else "point3"
         is_whole = all(
@@ -364,7 +372,7 @@ class Column:
             return []
         return [
             f"column {self.name!r}: {example} is read as a number with {notation}. To change that, "
-            f"use --decimal or {types_option(self.name, 'string')}"
+            f"use {option('decimal')} or {types_option(self.name, 'string')}"
         ]
 
     def _doubts(self) -> list[str]:
@@ -398,7 +406,7 @@ class Column:
         if order is None and (example := self._first(lambda shape: shape.kind in unclear)):
             raise InputError(
                 f"line {example.line}: {example.cell} in column {self.name!r} is ambiguous: it may "
-                "start with the day or the month. Use --dates dmy or --dates mdy, or "
+                f"start with the day or the month. Use {either_order()}, or "
                 f"{types_option(self.name, 'string')}"
             )
         return order or "dmy"
@@ -409,8 +417,8 @@ class Column:
         if len({shape.order for shape in self.shapes} - {""}) > 1:
             return self._strings("some of its dates start with the day and others with the month")
         if not dates and (short := self._first(lambda shape: shape.versionlike)):
-            return self._strings(
-                f"{short} may be a version. If it is a date, use --dates dmy or --dates mdy"
+            return self._strings_with_remedy(
+                f"{short} may be a version. If it is a date, use {either_order()}"
             )
         order = self._order(dates, usual_order)
         if order == dates or self.kinds() == {"iso"}:
@@ -420,9 +428,9 @@ class Column:
         note = f"column {self.name!r}: dates are converted to {form}, such as {first.cell!r}"
         if proof := self._first(lambda shape: shape.order):
             note += f", in the order {order} because of {proof}"
-            note += f", despite --dates {dates}" if dates else ""
+            note += f", despite {option('dates', dates)}" if dates else ""
         elif "dotted" in self.kinds():
-            note += ", with the day first. Use --dates mdy if the month is first"
+            note += f", with the day first. Use {option('dates', 'mdy')} if the month is first"
         note += f". To keep them as written, use {types_option(self.name, 'string')}"
         return Decision(type, [note], order=order)
 

@@ -30,18 +30,24 @@ from velocity.py.formats.csv.inference import (
 from velocity.py.formats.csv.tokenizer import PIECE, QUOTED_EMPTY, Tokenizer
 from velocity.py.formats.errors import CorruptInputError, InputError
 from velocity.py.formats.options import ALL_COLUMNS, CellRange, ReadOptions
+from velocity.py.formats.spelling import option, option_problem
 from velocity.py.formats.streams import Text
 from velocity.py.formats.tabular.cells import unguarded
 from velocity.py.formats.tabular.converters import Converter
-from velocity.py.formats.tabular.header import SAMPLE_ROWS, Row, find_header, footer_note
+from velocity.py.formats.tabular.header import (
+    SAMPLE_ROWS,
+    Row,
+    find_header,
+    footer_note,
+    keep_advice,
+)
 from velocity.py.formats.tabular.totals import Sum, are_totals, term, totals_columns
 
 COLUMN_NOTES_MAX = 50
 
 _FIELD_SIZE = 12  # bytes that a stored field takes in addition to its name and text
 _UNGUARDED = (
-    "the apostrophe in cells such as '=A1, which protects them in a spreadsheet, is removed. Use "
-    "--no-guess to keep it"
+    "the apostrophe in cells such as '=A1, which protects them in a spreadsheet, is removed"
 )
 
 
@@ -72,7 +78,7 @@ class Delimited:
         self._options, self._notes = options, notes
         encoding = json.detect_encoding(start).upper()
         if not options.encoding and not encoding.startswith("UTF-8"):
-            notes.append(f"the encoding is {encoding}. Use --encoding to change it")
+            notes.append(f"the encoding is {encoding}. Use {option('encoding')} to change it")
         exported = export_separator(start, options)
         self._is_export = exported is not None
         # An export has no titles or totals, and its names and line breaks are meant as they are.
@@ -162,7 +168,8 @@ class Delimited:
         unknown = self._options.types.keys() - {ALL_COLUMNS, *names}
         if names and unknown:
             name = min(unknown)
-            raise InputError(f"--types: column {name!r} not found{did_you_mean(name, names)}")
+            problem = f"column {name!r} not found{did_you_mean(name, names)}"
+            raise InputError(option_problem("types", problem))
 
     def _inspect(self) -> list[Column]:
         """Read the file, and return what was found in each column."""
@@ -266,8 +273,9 @@ class Delimited:
         if not self._unguards() or "\n'" not in "\n" + "\n".join(filter(None, strings)):
             return strings
         restored = [each and unguarded(each) for each in strings]
-        if not self._is_export and restored != strings and _UNGUARDED not in self._notes:
-            self._notes.append(_UNGUARDED)
+        note = f"{_UNGUARDED}. {keep_advice()}"
+        if not self._is_export and restored != strings and note not in self._notes:
+            self._notes.append(note)
         return restored
 
 

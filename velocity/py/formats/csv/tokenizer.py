@@ -12,6 +12,7 @@ from itertools import islice
 
 from velocity.py.formats.csv.dialect import Dialect
 from velocity.py.formats.errors import CorruptInputError, InputError
+from velocity.py.formats.spelling import option
 from velocity.py.formats.streams import Text
 
 ROW_MAX = 1 << 24  # characters
@@ -19,9 +20,12 @@ COLUMNS_MAX = 100_000
 PIECE = 1 << 18  # characters that are parsed at a time
 
 LONG_ROW = f"a row must have at most {ROW_MAX:,} characters"
-QUOTE_ADVICE = "If quotes are ordinary characters in this file, use --quote none"
 
 _NUL_AT_END = "the file ends with NUL bytes. It is an unfinished download, or not a text file"
+
+
+def quote_advice() -> str:
+    return f"If quotes are ordinary characters in this file, use {option('quote', 'none')}"
 
 
 class _QuotedEmpty(str):
@@ -79,7 +83,7 @@ class Tokenizer:
                 yield first, next(rows)[self._columns]
             except csv.Error as error:  # the next row begins on the next line
                 rest = f" (the row continues to line {self.line})" if self.line > first else ""
-                advice = self.escape_advice(dialect) or QUOTE_ADVICE
+                advice = self.escape_advice(dialect) or quote_advice()
                 yield first, InputError(f"invalid CSV: {error}{rest}. {advice}")
             except CorruptInputError as error:
                 self._pending.clear()
@@ -90,7 +94,8 @@ class Tokenizer:
         """Return a sentence that suggests --escape if the last row may need it, else ""."""
         if dialect.escape or not dialect.quote or f"\\{dialect.quote}" not in "".join(self.lines):
             return ""
-        return "If a backslash escapes quotes in this file, as Spark writes it, use --escape '\\'"
+        remedy = option("escape", "\\")
+        return f"If a backslash escapes quotes in this file, as Spark writes it, use {remedy}"
 
     def with_quoted_empty(self, cells: list[str], dialect: Dialect) -> list[str]:
         """Return the cells of the last row, with QUOTED_EMPTY where it applies.
@@ -145,7 +150,7 @@ class Tokenizer:
         text = "".join(self.lines)
         self.lines[:] = [text]
         if len(text) > ROW_MAX:
-            unclosed = f", and a quote in this one is not closed. {QUOTE_ADVICE}"
+            unclosed = f", and a quote in this one is not closed. {quote_advice()}"
             raise CorruptInputError(LONG_ROW + (unclosed if self.line > self.first_line else ""))
         if text.count(dialect.separator) < COLUMNS_MAX:
             return

@@ -17,7 +17,7 @@ from velocity.py.formats.csv.inference import Column, decide_all
 from velocity.py.formats.csv.tokenizer import COLUMNS_MAX, PIECE, ROW_MAX
 from velocity.py.formats.errors import InputError
 from velocity.py.formats.json_text import dump_json, wrappers_of
-from velocity.py.formats.options import ReadOptions
+from velocity.py.formats.options import ReadOptions, types_option
 from velocity.py.formats.selection import Selection, Table
 from velocity.py.formats.tabular.cells import guarded, text_of
 from velocity.py.language.id_field import ID
@@ -115,10 +115,9 @@ def _check_type(
     if len(types) > 1:
         effect = f"values of different types are all imported as the type {read}"
     elif types == {"json"}:
-        effect = "lists, objects and bytes are exported as JSON. Import them with --types NAME=json"
+        remedy = types_option("NAME", "json")
+        effect = f"lists, objects and bytes are exported as JSON. Import them with {remedy}"
     else:
-        effect = (
-            f"import would infer the type {read}. To keep the type, import with --types "
-            f"NAME={min(types)}"
-        )
+        remedy = types_option("NAME", min(types))
+        effect = f"import would infer the type {read}. To keep the type, import with {remedy}"
     selection.warn(column.name, None, effect)

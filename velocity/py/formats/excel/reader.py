@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import math
 import re
-import shlex
 from collections.abc import Iterator
 from datetime import datetime, time
 from decimal import Decimal
@@ -23,6 +22,7 @@ from velocity.py.formats.excel.workbooks import (
 )
 from velocity.py.formats.notes import Notes
 from velocity.py.formats.options import ReadOptions
+from velocity.py.formats.spelling import option
 
 _INTEGER = re.compile(r"-?[0-9]{1,18}")
 
@@ -61,7 +61,9 @@ def _sheet(book: Workbook | BinaryWorkbook, table: str | None) -> str:
     used = [name for name in names if next(book.rows(name), None)]
     if len(used) > 1:
         titles = ", ".join(map(repr, used))
-        raise InputError(f"more than one sheet has data ({titles}). Select one with --table")
+        raise InputError(
+            f"more than one sheet has data ({titles}). Select one with {option('table')}"
+        )
     return (used or names)[0]
 
 
@@ -135,7 +137,7 @@ class _Values:
         elif kind == "e":
             self._notes.add(
                 f"the error value {text!r:.20}, as in {cell_name(row, column)}, is a string "
-                f"unless you pass --null {shlex.quote(text[:20])}",
+                f"unless you pass {option('null', [text[:20]])}",
                 text,
             )
         return text

@@ -9,19 +9,27 @@ from typing import Any
 
 from velocity.py.formats.conversion import to_field_value
 from velocity.py.formats.errors import InputError
-from velocity.py.formats.options import CellRange, ReadOptions, null_advice, types_option
+from velocity.py.formats.notes import Remedy
+from velocity.py.formats.options import (
+    CellRange,
+    ReadOptions,
+    either_order,
+    null_advice,
+    types_option,
+)
+from velocity.py.formats.spelling import option
 from velocity.py.formats.tabular.cells import amount_shape, shape_of
 from velocity.py.formats.tabular.converters import NATIVE_TYPES, NUMBER_TYPES
 from velocity.py.formats.tabular.header import (
-    EMPTY_ROW,
-    REPEATED_HEADER,
     SAMPLE_ROWS,
     Header,
     Occurrences,
     Row,
+    empty_rows,
     filled,
     find_header,
     footer_note,
+    repeated_headers,
     too_many_cells,
 )
 from velocity.py.formats.tabular.totals import Sum, are_totals, term, totals_columns
@@ -32,8 +40,7 @@ _TYPES = {"integer": "int", "long": "int", "boolean": "bool", "time": "datetime"
     **dict.fromkeys(("day2", "dotted", "slashed", "month"), "date"),
 }
 _BEYOND = (
-    "cells to the right of the header are imported as 'column N'. To omit remarks, use --range "
-    "or --skip-footer"
+    "cells to the right of the header are imported as 'column N'. To omit remarks, use {} or {}"
 )
 
 _Row = tuple[int, Sequence[Any]]
@@ -95,8 +102,8 @@ def _body(
     """Yield the rows below the header, each with at least one cell per column."""
     width, names = len(header.names), set(header.names)
     is_checked = options.guess and header.may_be_repeated()
-    repeated, empty = Occurrences("row", REPEATED_HEADER), Occurrences("row", EMPTY_ROW)
-    beyond = Occurrences("row", _BEYOND)
+    repeated, empty = repeated_headers("row"), empty_rows("row")
+    beyond = Occurrences("row", _BEYOND.format(option("range"), option("skip_footer")))
     for number, cells in rows:
         if number <= header.last_line:
             continue
@@ -187,9 +194,10 @@ class _Column:
                 shape = shape_of(text)
                 self._types.add(_TYPES.get(shape.kind, "string"))
                 if shape.kind == "comma":
-                    self._notation = " and --decimal ','"
+                    self._notation = f" and {option('decimal', ',')}"
                 elif shape.order or (shape.kind in ("day2", "dotted") and not self._notation):
-                    self._notation = f" and --dates {shape.order or 'dmy or --dates mdy'}"
+                    order = option("dates", shape.order) if shape.order else either_order()
+                    self._notation = f" and {order}"
 
     def note(self) -> str:
         number, text = self._first
@@ -197,10 +205,10 @@ class _Column:
         if not self._is_checked or not self._texts:
             return ""
         if len(types) == 1 and "string" not in types:
-            return (
-                f"column {self._name!r} is imported as strings because the sheet stores values "
-                f"such as {text!r} (row {number}) as text. To convert them, use "
-                f"{types_option(self._name, min(types))}{self._notation}"
+            return Remedy(
+                self._name,
+                f"the sheet stores values such as {text!r} (row {number}) as text. To convert "
+                f"them, use {types_option(self._name, min(types))}{self._notation}",
             )
         if 2 * self._texts > self.filled:
             return ""

@@ -22,6 +22,7 @@ from velocity.py.formats.excel.workbooks import (
     expands_too_much,
 )
 from velocity.py.formats.selection import EXACT_MAX, Selection, Table
+from velocity.py.formats.spelling import option
 from velocity.py.formats.tabular.cells import text_of
 from velocity.py.platform.temporary import temporary_directory
 from velocity.py.values.native import as_datetime, is_naive
@@ -37,7 +38,7 @@ _NOT_IN_TITLE = re.compile(rf"[\\/*?:\[\]\t\n{_NOT_XML}]|^'|'$")
 
 def write(file: IO[bytes], selections: Sequence[Selection]) -> None:
     """Write a sheet for each selection."""
-    openpyxl = library("openpyxl", "--format xlsx")
+    openpyxl = library("openpyxl", option("format", "xlsx"))
     book = openpyxl.Workbook(write_only=True)
     book.properties.lastModifiedBy = AUTHOR
     try:
@@ -157,7 +158,9 @@ def _text_cell(sheet: Any, selection: Selection, id: str | None, name: str, text
             f"field {name!r:.80}"
         )
     if not text and id is None:
-        selection.add_warning("a field's name is empty, so import requires --header to name it")
+        selection.add_warning(
+            f"a field's name is empty, so import requires {option('header')} to name it"
+        )
     elif not text:
         selection.warn(name, id, "empty strings become empty cells, which are imported as null")
     escaped = _ESCAPED.sub(lambda found: f"_x{ord(found[0]):04X}_", text)

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import re
-import shlex
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 
 from velocity.py.formats.options import ReadOptions, named_option, types_option
+from velocity.py.formats.spelling import option
 from velocity.py.formats.tabular.cells import TEXT, amount_shape, iso_shape, to_time
 from velocity.py.formats.tabular.date_formats import formats_of
 
@@ -42,7 +42,7 @@ def advice(name: str, sample: Iterable[str], options: ReadOptions) -> str:
         return ""
     if not remedy:
         return ""
-    nulls = f"--null={shlex.quote(','.join(markers))} and " if markers else ""
+    nulls = f"{option('null', markers)} and " if markers else ""
     other = next(
         (f"correct cells such as {each!r} and " for each in texts if each not in values), ""
     )
@@ -69,9 +69,10 @@ def _for_dates(name: str, texts: list[str], options: ReadOptions) -> str:
     with suppress(ValueError):
         aware = [to_time(text, None).tzinfo is not None for text in texts]
         if any(aware):
-            return types_option(name, "datetime") + " and --timezone" * (not all(aware))
+            return types_option(name, "datetime") + f" and {option('timezone')}" * (not all(aware))
         return types_option(name, "naive_time" if ":" in "".join(texts) else "date")
     if formats := formats_of(texts):
-        return " or ".join(named_option("date-format", name, each) for each in formats)
+        return " or ".join(named_option("date_format", name, each) for each in formats)
     has_clock = all(":" in text for text in texts)
-    return "--date-format" if has_clock or all(formats_of([text]) for text in texts[:20]) else ""
+    are_dates = has_clock or all(formats_of([text]) for text in texts[:20])
+    return option("date_format") if are_dates else ""

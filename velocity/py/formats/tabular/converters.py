@@ -11,6 +11,7 @@ from typing import Any
 from velocity.py.formats.errors import InputError
 from velocity.py.formats.json_text import load_json, wrappers_of
 from velocity.py.formats.options import ALL_COLUMNS, ReadOptions, null_advice, types_option
+from velocity.py.formats.spelling import option
 from velocity.py.formats.tabular import date_formats
 from velocity.py.formats.tabular.amounts import split_currency
 from velocity.py.formats.tabular.cells import (
@@ -31,15 +32,21 @@ _BOOLEANS = {
     **dict.fromkeys(("true", "t", "yes", "y", "1"), True),
     **dict.fromkeys(("false", "f", "no", "n", "0"), False),
 }
-_EXPECTED = {
-    "int": "a 64-bit integer",
-    **dict.fromkeys(("float", "decimal"), "a number with the decimal mark of --decimal"),
-    "bool": "a boolean",
-    "date": "a date with a four-digit year, in the order of --dates",
-    "naive_time": "a date and time without a UTC offset",
-    "datetime": "an ISO 8601 datetime with a UTC offset",
-    "json": "JSON",
-}
+
+
+def _expected(type: str) -> str:
+    """Describe the cells that a type accepts."""
+    number = f"a number with the decimal mark of {option('decimal')}"
+    return {
+        "int": "a 64-bit integer",
+        "float": number,
+        "decimal": number,
+        "bool": "a boolean",
+        "date": f"a date with a four-digit year, in the order of {option('dates')}",
+        "naive_time": "a date and time without a UTC offset",
+        "datetime": "an ISO 8601 datetime with a UTC offset",
+        "json": "JSON",
+    }[type]
 
 
 class Converter:
@@ -79,13 +86,15 @@ class Converter:
         except (ValueError, KeyError):
             if self._format:
                 raise self._mismatch(cell, f". Its format is {self._format!r}", "a date") from None
-            other = ". Use --date-format for other notations" * (self._type in TIME_TYPES)
+            other = f". Use {option('date_format')} for other notations" * (
+                self._type in TIME_TYPES
+            )
             raise self._mismatch(cell, null_advice(cell) or other) from None
 
     def _mismatch(self, cell: str, advice: str, expected: str = "") -> InputError:
         origin = self._options.origin_of(self._name)
         reason = f", as the {origin} requires" if origin in ("schema", "model") else ""
-        expected = expected or _EXPECTED[self._type]
+        expected = expected or _expected(self._type)
         return InputError(
             f"column {self._name!r} must be {expected}{reason}, got {cell!r:.80}{advice}"
         )
@@ -119,8 +128,8 @@ class Converter:
             return to_date(cell, self._order)  # the string keeps a time of day as it is written
         value = self._time(cell)
         if value.tzinfo or value.time() != time():
-            option = types_option(self._name, "datetime" if value.tzinfo else "naive_time")
-            raise self._mismatch(cell, f". Use {option}", "a date without a time of day")
+            remedy = types_option(self._name, "datetime" if value.tzinfo else "naive_time")
+            raise self._mismatch(cell, f". Use {remedy}", "a date without a time of day")
         return value.date()
 
     def _naive_time(self, cell: str) -> datetime:
@@ -130,7 +139,7 @@ class Converter:
 
     def _datetime(self, cell: str) -> datetime:
         if not (value := self._time(cell)).tzinfo and not self._options.timezone:
-            raise self._mismatch(cell, ". Specify its time zone with --timezone")
+            raise self._mismatch(cell, f". Specify its time zone with {option('timezone')}")
         return value
 
     def _json(self, cell: str) -> Any:
@@ -156,6 +165,6 @@ def dated(name: str, type: str, first: str, options: ReadOptions) -> tuple[str, 
 def ambiguous_number(name: str, cell: str) -> str:
     return (
         f"{cell} in column {name!r} is ambiguous: it may have a decimal mark or a thousands "
-        "separator. Specify the decimal mark with --decimal ',' or --decimal '.', or use "
-        f"{types_option(name, 'string')}"
+        f"separator. Specify the decimal mark with {option('decimal', ',')} or "
+        f"{option('decimal', '.')}, or use {types_option(name, 'string')}"
     )

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from datetime import datetime, timezone
 
 from velocity.py.formats.errors import InputError
+from velocity.py.formats.spelling import option
 
 _TEXT_MAX = 100
 _EXAMPLE = datetime(2001, 11, 23, 14, 35, 46, tzinfo=timezone.utc)
@@ -27,18 +28,21 @@ def checked_format(format: str) -> str:
     used = _directives(format)
     if "Z" in used:
         raise InputError(
-            "--date-format does not support %Z. Spell out the zone, and use --timezone"
+            f"{option('date_format')} does not support %Z. Spell out the zone, and use "
+            f"{option('timezone')}"
         )
     if ("I" in used) != ("p" in used):
-        raise InputError(f"--date-format must have both %I and %p or neither, got {format!r}")
+        raise InputError(
+            f"{option('date_format')} must have both %I and %p or neither, got {format!r}"
+        )
     try:
         is_valid = used & set("YyG") and parse(_EXAMPLE.strftime(format), format).month == 11
     except (ValueError, re.error):
         is_valid = False
     if not is_valid:
         raise InputError(
-            "--date-format must be a strptime format with a year and a month, such as '%d/%m/%y', "
-            f"got {format!r:.80}"
+            f"{option('date_format')} must be a strptime format with a year and a month, such as "
+            f"'%d/%m/%y', got {format!r:.80}"
         )
     return format
 

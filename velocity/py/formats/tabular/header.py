@@ -16,6 +16,7 @@ from velocity._core.plurals import counted
 from velocity.py.formats.errors import InputError
 from velocity.py.formats.notes import quoted
 from velocity.py.formats.options import ReadOptions
+from velocity.py.formats.spelling import option
 from velocity.py.formats.tabular.cells import NUMBERS, TEXT, shape_of
 
 SAMPLE_ROWS = 100  # rows that are searched for the header
@@ -75,7 +76,7 @@ class Header(NamedTuple):
         if found != names and sorted(found) == sorted(names):
             raise InputError(
                 "the row repeats the header in another order. Import the files separately, or use "
-                "--no-guess if it is data"
+                f"{option('no_guess', True)} if it is data"
             )
         return found == names
 
@@ -91,7 +92,8 @@ def find_header(rows: list[Row], options: ReadOptions, unit: str, notes: list[st
     if options.first_row() and not options.header_row and rows:  # a range begins with its header
         options = options._replace(header_row=rows[0].line)
     if options.header_row and not (rows and rows[0].line == options.header_row):
-        raise InputError(f"--header-row {options.header_row}: that {unit} is empty or missing")
+        given = option("header_row", options.header_row)
+        raise InputError(f"{given}: that {unit} is empty or missing")
     if not rows:
         return Header([])
     if options.header:
@@ -109,7 +111,7 @@ def find_header(rows: list[Row], options: ReadOptions, unit: str, notes: list[st
     if not _has_units([row for row in rows if row.cells != rows[0].cells]):
         return header
     notes.append(
-        f"{unit} {rows[1].line}: skipped a row of units ({quoted(rows[1].cells)}). {KEEP_ADVICE}"
+        f"{unit} {rows[1].line}: skipped a row of units ({quoted(rows[1].cells)}). {keep_advice()}"
     )
     return header._replace(last_line=rows[1].line)
 
@@ -122,14 +124,17 @@ def _header_notes(rows: list[Row], at: int, options: ReadOptions, unit: str) -> 
         above = quoted([" ".join(_names(each.cells)) for each in rows[:at]])
         return [
             f"skipped {counted(at, 'rows')} above the header ({above}): {choice}. "
-            "Use --header-row to change that"
+            f"Use {option('header_row')} to change that"
         ]
     first = row.cells[0][:200].strip()
     if _COMMENT.match(first) and len(first) > 1:
-        return [f"{choice}. If it is a comment, use --header-row"]
+        return [f"{choice}. If it is a comment, use {option('header_row')}"]
     if any(map(options.is_id, row.cells)) or _names_typed_column(row, rows[1:]):
         return []
-    return [f"{choice}. If it is data, use --header. If it is a title, use --header-row"]
+    return [
+        f"{choice}. If it is data, use {option('header')}. If it is a title, use "
+        f"{option('header_row')}"
+    ]
 
 
 def _names_typed_column(row: Row, below: list[Row]) -> bool:
@@ -151,7 +156,7 @@ def _header(row: Row, names: list[str], unit: str) -> Header:
         if count > 1:
             raise InputError(
                 f"{unit} {row.line}: duplicate column name {name!r:.80}. Rename one column, or "
-                f"name all with --header and --header-row {row.line}"
+                f"name all with {option('header')} and {option('header_row', row.line)}"
             )
     return Header(names, list(unnamed.values()), row.line)
 
@@ -168,11 +173,15 @@ def _header_index(rows: list[Row], options: ReadOptions, unit: str) -> int:
             return at
         if _is_comment(rows[at - 1]):
             raise _comment_error(rows[at - 1], unit)
-        advice = ". If the file has one column, use --separator with a character that it lacks"
+        advice = (
+            f". If the file has one column, use {option('separator')} with a character that it "
+            "lacks"
+        )
         raise InputError(
             f"{unit} {rows[at].line} has more cells than the {unit}s above it, so the header is "
-            f"ambiguous. Use --header-row {rows[at].line} if that is the header, or --header-row "
-            f"{rows[0].line}{advice if len(rows[0].cells) == 1 and unit == 'line' else ''}"
+            f"ambiguous. Use {option('header_row', rows[at].line)} if that is the header, or "
+            f"{option('header_row', rows[0].line)}"
+            f"{advice if len(rows[0].cells) == 1 and unit == 'line' else ''}"
         )
     return 0
 
@@ -266,8 +275,9 @@ def _check_names(row: Row, below: list[Row], options: ReadOptions, unit: str) ->
     if value := _value_in(row, below, options):
         raise InputError(
             f"{unit} {row.line}: expected a column name, got {value!r:.80}. If the file has no "
-            f"header, name the columns with --header, such as --header id,name,age. If it is the "
-            f"header, use --header-row {row.line}"
+            f"header, name the columns with {option('header')}, such as "
+            f"{option('header', ['id', 'name', 'age'])}. If it is the header, use "
+            f"{option('header_row', row.line)}"
         )
     if _is_comment(row):
         raise _comment_error(row, unit)
@@ -276,7 +286,7 @@ def _check_names(row: Row, below: list[Row], options: ReadOptions, unit: str) ->
 def _comment_error(row: Row, unit: str) -> InputError:
     return InputError(
         f"{unit} {row.line} may be a comment or the header. Specify the header's {unit} with "
-        f"--header-row, such as --header-row {row.line + 1}"
+        f"{option('header_row')}, such as {option('header_row', row.line + 1)}"
     )
 
 
@@ -300,7 +310,7 @@ def too_many_cells(cells: int, columns: int) -> InputError:
     """Return the error for a row that is wider than the header."""
     return InputError(
         f"the row has {cells} cells, but the header has only {columns}. If the header or the "
-        "delimiter was misdetected, use --header-row or --separator"
+        f"delimiter was misdetected, use {option('header_row')} or {option('separator')}"
     )
 
 
@@ -324,6 +334,13 @@ class Occurrences:
         return [f"{self._unit} {self._first}{others}: {self._text}"] if self._count else []
 
 
-KEEP_ADVICE = "Use --no-guess to keep it"
-REPEATED_HEADER = f"skipped a repetition of the header. {KEEP_ADVICE}"
-EMPTY_ROW = f"skipped a row whose cells are all empty. {KEEP_ADVICE}"
+def keep_advice() -> str:
+    return f"Use {option('no_guess', True)} to keep it"
+
+
+def repeated_headers(unit: str) -> Occurrences:
+    return Occurrences(unit, f"skipped a repetition of the header. {keep_advice()}")
+
+
+def empty_rows(unit: str) -> Occurrences:
+    return Occurrences(unit, f"skipped a row whose cells are all empty. {keep_advice()}")

@@ -8,9 +8,10 @@ from collections.abc import Sequence
 from typing import Any
 
 from velocity.py.formats.notes import quoted
+from velocity.py.formats.spelling import option
 from velocity.py.formats.tabular.amounts import split_currency
 from velocity.py.formats.tabular.cells import VALUE_MAX, to_float
-from velocity.py.formats.tabular.header import KEEP_ADVICE
+from velocity.py.formats.tabular.header import keep_advice
 
 _LABEL = re.compile(
     r"\W*(?:(?:grand|sub|sum|overall)[ -]?)?(?:totals?|totale|totaal|sum|summe|gesamt|gesamtsumme|"
@@ -76,10 +77,10 @@ def are_totals(
     elif not any(total.is_distinctive() for _, total in pairs):
         reason = "its values may equal the sums by chance"
     else:
-        notes.append(f"{place}: skipped a row of totals ({quoted(cells)}). {KEEP_ADVICE}")
+        notes.append(f"{place}: skipped a row of totals ({quoted(cells)}). {keep_advice()}")
         return True
     notes.append(
         f"{place} resembles a row of totals ({quoted(cells)}), but is imported because {reason}. "
-        "To omit it, use --skip-footer"
+        f"To omit it, use {option('skip_footer')}"
     )
     return False
