@@ -234,7 +234,6 @@ def test_ambiguous_table_requires_an_option(what, load, rows, tmp_path):
 
 WRONG = {
     "a long row": ("id,n\n1,2\n2,3,4\n", "line 3: the row has 3 cells, but the header has only 2"),
-    "one name twice": ("id,n,n\n1,2,3\n", "line 1: duplicate column name 'n'"),
     "an open quote": ('id,n\n1,"2\n3,4\n', "line 2: invalid CSV"),
 }
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import functools
-import io
 import json
 import re
 import tarfile
@@ -11,7 +10,7 @@ from datetime import datetime, timezone
 
 import pytest
 
-from support.importing import imported
+from support.importing import file_of, imported
 
 
 @pytest.fixture
@@ -224,16 +223,6 @@ SHEET = [
     ["Harvest"], ["field", "owner", "area"], [None, None, "ha"], ["North", "Ann", 2.5],
     ["field", "owner", "area"], ["South", "Bo", 1.5], ["Total", None, 4],
 ]  # fmt: skip
-
-
-def file_of(rows, format):
-    if format == "csv":
-        return "".join(",".join(str(cell or "") for cell in row) + "\n" for row in rows)
-    book, file = pytest.importorskip("openpyxl").Workbook(), io.BytesIO()
-    for row in rows:
-        book.active.append(row)
-    book.save(file)
-    return file.getvalue()
 
 
 @pytest.mark.slow

@@ -9,6 +9,8 @@ from contextlib import redirect_stderr, redirect_stdout
 from pathlib import Path
 from typing import NamedTuple
 
+import pytest
+
 import velocity
 from velocity.py.cli import main
 
@@ -24,6 +26,17 @@ class Outcome(NamedTuple):
 
     def column(self, name):
         return [row[name] for row in self.rows]
+
+
+def file_of(rows, format):
+    """Return the content of a csv or xlsx file with these rows."""
+    if format == "csv":
+        return "".join(",".join(str(cell or "") for cell in row) + "\n" for row in rows)
+    book, file = pytest.importorskip("openpyxl").Workbook(), io.BytesIO()
+    for row in rows:
+        book.active.append(row)
+    book.save(file)
+    return file.getvalue()
 
 
 def run(*arguments):

@@ -95,6 +95,10 @@ class ReadOptions(NamedTuple):
             self.stored_type(name) == "decimal"
         )
 
+    def has_decimals(self) -> bool:
+        """Return whether an option or the target may make a column one of decimals."""
+        return "decimal" in (*self.types.values(), *(t.type for t in self.target_types.values()))
+
     def first_row(self) -> int:
         """Return the row at which the table begins, or 0 if that is detected."""
         return self.header_row or (self.range and self.range.top) or 0

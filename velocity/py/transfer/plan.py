@@ -15,11 +15,18 @@ from velocity.py.formats.conversion import legacy_value, number
 from velocity.py.formats.csv.inference import Notation
 from velocity.py.formats.errors import InputError
 from velocity.py.formats.notes import Notes, quoted
-from velocity.py.formats.options import ALL_COLUMNS, ReadOptions, TargetType, types_option
+from velocity.py.formats.options import (
+    ALL_COLUMNS,
+    ReadOptions,
+    TargetType,
+    named_option,
+    types_option,
+)
 from velocity.py.formats.spelling import native_types_option, option, option_problem
 from velocity.py.formats.tabular.advice import advice, are_iso_dates
 from velocity.py.formats.tabular.cells import text_of
 from velocity.py.formats.tabular.converters import NATIVE_TYPES
+from velocity.py.formats.tabular.date_formats import fits
 from velocity.py.language.id_field import ID
 from velocity.py.records.importing import ImportColumn
 from velocity.py.transfer.settings import Settings
@@ -56,8 +63,10 @@ class _Values:
             self.texts[value[:80]] = None
 
     def add_column(self, values: Sequence[Any]) -> None:
-        """Add values that have one type."""
+        """Add values that have one type, or are integers among floats."""
         self.add(first := next((each for each in values if each is not None), None))
+        if type(first) is int and float in map(type, values):
+            self.types.add("float")
         if type(first) is str and len(self.texts) < SAMPLE:
             for each in islice(dict.fromkeys(each for each in values if type(each) is str), SAMPLE):
                 self.add(each)
@@ -127,6 +136,8 @@ class Plan:
         self._notations: dict[tuple[str, str], Notation] = {}
         self.dated: set[str] = set()
         self.advised: set[str] = set()
+        self._any_date_format = self._options.date_formats.get(ALL_COLUMNS, "")
+        self._fitting: dict[str, str] = {}
 
     def read_options(self) -> ReadOptions:
         """Return the options for the next file. Its columns continue those of earlier files."""
@@ -164,6 +175,8 @@ class Plan:
                     raise InputError(f"{error} (column {name!r})") from None
             if column := columns.get(name) or self._column(name):
                 column.add(value)
+                if self._any_date_format:
+                    self._find_date(name, [value])
         return fields
 
     def accepts(self, columns: Mapping[str, Sequence[Any]]) -> bool:
@@ -181,7 +194,16 @@ class Plan:
         for name, values in columns.items():
             if column := self._columns.get(name) or self._column(name):
                 column.add_column(values)
+                if self._any_date_format:
+                    self._find_date(name, values)
         return True
+
+    def _find_date(self, name: str, values: Iterable[Any]) -> None:
+        """Record a column's first value that fits the format for all columns."""
+        if name not in self._fitting:
+            texts = (str(each).strip() for each in values if type(each) in (str, int))
+            if text := next((each for each in texts if fits(each, self._any_date_format)), ""):
+                self._fitting[name] = text
 
     def _column(self, name: str) -> _Values | None:
         if type(name) is str and (len(self._columns) < COLUMNS_MAX or name in self._named):
@@ -286,7 +308,15 @@ class Plan:
                 f"{options.type_of(name)} requires a collection that is created with "
                 f"{native_types_option()}"
             )
-        if has_several_files and " or " in column.type:
+        if name in self._fitting and name not in self.dated and options.type_of(name) == "auto":
+            remedy = named_option("date_format", name, self._any_date_format)
+            return (
+                f"column {name!r} is not converted to dates, because the format fits "
+                f"{self._fitting[name]!r} but not its first value. To convert it, use {remedy}, "
+                f"and {option('null')} for the cells that are not dates"
+            )
+        has_zoned = options.timezone and "datetime" in column.types
+        if (has_several_files or has_zoned) and " or " in column.type:
             return f"column {name!r} has the type {column.type}. Select one with {option('types')}"
         return ""
 

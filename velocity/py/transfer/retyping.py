@@ -56,9 +56,9 @@ class Retyping:
             return None
         key = name, isinstance(value, date)  # a sheet may mix dates with text that needs a format
         field = self._fields.get(key)
-        if field is None:
+        if field is None or field.awaits_time(value):
             field = _Field(name, value, self._options, self._is_sheet)
-            if len(self._fields) < _FIELDS_MAX and value != "":
+            if (key in self._fields or len(self._fields) < _FIELDS_MAX) and value != "":
                 self._fields[key] = field
                 self.dated.update([name] if field.format else [])
         return field.converted(value)
@@ -74,20 +74,21 @@ class _Field:
         # Most formats cannot express these. Otherwise the file's type outranks the stored one.
         if type == "auto" and options.stored_type(name) in NATIVE_TYPES:
             type = str(options.stored_type(name))
-        elif (
-            type == "auto"
-            and options.timezone
-            and name != options.id_field
-            and iso_shape(text).timed
-        ):
-            type = "datetime"
         self._type = type
+        self._has_zone = options.timezone is not None and name != options.id_field
+        if self.awaits_time(first):
+            type = self._type = "datetime"
         self._mark = options.decimal
         if type not in ("auto", "string"):
             self._from_value = Converter(name, type, options)
             self._from_text = Converter(
                 name, type, options, order=options.dates, format=self.format
             )
+
+    def awaits_time(self, value: Any) -> bool:
+        """Return whether a value is a time that gets a zone, and the field has no type yet."""
+        is_open = self._has_zone and self._type == "auto"
+        return is_open and isinstance(value, str) and iso_shape(value.strip()).timed
 
     def converted(self, value: Any) -> Any:
         if self._type == "auto" or type(value) is _CLASSES.get(self._type):

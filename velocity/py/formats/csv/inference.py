@@ -31,13 +31,13 @@ from velocity.py.language.id_field import ID
 _TEXTS_ENOUGH = 100  # this many more texts than values, and no note about the column is useful
 _DEFAULTS = ReadOptions()
 _PLAIN = {"int": {"integer", "long"}, "float": {"integer", "point", "point3"}}
+_WIDE_INTEGER = Shape("integer", wide=True)
 _MARKS = {"point": ".", "comma": ","}
 _DATE_NAME = re.compile(
     r"(?<![a-z])(?:date|datum|fecha|born|birth\w*|day|when)(?![a-z])|_(?:at|on)$", re.IGNORECASE
 )
 _HUMP = re.compile(r"(?<=[a-z])(?=[A-Z])")  # dueDate has two words
-_SERIAL = re.compile(r"([1-7]\d{4})(?:[.,]\d+)?", re.ASCII)  # a spreadsheet date, 1927 or later
-_ROUNDED = re.compile(r"-?\d[.,]\d{1,5}E\+1[1-9]", re.ASCII)  # a long number, rounded for display
+_SERIAL = re.compile(r" *[1-7]\d{4}(?:[.,]\d+)? *", re.ASCII)  # a spreadsheet date, from 1927
 
 
 class Example(NamedTuple):
@@ -85,9 +85,13 @@ class Column:
     Attributes:
         shapes: The first cell of each shape.
         filled: The number of cells that are not empty.
+        has_comma_amounts: Whether a cell is such as 12,50 €, even if it remains a string. That is
+            searched only with `seeks_amounts`.
     """
 
-    def __init__(self, name: str, options: ReadOptions = _DEFAULTS) -> None:
+    def __init__(
+        self, name: str, options: ReadOptions = _DEFAULTS, seeks_amounts: bool = False
+    ) -> None:
         self.name = name
         self.shapes: dict[Shape, Example] = {}
         self.filled = 0
@@ -104,11 +108,20 @@ class Column:
         self._known = ""  # a pattern for cells that would add nothing new
         self._spellings: dict[str, str] = {}
         self._collision = ""
+        self.has_comma_amounts = False
+        self._seeks_amounts = seeks_amounts
+        self._is_named_as_date = _DATE_NAME.search(_HUMP.sub(" ", name[:200])) is not None
+        self._serial: Example | None = None
 
     def add_all(self, lines: Sequence[int], cells: Cells) -> None:
         is_text = not self._is_forced and 2 * self._texts > self.filled + _TEXTS_ENOUGH
         filled = cells.filled()
         self.filled += filled
+        if self._seeks_amounts and not self.has_comma_amounts:
+            self.has_comma_amounts = any(map(_is_comma_amount, cells.texts()))
+        if self._is_named_as_date and not self._serial and self.kinds() <= NUMBERS:
+            found = (each for each in zip(lines, cells.texts()) if _SERIAL.fullmatch(each[1]))
+            self._serial = next((Example(line, cell.strip()[:80]) for line, cell in found), None)
         if is_text:
             self._texts += filled
         if is_text or not (others := cells.other_than(self._known)):
@@ -174,8 +187,8 @@ class Column:
         A program that pads decimals would write 30.000, and one that does not would write 1.2.
         """
         is_padded = any(shape.padded and "3" in shape.kind for shape in self.shapes)
-        integer = self.shapes.get(Shape("integer"))
-        return is_padded and integer is not None and len(integer.cell.lstrip("-")) <= 3
+        is_ungrouped = _WIDE_INTEGER in self.shapes or Shape("long") in self.shapes
+        return is_padded and Shape("integer") in self.shapes and not is_ungrouped
 
     def compare(self, cells: Iterable[str]) -> None:
         """Search an irregular column for two cells that would become the same number."""
@@ -194,7 +207,8 @@ class Column:
         if is_exact:
             return self._is_plain() and self.kinds() <= {"integer", "long"}
         shapes = self.shapes.keys()
-        return shapes <= {Shape("integer"), Shape("long")} or shapes == {Shape("point", 1, True)}
+        integers = {Shape("integer"), _WIDE_INTEGER, Shape("long")}
+        return shapes <= integers or shapes == {Shape("point", 1, True)}
 
     def _is_plain(self) -> bool:
         return self._bare and not self._first(
@@ -306,11 +320,6 @@ class Column:
         )
         return Decision("decimal", [note], mark)
 
-    def has_comma_amounts(self) -> bool:
-        """Return whether the cells are such as 12,50 €, even if they remain strings."""
-        shapes = (amount_shape(example.cell) for example in self.shapes.values())
-        return any(shape.kind == "comma" and shape.currency for shape in shapes)
-
     def notations(self, decision: Decision, options: ReadOptions) -> Iterator[Notation]:
         kinds = self.kinds()
         if decision.type in NUMBER_TYPES and (self.marks() or kinds & {"point3", "comma3"}):
@@ -376,28 +385,34 @@ class Column:
         ]
 
     def _doubts(self) -> list[str]:
-        """Report numbers that may be something else, or may have been rounded."""
-        name, notes, first = self.name, [], next(iter(self.shapes.values()))
+        """Report numbers that may be something else."""
+        name, notes = self.name, []
         if negative := self._first(lambda shape: shape.accounting):
             notes.append(
                 f"column {name!r}: {negative} is read as a negative number. To keep the text, use "
                 f"{types_option(name, 'string')}"
             )
-        if _ROUNDED.fullmatch(first.cell):
-            notes.append(
-                f"column {name!r}: {first.cell} in line {first.line} appears to have been rounded "
-                "by a spreadsheet. To keep all digits, save the column as text or with number "
-                "format 0"
-            )
-        found = _SERIAL.fullmatch(first.cell)
-        if found and _DATE_NAME.search(_HUMP.sub(" ", name[:200])):
-            day = date(1899, 12, 30) + timedelta(int(found[1]))
+        if serial := self._serial:
+            day = date(1899, 12, 30) + timedelta(int(serial.cell[:5]))
             notes.append(
                 f"column {name!r} is imported as numbers. If they are spreadsheet dates "
-                f"({first.cell} in line {first.line} would be {day}), save the column with a date "
-                "format"
+                f"({serial.cell} in line {serial.line} would be {day}), save the column with a "
+                "date format"
             )
         return notes
+
+    def rounding_notes(self) -> list[str]:
+        """Report a long number that has lost digits, whatever the type of the column."""
+        rounded = self._first(lambda shape: shape.rounded)
+        if "long" in self.kinds():  # among such integers, any notation with an exponent
+            rounded = rounded or self._first(lambda shape: shape.exponent)
+        if rounded is None:
+            return []
+        return [
+            f"column {self.name!r}: {rounded.cell} in line {rounded.line} appears to have been "
+            "rounded by a spreadsheet. To keep all digits, save the column as text or with number "
+            "format 0"
+        ]
 
     def _order(self, dates: str | None, usual_order: str | None) -> str:
         """Return the order of day and month."""
@@ -435,6 +450,10 @@ class Column:
         return Decision(type, [note], order=order)
 
 
+def _is_comma_amount(cell: str) -> bool:
+    return "," in cell and (shape := amount_shape(cell.strip())).kind == "comma" and shape.currency
+
+
 def decide_all(
     columns: Sequence[Column], options: ReadOptions, separator: str, is_export: bool
 ) -> list[Decision]:
@@ -462,7 +481,7 @@ def decide_all(
         "," if is_export else separator,
         "." if is_export else usual_mark(converted, separator),
         None if has_month_first else "dmy",
-        any(column.has_comma_amounts() for column in columns),
+        any(column.has_comma_amounts for column in columns),
         is_export,
     )
     return [

@@ -173,7 +173,8 @@ class Delimited:
 
     def _inspect(self) -> list[Column]:
         """Read the file, and return what was found in each column."""
-        columns = [Column(name, self._options) for name in self._header.names]
+        has_decimals = self._options.has_decimals()
+        columns = [Column(name, self._options, has_decimals) for name in self._header.names]
         rows, held = 0, None  # the last block is held back, since it may end with a row of totals
         for block in self._body.blocks(self._tokenizer(), notes=self._notes):
             if isinstance(block, Block):
@@ -216,6 +217,7 @@ class Delimited:
     def _decide(self, columns: list[Column]) -> list[Decision]:
         decisions = decide_all(columns, self._options, self._dialect.separator, self._is_export)
         notes = [note for decision in decisions for note in decision.notes]
+        notes += [note for column in columns for note in column.rounding_notes()]
         self._notes += notes[:COLUMN_NOTES_MAX]
         if notes[COLUMN_NOTES_MAX:]:
             more = counted(len(notes) - COLUMN_NOTES_MAX, "more notes")

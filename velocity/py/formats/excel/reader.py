@@ -24,7 +24,7 @@ from velocity.py.formats.notes import Notes
 from velocity.py.formats.options import ReadOptions
 from velocity.py.formats.spelling import option
 
-_INTEGER = re.compile(r"-?[0-9]{1,18}")
+_INTEGER = re.compile(r"-?[0-9]{1,19}")
 
 # Built-in formats that depend on an East Asian or Thai locale, and that openpyxl does not list.
 _LOCAL_FORMATS = {
@@ -143,7 +143,8 @@ class _Values:
         return text
 
     def _number(self, text: str, format: NumberFormat, row: int, column: int) -> Any:
-        number = int(text) if _INTEGER.fullmatch(text) else float(text)
+        is_integer = _INTEGER.fullmatch(text) and -(1 << 63) <= int(text) < 1 << 63
+        number = int(text) if is_integer else float(text)
         if not math.isfinite(number):
             return text
         if format.is_date:

@@ -46,6 +46,34 @@ class Cell(NamedTuple):
     style: int
 
 
+class _Content:
+    """The children of a cell. If it has both a value and an inline string, its type selects one."""
+
+    def __init__(self) -> None:
+        self.value: str | None = None
+        self.runs: list[str] = []  # of the inline string
+        self.has_string = self.is_formula = False
+
+    def add(self, name: str, parent: str, text: str) -> int:
+        """Record an element, and return the number of characters that are kept."""
+        if _is_run(name, parent):
+            self.runs.append(text)
+            return len(text)
+        if parent != "c":
+            return 0
+        if name == "v" and self.value is None:
+            self.value = text
+            return len(text)
+        self.has_string |= name == "is"
+        self.is_formula |= name == "f"
+        return 0
+
+
+def _is_run(name: str, parent: str) -> bool:
+    """Return whether an element has visible text of a string, unlike a pronunciation."""
+    return name == "t" and parent in ("is", "si", "r")
+
+
 class Range(NamedTuple):
     top: int
     left: int
@@ -102,24 +130,20 @@ class Workbook:
     def rows(self, sheet: str) -> Iterator[tuple[int, dict[int, Cell]]]:
         """Yield the number of each row that has values, and its cells by column number."""
         cells: dict[int, Cell] = {}
-        pieces: list[str] = []
+        content = _Content()
         number = column = size = 0
-        is_formula = False
         for name, parent, attributes, text in self._elements(self.sheets[sheet]):
-            if name == "v" or (name == "t" and parent != "rPh"):  # that is a pronunciation
-                pieces.append(text)
-                size += len(text)
+            if name in ("v", "t", "is", "f"):
+                size += content.add(name, parent, text)
                 if size > DOCUMENT_MAX:
                     raise CorruptInputError(str(too_large()))
-            elif name == "f":
-                is_formula = True
             elif name == "c":
                 column = _position(attributes["r"])[1] if "r" in attributes else column + 1
                 if column in cells or column > COLUMNS_MAX:
                     raise ValueError(f"a row has column {column} twice, or too many columns")
-                if cell := self._cell(attributes, "".join(pieces), is_formula):
+                if cell := self._cell(attributes, content):
                     cells[column] = cell
-                pieces, is_formula = [], False
+                content = _Content()
             elif name == "row" and parent == "sheetData":
                 number = int(float(attributes.get("r", number + 1)))
                 if not 0 < number <= ROWS_MAX:
@@ -153,16 +177,20 @@ class Workbook:
             end = chunk[-len(element) :]
         return iter(())
 
-    def _cell(self, attributes: dict[str, str], text: str, is_formula: bool) -> Cell | None:
+    def _cell(self, attributes: dict[str, str], content: _Content) -> Cell | None:
         kind, style = attributes.get("t", "n"), int(attributes.get("s") or 0)
-        if not text:
-            return Cell(kind, None, style) if is_formula and kind != "str" else None
+        text = content.value
+        if content.has_string and (kind == "inlineStr" or not text):
+            kind, text = "inlineStr", "".join(content.runs)
+        if text is not None and kind in ("str", "inlineStr"):
+            text = _unescaped(text)
+            return Cell("s", text, style) if text else None
+        if not (text := (text or "").strip()):
+            return Cell(kind, None, style) if content.is_formula else None
         if kind == "s":
             if text.startswith("-"):
                 raise ValueError(f"invalid index of a string: {text}")
             text = self._strings[int(text)]
-        elif kind in ("str", "inlineStr"):
-            kind, text = "s", _unescaped(text)
         return Cell(kind, text, style) if text else None
 
     def _shared_strings(self, part: str | None) -> list[str]:
@@ -173,7 +201,7 @@ class Workbook:
             )
         strings, pieces = [], []
         for name, parent, _, text in self._elements(part):
-            if name == "t" and parent != "rPh":
+            if _is_run(name, parent):
                 pieces.append(text)
             elif name == "si":
                 strings.append(_unescaped("".join(pieces)))

@@ -61,6 +61,8 @@ _KIND = re.compile(
     """,
     re.VERBOSE | re.ASCII,
 )
+_ROUNDED = re.compile(r"-?\d[.,]\d{1,5}E\+0?1[1-9]", re.ASCII)
+_EXPONENT = re.compile(r"[eE]\+?0?1[1-9]$")
 _ANY_NUMBER = {  # what a numeric type accepts, by decimal mark, including 1'800 and 1,80,000
     mark: re.compile(
         rf"[-+]?(?:(?:{_GROUP}(?:[{group} '’{_SPACES}]\d{{3}})+"
@@ -102,6 +104,9 @@ class Shape(NamedTuple):
     versionlike: bool = False  # a date such as 1.2.2019
     timed: bool = False  # a date with a time of day
     currency: bool = False
+    wide: bool = False  # an integer of more than three digits
+    exponent: bool = False  # one that a long id would have, from 11 to 19
+    rounded: bool = False  # a long number as a spreadsheet shortens it, such as 4.79123E+11
 
     def pattern(self) -> str:
         """Return a pattern for common cells of this shape, or "". Every match is a valid value.
@@ -117,11 +122,11 @@ class Shape(NamedTuple):
             more = _DIGITS_EXACT - self.decimals - 1
             whole = "[1-9][0-9]{0,2}" if "3" in self.kind else f"(?:0|[1-9][0-9]{{0,{more}}})"
             return f"-?{whole}{mark}[0-9]{{{self.decimals - 1}}}{'0' if self.padded else '[1-9]'}"
-        return _COMMON.get(self.kind, "")
+        return "-?[1-9][0-9]{3,14}" if self.wide else _COMMON.get(self.kind, "")
 
 
 _COMMON = {
-    "integer": "0|-?[1-9][0-9]{0,14}",
+    "integer": "0|-?[1-9][0-9]{0,2}",
     "long": "-?[1-9][0-9]{15,17}",
     "boolean": "true|false|True|False|TRUE|FALSE",
     "time": _COMMON_TIME + "(?:Z|[-+][01][0-9]:[0-5][0-9])",
@@ -189,7 +194,13 @@ def _number_shape(kind: str, text: str, accounting: bool) -> Shape:
         return TEXT
     decimals = len(fraction) if fraction.isdigit() else 0
     padded = decimals > 0 and fraction[-1] == "0"
-    return Shape(kind, decimals, padded, len(digits) < len(text), accounting)
+    grouped = len(digits) < len(text)
+    wide = kind == "integer" and len(digits.lstrip("-")) > 3
+    exponent = _EXPONENT.search(text) is not None
+    rounded = _ROUNDED.fullmatch(text) is not None
+    return Shape(
+        kind, decimals, padded, grouped, accounting, wide=wide, exponent=exponent, rounded=rounded
+    )
 
 
 def _is_exact(digits: str) -> bool:
@@ -242,13 +253,14 @@ def to_int(cell: str, mark: str) -> int:
 
 
 def to_float(cell: str, mark: str) -> int | float:
-    """Convert to float, or to int if the cell is an integer that a float would round."""
+    """Convert to float, or to int if the cell is a 64-bit integer that is too long for a float."""
     digits = digits_of(cell, mark)
     number = float(digits)
     if is_out_of_float_range(digits, number):
         raise ValueError("out of range")
-    if 1 << 53 <= abs(number) <= 1 << 63 and digits.lstrip("+-").isdigit():
-        return number if int(digits) == number else _checked_integer(int(digits))
+    if abs(number) >= 1 << 53 and digits.lstrip("+-").isdigit():
+        with suppress(ValueError):
+            return _checked_integer(int(digits))
     return number
 
 

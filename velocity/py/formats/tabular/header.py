@@ -7,12 +7,12 @@ two rows, the user must pass --header-row.
 from __future__ import annotations
 
 import re
-from collections import Counter
 from collections.abc import Sequence
 from itertools import pairwise
 from typing import Any, NamedTuple
 
 from velocity._core.plurals import counted
+from velocity.py.formats.column_names import numbering_notes, unique_names
 from velocity.py.formats.errors import InputError
 from velocity.py.formats.notes import quoted
 from velocity.py.formats.options import ReadOptions
@@ -49,6 +49,7 @@ class Header(NamedTuple):
     unnamed: Sequence[str] = ()
     last_line: int = 0
     spare: int = 0  # the number of unnamed columns at the end, which a row may lack
+    written: Sequence[str] = ()  # the cells, unless the names are those of an option
 
     def drop_unnamed(self, document: dict[str, Any]) -> dict[str, Any]:
         """Remove the unnamed columns that have no value."""
@@ -71,8 +72,7 @@ class Header(NamedTuple):
         """
         found = _names(cells)
         found[:1] = [name.lstrip("\ufeff").strip('"') for name in found[:1]]
-        unnamed = set(self.unnamed)
-        names = ["" if name in unnamed else name for name in self.names[: -self.spare or None]]
+        names = list((self.written or self.names)[: -self.spare or None])
         if found != names and sorted(found) == sorted(names):
             raise InputError(
                 "the row repeats the header in another order. Import the files separately, or use "
@@ -99,7 +99,7 @@ def find_header(rows: list[Row], options: ReadOptions, unit: str, notes: list[st
     if options.header:
         return Header(options.header, last_line=rows[0].line)
     if not options.guess:
-        return _header(rows[0], list(rows[0].cells), unit)
+        return _header(rows[0], list(rows[0].cells), notes)
     if not options.header_row:
         at = _header_index(rows, options, unit)
         _check_names(rows[at], rows[at + 1 :], options, unit)
@@ -107,7 +107,7 @@ def find_header(rows: list[Row], options: ReadOptions, unit: str, notes: list[st
         rows = rows[at:]
     names = _names(rows[0].cells)
     spare = min(len(rows[0].cells) - len(names), _SPARE_MAX)
-    header = _header(rows[0], names + [""] * spare, unit)._replace(spare=spare)
+    header = _header(rows[0], names + [""] * spare, notes)._replace(spare=spare)
     if not _has_units([row for row in rows if row.cells != rows[0].cells]):
         return header
     notes.append(
@@ -149,16 +149,15 @@ def _names(cells: Sequence[str]) -> list[str]:
     return names
 
 
-def _header(row: Row, names: list[str], unit: str) -> Header:
-    unnamed = {at: f"column {at + 1}" for at, name in enumerate(names) if not name}
-    names = [name or unnamed[at] for at, name in enumerate(names)]
-    for name, count in Counter(names).items():
-        if count > 1:
-            raise InputError(
-                f"{unit} {row.line}: duplicate column name {name!r:.80}. Rename one column, or "
-                f"name all with {option('header')} and {option('header_row', row.line)}"
-            )
-    return Header(names, list(unnamed.values()), row.line)
+def _header(row: Row, written: list[str], notes: list[str]) -> Header:
+    """Return the header with these cells. Their names take precedence over generated ones."""
+    named = {at: name for at, name in enumerate(written) if name}
+    unnamed = {at: f"column {at + 1}" for at, name in enumerate(written) if not name}
+    wanted = named | unnamed
+    unique = dict(zip(wanted, unique_names(list(wanted.values()))))
+    notes += numbering_notes(list(named.values()), [unique[at] for at in named])
+    names = [unique[at] for at in range(len(written))]
+    return Header(names, [unique[at] for at in unnamed], row.line, written=written)
 
 
 def _header_index(rows: list[Row], options: ReadOptions, unit: str) -> int:
