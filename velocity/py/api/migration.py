@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from velocity._core.errors import ConfigError, NotFoundError
+from velocity.py.api.definition import is_queue
 from velocity.py.api.outcomes import finishing
-from velocity.py.api.queue.documents import INDEXES
 from velocity.py.schema.type_paths import checked_types
 
 if TYPE_CHECKING:
@@ -29,7 +29,7 @@ def migrate_types(collection: Collection, types: Mapping[str, str]) -> Collectio
 
 
 def reject_queue(collection: Collection) -> None:
-    if {index.name for index in collection.indexes}.issuperset(INDEXES):
+    if is_queue(collection.indexes):
         raise ConfigError(
             f"cannot migrate {collection.name!r}, because it is a queue",
             remedy="Drain it, drop it, and create it again with native_types=True",

@@ -14,10 +14,10 @@ from velocity._core.suggestions import similar
 from velocity.py.api.backend import Backend
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
+from velocity.py.api.definition import Definition
 from velocity.py.api.registry import is_mongodb
 from velocity.py.copying.checkpoint import Checkpoint
 from velocity.py.copying.comparison import Comparison, pairs
-from velocity.py.copying.definitions import Definition
 from velocity.py.copying.endpoints import (
     is_node,
     is_node_directory,
@@ -170,7 +170,7 @@ def check_vacant(
         comparison = Comparison(keeps_modified(target, found))
         if comparison.differences(pairs(source, existing)):
             raise _differs(name, "other documents than the source, and no copy to it is unfinished")
-    has_rules = found.schema is not None or found.indexes
+    has_rules = found.schema is not None or found.own_indexes
     if found.level is not definition.level or (has_rules and not found.has_rules_of(definition)):
         raise _differs(name, "a different schema, indexes or consistency level")
     if found.native_types != definition.native_types:

@@ -1,74 +1,21 @@
-"""Definition: everything about a collection except its documents."""
+"""Gives the copy of a collection the definition of its source."""
 
 from __future__ import annotations
 
-from contextlib import closing
-from typing import NamedTuple
-
 from velocity._core.errors import SchemaError, UniqueError
 from velocity.py.api.collection import Collection
-from velocity.py.api.queue.documents import INDEXES, SETTINGS
+from velocity.py.api.definition import Definition
+from velocity.py.api.queue.adoption import enable_rules
 from velocity.py.copying.options import Options
 from velocity.py.copying.placement import belongs_on_one_shard
-from velocity.py.embedded.evolve import first_metadata
-from velocity.py.embedded.metadata import pack
-from velocity.py.records.enums import Consistency
-from velocity.py.records.index_info import IndexInfo
-from velocity.py.schema.definition import Schema
 
 
-class Index(NamedTuple):
-    name: str
-    fields: tuple[str, ...]
-    unique: bool
-    where: bytes  # encoded, to compare exactly
-
-
-class Definition(NamedTuple):
-    level: Consistency
-    sharded: bool
-    schema: Schema | None
-    indexes: dict[Index, IndexInfo]  # without those that the schema implies
-    has_queue_rules: bool
-    native_types: bool
-
-    @classmethod
-    def of(cls, collection: Collection) -> Definition:
-        schema = collection.schema
-        implied = {index["name"] for index in first_metadata(schema).get("indexes", ())}
-        indexes = {
-            Index(each.name, tuple(each.fields), each.unique, pack({"where": each.where})): each
-            for each in collection.indexes
-            if each.name not in implied
-        }
-        is_queue = INDEXES.keys() <= {each.name for each in indexes}
-        has_queue_rules = is_queue and collection.get(SETTINGS) is not None
-        level, sharded = collection.consistency, collection.shard
-        return cls(level, sharded, schema, indexes, has_queue_rules, collection.native_types)
-
-    @classmethod
-    def for_copy(cls, source: Collection, options: Options) -> Definition:
-        """Return the definition that the copy of a collection must have."""
-        own = cls.of(source)
-        name, indexes = source.name, {each.name for each in own.indexes}
-        is_single = name in options.unsharded or belongs_on_one_shard(name, own.schema, indexes)
-        sharded = own.sharded and not is_single
-        return own._replace(level=options.consistency or own.level, sharded=sharded)
-
-    @property
-    def has_unique(self) -> bool:
-        return any(each.unique for each in self.schema or ()) or any(
-            each.unique for each in self.indexes
-        )
-
-    @property
-    def index_count(self) -> int:
-        """The number of indexes, including those that the schema implies."""
-        return len(self.indexes) + len(first_metadata(self.schema).get("indexes", ()))
-
-    def has_rules_of(self, other: Definition) -> bool:
-        """Whether both have the same schema and indexes."""
-        return self.schema == other.schema and self.indexes.keys() == other.indexes.keys()
+def definition_of_copy(source: Collection, options: Options) -> Definition:
+    """Return the definition that the copy of a collection must have."""
+    own = Definition.of(source)
+    is_single = source.name in options.unsharded or belongs_on_one_shard(source.name, own)
+    sharded = own.sharded and not is_single
+    return own._replace(level=options.consistency or own.level, sharded=sharded)
 
 
 def redefine(target: Collection, desired: Definition) -> None:
@@ -78,9 +25,10 @@ def redefine(target: Collection, desired: Definition) -> None:
     without the obsolete ones, so that it accepts all documents of the source.
     """
     current = Definition.of(target)
+    present = current.own_indexes
     if current.sharded and not desired.sharded:
         target._backend.mark_unsharded(target)
-    for index in current.indexes.keys() - desired.indexes.keys():
+    for index in present.keys() - desired.own_indexes.keys():
         target.drop_index(index.name)
     if current.schema != desired.schema:
         try:
@@ -88,9 +36,8 @@ def redefine(target: Collection, desired: Definition) -> None:
         except (SchemaError, UniqueError):
             target.evolve(None)
             raise
-    for index, info in desired.indexes.items():
-        if index not in current.indexes:
+    for index, info in desired.own_indexes.items():
+        if index not in present:
             target.create_index(list(info.fields), info.unique, info.where, info.name)
     if desired.has_queue_rules:
-        with closing(target._job_store()) as store:
-            store.enable(f"queue {target.name!r} has stored rules, so it", False)
+        enable_rules(target, keys=False)

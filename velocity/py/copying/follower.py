@@ -9,7 +9,7 @@ from functools import partial
 from threading import Event
 
 from velocity._core.errors import ConflictError, HistoryLostError, NotFoundError, SchemaError
-from velocity.py.copying.definitions import Definition
+from velocity.py.api.definition import Definition
 from velocity.py.copying.feeds import draining
 from velocity.py.copying.job import Job, not_verified, retried
 from velocity.py.copying.mirror import Mirror

@@ -13,9 +13,10 @@ from velocity._core.errors import ConflictError, NotFoundError, UnavailableError
 from velocity._core.loggers import logger
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
+from velocity.py.api.definition import Definition
 from velocity.py.api.registry import is_mongodb
 from velocity.py.copying import checks
-from velocity.py.copying.definitions import Definition
+from velocity.py.copying.definitions import definition_of_copy
 from velocity.py.copying.endpoints import TIMEOUT, location, same_database
 from velocity.py.copying.marker import Marker
 from velocity.py.copying.mirror import Mirror
@@ -88,7 +89,7 @@ class Job:
         """Follow collections that were created, dropped or redefined. Return whether any were."""
         self.marker.check()
         handles = self._selected()
-        desired = {name: Definition.for_copy(each, self.options) for name, each in handles.items()}
+        desired = {name: definition_of_copy(each, self.options) for name, each in handles.items()}
         changed = [name for name in handles if not self._is_current(handles[name], desired[name])]
         dropped = sorted(self._owned - handles.keys())
         for name in changed:
@@ -259,7 +260,7 @@ class Job:
         for name in sorted(sources.keys() ^ self.mirrors.keys()):
             raise not_verified(name, "it was created or dropped during the copy", follow)
         for name, mirror in self.mirrors.items():
-            desired = Definition.for_copy(sources[name], self.options)
+            desired = definition_of_copy(sources[name], self.options)
             is_same = self._is_current(sources[name], desired)
             if not is_same or not Definition.of(mirror.target).has_rules_of(desired):
                 raise not_verified(name, "its schema or indexes differ", follow)

@@ -24,9 +24,10 @@ from velocity._core.document import Document
 from velocity._core.errors import ConflictError, HistoryLostError, SchemaError, UniqueError
 from velocity._core.loggers import logger
 from velocity.py.api.collection import Collection
+from velocity.py.api.definition import Definition
 from velocity.py.copying.checkpoint import Checkpoint
 from velocity.py.copying.comparison import Comparison, Pair
-from velocity.py.copying.definitions import Definition, redefine
+from velocity.py.copying.definitions import redefine
 from velocity.py.copying.feeds import Changes, Feed, Position, present
 from velocity.py.copying.marker import Marker
 from velocity.py.copying.options import Options

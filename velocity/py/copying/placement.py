@@ -5,11 +5,8 @@ Release 0.2.0 recorded that argument only on a sharded MongoDB.
 
 from __future__ import annotations
 
-from collections.abc import Set
-
 from velocity.py.api.collection import Collection
-from velocity.py.api.queue.documents import INDEXES
-from velocity.py.schema.definition import Schema
+from velocity.py.api.definition import Definition
 
 _OF_CELERY = {f"celery_{each}" for each in ("beat", "bindings", "chords", "results", "revocations")}
 
@@ -20,10 +17,11 @@ def is_spread(collection: Collection) -> bool:
     return getattr(connection, "is_sharded", False) and collection.shard
 
 
-def belongs_on_one_shard(name: str, schema: Schema | None, indexes: Set[str]) -> bool:
-    """The collection of locks, and the queues of all frameworks, have the indexes of a queue."""
-    if INDEXES.keys() <= indexes or name in _OF_CELERY:
+def belongs_on_one_shard(name: str, definition: Definition) -> bool:
+    """Return whether VelocityDB creates such a collection with `shard=False`."""
+    if definition.is_queue or name in _OF_CELERY:
         return True
+    schema = definition.schema
     if schema is None or schema.name != name:
         return False
     from velocity.py.colonyos.storage.collections import LAYOUTS

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from datetime import timedelta
 from typing import Any, Protocol
 
 from velocity._core.errors import VelocityError
 from velocity.py.formats.csv.reader import Delimited, Run
 from velocity.py.formats.errors import CorruptInputError, InputError
-from velocity.py.formats.json_text import Wrappers, from_plain, parse_time, wrappers_of
+from velocity.py.formats.json_text import wrappers_of
 from velocity.py.formats.notes import Remedy
 from velocity.py.formats.options import ReadOptions
 from velocity.py.formats.readers import Source
@@ -20,10 +19,11 @@ from velocity.py.transfer.ids import IdFields, field_list
 from velocity.py.transfer.lookalikes import Normalizer, has_lookalikes
 from velocity.py.transfer.names import Nesting, renamed
 from velocity.py.transfer.plan import Plan
+from velocity.py.transfer.records import expiry_of, fields_of
 from velocity.py.transfer.retyping import Retyping
-from velocity.py.transfer.schema_lines import create_collection, is_schema_line
+from velocity.py.transfer.schema_lines import create_collection, is_flag_line, is_schema_line
 from velocity.py.transfer.settings import Settings
-from velocity.py.transfer.storing import EPOCH, FATAL
+from velocity.py.transfer.storing import FATAL
 from velocity.py.transfer.summary import InputDocument, Position
 from velocity.py.transfer.target import Target
 from velocity.py.wire.values import encoded
@@ -98,6 +98,7 @@ class Documents:
         number, unit, last, nth = self._position
         self._position = position = Position(number + 1, unit, line, nth + 1 if line == last else 1)
         if number < self._settings.skip and not isinstance(value, CorruptInputError):
+            self._skip(value)
             return
         try:
             if not self._is_plain and is_schema_line(value):
@@ -120,11 +121,20 @@ class Documents:
         else:
             self._destination.add([document], size)
 
+    def _skip(self, value: Any) -> None:
+        """An interrupted import may not have created a collection that a skipped line announced."""
+        if not self._is_plain and self._settings.collection is None and is_flag_line(value):
+            if self._destination.is_new(value["collection"]):
+                self._destination.expect_native_types(value["collection"])
+
     def _define(self, line: dict[str, Any]) -> None:
         name, shard = self._collection_for(line["collection"]), self._target.shard
         if self._target.native_types:
             line["native_types"] = True
-        self._destination.define(name, lambda db: create_collection(db, name, line, shard))
+        if is_flag_line(line) and self._destination.is_new(name):
+            self._destination.expect_native_types(name)
+        else:
+            self._destination.define(name, lambda db: create_collection(db, name, line, shard))
 
     def _add_run(self, run: Run) -> None:
         """Add the rows of a table at once, unless one may require more than storing it."""
@@ -160,7 +170,7 @@ class Documents:
             raise InputError(f"a document must be an object, got {type(value).__name__}")
         if not self._is_plain:
             return self._record(position, value)
-        fields = self._plan.finished(self._retyping.applied(_fields(value, self._wrappers)))
+        fields = self._plan.finished(self._retyping.applied(fields_of(value, self._wrappers)))
         fields = self._normalizer.checked(position, fields)
         auto_id = self._settings.auto_id
         id = _placeholder(position.number) if auto_id else self._ids.of_document(value, fields)
@@ -182,9 +192,9 @@ class Documents:
                 f"Use {option('id_field', 'id')} to import the entire object as a document"
             )
         collection = self._collection_for(value.get("collection"))
-        expiry = _expiry(value.get("expires"))
+        expiry = expiry_of(value.get("expires"))
         wrappers = wrappers_of(self._destination.has_native_types(collection))
-        return InputDocument(position, collection, id, _fields(plain, wrappers), expiry)
+        return InputDocument(position, collection, id, fields_of(plain, wrappers), expiry)
 
     def _collection_for(self, named: Any) -> str:
         """Return the target collection of a record that names the collection `named`, or None."""
@@ -207,22 +217,3 @@ class Documents:
 def _no_effect(*names: str) -> str:
     *others, last = (option(name) for name in names)
     return f"{', '.join(others)} and {last} have no effect on export records"
-
-
-def _expiry(expires: Any) -> int:
-    """Convert a string (export) or a $time (scan --meta) to ns since 1970, and None to 0."""
-    if expires is None:
-        return 0
-    try:
-        instant = parse_time(expires) if isinstance(expires, str) else from_plain(expires)
-        ns = (instant - EPOCH) // timedelta(microseconds=1) * 1000
-    except (TypeError, ValueError, InputError):
-        raise InputError(f"expires must be an RFC 3339 datetime, got {expires!r:.80}") from None
-    if ns >= 1 << 63:
-        raise InputError(f"expires must be no later than 2262-04-11, got {expires!r}")
-    return max(ns, 1)
-
-
-def _fields(plain: dict[str, Any], wrappers: Wrappers) -> dict[str, Any]:
-    """Unwrap a document's values. The document itself is never a wrapper."""
-    return {name: from_plain(value, wrappers) for name, value in plain.items()}

@@ -1,8 +1,4 @@
-"""Writes collections as export records, or as plain documents.
-
-An export record is {"collection": ..., "id": ..., "fields": {...}}, plus "expires" if the document
-has a TTL.
-"""
+"""Writes collections as export records, or as plain documents."""
 
 from __future__ import annotations
 
@@ -11,14 +7,14 @@ import os
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NamedTuple
 
-from velocity._core.document import Document
 from velocity._core.errors import SchemaError
 from velocity._core.usage import warn_application
 from velocity.py.api.collection import Collection
+from velocity.py.api.definition import Definition, is_queue
 from velocity.py.api.one_state import one_state
 from velocity.py.formats.errors import InputError
 from velocity.py.formats.extensions import extension_of, format_of
-from velocity.py.formats.json_text import to_plain, wrappers_of
+from velocity.py.formats.json_text import wrappers_of
 from velocity.py.formats.msgpack_values import msgpack
 from velocity.py.formats.readers import FORMATS
 from velocity.py.formats.selection import Selection
@@ -27,7 +23,11 @@ from velocity.py.language.id_field import ID
 from velocity.py.transfer.export_files import check_replaceable, replacing, write_sqlite
 from velocity.py.transfer.keywords import as_keywords
 from velocity.py.transfer.progress import NoProgress, Progress
+from velocity.py.transfer.queue_rows import QueueSelection
+from velocity.py.transfer.records import record_of
 from velocity.py.transfer.schema_lines import flag_line, schema_line
+
+_WITH_RECORDS = "json", "msgpack"  # the formats that have export records
 
 
 class Exported(NamedTuple):
@@ -85,9 +85,11 @@ def export(
         )
     format = format or format_of(path) or "json"
     with one_state(collections) as state:
-        selections = [Selection(state[each.name], filter, id_field or ID) for each in collections]
+        selections = [
+            _selection(state[each.name], format, filter, id_field) for each in collections
+        ]
         check_replaceable(path, format, selections)
-        if id_field is None and format in ("json", "msgpack"):
+        if id_field is None and format in _WITH_RECORDS:
             # Counting the matches would run the query twice, once with no position to resume from.
             total = None if filter else sum(each._estimated_count() for each in collections)
             bar = progress("export", total)
@@ -97,6 +99,13 @@ def export(
         else:
             warnings += _write_documents(path, format, selections)
     return Exported(sum(each.count for each in selections), warnings)
+
+
+def _selection(
+    collection: Collection, format: str, filter: Mapping[str, Any], id_field: str | None
+) -> Selection:
+    needs_records = format not in _WITH_RECORDS and is_queue(collection.indexes)
+    return (QueueSelection if needs_records else Selection)(collection, filter, id_field or ID)
 
 
 def _write_documents(path: str, format: str, selections: list[Selection]) -> list[str]:
@@ -123,25 +132,18 @@ def _write_records(
     count = 0
     with replacing(path) as file:
         for selection in selections:
+            name = selection.collection.name
             if schemas:
-                file.write(pack(schema_line(selection.collection, binary)))
+                file.write(pack(schema_line(name, Definition.of(selection.collection), binary)))
             elif selection.native_types:
-                file.write(pack(flag_line(selection.collection)))
+                file.write(pack(flag_line(name)))
         for selection in selections:
+            name, wrappers = selection.collection.name, wrappers_of(selection.native_types)
             for document in selection.documents():
-                file.write(pack(_to_line(selection, document, binary)))
+                file.write(pack(record_of(name, document, binary, wrappers)))
                 count += 1
                 progress.show(count)
     progress.end(count)
-
-
-def _to_line(selection: Selection, document: Document, binary: bool) -> dict[str, Any]:
-    collection, taken = selection.collection.name, wrappers_of(selection.native_types)
-    fields = {name: to_plain(value, binary, taken) for name, value in document.fields.items()}
-    line: dict[str, Any] = {"collection": collection, "id": document.id, "fields": fields}
-    if document.expires is not None:
-        line["expires"] = document.expires.isoformat()
-    return line
 
 
 def _line(document: dict[str, Any]) -> bytes:

@@ -10,30 +10,31 @@ from __future__ import annotations
 
 from typing import Any
 
-from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
+from velocity.py.api.definition import Definition
 from velocity.py.formats.errors import InputError
 from velocity.py.formats.json_text import Wrappers, from_plain, to_plain, wrappers_of
 
 _KEYS = {"collection", "consistency", "schema", "indexes"}
+_FLAG_KEYS = {"collection", "native_types"}
 _INDEX_KEYS = {"fields", "unique", "where", "name"}
 
 
-def flag_line(collection: Collection) -> dict[str, Any]:
+def flag_line(name: str) -> dict[str, Any]:
     """Describe a collection only as having native types."""
-    return {"collection": collection.name, "native_types": True}
+    return {"collection": name, "native_types": True}
 
 
-def schema_line(collection: Collection, binary: bool) -> dict[str, Any]:
+def schema_line(name: str, definition: Definition, binary: bool) -> dict[str, Any]:
     """Describe a collection. binary: the format has bytes and all floats, as msgpack does."""
-    taken = wrappers_of(collection.native_types)
-    schema = None if collection.schema is None else collection.schema.to_dict()
+    taken = wrappers_of(definition.native_types)
+    schema = None if definition.schema is None else definition.schema.to_dict()
     for field in schema["fields"].values() if schema else ():
         if "default" in field and to_plain(field["default"], binary, taken) != field["default"]:
             field["encoded_default"] = to_plain(field.pop("default"), binary, taken)
     return {
-        "collection": collection.name,
-        "consistency": collection.consistency.value,
+        "collection": name,
+        "consistency": definition.level.value,
         "schema": schema,
         "indexes": [
             {
@@ -42,16 +43,22 @@ def schema_line(collection: Collection, binary: bool) -> dict[str, Any]:
                 "where": to_plain(each.where, binary, taken),
                 "name": each.name,
             }
-            for each in collection.indexes
+            for each in definition.indexes
         ],
-        **({} if collection.shard else {"shard": False}),
-        **(flag_line(collection) if collection.native_types else {}),
+        **({} if definition.sharded else {"shard": False}),
+        **(flag_line(name) if definition.native_types else {}),
     }
 
 
 def is_schema_line(value: Any) -> bool:
     keys = value.keys() if isinstance(value, dict) else set()
-    return keys - {"shard", "native_types"} == _KEYS or keys == {"collection", "native_types"}
+    return keys - {"shard", "native_types"} == _KEYS or keys == _FLAG_KEYS
+
+
+def is_flag_line(value: Any) -> bool:
+    if not isinstance(value, dict) or value.keys() != _FLAG_KEYS:
+        return False
+    return isinstance(value["collection"], str) and value["native_types"] is True
 
 
 def create_collection(db: VelocityDB, name: str, line: dict[str, Any], shard: bool) -> None:

@@ -22,13 +22,13 @@ from velocity.py.api.database import VelocityDB
 from velocity.py.formats.errors import InputError
 from velocity.py.formats.spelling import option
 from velocity.py.records.operation import BatchOperation
+from velocity.py.transfer.records import EPOCH
 from velocity.py.transfer.settings import Settings
 from velocity.py.transfer.summary import ERRORS_SHOWN, InputDocument, Position, Summary
 from velocity.py.transfer.target import Target
 
 # Errors of the database, which --on-error skip must not take for those of a document.
 FATAL = (DatabaseClosedError, ReadOnlyError, StorageError, UnavailableError)
-EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
 
 
 class Store:
@@ -54,16 +54,7 @@ class Store:
 
     def collection(self, name: str) -> Collection:
         """Return a collection, and create it if necessary."""
-        target = self._target
-        if (found := target.find(name)) is not None:
-            return found
-        target.define(
-            name,
-            lambda db: db.create_collection(
-                name, if_not_exists=True, shard=target.shard, native_types=target.native_types
-            ),
-        )
-        return self._db.collection(name)
+        raise NotImplementedError
 
     def resume_hint(self, action: str) -> str:
         done = f"({counted(self.summary.documents, 'documents', separator='')} imported)"

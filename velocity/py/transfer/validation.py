@@ -53,6 +53,10 @@ class Validation(Destination):
         define(self._db)
         self.definitions.append((name, define))
 
+    def expect_native_types(self, name: str) -> None:
+        super().expect_native_types(name)
+        self.collection(name)  # rejects an invalid name
+
     def define_index(self, name: str, create: Callable[[Collection], object]) -> None:
         create(self.collection(name))
         self.indexes.append((name, create))
@@ -96,8 +100,12 @@ class Validation(Destination):
     def collection(self, name: str) -> Collection:
         self._copy_definition(name)
         if name not in self._db:
-            self._db.create_collection(name, native_types=self._target.native_types)
+            self._db.create_collection(name, native_types=self.has_native_types(name))
         return self._db.collection(name)
+
+    def _find(self, name: str) -> Collection | None:
+        self._copy_definition(name)
+        return self._db.collection(name) if name in self._db else None
 
     def _existing(
         self, handles: Mapping[str, Collection], batch: list[InputDocument]

@@ -10,11 +10,18 @@ from typing import TYPE_CHECKING, Any
 from velocity._core.engine import QueueCalls
 from velocity._core.errors import (
     ConfigError,
-    ConsistencyError,
     NotFoundError,
     PermissionDeniedError,
     ReadOnlyError,
     SchemaError,
+)
+from velocity.py.api.definition import is_queue
+from velocity.py.api.queue.adoption import (
+    adopt,
+    create_indexes,
+    holds_jobs,
+    reject_cache,
+    reject_eventual,
 )
 from velocity.py.api.queue.documents import INDEXES, SETTINGS
 from velocity.py.api.queue.queue import DirectQueue, Queue
@@ -59,7 +66,7 @@ def list_queues(db: VelocityDB) -> list[str]:
     names = []
     for name in db.list_collections():
         with contextlib.suppress(NotFoundError):  # dropped concurrently
-            if name != LOCKS and not _missing_indexes(db.collection(name)):
+            if name != LOCKS and is_queue(db.collection(name).indexes):
                 names.append(name)
     return names
 
@@ -67,13 +74,13 @@ def list_queues(db: VelocityDB) -> list[str]:
 def _state(
     db: VelocityDB, name: str, level: Consistency | None, create: bool, native_types: bool | None
 ) -> QueueState:
-    _reject_eventual(name, level)
+    reject_eventual(name, level)
     try:
         jobs = db._handle(name)
     except NotFoundError:
         if not create:
             raise _not_found(name) from None
-        _reject_cache(db)
+        reject_cache(db)
         db.create_collection(
             name,
             consistency=level or Consistency.STRONG,
@@ -84,18 +91,16 @@ def _state(
         jobs = db._handle(name)
     if level not in (None, jobs.consistency):
         db.create_collection(name, consistency=level, if_not_exists=True)  # raises
-    if native_types not in (None, jobs.native_types):
+    if native_types not in (None, jobs.native_types) and name != LOCKS:
         raise SchemaError(
             f"queue {name!r} already exists with native_types={jobs.native_types}",
             remedy="To change that, drop its collection and create the queue again",
         )
     entry = db._entries.of(jobs)
     if not entry.queues:
-        _reject_eventual(name, jobs.consistency)
-        if _missing_indexes(jobs):
-            if not create:
-                raise _not_found(name)
-            _create_indexes(db, jobs)
+        reject_eventual(name, jobs.consistency)
+        if not is_queue(jobs.indexes):
+            _make_queue(db, jobs, level, create)
         state = QueueState(db, jobs)
         if create:
             state.store.prepare()
@@ -108,6 +113,24 @@ def _state(
     return state
 
 
+def _make_queue(db: VelocityDB, jobs: Collection, level: Consistency | None, create: bool) -> None:
+    """Make a queue of a collection that lacks its indexes, or raise the reason against it."""
+    if holds_jobs(jobs):
+        # A handle that may not create the indexes can still inspect the jobs.
+        with contextlib.suppress(PermissionDeniedError, ReadOnlyError):
+            adopt(db, jobs, level)
+        return
+    if not create:
+        raise _not_found(jobs.name)
+    reject_cache(db)
+    # In this order: another process puts its first job after it has created the indexes.
+    if len(jobs) > 0 and not any(index.name in INDEXES for index in jobs.indexes):
+        raise ConfigError(
+            f"collection {jobs.name!r} has documents and is not a queue. Choose another name"
+        )
+    create_indexes(jobs)
+
+
 def _adopt_rules(state: QueueState) -> None:
     """A copy may have brought the rules of a queue to a backend that would ignore them."""
     if state.jobs.get(SETTINGS) is not None:
@@ -117,37 +140,3 @@ def _adopt_rules(state: QueueState) -> None:
 
 def _not_found(name: str) -> NotFoundError:
     return NotFoundError(f"queue {name!r} does not exist")
-
-
-def _reject_eventual(name: str, level: Consistency | None) -> None:
-    if level is Consistency.EVENTUAL:
-        raise ConsistencyError(
-            f"queue {name!r} cannot have the consistency level 'eventual', which has no atomic "
-            "claims. Use 'strong' or 'quorum'"
-        )
-
-
-def _reject_cache(db: VelocityDB) -> None:
-    if db.config.evict:
-        raise ConfigError(
-            "a database with evict=True cannot have queues or locks, because it would evict them. "
-            "Use a separate database"
-        )
-
-
-def _missing_indexes(jobs: Collection) -> list[str]:
-    present = {index.name for index in jobs.indexes}
-    return [name for name in INDEXES if name not in present]
-
-
-def _create_indexes(db: VelocityDB, jobs: Collection) -> None:
-    _reject_cache(db)
-    # In this order: another process puts its first job after it has created the indexes.
-    has_documents, missing = len(jobs) > 0, _missing_indexes(jobs)
-    if has_documents and len(missing) == len(INDEXES):
-        raise ConfigError(
-            f"collection {jobs.name!r} has documents and is not a queue. Choose another name"
-        )
-    for name in missing:
-        fields, where = INDEXES[name]
-        jobs.create_index(fields, where=where, name=name)

@@ -21,6 +21,7 @@ from typing import Any
 import velocity
 from velocity.py.integrations.apscheduler.framework import restore_job
 from velocity.py.integrations.apscheduler.times import keeps_next_run
+from velocity.py.integrations.levels import strong_collection
 
 
 def seconds(moment: datetime | None) -> float | None:
@@ -46,9 +47,7 @@ def _set_next_run(job: Any, due: float | None) -> None:
 
 class JobRecords:
     def __init__(self, db: velocity.VelocityDB, name: str, scheduler: Any, alias: str) -> None:
-        self.jobs = db.create_collection(
-            name, consistency="strong", if_not_exists=True, native_types=False
-        )
+        self.jobs = strong_collection(db, name)
         self.jobs.create_index("next")
         self.logger = logging.getLogger(f"apscheduler.jobstores.{alias}")
         self.db, self.scheduler, self.alias, self._name = db, scheduler, alias, new_revision()

@@ -20,6 +20,7 @@ import velocity
 from velocity.py.api.attempts import Attempts
 from velocity.py.integrations.databases import database
 from velocity.py.integrations.django.storage import check_options, checked_url, resend
+from velocity.py.integrations.levels import strong_collection
 
 DEFAULT_COLLECTION = "django_cache"
 OPTIONS = "COLLECTION", "CULL_FREQUENCY", "MAX_ENTRIES"
@@ -60,13 +61,7 @@ class Cache(BaseCache):  # type: ignore[misc]
         if (opened := _collections.get(self._address)) is None or opened[0].closed:
             url, name = self._address
             db = database(url)
-            entries = resend(
-                db.create_collection,
-                name,
-                consistency="strong",
-                if_not_exists=True,
-                native_types=False,
-            )
+            entries = resend(strong_collection, db, name)
             with contextlib.suppress(*NO_INDEX):
                 resend(entries.create_index, "written")
             opened = _collections[self._address] = db, entries

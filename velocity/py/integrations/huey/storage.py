@@ -19,6 +19,7 @@ from huey.storage import BaseStorage
 import velocity
 from velocity.py.api.attempts import Attempts
 from velocity.py.integrations.databases import database
+from velocity.py.integrations.levels import strong_collection
 
 T = TypeVar("T")
 Key = str | bytes
@@ -95,10 +96,7 @@ class VelocityStorage(BaseStorage):  # type: ignore[misc]
         return self._collection("counters")
 
     def _collection(self, part: str) -> velocity.Collection:
-        name = f"{self._prefix}_{part}"
-        return self.db.create_collection(
-            name, consistency="strong", if_not_exists=True, native_types=False
-        )
+        return strong_collection(self.db, f"{self._prefix}_{part}")
 
     # --- tasks ---
 

@@ -1,0 +1,22 @@
+"""Opens the collections in which the frameworks keep their data."""
+
+from __future__ import annotations
+
+import velocity
+from velocity.py.api.replication import is_unreplicated
+
+
+def strong_collection(db: velocity.VelocityDB, name: str) -> velocity.Collection:
+    """Return a collection that all processes share, and create it if it does not exist.
+
+    An import gives a collection the default level, `local`. That suffices outside a cluster.
+    """
+    try:
+        return db.create_collection(
+            name, consistency="strong", if_not_exists=True, native_types=False
+        )
+    except velocity.ConsistencyError:
+        imported = db.collection(name)
+        if imported.consistency is not velocity.Consistency.LOCAL or is_unreplicated(db, imported):
+            raise
+        return db.create_collection(name, if_not_exists=True, native_types=False)

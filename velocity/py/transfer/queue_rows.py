@@ -1,0 +1,58 @@
+"""The documents of a queue in the formats that have no export records.
+
+Those formats change values, and a worker needs its job exactly. So each row has the document's
+export record as JSON in one more field, from which an import restores it.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from typing import Any
+
+from velocity.py.api.queue.recognition import queue_fields
+from velocity.py.formats.conversion import legacy_value
+from velocity.py.formats.errors import InputError
+from velocity.py.formats.json_text import NATIVE_WRAPPERS
+from velocity.py.formats.selection import Row, Selection
+from velocity.py.transfer.records import expiry_of, fields_of, record_of
+from velocity.py.transfer.summary import InputDocument
+
+RECORD = "_record"  # the name of that field
+
+
+class QueueSelection(Selection):
+    """The documents of a queue, each with its export record."""
+
+    def rows(self) -> Iterator[Row]:
+        for document in self.documents():
+            record = record_of(self.collection.name, document, False, NATIVE_WRAPPERS)
+            id = {self.id_field: self._exported_id(document)}
+            text = json.dumps(record, ensure_ascii=False)
+            yield document.id, {**id, **document.fields, **id, RECORD: text}
+
+    def warn(self, field: str, id: str | None, effect: str) -> None:
+        """Record only what affects the id field, which an import reads before the record."""
+        if field == self.id_field:
+            super().warn(field, id, effect)
+
+
+def restored(row: InputDocument, native_types: bool) -> InputDocument:
+    """Return the document of a queue that a plain document stands for, or else that itself."""
+    document = _recorded(row) if isinstance(row.fields.get(RECORD), str) else None
+    if document is not None:
+        return document if native_types else document._replace(fields=legacy_value(document.fields))
+    fields = queue_fields(row.id, row.fields)
+    return row if fields is None else row._replace(fields=fields)
+
+
+def _recorded(row: InputDocument) -> InputDocument | None:
+    """Return the document in a row's record, or None if it is not that of a queue."""
+    try:
+        record: dict[str, Any] = json.loads(row.fields[RECORD])
+        fields = fields_of(record["fields"], NATIVE_WRAPPERS)
+        if queue_fields(record["id"], fields) is None:
+            return None
+        return row._replace(id=record["id"], fields=fields, expiry=expiry_of(record.get("expires")))
+    except (InputError, AttributeError, LookupError, RecursionError, TypeError, ValueError):
+        return None  # a field of another program
