@@ -174,7 +174,6 @@ WARNINGS = [
     ("bson", [[NOON]], "datetimes are converted to UTC: field 'v' (first in document '0')"),
     ("sqlite", [1.5, math.nan], "NaN becomes null: field 'v' (first in document '1')"),
     ("sqlite", [True, 2], "booleans among other types become 0 and 1"),
-    ("xlsx", [""], "empty strings become empty cells"),
     ("xlsx", [[1]], "lists, objects, bytes and datetimes become strings"),
 ]
 

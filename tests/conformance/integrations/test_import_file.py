@@ -180,6 +180,51 @@ def test_a_model_plans_and_validates(native_types, db, file):
     assert sales.untyped["1"]["extra"] == "x"
 
 
+@dataclass
+class Part:
+    stock: int
+    name: str
+    note: str = "none"
+    shelf: int = 1
+    price: float | None = 9.5
+
+
+def test_an_empty_cell_gives_the_default_of_a_field_that_cannot_be_none(db, file):
+    parts, header = db.create_collection("parts", type=Part), "_id,stock,name,note,shelf,price\n"
+    parts.import_file(file(f"{header}a,1,bolt,,,\n"), id_field="_id")
+    stored = {"stock": 1, "name": "bolt", "note": "none", "shelf": 1, "price": None}
+    assert parts.untyped["a"].fields == stored
+    for content, name in [
+        (f"{header}b,,nut,,,\n", "a.csv"),
+        (f"{header}b,1,,,,\n", "a.csv"),
+        ('{"_id": "b", "stock": 1, "name": "nut", "shelf": null}', "a.json"),
+    ]:
+        with pytest.raises(SchemaError, match="not a valid Part"):
+            parts.import_file(file(content, name), id_field="_id")
+
+
+def test_a_column_that_contradicts_the_id_causes_a_warning(db, file):
+    parts = db.create_collection("parts", type=Part, id_field="name")
+    with pytest.warns(UsageWarning, match="values of 'name' are replaced"):
+        parts.import_file(file("_id,stock,name\na,1,bolt\n"), id_field="_id")
+
+
+@pytest.mark.parametrize("format", ["csv", "tsv", "xlsx"])
+def test_an_export_keeps_empty_strings_apart_from_nulls(format, db, tmp_path):
+    pytest.importorskip("openpyxl")
+    source, copy = db.create_collection("source"), db.create_collection("copy")
+    source.put_many([("a", {"v": "", "w": None}), ("b", {"v": None, "w": ""})])
+    source.export_file(tmp_path / f"a.{format}")
+    copy.import_file(tmp_path / f"a.{format}", id_field="_id")
+    assert [(each["v"], each["w"]) for each in copy.scan()] == [("", None), (None, "")]
+
+
+def test_a_file_that_quotes_every_cell_has_no_empty_strings(db, file):
+    rows = db.create_collection("rows")
+    rows.import_file(file('\ufeff"k","v"\r\n"a",""\r\n"b","x"\r\n'), id_field="k")
+    assert rows["a"]["v"] is None
+
+
 def test_asyncio(file):
     @dataclass
     class Shop:

@@ -45,6 +45,7 @@ from velocity.py.formats.streams import (
 )
 
 FORMATS = ("json", "msgpack", "csv", "tsv", "xlsx", "parquet", "arrow", "bson", "sqlite", "yaml")
+TABLES = ("csv", "tsv", "xlsx", "parquet", "arrow", "sqlite")  # every row has every column
 
 _MAGIC = {
     b"PAR1": "parquet",

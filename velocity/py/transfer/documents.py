@@ -11,7 +11,7 @@ from velocity.py.formats.errors import CorruptInputError, InputError
 from velocity.py.formats.json_text import wrappers_of
 from velocity.py.formats.notes import Remedy
 from velocity.py.formats.options import ReadOptions
-from velocity.py.formats.readers import Source
+from velocity.py.formats.readers import TABLES, Source
 from velocity.py.formats.spelling import option
 from velocity.py.language.id_field import ID
 from velocity.py.transfer.destination import Destination
@@ -42,8 +42,11 @@ class Model(Protocol):
 
     types: Mapping[str, str]
 
-    def stored(self, id: str, fields: dict[str, Any]) -> dict[str, Any]:
-        """Return a document in its stored form. Raises SchemaError if it could not be read."""
+    def stored(self, id: str, fields: dict[str, Any], is_row: bool) -> dict[str, Any]:
+        """Return a document as `put` would store it. Raises SchemaError if it is invalid.
+
+        `is_row` means that it is from a table, in which an absent field is null.
+        """
 
 
 class Documents:
@@ -70,6 +73,7 @@ class Documents:
         values = source.values
         self._position = Position(self._position.number, prefix + source.unit, 0, 0)
         self._wrappers, self._destination.summary.unit = source.wrappers, source.unit
+        self._is_table = source.format in TABLES
         self._ids = IdFields(self._settings.id_fields)
         # Delimited text is converted while it is read.
         self._retyping = Retyping(
@@ -107,7 +111,7 @@ class Documents:
             document = self._document(position, value)
             if self._model:
                 document = document._replace(
-                    fields=self._model.stored(document.id, document.fields)
+                    fields=self._model.stored(document.id, document.fields, self._is_table)
                 )
             size = len(encoded({"fields": document.fields}))
         except FATAL:

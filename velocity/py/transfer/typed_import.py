@@ -2,19 +2,29 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from datetime import datetime
-from typing import Any
+import re
+from collections.abc import Iterable, Mapping
+from datetime import datetime, time, timedelta
+from decimal import Decimal
+from enum import EnumMeta
+from pathlib import PurePath
+from typing import Any, Literal, get_args, get_origin
+from uuid import UUID
 
 from velocity._core.errors import SchemaError
+from velocity._core.usage import warn_application
 from velocity.py.api.typed.collection import TypedCollection
 from velocity.py.formats.conversion import legacy_value
 from velocity.py.language.id_field import ID
 from velocity.py.records.importing import ImportReport, Paths
 from velocity.py.schema.coercion import stored_object
 from velocity.py.schema.places import Place
+from velocity.py.schema.text_types import written
 from velocity.py.transfer import collection_import
+from velocity.py.transfer.null_cells import NullCells
 from velocity.py.transfer.plan import TYPE_NAMES
+
+_SECONDS = re.compile(r"-?[0-9]+(?:\.[0-9]+)?")
 
 
 def import_file(
@@ -26,33 +36,95 @@ def import_file(
             f"auto_id generates strings, which the id field of {typed.type.__name__} cannot "
             "hold. Pass id_field"
         )
-    return collection_import.import_file(typed.untyped, path, options, _Model(typed))
+    return collection_import.import_file(
+        typed.untyped, path, options, _Model(typed, options.get("id_field"))
+    )
 
 
 class _Model:
-    def __init__(self, typed: TypedCollection[Any]) -> None:
+    def __init__(self, typed: TypedCollection[Any], id_field: object) -> None:
         self._typed, self._root = typed, typed._binding.root
         self.types: Mapping[str, str] = {
             name: _type_of(self._root.child(name)[1]) for name in self._root.names
         }
+        self._nulls = NullCells(self._root)
+        self._has_durations = any(timedelta in place.native for place in self._root.reachable)
+        self._id_columns = [ID]  # of an export, which do not become fields
+        if isinstance(id_field, str) and _forbids_extras(typed.type):
+            self._id_columns.append(id_field)
 
-    def stored(self, id: str, fields: dict[str, Any]) -> dict[str, Any]:
+    def stored(self, id: str, fields: dict[str, Any], is_row: bool) -> dict[str, Any]:
         typed = self._typed
+        fields = self._without_id(id, fields)
+        if self._has_durations:
+            fields = _with_seconds(self._root, fields)
+        if is_row:
+            fields = self._nulls.omitted(fields)
         declared = {name: value for name, value in fields.items() if name in self.types}
         others = {name: value for name, value in fields.items() if name not in declared}
-        if str(others.get(ID)) == id:  # as in an export
-            others.pop(ID, None)
         if not typed.untyped.native_types:
             others = legacy_value(others)
         stored = stored_object(self._root, declared, False) | others
         return dict(typed._binding.completed(typed.name, id, stored, typed._kept))
+
+    def _without_id(self, id: str, fields: dict[str, Any]) -> dict[str, Any]:
+        """Omit the columns that only hold the id. Warn if that of the id field has another."""
+        binding = self._typed._binding
+        kept = {
+            name: value
+            for name, value in fields.items()
+            if name in self.types or name not in self._id_columns or str(value) != id
+        }
+        if binding.id is None or binding.id.implicit:  # the latter may be ordinary data
+            return kept
+        if binding.own_id(fields) not in (None, id):
+            warn_application(
+                f"the values of {binding.id.attribute!r} are replaced by the documents' ids, "
+                "because it is the id field of the model. To keep them, pass its column as id_field"
+            )
+        return {name: value for name, value in kept.items() if name not in binding.id.aliases}
+
+
+def _with_seconds(place: Place, value: Any) -> Any:
+    """Convert the durations that a file has as text, as YAML does, to their stored decimals."""
+    if type(value) is list:
+        return [_with_seconds(place.element, each) for each in value]
+    if type(value) is dict:
+        return {name: _with_seconds(place.child(name)[1], each) for name, each in value.items()}
+    if type(value) is str and place.classes == [timedelta] and _SECONDS.fullmatch(value):
+        return Decimal(value)
+    return value
+
+
+def _forbids_extras(model: Any) -> bool:
+    if hasattr(model, "__struct_config__"):
+        return bool(model.__struct_config__.forbid_unknown_fields)
+    config = getattr(model, "model_config", None) or getattr(model, "__pydantic_config__", {})
+    return bool(config.get("extra") == "forbid")
 
 
 def _type_of(place: Place) -> str:
     """Return the column type for a field. That of a datetime depends on the data."""
     if place.element is not place or place.names:
         return "json"
-    kinds = {str if issubclass(kind, str) else kind for kind in place.classes} - {type(None)}
-    return (
-        TYPE_NAMES.get(kinds.pop(), "auto") if len(kinds) == 1 and datetime not in kinds else "auto"
-    )
+    types = {_type_of_class(place, kind) for hint in place.hints for kind in _classes(hint)}
+    return types.pop() if len(types) == 1 else "auto"
+
+
+def _classes(hint: Any) -> Iterable[Any]:
+    """Return the class of a hint, or the classes of the values that it enumerates."""
+    if get_origin(hint) is Literal:
+        return {type(written(each)) for each in get_args(hint) if each is not None}
+    if isinstance(hint, EnumMeta):
+        return {type(written(each)) for each in hint.__members__.values()}
+    return [get_origin(hint) or hint]
+
+
+def _type_of_class(place: Place, kind: Any) -> str:
+    if not isinstance(kind, type) or kind is datetime:
+        return "auto"
+    if kind is timedelta and kind in place.native:
+        return "decimal"
+    if issubclass(kind, (str, UUID, time, PurePath)):
+        return "string"
+    return "json" if issubclass(kind, Mapping) else TYPE_NAMES.get(kind, "auto")

@@ -49,11 +49,18 @@ class Body:
     """Selects the rows that are data, and gives each one cell per column."""
 
     def __init__(
-        self, dialect: Dialect, header: Header, options: ReadOptions, is_export: bool, size: int
+        self,
+        dialect: Dialect,
+        header: Header,
+        options: ReadOptions,
+        is_export: bool,
+        keeps_empty: bool,
+        size: int,
     ) -> None:
-        """`size` is that of the file, in bytes."""
+        """With `keeps_empty`, "" is an empty string. `size` is that of the file, in bytes."""
         self._dialect, self._header, self._options = dialect, header, options
         self._guess = options.guess and not is_export
+        self._keeps_empty = keeps_empty
         self._width = len(header.names)
         self._arrow = None if options.range else arrow_parser(dialect, self._width, size)
         # The first cells of the rows that may be empty or a header.
@@ -74,7 +81,7 @@ class Body:
         self._repeated = repeated_headers("line")
         self._kept = Occurrences("line", "the row equals the header, and is imported as data")
         self._empty = empty_rows("line")
-        is_noted = not self._options.guess
+        is_noted = self._keeps_empty
         try:
             while piece := tokenizer.piece():
                 if not is_noted and notes is not None and self._has_quoted_empty(piece):
@@ -98,7 +105,7 @@ class Body:
         """Parse a piece with pyarrow, if none of its rows requires a decision."""
         if self._arrow is None or line <= self._header.last_line or len(piece) > 2 * PIECE:
             return None
-        if not self._options.guess and self._has_quoted_empty(piece):
+        if self._keeps_empty and self._has_quoted_empty(piece):
             return None
         block = self._arrow.parse(piece, line)
         if block is None or totals_line in block.lines:
@@ -120,7 +127,7 @@ class Body:
             if not isinstance(cells, InputError):
                 if tokenizer.line > line:
                     self._check_quotes(line, tokenizer.lines)
-                if not self._options.guess:
+                if self._keeps_empty:
                     cells = tokenizer.with_quoted_empty(cells, self._dialect)
                 if len(cells) != width or suspects.issuperset(map(str.strip, cells[:2])):
                     cells = self._adjusted(line, cells)

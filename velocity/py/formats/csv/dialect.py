@@ -7,18 +7,20 @@ import io
 import re
 import sys
 from collections import Counter
-from collections.abc import Iterable, Iterator
-from typing import IO, Any, NamedTuple
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Any, NamedTuple
 
 from velocity.py.formats.errors import InputError
 from velocity.py.formats.options import ReadOptions
 from velocity.py.formats.spelling import option
+from velocity.py.formats.tabular.cells import guarded
 from velocity.py.language.id_field import ID
 
 SAMPLE = 1 << 16  # characters from which the delimiter is detected
 
 _SEPARATORS = {",": "a comma", ";": "a semicolon", "\t": "a tab", "|": "a vertical bar"}
 _DECLARED = re.compile(r'"?sep=([^\r\n])"?[ ,;\t]*(?:[\r\n]|$)', re.IGNORECASE)  # for Excel
+_SPECIAL = re.compile(r'^ |[,\t"\r\n]')
 _FIRST_CELL = re.compile(r'(?:"([^"]*(?:""[^"]*)*)"|([^,\t\r\n]*))(,(?! )|[\t\r\n]|$)')
 
 
@@ -79,6 +81,19 @@ def export_separator(start: bytes, options: ReadOptions) -> str | None:
     if (found[2] or (found[1] or "").replace('""', '"')) not in (ID, *names):
         return None
     return found[3].strip("\r\n") or ("\t" if options.format == "tsv" else ",")
+
+
+def header_line(names: Sequence[str], separator: str) -> str:
+    """Return the first line of an export. An id field other than _id is quoted, which marks it."""
+    return separator.join(
+        enclosed(name) if _SPECIAL.search(name) or (at == 0 and name != ID) else name
+        for at, name in enumerate(map(guarded, names))
+    )
+
+
+def enclosed(cell: str) -> str:
+    """Return a cell in quotes."""
+    return '"' + cell.replace('"', '""') + '"'
 
 
 def detect(sample: str, options: ReadOptions, notes: list[str]) -> Dialect:
@@ -145,9 +160,9 @@ def _widths(sample: str, dialect: Dialect) -> tuple[int, float]:
     return width, count / widths.total()
 
 
-# csv.reader and csv.writer, with support for NUL characters on Python 3.10.
+# csv.reader, with support for NUL characters on Python 3.10.
 if sys.version_info >= (3, 11):
-    reader, writer = csv.reader, csv.writer
+    reader = csv.reader
 else:
     _STAND_IN = "\ud800"  # a lone surrogate, which no document can contain
 
@@ -164,17 +179,3 @@ else:
         @property
         def line_num(self) -> int:
             return self._rows.line_num
-
-    class writer:
-        def __init__(self, file: IO[str], **dialect: Any) -> None:
-            self._file = file
-            self._rows = csv.writer(self, **dialect)
-
-        def writerow(self, cells: Iterable[Any]) -> None:
-            self._rows.writerow(
-                cell.replace("\0", _STAND_IN) if isinstance(cell, str) else cell for cell in cells
-            )
-
-        def write(self, line: str) -> None:
-            """Receive a formatted row from csv.writer."""
-            self._file.write(line.replace(_STAND_IN, "\0"))

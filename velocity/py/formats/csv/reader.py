@@ -6,6 +6,7 @@ them. An ambiguity is therefore found before the first document is returned.
 
 from __future__ import annotations
 
+import codecs
 import io
 import json
 import os
@@ -18,7 +19,13 @@ from velocity._core.plurals import counted
 from velocity._core.suggestions import did_you_mean
 from velocity.py.formats.csv.blocks import Block, Cells
 from velocity.py.formats.csv.body import Body, Failure
-from velocity.py.formats.csv.dialect import SAMPLE, declared_separator, detect, export_separator
+from velocity.py.formats.csv.dialect import (
+    SAMPLE,
+    declared_separator,
+    detect,
+    export_separator,
+    header_line,
+)
 from velocity.py.formats.csv.inference import (
     Column,
     Decision,
@@ -95,7 +102,10 @@ class Delimited:
         self._header = find_header(self._first_rows(), self._layout, "line", notes)
         self._check_types()
         size = os.fstat(file.fileno()).st_size
-        self._body = Body(self._dialect, self._header, options, self._is_export, size)
+        self._keeps_empty = not options.guess or self._is_quoted_as_export()
+        self._body = Body(
+            self._dialect, self._header, options, self._is_export, self._keeps_empty, size
+        )
         self._totals_line = 0
         self._inspected = self._inspect()
         self._decisions = dict(zip(self._header.names, self._decide(self._inspected)))
@@ -159,6 +169,13 @@ class Delimited:
         if rows and self._unguards():
             rows[0] = Row(rows[0].line, list(map(unguarded, rows[0].cells)))
         return rows
+
+    def _is_quoted_as_export(self) -> bool:
+        """Return whether the header is exactly that of an export, which does not quote nulls."""
+        if not (self._is_export and self._start.startswith(codecs.BOM_UTF8)):
+            return False
+        line = header_line(self._header.written, self._dialect.separator)
+        return self._sample().startswith(line[:SAMPLE])
 
     def _unguards(self) -> bool:
         return self._is_export or self._options.guess
@@ -268,10 +285,10 @@ class Delimited:
         return list(map(values.get, texts))
 
     def _strings(self, cells: Cells) -> list[Any]:
-        if self._options.guess:
-            strings = cells.strings()
-        else:
+        if self._keeps_empty:
             strings = ["" if text is QUOTED_EMPTY else text or None for text in cells.texts()]
+        else:
+            strings = cells.strings()
         if not self._unguards() or "\n'" not in "\n" + "\n".join(filter(None, strings)):
             return strings
         restored = [each and unguarded(each) for each in strings]

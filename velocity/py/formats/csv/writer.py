@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import csv
 import io
 import re
 from collections.abc import Iterator
@@ -12,17 +11,16 @@ from typing import IO, Any
 
 from velocity.py.api.arrow_types import NaiveDatetime
 from velocity.py.formats.csv.blocks import block_of
-from velocity.py.formats.csv.dialect import writer
+from velocity.py.formats.csv.dialect import enclosed, header_line
 from velocity.py.formats.csv.inference import Column, decide_all
-from velocity.py.formats.csv.tokenizer import COLUMNS_MAX, PIECE, ROW_MAX
+from velocity.py.formats.csv.tokenizer import COLUMNS_MAX, PIECE, QUOTED_EMPTY, ROW_MAX
 from velocity.py.formats.errors import InputError
 from velocity.py.formats.json_text import dump_json, wrappers_of
 from velocity.py.formats.options import ReadOptions, types_option
 from velocity.py.formats.selection import Selection, Table
 from velocity.py.formats.tabular.cells import guarded, text_of
-from velocity.py.language.id_field import ID
 
-_SPECIAL = re.compile(r'^ |[,\t"\r\n]')
+_NEEDS_QUOTES = {separator: re.compile(f'[{separator}"\r\n]') for separator in ",\t"}
 _TYPES = {
     str: "string",
     int: "int",
@@ -39,15 +37,11 @@ def write(file: IO[bytes], selection: Selection, separator: str) -> None:
     """Write UTF-8 with a byte-order mark. Without it Excel assumes a code page."""
     text = io.TextIOWrapper(file, "utf-8-sig", newline="")
     with selection.table() as table:
-        text.write(_header(list(map(guarded, table.columns)), separator))
-        # With quotes, a single column does not depend on the delimiter.
-        quoting = csv.QUOTE_MINIMAL if len(table.columns) > 1 else csv.QUOTE_ALL
-        lines = writer(text, delimiter=separator, quoting=quoting)
+        text.write(header_line(list(table.columns), separator) + "\r\n")
         options = ReadOptions(id_field=selection.id_field, native_types=selection.native_types)
         columns = [Column(name, options) for name in table.columns]
         for rows in _chunks(table, selection):
-            for cells in rows:
-                lines.writerow(cells)
+            text.writelines(_line(cells, separator) for cells in rows)
             block = block_of(range(len(rows)), rows, 0)
             for column, values in zip(columns, block.columns):
                 column.add_all(block.lines, values)
@@ -57,25 +51,21 @@ def write(file: IO[bytes], selection: Selection, separator: str) -> None:
     text.detach()
 
 
-def _header(names: list[str], separator: str) -> str:
-    """Return the first line. An id field other than _id is quoted, which marks an export."""
-    cells = [
-        '"' + name.replace('"', '""') + '"'
-        if _SPECIAL.search(name) or (at == 0 and name != ID)
-        else name
-        for at, name in enumerate(names)
+def _line(cells: list[str], separator: str) -> str:
+    """Return a row. With quotes, a single column does not depend on the delimiter."""
+    needs_quotes = _NEEDS_QUOTES[separator].search
+    written = [
+        enclosed(cell) if cell is QUOTED_EMPTY or needs_quotes(cell) or len(cells) == 1 else cell
+        for cell in cells
     ]
-    return separator.join(cells) + "\r\n"
+    return separator.join(written) + "\r\n"
 
 
 def _chunks(table: Table, selection: Selection) -> Iterator[list[list[str]]]:
     """Yield the cells of the rows, in lists of limited size."""
     rows, total = [], 0
-    for id, document in table.rows():
+    for _, document in table.rows():
         cells = [_cell(document.get(name), selection.native_types) for name in table.columns]
-        if "" in document.values():
-            for name in (name for name, value in document.items() if value == ""):
-                selection.warn(name, id, "empty strings are imported as null")
         size = sum(map(len, cells)) + 3 * len(cells)
         if 2 * size > ROW_MAX and size + sum(cell.count('"') for cell in cells) >= ROW_MAX:
             selection.add_warning(f"import rejects rows of more than {ROW_MAX:,} characters")
@@ -90,7 +80,7 @@ def _chunks(table: Table, selection: Selection) -> Iterator[list[list[str]]]:
 def _cell(value: Any, native_types: bool) -> str:
     if isinstance(value, (list, dict)):
         return dump_json(value, taken=wrappers_of(native_types))
-    return guarded(value) if isinstance(value, str) else text_of(value)
+    return (guarded(value) or QUOTED_EMPTY) if isinstance(value, str) else text_of(value)
 
 
 def _check_names(table: Table, selection: Selection) -> None:

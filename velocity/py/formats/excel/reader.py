@@ -10,6 +10,7 @@ from decimal import Decimal
 from functools import cache
 from typing import IO, Any
 
+from velocity.py.formats.conversion import Literal
 from velocity.py.formats.errors import InputError, library, not_found
 from velocity.py.formats.excel import sheets
 from velocity.py.formats.excel.binary_workbooks import BinaryWorkbook, is_xls
@@ -45,9 +46,19 @@ def rows(file: IO[bytes], options: ReadOptions, notes: list[str]) -> Iterator[tu
     with reporting_corruption():
         book = BinaryWorkbook(file) if is_xls(start, "xls") else Workbook(file)
         sheet = _sheet(book, options.table)
-    if book.is_export:
-        options = options._replace(guess=False)
-    yield from sheets.documents(_cells(book, sheet, Notes(notes)), options, notes)
+    layout = options._replace(guess=options.guess and not book.is_export)
+    for number, value in sheets.documents(_cells(book, sheet, Notes(notes)), layout, notes):
+        if book.is_export and isinstance(value, dict):
+            value = _with_literals(value, options)
+        yield number, value
+
+
+def _with_literals(document: dict[str, Any], options: ReadOptions) -> dict[str, Any]:
+    """Mark the decimals that an export holds as text, since their decimal mark is a point."""
+    return {
+        name: Literal(value) if value and type(value) is str and options.needs_text(name) else value
+        for name, value in document.items()
+    }
 
 
 def _sheet(book: Workbook | BinaryWorkbook, table: str | None) -> str:

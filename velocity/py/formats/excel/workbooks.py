@@ -180,6 +180,8 @@ class Workbook:
     def _cell(self, attributes: dict[str, str], content: _Content) -> Cell | None:
         kind, style = attributes.get("t", "n"), int(attributes.get("s") or 0)
         text = content.value
+        if self.is_export and kind == "inlineStr" and not content.has_string:
+            return Cell("s", "", style)  # an export has no cell for a null
         if content.has_string and (kind == "inlineStr" or not text):
             kind, text = "inlineStr", "".join(content.runs)
         if text is not None and kind in ("str", "inlineStr"):

@@ -161,8 +161,6 @@ def _text_cell(sheet: Any, selection: Selection, id: str | None, name: str, text
         selection.add_warning(
             f"a field's name is empty, so import requires {option('header')} to name it"
         )
-    elif not text:
-        selection.warn(name, id, "empty strings become empty cells, which are imported as null")
     escaped = _ESCAPED.sub(lambda found: f"_x{ord(found[0]):04X}_", text)
     if escaped != text:
         effect = (
