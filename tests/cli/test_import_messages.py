@@ -62,9 +62,9 @@ def test_the_text_of_a_file_is_never_rewritten(text, tmp_path):
     assert flag in imported(tmp_path, as_name, "--id-field k").messages
 
 
-def test_a_cell_that_resembles_a_flag_does_not_suppress_advice(tmp_path):
-    amounts = "".join(f"k{n},{n}.5\n" for n in range(9))
-    report = in_python(tmp_path, f"k,n\n{amounts}z,see --help\n", id_field="k")
-    assert report.replace("see --help", "see a help") == in_python(
-        tmp_path, f"k,n\n{amounts}z,see a help\n", id_field="k"
-    )
+def test_export_warnings_keep_the_name_of_a_field(tmp_path):
+    with velocity.open() as db, pytest.warns(velocity.UsageWarning) as caught:
+        rows = db.create_collection("rows")
+        rows["a"] = {"run --clean now": "12"}
+        rows.export_file(tmp_path / "a.csv")
+    assert "types={'NAME': 'string'}: field 'run --clean now'" in str(caught[0].message)

@@ -18,10 +18,10 @@ from velocity.py.formats.json_text import wrappers_of
 from velocity.py.formats.msgpack_values import msgpack
 from velocity.py.formats.readers import FORMATS
 from velocity.py.formats.selection import Selection
+from velocity.py.formats.spelling import keyword_spelling, option
 from velocity.py.formats.writers import SINGLE_COLLECTION, write
 from velocity.py.language.id_field import ID
 from velocity.py.transfer.export_files import check_replaceable, replacing, write_sqlite
-from velocity.py.transfer.keywords import as_keywords
 from velocity.py.transfer.progress import NoProgress, Progress
 from velocity.py.transfer.queue_rows import QueueSelection
 from velocity.py.transfer.records import record_of
@@ -53,13 +53,14 @@ def export_file(
     path = os.path.abspath(os.path.expanduser(path))
     filter = collection._plain_filter(filter) or {}
     try:
-        done = export(
-            [collection], path, format=format, filter=filter, id_field=id_field, schemas=schemas
-        )
+        with keyword_spelling():
+            done = export(
+                [collection], path, format=format, filter=filter, id_field=id_field, schemas=schemas
+            )
     except InputError as error:
-        raise SchemaError(as_keywords(str(error))) from None
+        raise SchemaError(str(error)) from None
     for warning in done.warnings:
-        warn_application(as_keywords(warning))
+        warn_application(warning)
     return done.documents
 
 
@@ -81,7 +82,7 @@ def export(
     if not format and not format_of(path) and extension_of(path):
         warnings.append(
             f"the extension {extension_of(path)!r} is not that of a supported format, so the file "
-            "is JSON Lines. Use --format to select another"
+            f"is JSON Lines. Use {option('format')} to select another"
         )
     format = format or format_of(path) or "json"
     with one_state(collections) as state:
@@ -95,7 +96,10 @@ def export(
             bar = progress("export", total)
             _write_records(path, selections, schemas, format == "msgpack", bar)
         elif schemas:
-            raise InputError("--schemas requires the json or msgpack format, without --id-field")
+            raise InputError(
+                f"{option('schemas', True)} requires the json or msgpack format, without "
+                f"{option('id_field')}"
+            )
         else:
             warnings += _write_documents(path, format, selections)
     return Exported(sum(each.count for each in selections), warnings)
