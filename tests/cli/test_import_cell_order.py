@@ -6,7 +6,7 @@ from itertools import permutations
 
 import pytest
 
-from support.importing import imported
+from support.importing import file_of, imported
 
 ID = 2**59  # a float can hold it, but prints other digits
 
@@ -39,9 +39,11 @@ def test_a_rounded_number_is_found_far_down(tmp_path):
     assert "4.79123E+11 in line 30002" in outcome.messages
 
 
-def test_date_serials_are_reported(tmp_path):
-    for _, outcome in outcomes(tmp_path, "due_date", [0, 99999, 45351]):
-        assert "would be 2024-02-29" in outcome.messages
+@pytest.mark.parametrize("format", ["csv", "xlsx"])
+def test_date_serials_are_reported(format, tmp_path):
+    for order in permutations([1, 99999, 45351]):
+        content = file_of([["dueDate"], *([cell] for cell in order)], format)
+        assert "would be 2024-02-29" in imported(tmp_path, content, name=f"a.{format}").messages
 
 
 def test_an_ungrouped_integer_disproves_thousands_separators(tmp_path):

@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable, Mapping
 from datetime import datetime, time, timedelta
 from decimal import Decimal
-from enum import EnumMeta
+from enum import Enum, EnumMeta
 from pathlib import PurePath
 from typing import Any, Literal, get_args, get_origin
 from uuid import UUID
@@ -116,7 +116,8 @@ def _classes(hint: Any) -> Iterable[Any]:
     if get_origin(hint) is Literal:
         return {type(written(each)) for each in get_args(hint) if each is not None}
     if isinstance(hint, EnumMeta):
-        return {type(written(each)) for each in hint.__members__.values()}
+        members: Iterable[Enum] = hint.__members__.values()
+        return {type(written(each)) for each in members}
     return [get_origin(hint) or hint]
 
 

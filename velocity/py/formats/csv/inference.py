@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from datetime import date, timedelta
 from typing import NamedTuple
 
 from velocity.py.formats.csv.blocks import Cells
@@ -26,6 +25,7 @@ from velocity.py.formats.tabular.cells import (
     shape_of,
 )
 from velocity.py.formats.tabular.converters import NUMBER_TYPES, TIME_TYPES, ambiguous_number, dated
+from velocity.py.formats.tabular.serials import is_date_name, is_serial, serial_note
 from velocity.py.language.id_field import ID
 
 _TEXTS_ENOUGH = 100  # this many more texts than values, and no note about the column is useful
@@ -33,11 +33,6 @@ _DEFAULTS = ReadOptions()
 _PLAIN = {"int": {"integer", "long"}, "float": {"integer", "point", "point3"}}
 _WIDE_INTEGER = Shape("integer", wide=True)
 _MARKS = {"point": ".", "comma": ","}
-_DATE_NAME = re.compile(
-    r"(?<![a-z])(?:date|datum|fecha|born|birth\w*|day|when)(?![a-z])|_(?:at|on)$", re.IGNORECASE
-)
-_HUMP = re.compile(r"(?<=[a-z])(?=[A-Z])")  # dueDate has two words
-_SERIAL = re.compile(r" *[1-7]\d{4}(?:[.,]\d+)? *", re.ASCII)  # a spreadsheet date, from 1927
 
 
 class Example(NamedTuple):
@@ -110,7 +105,7 @@ class Column:
         self._collision = ""
         self.has_comma_amounts = False
         self._seeks_amounts = seeks_amounts
-        self._is_named_as_date = _DATE_NAME.search(_HUMP.sub(" ", name[:200])) is not None
+        self._is_named_as_date = is_date_name(name)
         self._serial: Example | None = None
 
     def add_all(self, lines: Sequence[int], cells: Cells) -> None:
@@ -120,7 +115,7 @@ class Column:
         if self._seeks_amounts and not self.has_comma_amounts:
             self.has_comma_amounts = any(map(_is_comma_amount, cells.texts()))
         if self._is_named_as_date and not self._serial and self.kinds() <= NUMBERS:
-            found = (each for each in zip(lines, cells.texts()) if _SERIAL.fullmatch(each[1]))
+            found = (each for each in zip(lines, cells.texts()) if is_serial(each[1]))
             self._serial = next((Example(line, cell.strip()[:80]) for line, cell in found), None)
         if is_text:
             self._texts += filled
@@ -393,12 +388,7 @@ class Column:
                 f"{types_option(name, 'string')}"
             )
         if serial := self._serial:
-            day = date(1899, 12, 30) + timedelta(int(serial.cell[:5]))
-            notes.append(
-                f"column {name!r} is imported as numbers. If they are spreadsheet dates "
-                f"({serial.cell} in line {serial.line} would be {day}), save the column with a "
-                "date format"
-            )
+            notes.append(serial_note(name, serial.cell, f"line {serial.line}"))
         return notes
 
     def rounding_notes(self) -> list[str]:

@@ -32,6 +32,7 @@ from velocity.py.formats.tabular.header import (
     repeated_headers,
     too_many_cells,
 )
+from velocity.py.formats.tabular.serials import is_date_name, is_serial, serial_note
 from velocity.py.formats.tabular.totals import Sum, are_totals, term, totals_columns
 from velocity.py.language.id_field import ID
 
@@ -158,7 +159,7 @@ def _document(
 
 
 class _Column:
-    """Sums a column, and notices text where another type was probably intended."""
+    """Sums a column, and notices text or numbers where another type was probably intended."""
 
     def __init__(self, name: str, options: ReadOptions) -> None:
         self.filled, self.total = 0, Sum()
@@ -174,6 +175,8 @@ class _Column:
         self._texts = 0
         self._first = 0, ""  # the first text, with its row
         self._types: set[str] = set()  # that the texts could be converted to
+        self._is_named_as_date = is_date_name(name)
+        self._serial_note = ""
 
     def term(self, cell: Any) -> Any:
         """Return what a cell adds to the sum."""
@@ -186,6 +189,8 @@ class _Column:
         self.total.add(self.term(cell))
         if not isinstance(cell, str):
             self.filled += 1
+            if self._is_named_as_date and not self._serial_note and is_serial(str(cell)):
+                self._serial_note = serial_note(self._name, str(cell), f"row {number}")
         elif (text := cell.strip()) and text not in self._nulls:
             self.filled += 1
             self._texts += 1
@@ -202,8 +207,10 @@ class _Column:
     def note(self) -> str:
         number, text = self._first
         types = self._types - {"int"} if "float" in self._types else self._types
-        if not self._is_checked or not self._texts:
+        if not self._is_checked:
             return ""
+        if not self._texts:
+            return self._serial_note
         if len(types) == 1 and "string" not in types:
             return Remedy(
                 self._name,
