@@ -30,5 +30,5 @@ def test_one_document_in_a_notebook():
     with velocity.open() as db:
         users = db.create_collection("users")
         users.put("ada", {})
-        assert repr(users.find({})) == "<velocity.QueryResult of 1 document>"
+        assert repr(users.find({})).startswith("<velocity.QueryResult of 1 document:")
         assert " 1 document<" in users._repr_html_()

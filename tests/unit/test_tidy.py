@@ -117,6 +117,7 @@ def test_python_layer_imports_only_allowed_core_modules():
         "limits",
         "loggers",
         "plurals",
+        "reprs",
         "suggestions",
         "usage",
         "waiting",

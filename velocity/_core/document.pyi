@@ -26,6 +26,8 @@ class Document(Mapping[str, Any]):
     can also construct one to pass to `insert` or `put`. A document equals a dict with the same
     fields, and another document with the same id and fields.
 
+    The id is `document.id`, and not a field. `to_dict` returns a dict to modify or to serialize.
+
     Args:
         id: The document's id, 1 to 1024 bytes of UTF-8.
         fields: The document's fields.

@@ -13,6 +13,7 @@ from sys import intern
 
 from velocity._core.arguments import as_object
 from velocity._core.errors import SchemaError
+from velocity._core.usage import Absent, present_names
 
 pycodec_init(SchemaError)
 pykey_init()
@@ -140,6 +141,31 @@ cdef dict with_id(Document d, object name):
     return fields
 
 
+TO_MODIFY = ("collection.update(document.id, changes) to change the stored document, or "
+             "document.to_dict() for a dict that you can modify")
+
+
+class MistakenName(str):
+    """A name that is mistaken for a field. KeyError shows its repr, which has the remedy."""
+
+    def __repr__(self):
+        name = str(self)
+        if "." in name:
+            steps = "".join([f"[{step!r}]" for step in name.split(".")])
+            return f"{name!r}. A document does not resolve paths. Use document{steps}"
+        return (f"{name!r}. The id is not a field. Use document.id, or "
+                f"document.to_dict(id_field={name!r}) for a dict that includes it")
+
+
+cdef object missing_field(object name):
+    is_mistaken = type(name) is str and (name in ("_id", "id") or "." in name)
+    return KeyError(MistakenName(name) if is_mistaken else name)
+
+
+cdef object not_supported(str operation):
+    return TypeError(f"'Document' object does not support {operation}. Use {TO_MODIFY}")
+
+
 @cython.final
 @cython.no_gc
 cdef class Records:
@@ -155,6 +181,8 @@ cdef class Document:
     Reads return documents. Later writes do not change them, and fields are decoded on access. You
     can also construct one to pass to `insert` or `put`. A document equals a dict with the same
     fields, and another document with the same id and fields.
+
+    The id is `document.id`, and not a field. `to_dict` returns a dict to modify or to serialize.
 
     Args:
         id: The document's id, 1 to 1024 bytes of UTF-8.
@@ -302,8 +330,27 @@ cdef class Document:
     def __getitem__(self, name):
         cdef PyObject *value = field_of(self, name)
         if value == NULL:
-            raise KeyError(name)
+            raise missing_field(name)
         return pyobject_steal(value)
+
+    def __setitem__(self, name, value):
+        raise not_supported("item assignment")
+
+    def __delitem__(self, name):
+        raise not_supported("item deletion")
+
+    def __ior__(self, other):
+        raise not_supported("|=")
+
+    clear = Absent("clear", TO_MODIFY)
+    copy = Absent("copy", "document.to_dict()")
+    pop = Absent("pop", TO_MODIFY)
+    popitem = Absent("popitem", TO_MODIFY)
+    setdefault = Absent("setdefault", TO_MODIFY)
+    update = Absent("update", TO_MODIFY)
+
+    def __dir__(self):
+        return present_names(self)
 
     def __contains__(self, name):
         if self._record == NULL:

@@ -8,6 +8,10 @@ from typing import Any, TypeVar, cast
 E = TypeVar("E", bound="VelocityError")
 
 NOTHING_CHANGED = "Nothing was changed"
+HANDLES_KEEP_OPEN = (
+    "A process keeps a directory open until it has closed every handle, and each call of open "
+    "returns another one"
+)
 _PARTS = ("code", "effect", "remedy", "suggestions", "position", "position_noun")
 
 

@@ -30,12 +30,13 @@ from collections.abc import Mapping
 
 from velocity._core.arguments import as_object, each, name_bytes
 from velocity._core.foreign import plain
+from velocity._core.reprs import lazy_repr, query_result_repr
 from velocity._core.suggestions import similar
 from velocity._core.usage import check_positional_sort, check_update, warn_outside_transaction
 from velocity._core.errors import (
-    NOTHING_CHANGED, BackupError, ConfigError, ConflictError, CorruptionError, DatabaseClosedError,
-    DatabaseLockedError, HistoryLostError, MemoryLimitError, NotFoundError, SchemaError,
-    StorageError, QueryError, ReadOnlyError, UnavailableError, UniqueError,
+    HANDLES_KEEP_OPEN, NOTHING_CHANGED, BackupError, ConfigError, ConflictError, CorruptionError,
+    DatabaseClosedError, DatabaseLockedError, HistoryLostError, MemoryLimitError, NotFoundError,
+    SchemaError, StorageError, QueryError, ReadOnlyError, UnavailableError, UniqueError,
     collection_dropped_error, collection_not_found, database_closed, document_exists,
     document_not_found, lease_lost,
 )

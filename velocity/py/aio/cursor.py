@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator, Callable, Generator
 from typing import Any, TypeVar
 
 from velocity._core.errors import QueryError
+from velocity._core.reprs import ITERATE_ASYNC, lazy_repr
 from velocity.py.api.cursor import Cursor, checked_size
 from velocity.py.runtime.runner import Runner
 
@@ -19,6 +20,8 @@ class AsyncCursor(AsyncIterator[T]):
     The query starts when the cursor is first read, awaited, or entered with `async with`. If a task
     is cancelled while it waits for a batch, the cursor either keeps that batch or fails.
     """
+
+    __repr__ = lazy_repr("aio.AsyncCursor", ITERATE_ASYNC)
 
     def __init__(self, open: Callable[[], Cursor[T]], runner: Runner) -> None:
         self._open, self._runner = open, runner

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, Generic, ParamSpec, TypeVar,
 from velocity._core.document import Document
 from velocity._core.engine import QueryResult, WouldBlock, check_write
 from velocity._core.limits import Limits
+from velocity._core.reprs import ITERATE_ASYNC, lazy_repr
 from velocity._core.usage import forwarder
 from velocity.py.aio.arguments import ITEMS_MAX, are_small
 from velocity.py.aio.claims import uninterrupted_claim
@@ -180,6 +181,8 @@ class AsyncTypedTransaction(AsyncTypedDocuments[TypedTransaction[T], T]):
 
 class AsyncTypedWatch(AsyncIterator[TypedChangeEvent[T]]):
     """An `AsyncWatch` that yields `TypedChangeEvent` objects, from `AsyncTypedCollection.watch`."""
+
+    __repr__ = lazy_repr("aio.AsyncTypedWatch", ITERATE_ASYNC)
 
     def __init__(self, watch: AsyncWatch, convert: Callable[[Document], T]) -> None:
         self._watch, self._convert = watch, convert

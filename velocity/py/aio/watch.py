@@ -18,6 +18,7 @@ from typing import Any
 
 from velocity._core.engine import detect_fork
 from velocity._core.errors import VelocityError
+from velocity._core.reprs import ITERATE_ASYNC, lazy_repr
 from velocity.py.api.watch import Watch
 from velocity.py.records.change_event import ChangeEvent
 from velocity.py.runtime.forks import reset_on_fork
@@ -83,6 +84,8 @@ class AsyncWatch(AsyncIterator[ChangeEvent]):
     A stream that must wait more than 0.1 seconds for a server or a lock opens in the background.
     Entering the block and `next` wait for that, and raise its errors.
     """
+
+    __repr__ = lazy_repr("aio.AsyncWatch", ITERATE_ASYNC)
 
     def __init__(self, watch: Watch | WatchOpening, run: _Run) -> None:
         self._source, self._run, self._closed = watch, run, False

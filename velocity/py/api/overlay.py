@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 from velocity._core.document import Document
 from velocity._core.engine import DocumentTable, QueryResult
 from velocity._core.filter import Filter
+from velocity._core.reprs import lazy_repr
 from velocity.py.api.lookup import with_id
 from velocity.py.language.arguments import checked_count, sort_of
 from velocity.py.language.expressions.sort import sort_key
@@ -83,6 +84,8 @@ class OverlayScan(Iterator[Document]):
         check: Raises if the transaction has ended.
         scanned: Records the progress.
     """
+
+    __repr__ = lazy_repr("Scan")
 
     def __init__(
         self,

@@ -14,6 +14,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from velocity._core.engine import detect_fork
+from velocity._core.reprs import lazy_repr
 from velocity.py.runtime.threads import released_on_fork
 
 PAGE_FIRST = 32  # documents; small for a fast first result, then doubled for each page
@@ -22,6 +23,8 @@ PAGE_MAX = 1024
 
 class PagedScan(Iterator[Any]):
     """The result of Backend.scan. Threads may share it."""
+
+    __repr__ = lazy_repr("Scan")
 
     def __init__(
         self, low: bytes, high: bytes | None, reverse: bool, limit: int | None, ids: bool

@@ -19,6 +19,7 @@ from velocity._core.errors import (
     UnavailableError,
     VelocityError,
 )
+from velocity._core.reprs import lazy_repr
 from velocity.py.api.overlay import id_bytes
 from velocity.py.api.transaction import Transaction
 
@@ -103,6 +104,8 @@ class _Sources:
 
 class _Scan(Iterator[Document]):
     """A scan that continues after its last id when its source changes."""
+
+    __repr__ = lazy_repr("Scan")
 
     def __init__(
         self, sources: _Sources, handle: Collection, low: bytes, high: bytes | None, reverse: bool

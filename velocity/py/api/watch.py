@@ -24,6 +24,7 @@ from velocity._core.engine import detect_fork
 from velocity._core.errors import QueryError
 from velocity._core.filter import Filter
 from velocity._core.foreign import plain
+from velocity._core.reprs import AWAIT_CHANGES, lazy_repr
 from velocity.py.language.id_field import ID, names_id
 from velocity.py.records.change_event import ChangeEvent, ChangeKind
 from velocity.py.records.resume_token import END, SEQUENCE_MAX, Place, token_of
@@ -56,6 +57,8 @@ class Watch(Iterator[ChangeEvent]):
     """
 
     _ends_with_main_thread = True  # if that thread fails; otherwise the process would hang
+
+    __repr__ = lazy_repr("Watch", AWAIT_CHANGES)
 
     def __init__(
         self,

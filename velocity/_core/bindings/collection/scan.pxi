@@ -41,6 +41,9 @@ cdef class Scan:
         self.size = SLICE_FIRST if limit is None else SLICE_MAX
         self.admission = ADMIT_SCATTERED if self.left <= SLICE_MAX else ADMIT_NONE
 
+    def __repr__(self):
+        return lazy_repr("Scan")(self)
+
     def __iter__(self):
         return self
 

@@ -291,9 +291,7 @@ cdef class QueryResult(list):
         return self.documents[place]
 
     def __repr__(self):
-        from velocity._core.plurals import counted
-        more = ", more available" if self.has_more else ""
-        return f"<velocity.QueryResult of {counted(len(self.documents), 'documents')}{more}>"
+        return query_result_repr(self.documents, self.has_more)
 
     def _repr_html_(self):
         from velocity._core.html import table  # only notebooks need it

@@ -17,6 +17,7 @@ from velocity._core.engine import QueryResult, check_write
 from velocity._core.errors import NotFoundError, QueryError
 from velocity._core.filter import Filter
 from velocity._core.limits import checked
+from velocity._core.reprs import lazy_repr
 from velocity._core.usage import forwarder
 from velocity.py.api.backend import DocumentScan
 from velocity.py.api.bulk import id_list
@@ -256,6 +257,8 @@ def _write_to_hidden(jobs: Collection, name: str, given: dict[str, Any]) -> Any:
 
 class _Scan(Iterator[Any]):
     """The jobs of a scan, or their ids. `show` returns an item as it appears, or None."""
+
+    __repr__ = lazy_repr("Scan")
 
     def __init__(self, items: Any, show: Callable[[Any], Any], limit: int | None = None) -> None:
         self._items: DocumentScan = items
