@@ -6,6 +6,7 @@ The core salvages the data into a backup (salvage.h), which is then restored.
 from __future__ import annotations
 
 import fcntl
+import gc
 import os
 import tempfile
 from collections.abc import Iterator
@@ -14,6 +15,7 @@ from importlib import import_module
 
 from velocity._core.engine import BackupReader, DirectoryLock, salvage
 from velocity._core.errors import (
+    HANDLES_KEEP_OPEN,
     BackupError,
     ConfigError,
     DatabaseLockedError,
@@ -90,6 +92,7 @@ def salvaged(source: str, work: str, lost: list[str], progress: Progress | None)
 @contextmanager
 def _not_in_use(path: str) -> Iterator[None]:
     """Lock the corrupt database so that no other process opens it."""
+    gc.collect()  # a handle may be in a reference cycle that the program has dropped
     try:
         directory = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
     except (FileNotFoundError, NotADirectoryError):
@@ -105,7 +108,7 @@ def _not_in_use(path: str) -> Iterator[None]:
         yield
     except BlockingIOError:
         raise DatabaseLockedError(
-            f"{path}: the database is in use. Close it before repairing it"
+            f"{path}: the database is in use. Close it before repairing it. {HANDLES_KEEP_OPEN}"
         ) from None
     finally:
         os.close(directory)

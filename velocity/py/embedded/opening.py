@@ -8,6 +8,7 @@ separate engine, so they never hold the directory's lock.
 from __future__ import annotations
 
 import errno
+import gc
 import os
 import threading
 import time
@@ -27,6 +28,7 @@ from velocity._core.engine import (
     set_memory_limit,
 )
 from velocity._core.errors import (
+    HANDLES_KEEP_OPEN,
     ConfigError,
     DatabaseClosedError,
     DatabaseLockedError,
@@ -120,6 +122,13 @@ def open_handle(config: Config) -> Engine:
     detect_fork()
     if config.data_dir is None:
         return Handle(of=_open_engine(config, _Directory()))
+    with suppress(OtherSettingsError):
+        return _directory_handle(config)
+    gc.collect()  # the other handles may be in reference cycles that the program has dropped
+    return _directory_handle(config)
+
+
+def _directory_handle(config: Config) -> Engine:
     attempts = Attempts("open", cause="replacements of the data directory")
     while attempts.begin():
         entry = _directory_of(config)
@@ -265,7 +274,8 @@ def _check_same_settings(current: Config, requested: Config) -> None:
     if other:
         raise OtherSettingsError(
             f"{requested.data_dir} is already open in this process with {', '.join(other)}. Use "
-            "the same settings, or close it first",
+            f"the same settings, or close the other handles. {HANDLES_KEEP_OPEN}. If a notebook's "
+            "output history still refers to one, run %reset out or restart the kernel",
             os.getpid(),
         )
 

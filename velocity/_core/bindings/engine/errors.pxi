@@ -94,7 +94,8 @@ cdef object locked_error(str problem, object pid):
                    "because multiprocessing imports the main module in every process it starts")
     return DatabaseLockedError(
         problem, pid,
-        remedy="Use share=True in every process, or read_only=True to read without the lock")
+        remedy="Use share=True in every process, or read_only=True to read without the lock. "
+               f"{HANDLES_KEEP_OPEN}")
 
 
 cdef extern from "python/pycodec.h":
