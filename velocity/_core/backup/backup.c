@@ -3,7 +3,6 @@
 
 #include "backup/sessions.h"
 #include "base/random.h"
-#include "base/report.h"
 #include "db/block.h"
 #include "db/catalog.h"
 #include "snapshot/retention.h"
@@ -359,9 +358,6 @@ vel_status backup_open(vel_backup *b, vel_engine *e, const backup_base *base, ve
     vel_status status = engine_enter(e);
     if (status) return status;
     status = identify(b, &continues, error);
-    if (!status && base && !continues && e->directory)
-        vel_report(REPORT_WARNING, e->directory->path, "the backup passed as since is not in the "
-                   "recorded history of this directory, so a full backup is written");
     h->extent = BACKUP_FULL;
     if (!status && continues) status = choose_extent(b);
     engine_leave(e);

@@ -18,6 +18,8 @@ from typing import IO, Any
 from velocity._core.engine import BackupReader, Engine, locks_are_trusted, write_backup
 from velocity._core.errors import BackupError, CorruptionError, StorageError, UnavailableError
 from velocity._core.interrupts import reraise_interrupt
+from velocity._core.loggers import logger
+from velocity.py.backup.chains import Link, chain_of, warn_if_broken
 from velocity.py.config.values import path_setting
 from velocity.py.runtime.aliases import repr_without_aliases
 from velocity.py.runtime.files import retry_interrupted, sync_directory, sync_file
@@ -84,15 +86,12 @@ def make_backup(
     """
     path = path_setting("file", file)
     base = None if since is None else path_setting("since", since)
-    before = None if base is None else read_summary(base)
+    before = None if base is None else _checked_summary(base)
     with new_file(path) as out:
         if _has_other_data(path):
             raise BackupError(f"{path} exists and is not a backup. Remove it, or use another name")
-        if base is not None and _is_in_chain(path, base):
-            raise BackupError(
-                f"{path}: an incremental backup cannot overwrite its base backup, or an earlier "
-                "one of that chain. Choose another file name"
-            )
+        if base is not None:
+            _check_chain(path, base)
         for _ in range(ATTEMPTS_MAX):
             try:
                 summary = write(out, path, before)
@@ -101,6 +100,8 @@ def make_backup(
                     raise
                 raise BackupError(f"{os.fsdecode(since)}: {error}") from None
             if summary is not None:
+                if base is not None and summary["whole"]:
+                    logger.warning("%s", full_instead(path, base))
                 size = os.fstat(out.fileno()).st_size
                 return BackupReport(
                     summary["documents"], summary["records"], summary["whole"], size
@@ -112,6 +113,14 @@ def make_backup(
             "there are fewer writes, or use a faster disk",
             "not-applied",
         )
+
+
+def full_instead(path: str, base: str) -> str:
+    """Describe a full backup that was written although an incremental one was requested."""
+    return (
+        f"{path} is a full backup and starts a new chain, because the changes since {base} are "
+        "not in the recorded history of the database"
+    )
 
 
 @contextmanager
@@ -193,9 +202,13 @@ def open_backup(path: str) -> Iterator[BackupReader]:
         yield BackupReader(file, path)
 
 
-def read_summary(path: str) -> Summary:
-    """Return the header and totals of a backup, and the ids of its collections."""
+def _checked_summary(path: str) -> Summary:
+    """Return the header and totals of a backup, and the ids of its collections.
+
+    Raises CorruptionError for any corrupt block: a backup based on it could not be restored.
+    """
     with open_backup(path) as reader:
+        reader.check()
         return {**reader.summary, "collections": collection_ids(reader)}
 
 
@@ -224,17 +237,22 @@ def _belongs_to_sqlite(path: str) -> bool:
     return may_be_locked(path)
 
 
-def _is_in_chain(path: str, last: str) -> bool:
-    """Whether restoring the backup `last` requires the one at `path`, as far as can be seen."""
-    replaced, known = _bases([path]), _bases([last])
-    if not replaced or not known:
-        return False
-    (id,) = known
-    if known[id]:
-        known |= _bases(_siblings(path, last))
-    while id in known and id not in replaced:
-        id = known.pop(id)
-    return id in replaced
+def _check_chain(path: str, base: str) -> None:
+    """Check that the chain of `base` is complete, and that writing `path` leaves it so."""
+    with open_backup(base) as reader:
+        last = Link.of(base, reader)
+    chain = chain_of(last, links_near(path, base))
+    if {link.id for link in _links([path])} & {link.id for link in chain}:
+        raise BackupError(
+            f"{path}: an incremental backup cannot overwrite its base backup, or an earlier "
+            "one of that chain. Choose another file name"
+        )
+    warn_if_broken(chain)
+
+
+def links_near(*backups: str) -> Iterator[Link]:
+    """Yield the backups that have the directory and the extension of one of these files."""
+    return _links(_siblings(*backups))
 
 
 def _siblings(*backups: str) -> Iterator[str]:
@@ -243,21 +261,20 @@ def _siblings(*backups: str) -> Iterator[str]:
     places = {(os.path.dirname(path), os.path.splitext(path)[1]) for path in paths}
     for directory, extension in places:
         with suppress(PermissionError):
-            for name in retry_interrupted(os.listdir, directory):
+            for name in sorted(retry_interrupted(os.listdir, directory)):
                 if os.path.splitext(name)[1] == extension:
                     sibling = os.path.join(directory, name)
                     if not is_database_file(sibling) and not _belongs_to_sqlite(sibling):
                         yield sibling
 
 
-def _bases(paths: Iterable[str]) -> dict[bytes, bytes]:
-    """Map the id of each backup among these files to that of the one it requires, or to b""."""
-    found = {}
+def _links(paths: Iterable[str]) -> Iterator[Link]:
+    """Yield a link for each of these files that can be opened as a backup."""
     for path in filter(os.path.isfile, paths):
-        with suppress(CorruptionError, StorageError), open_backup(path) as reader:
-            summary = reader.summary
-            found[summary["id"]] = b"" if summary["whole"] else summary["before"]
-    return found
+        with suppress(CorruptionError, StorageError):
+            with open_backup(path) as reader:
+                link = Link.of(path, reader)
+            yield link
 
 
 def is_database_file(path: str) -> bool:

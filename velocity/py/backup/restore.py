@@ -27,13 +27,21 @@ from velocity._core.engine import (
     skip_collection_numbers,
 )
 from velocity._core.errors import (
+    HANDLES_KEEP_OPEN,
     BackupError,
     CorruptionError,
     DatabaseLockedError,
     StorageError,
 )
 from velocity._core.plurals import counted
-from velocity.py.backup.create import Progress, collection_ids, open_backup, reporting_write_errors
+from velocity.py.backup.chains import Link, check_order
+from velocity.py.backup.create import (
+    Progress,
+    collection_ids,
+    links_near,
+    open_backup,
+    reporting_write_errors,
+)
 from velocity.py.backup.verify import verify
 from velocity.py.config.values import path_setting
 from velocity.py.platform.cgroup import budget
@@ -81,7 +89,7 @@ def restore(
         raise BackupError("backups must contain at least one file")
     with ExitStack() as stack:
         chain = [(path, stack.enter_context(open_backup(path))) for path in paths]
-        _check_chain(chain)
+        check_order([Link.of(path, reader) for path, reader in chain], links_near(*paths))
         while any(reader.summary["whole"] for _, reader in chain[1:]):
             chain.pop(0)  # a later full backup supersedes it
         with new_directory(target):
@@ -131,18 +139,6 @@ def is_unfinished(target: str) -> bool:
     return os.path.exists(work) and not os.path.exists(manifest)
 
 
-def _check_chain(chain: Chain) -> None:
-    """Raise BackupError unless the first backup is full and each is based on the previous one."""
-    first, reader = chain[0]
-    if not reader.summary["whole"]:
-        raise BackupError(
-            f"{first} is an incremental backup. List the backups in order, starting with a full one"
-        )
-    for (earlier, before), (path, after) in zip(chain, chain[1:], strict=False):
-        if after.summary["before"] != before.summary["id"]:
-            raise BackupError(f"{path} is not an incremental backup of {earlier}")
-
-
 @contextmanager
 def new_directory(target: str) -> Iterator[None]:
     """Create and lock the target, so that no database can be opened in it.
@@ -155,7 +151,9 @@ def new_directory(target: str) -> Iterator[None]:
         with closing(DirectoryLock(target)) as lock:
             if not lock.acquire():
                 existed = True  # the other process needs it
-                raise DatabaseLockedError(f"{target} is in use by another process")
+                raise DatabaseLockedError(
+                    f"{target} is in use, by this or another process. {HANDLES_KEEP_OPEN}"
+                )
             token = _lock.set(lock)
             try:
                 with reporting_write_errors(target):

@@ -8,7 +8,8 @@ from pathlib import Path
 from velocity._core.engine import verify_directory
 from velocity._core.errors import CorruptionError, DatabaseLockedError
 from velocity._core.interrupts import reraise_interrupt
-from velocity.py.backup.create import open_backup
+from velocity.py.backup.chains import Link, chain_of, warn_if_broken
+from velocity.py.backup.create import links_near, open_backup
 from velocity.py.config.values import path_setting
 from velocity.py.records.results import VerifyReport
 
@@ -20,6 +21,10 @@ def verify(path: str | os.PathLike[str]) -> VerifyReport:
     """Check a data directory or a backup for corruption, without modifying it.
 
     Corruption is reported in the result and does not raise an exception.
+
+    For an incremental backup, the earlier backups of its chain are checked too. They are looked
+    for in its directory, among the files with its extension. If one is not found there, a
+    `UsageWarning` is issued.
 
     Args:
         path: A data directory or a backup file. The database may be open.
@@ -34,7 +39,7 @@ def verify(path: str | os.PathLike[str]) -> VerifyReport:
     """
     directory = path_setting("path", path)
     if os.path.isfile(directory):
-        return _verify_backup(directory)
+        return _verify_chain(directory)
     parts = [os.path.join(directory, part) for part in PARTS]
     existing = [part for part in parts if os.path.exists(os.path.join(part, "MANIFEST"))]
     reports = [_verify_directory(part) for part in (directory, *existing)]
@@ -56,6 +61,24 @@ def _verify_directory(directory: str) -> VerifyReport:
         f"{directory}: the files change faster than they can be verified. Retry when there are "
         "fewer writes"
     )
+
+
+def _verify_chain(path: str) -> VerifyReport:
+    """Verify a backup and those that it requires. Only its own records are counted."""
+    report = _verify_backup(path)
+    if not report.ok:
+        return report
+    with open_backup(path) as reader:
+        last = Link.of(path, reader)
+    nearby = [] if last.is_full else list(links_near(path))
+    chain = chain_of(last, nearby)
+    warn_if_broken(chain)
+    errors = []
+    for link in chain[:-1]:
+        copies = [_verify_backup(each.path) for each in nearby if each.id == link.id]
+        if not any(copy.ok for copy in copies):
+            errors.append(f"the chain of {path} is broken: {copies[0].errors[0]}")
+    return VerifyReport(not errors, report.records, errors)
 
 
 def _verify_backup(path: str) -> VerifyReport:

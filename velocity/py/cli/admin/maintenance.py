@@ -15,6 +15,7 @@ from velocity.py.cli.common.options import (
     add_json,
     data_dir,
 )
+from velocity.py.cli.common.settings import printing_usage_warnings
 from velocity.py.cli.common.values import print_result
 from velocity.py.cli.common.writing import open_for_writing
 from velocity.py.console.attachment import check_exists
@@ -37,7 +38,8 @@ def add_commands(commands: Any) -> None:
         run_verify,
         "check a database or a backup for corruption",
         ["verify -d shop", "verify -d full.vdb"],
-        "Reads every file and modifies nothing. Exits with 1 if it finds a problem.",
+        "Reads every file and modifies nothing. For an incremental backup, also reads the earlier "
+        "backups of its chain. Exits with 1 if it finds a problem.",
     )
     add_files(parser, "data directory or backup file to check")
     add_json(parser)
@@ -53,7 +55,8 @@ def run_compact(options: argparse.Namespace) -> int:
 def run_verify(options: argparse.Namespace) -> int:
     path = data_dir(options)
     check_exists(path, "")
-    report = verify(path)
+    with printing_usage_warnings(options):
+        report = verify(path)
     found = f"{'ok' if report.ok else 'problems found'}: {counted(report.records, 'records')} read"
     print_result(options, vars(report), *report.errors, found)
     return 0 if report.ok else 1
