@@ -52,7 +52,7 @@ def test_a_table_keeps_the_scale(run, monkeypatch):
 @pytest.mark.parametrize(
     ("filter", "example"),
     [
-        ({"net": 19.9}, ORDER["net"]),
+        ({"net": {"$numberDouble": "19.9"}}, ORDER["net"]),
         ({"net": {"$in": ["19.90"]}}, ORDER["net"]),
         ({"day": {"$gte": "2026-01-01"}}, ORDER["day"]),
         ({"lines": {"$elemMatch": {"at": {"$gt": {"$date": 0}}}}}, ORDER["lines"][0]["at"]),

@@ -51,11 +51,6 @@ def error_of(tmp_path, monkeypatch, capsys):
         ("--json find users", "velocity: unknown option '--json'. Put it after the command"),
         ("cluster members -x", "velocity cluster members: unknown option '-x'"),
         (
-            "cluster members -d n1",
-            "velocity cluster members: unknown option '-d'. "
-            "Use --connect with the address of a running node",
-        ),
-        (
             "import -d shop people p.csv",
             "velocity import: unexpected argument 'p.csv'. Name the collection with -c",
         ),

@@ -19,6 +19,7 @@ from typing import NoReturn
 
 from velocity import __version__
 from velocity._core.errors import (
+    HANDLES_KEEP_OPEN,
     CorruptionError,
     NotFoundError,
     StorageError,
@@ -50,7 +51,7 @@ from velocity.py.formats.errors import InputError
 EXIT_PROBLEM = 1
 _LOCKED = (
     "Stop that process, or have it open the database with share=True. "
-    "If it is `velocity serve`, use --connect"
+    f"If it is `velocity serve`, use --connect. {HANDLES_KEEP_OPEN}"
 )
 _TLS = "--tls-ca, --tls-cert and --tls-key"
 # By error code, the replacements for remedies that name arguments of the Python API.
@@ -121,7 +122,7 @@ def _parse(parser: Parser, arguments: Sequence[str] | None) -> argparse.Namespac
         elif lacks_collection:
             message += ". Name the collection with -c"
         command.error(message)
-    if options.data_dir is not None and not options.on_database:
+    if options.data_dir is not None and "-d" not in command.visible_options:
         command.error("this command takes no data directory")
     warn_of_unused_flags(options)
     warn_of_unread_variables(options)

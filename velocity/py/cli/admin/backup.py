@@ -6,12 +6,22 @@ import argparse
 from typing import Any
 
 from velocity._core.plurals import counted
+from velocity.py.backup.create import full_instead
 from velocity.py.backup.repair import repair
 from velocity.py.backup.restore import restore
 from velocity.py.cli.common.console import Progress
 from velocity.py.cli.common.database import open_database
 from velocity.py.cli.common.numbers import human_size
-from velocity.py.cli.common.options import add_command, add_database, add_files, add_json, data_dir
+from velocity.py.cli.common.options import (
+    add_command,
+    add_database,
+    add_files,
+    add_json,
+    add_source,
+    data_dir,
+    source_of,
+)
+from velocity.py.cli.common.settings import printing_usage_warnings, warn
 from velocity.py.cli.common.skipping import SkipReport, add_skip_entry
 from velocity.py.cli.common.values import print_result
 
@@ -52,21 +62,23 @@ def add_commands(commands: Any) -> None:
         "repair",
         run_repair,
         "recover readable data from a corrupt database",
-        ["repair shop repaired"],
+        ["repair -d shop repaired"],
         "Lists the data that could not be recovered, and exits with 1 if there is any.",
     )
-    parser.add_argument("source", metavar="FROM", help="corrupt data directory; it is not modified")
+    add_source(parser, "the corrupt data directory")
     parser.add_argument("target", metavar="TO", help="new or empty directory for the result")
     add_json(parser)
 
 
 def run_backup(options: argparse.Namespace) -> int:
     skips = SkipReport(options)
-    with open_database(options, read_only=True) as db:
+    with open_database(options, read_only=True) as db, printing_usage_warnings(options):
         skips.attach(db)
         progress = Progress("backup", None if options.since else db.stats().documents)
         report = db.backup(options.file, options.since, progress=progress.show)
         progress.end(report.changes)
+    if options.since and report.full:
+        warn(options, full_instead(options.file, options.since))
     unit, count = ("documents", report.documents) if report.full else ("changes", report.changes)
     skipped = {"skipped": skips.rows} if skips.rows else {}
     print_result(
@@ -88,7 +100,7 @@ def run_restore(options: argparse.Namespace) -> int:
 
 def run_repair(options: argparse.Namespace) -> int:
     progress = Progress("repair")
-    report = repair(options.source, options.target, progress=progress.show)
+    report = repair(source_of(options), options.target, progress=progress.show)
     progress.end(report.documents)
     lost = [f"lost: {each}" for each in report.lost]
     print_result(

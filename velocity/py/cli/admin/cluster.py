@@ -15,18 +15,21 @@ from velocity.py.api.database import VelocityDB
 from velocity.py.cli.admin.certificates import checked_host, make_certificates, renew_certificates
 from velocity.py.cli.common.arguments import Parser
 from velocity.py.cli.common.console import print_notice
-from velocity.py.cli.common.database import MONGODB, connect_to
+from velocity.py.cli.common.database import MONGODB
 from velocity.py.cli.common.options import (
     add_command,
     add_connection,
     add_data_dir,
+    add_data_dir_option,
     add_json,
     address_of_server,
     data_dir,
 )
+from velocity.py.cli.common.settings import DATA_DIR_VARIABLE
 from velocity.py.cli.common.skipping import SkipReport, add_skip_entry
 from velocity.py.cli.common.table import on_terminal, print_table
 from velocity.py.cli.common.values import print_result
+from velocity.py.cli.common.writing import open_for_writing
 from velocity.py.cluster.skipped import SKIPPED_FILE
 from velocity.py.config.cluster import checked_name
 from velocity.py.console.attachment import check_exists
@@ -226,19 +229,25 @@ def _add_certificate_actions(actions: Any) -> None:
 
 
 def _add_node_connection(parser: Parser) -> None:
-    add_connection(parser, "address of any running node")
+    add_data_dir_option(parser, "data directory of any running node (default: $VELOCITY_DATA_DIR)")
+    parser.set_defaults(storage_mode=None)
+    add_connection(parser, "address of any running node, instead of its directory")
 
 
 @contextmanager
 def _connect_to_node(options: argparse.Namespace) -> Iterator[VelocityDB]:
     """Connect, and replace the library's advice if the server turns out not to be a node."""
-    with connect_to(options) as db:
+    address = address_of_server(options)
+    if address is None and not (options.data_dir or os.environ.get(DATA_DIR_VARIABLE)):
+        raise InputError("no node given. Use --connect HOST:PORT, or -d with its directory")
+    with open_for_writing(options) as db:
         try:
             yield db
         except ConfigError as error:
             if error.code != "not_a_cluster":
                 raise
-            address = str(address_of_server(options))
+            if address is None:
+                raise InputError(f"{data_dir(options)} is not a cluster node's directory") from None
             if address.lower().startswith(MONGODB):
                 raise InputError(
                     "a MongoDB database has no VelocityDB nodes. Manage it with MongoDB's tools"

@@ -16,6 +16,7 @@ EXIT_INPUT = 2
 
 # An abbreviation that also fits another option means that one, because scripts may rely on it.
 _YIELDING = (
+    "--collection",
     "--date-format",
     "--escape",
     "--filter",
@@ -39,6 +40,9 @@ class Parser(argparse.ArgumentParser):
     a value that starts with "-" as an option. This class therefore moves the options to the front
     and joins each with its value. It also rejects unknown options and commands itself, because
     argparse's handling of them differs between Python versions.
+
+    An option with the `dest` of the first positional argument is another way to give that
+    argument. It is recognized only as a separate word, and never in place of an option's value.
 
     Attributes:
         summary: One line that describes the command in lists.
@@ -114,7 +118,7 @@ class Parser(argparse.ArgumentParser):
 
     def _options_first(self, words: Sequence[str]) -> list[str]:
         """Reorder the words up to "--" or a subcommand, and check the names among them."""
-        options, positionals, at = [], [], 0
+        options, named, positionals, at = [], [], [], 0
         while at < len(words) and words[at] != "--":
             word = words[at]
             if not self._is_option(word):
@@ -130,10 +134,33 @@ class Parser(argparse.ArgumentParser):
                 word = self._matches(name)[0] + equals + value
             action = self._option(word)
             takes_value = action is not None and action.nargs is None and at < len(words)
-            if takes_value and words[at] != "--" and self._option(words[at]) is None:
+            if takes_value and self._can_be_value(words[at]):
                 word, at = f"{word}={words[at]}", at + 1
-            options.append(word)
-        return [*options, *positionals, *words[at:]]
+            name, equals, value = word.partition("=")
+            if equals and self._gives_positional(name):
+                named.append(value)
+            else:
+                options.append(word)
+        if not any(map(self._gives_positional, self._options())):
+            return [*options, *positionals, *words[at:]]
+        first = self._positional_actions()[0]
+        if len(named) > 1 and first.nargs != "*":
+            self.error(f"this command takes one {first.dest}, got {len(named)}")
+        positionals = [*named, *positionals, *words[at + 1 :]]
+        return [*options, "--", *positionals] if positionals else options
+
+    def _can_be_value(self, word: str) -> bool:
+        return word != "--" and (self._option(word) is None or self._gives_positional(word))
+
+    def _positional_actions(self) -> list[argparse.Action]:
+        return [action for action in self.arguments if not action.option_strings]
+
+    def _gives_positional(self, name: str) -> bool:
+        """Whether this is the name of an option that gives the first positional argument."""
+        option = self._option(name)
+        return option is not None and any(
+            first.dest == option.dest for first in self._positional_actions()[:1]
+        )
 
     def _check_command(self, word: str) -> None:
         if word not in self.commands:
@@ -150,7 +177,8 @@ class Parser(argparse.ArgumentParser):
         if len(matches) > 1:
             shown = [each for each in matches if each in self.visible_options] or matches
             self.error(f"ambiguous option {name!r}. Did you mean {' or '.join(map(repr, shown))}?")
-        if matches:
+        is_cut = not word.startswith("--") and word != name  # such as -city
+        if matches and not (is_cut and self._gives_positional(name)):
             return True
         if word[:1] != "-" or word == "-" or " " in word or _NEGATIVE_NUMBER.match(word):
             return False
@@ -161,15 +189,12 @@ class Parser(argparse.ArgumentParser):
         """Return the advice for an unknown option, or ""."""
         if any(name in command.visible_options for command in self.commands.values()):
             return f". Put it after the {self._command_noun}"
-        if name in ("-d", "--data-dir") and "--connect" in self.visible_options:
-            return ". Use --connect with the address of a running node"
         if name == "--connect":
             return ". This command does not connect to a database"
         names = [each for each in self._options() if spellings(each)[0] in self.visible_options]
         if hint := _suggest_current(name, [each for each in names if each.startswith("--")]):
             return hint
-        takes_arguments = not all(action.option_strings for action in self.arguments)
-        if takes_arguments and not self.commands and not name.startswith("--"):
+        if self._positional_actions() and not self.commands and not name.startswith("--"):
             return ". Put -- before an argument that starts with '-'"
         return ""
 

@@ -66,14 +66,21 @@ def add_json(parser: Parser, help: str = "output the result as one JSON object")
     parser.add_argument("--json", action="store_true", help=help)
 
 
-def add_collection(parser: Parser) -> None:
-    parser.add_argument("collection", help="collection name")
+def add_collection(parser: Parser, help: str = "collection name", nargs: str | None = None) -> None:
+    """Add -c, and its short form: the name as the first positional argument."""
+    parser.add_argument("-c", "--collection", metavar="NAME", default=argparse.SUPPRESS, help=help)
+    parser.add_argument("collection", nargs=nargs, help="short form of -c; omit it if -c is given")
 
 
 def add_data_dir(
     parser: Parser, help: str = "data directory (default: $VELOCITY_DATA_DIR)"
 ) -> None:
     parser.set_defaults(on_database=True)
+    add_data_dir_option(parser, help)
+
+
+def add_data_dir_option(parser: Parser, help: str) -> None:
+    """Add only -d, for a command that does not take the other settings of a database."""
     # Without a default, so that a -d before the command is not overwritten.
     parser.add_argument("-d", "--data-dir", metavar="DIR", default=argparse.SUPPRESS, help=help)
 
@@ -102,6 +109,19 @@ def resolve_place(options: argparse.Namespace) -> None:
     if options.data_dir is not None or options.connect is not None:
         raise InputError("pass the database either as an argument or with -d or --connect")
     setattr(options, "connect" if is_address(place) else "data_dir", place)
+
+
+def add_source(parser: Parser, help: str) -> None:
+    """Add -d to a command that reads one database and writes another. See `source_of`."""
+    add_data_dir_option(parser, "data directory to read; it is not modified")
+    parser.add_argument("source", nargs="?", metavar="FROM", help=f"instead of -d, {help}")
+
+
+def source_of(options: argparse.Namespace) -> str:
+    """Return the database of `add_source`."""
+    if (options.source is None) == (options.data_dir is None):
+        raise InputError("expected either -d DIR TO, or FROM TO")
+    return str(options.data_dir if options.source is None else options.source)
 
 
 def comma_separated(text: str) -> list[str]:

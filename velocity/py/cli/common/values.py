@@ -13,6 +13,7 @@ from functools import partial
 from typing import Any
 
 from velocity.py.cli.common.console import print_notice
+from velocity.py.cli.common.literals import with_floats
 from velocity.py.cli.common.table import NUMBER, Cell, on_terminal, print_table, rich_console
 from velocity.py.formats.json_arguments import ALL_WRAPPERS, document_wrappers, query_wrappers
 from velocity.py.formats.json_text import Wrappers, dump_json, from_plain
@@ -25,7 +26,7 @@ def unwrapped(
     value: Any, native_types: bool, wrappers_of: Callable[[bool], Wrappers] = query_wrappers
 ) -> Any:
     """Convert the wrappers in a parsed argument, and warn of those that stay objects."""
-    wrappers = wrappers_of(native_types)
+    value, wrappers = with_floats(value), wrappers_of(native_types)
     kept: dict[str, Any] = {}
     finders = {name: partial(kept.setdefault, name) for name in ALL_WRAPPERS}
     from_plain(value, {**finders, **wrappers})

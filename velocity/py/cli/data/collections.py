@@ -27,7 +27,7 @@ def add_commands(commands: Any) -> None:
         "migrate-types",
         run_migrate_types,
         "convert a collection to native decimals and dates",
-        ["migrate-types -d shop orders lines.net=decimal due=date"],
+        ["migrate-types -d shop -c orders lines.net=decimal due=date"],
         "The change is atomic, and writes to the collection wait for it. Running programs must "
         "then get new handles of the collection. Without paths, only native types are turned on.",
     )
@@ -47,7 +47,7 @@ def add_commands(commands: Any) -> None:
         "rename",
         run_rename,
         "rename a collection",
-        ["rename -d shop users customers"],
+        ["rename -d shop -c users customers"],
         "The documents and indexes are not copied. The new name must not be in use.",
     )
     add_database(parser)
@@ -59,7 +59,7 @@ def add_commands(commands: Any) -> None:
         "drop",
         run_drop,
         "drop a collection and all its documents",
-        ["drop -d shop users --yes"],
+        ["drop -d shop -c users --yes"],
     )
     add_database(parser)
     add_collection(parser)

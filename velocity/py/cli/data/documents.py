@@ -10,6 +10,11 @@ from velocity._core.errors import NotFoundError
 from velocity.py.cli.common.arguments import Parser
 from velocity.py.cli.common.console import confirm
 from velocity.py.cli.common.database import collection_of, open_database
+from velocity.py.cli.common.decimals import (
+    document_for,
+    filter_for,
+)
+from velocity.py.cli.common.literals import parse_object
 from velocity.py.cli.common.options import (
     add_collection,
     add_command,
@@ -18,7 +23,7 @@ from velocity.py.cli.common.options import (
     add_native_types,
     add_unsharded,
 )
-from velocity.py.cli.common.values import print_json, print_result, unwrapped
+from velocity.py.cli.common.values import print_json, print_result
 from velocity.py.cli.common.writing import collection_to_write, open_for_writing
 from velocity.py.cli.data.selection import (
     add_selection,
@@ -28,14 +33,13 @@ from velocity.py.cli.data.selection import (
 )
 from velocity.py.console.descriptions import with_metadata
 from velocity.py.formats.errors import InputError
-from velocity.py.formats.json_arguments import document_wrappers, load_object
 from velocity.py.formats.json_values import decoded
 from velocity.py.formats.streams import standard_input
 
 
 def add_commands(commands: Any) -> None:
     parser = add_command(
-        commands, "get", run_get, "print a document as JSON", ["get -d shop users ada --meta"]
+        commands, "get", run_get, "print a document as JSON", ["get -d shop -c users ada --meta"]
     )
     _add_document(parser)
     parser.add_argument(
@@ -49,8 +53,8 @@ def add_commands(commands: Any) -> None:
         run_put,
         "insert or replace a document",
         [
-            """put -d shop users ada '{"name": "Ada", "age": 36}'""",
-            """put -d shop sessions s1 '{"user": "ada"}' --ttl 3600""",
+            """put -d shop -c users ada '{"name": "Ada", "age": 36}'""",
+            """put -d shop -c sessions s1 '{"user": "ada"}' --ttl 3600""",
         ],
         "Creates the database and the collection if necessary, and prints the new version.",
     )
@@ -71,7 +75,10 @@ def add_commands(commands: Any) -> None:
         "delete",
         run_delete,
         "delete one document, or all that match a filter",
-        ["delete -d shop users ada", """delete -d shop users --filter '{"age": {"$lt": 18}}'"""],
+        [
+            "delete -d shop -c users ada",
+            """delete -d shop -c users --filter '{"age": {"$lt": 18}}'""",
+        ],
         "The deletion is atomic, except with --batch-size. With --filter, prints the number of "
         "documents.",
     )
@@ -88,7 +95,7 @@ def add_commands(commands: Any) -> None:
         "scan",
         run_scan,
         "print documents in id order",
-        ["scan -d shop users --prefix a --limit 10"],
+        ["scan -d shop -c users --prefix a --limit 10"],
     )
     add_database(parser)
     add_collection(parser)
@@ -125,12 +132,12 @@ def run_get(options: argparse.Namespace) -> int:
 
 
 def run_put(options: argparse.Namespace) -> int:
-    fields = load_object(
+    fields = parse_object(
         _read_standard_input() if options.fields == "-" else options.fields, "the document"
     )
     with open_for_writing(options, create=True) as db:
         collection = collection_to_write(options, db, options.collection, fields)
-        fields = unwrapped(fields, collection.native_types, document_wrappers)
+        fields = document_for(collection, options.id, fields)
         version = collection.put(options.id, fields, ttl=options.ttl)
     print_result(options, {"id": options.id, "version": version}, version)
     return 0
@@ -149,7 +156,7 @@ def run_delete(options: argparse.Namespace) -> int:
     with open_for_writing(options) as db:
         collection = collection_of(db, options.collection)
         if filter is not None:
-            filter = unwrapped(filter, collection.native_types)
+            filter = filter_for(collection, filter)
             if warn_of_mistakes(collection, filter) and not options.yes:
                 confirm("delete the matching documents anyway?", "deleted")
             count = collection.delete_where(

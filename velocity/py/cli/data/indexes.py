@@ -6,6 +6,10 @@ import argparse
 from typing import Any
 
 from velocity.py.cli.common.database import collection_of, open_database
+from velocity.py.cli.common.decimals import (
+    filter_for,
+)
+from velocity.py.cli.common.literals import parse_object
 from velocity.py.cli.common.options import (
     add_collection,
     add_command,
@@ -14,9 +18,9 @@ from velocity.py.cli.common.options import (
     comma_separated,
 )
 from velocity.py.cli.common.table import NUMBER, Cell, on_terminal, one_line, print_table
-from velocity.py.cli.common.values import print_json, print_result, unwrapped
+from velocity.py.cli.common.values import print_json, print_result
 from velocity.py.cli.common.writing import open_for_writing
-from velocity.py.formats.json_arguments import load_argument, load_object
+from velocity.py.formats.json_arguments import load_argument
 from velocity.py.formats.json_text import dump_json
 
 
@@ -26,16 +30,16 @@ def add_commands(commands: Any) -> None:
         "index",
         None,
         "list, create and drop indexes",
-        ["index -d shop", "index create -d shop users city,-age"],
+        ["index -d shop", "index create -d shop -c users city,-age"],
         "Without an action, it lists the indexes. Each action accepts -d and --connect.",
     )
     parser.set_defaults(on_database=True)
     parser.default_command = "list"
     actions = parser.add_commands("action", help="the action to run (default: list)")
 
-    parser = add_command(actions, "list", run_list, "list indexes", ["index list -d shop users"])
+    parser = add_command(actions, "list", run_list, "list indexes", ["index list -d shop -c users"])
     add_database(parser)
-    parser.add_argument("collection", nargs="?", help="collection name (default: all)")
+    add_collection(parser, "collection name (default: all)", nargs="?")
     add_json(parser, "output one JSON line per index")
 
     parser = add_command(
@@ -44,8 +48,8 @@ def add_commands(commands: Any) -> None:
         run_create,
         "build an index and print its name",
         [
-            "index create -d shop users email --unique",
-            """index create -d shop users '{"age": -1}' --where '{"city": "Oslo"}' --name oslo""",
+            "index create -d shop -c users email --unique",
+            """index create -d shop -c users '{"age": -1}' --where '{"city": "Oslo"}' --name old""",
         ],
         "Writes continue during the build. Creating an identical index again does nothing.",
     )
@@ -63,7 +67,7 @@ def add_commands(commands: Any) -> None:
     add_json(parser)
 
     parser = add_command(
-        actions, "drop", run_drop, "drop an index", ["index drop -d shop users age_1"]
+        actions, "drop", run_drop, "drop an index", ["index drop -d shop -c users age_1"]
     )
     add_database(parser)
     add_collection(parser)
@@ -117,10 +121,10 @@ def run_create(options: argparse.Namespace) -> int:
     )
     if isinstance(fields, dict):
         fields = list(fields.items())
-    where = None if options.where is None else load_object(options.where, "--where")
+    where = None if options.where is None else parse_object(options.where, "--where")
     with open_for_writing(options) as db:
         collection = collection_of(db, options.collection)
-        where = unwrapped(where, collection.native_types)
+        where = filter_for(collection, where)
         name = collection.create_index(fields, options.unique, where, options.name)
     print_result(options, {"name": name}, one_line(name))
     return 0

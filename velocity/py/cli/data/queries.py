@@ -8,6 +8,11 @@ from typing import Any
 
 from velocity.py.api.database import VelocityDB
 from velocity.py.cli.common.database import collection_of, open_database
+from velocity.py.cli.common.decimals import (
+    filter_for,
+    pipeline_for,
+)
+from velocity.py.cli.common.literals import parse_argument, parse_object
 from velocity.py.cli.common.options import (
     add_collection,
     add_command,
@@ -16,14 +21,13 @@ from velocity.py.cli.common.options import (
     comma_separated,
 )
 from velocity.py.cli.common.table import on_terminal
-from velocity.py.cli.common.values import print_json, print_result, print_rows, unwrapped
+from velocity.py.cli.common.values import print_json, print_result, print_rows
 from velocity.py.cli.common.writing import open_for_writing
 from velocity.py.cli.data.documents import described
 from velocity.py.cli.data.selection import (
     warn_of_mistakes,
 )
 from velocity.py.formats.errors import InputError
-from velocity.py.formats.json_arguments import load_argument, load_object
 from velocity.py.formats.json_text import json_type
 from velocity.py.storage.backend import StorageBackend
 
@@ -38,8 +42,8 @@ def add_commands(commands: Any) -> None:
         run_find,
         "print the documents that match a filter",
         [
-            """find -d shop users '{"age": {"$gte": 18}}' --sort -age --limit 10""",
-            """find -d shop users '{"city": "Oslo"}' --explain""",
+            """find -d shop -c users '{"age": {"$gte": 18}}' --sort -age --limit 10""",
+            """find -d shop -c users '{"city": "Oslo"}' --explain""",
         ],
         "Prints a table on a terminal, and JSON lines otherwise.",
     )
@@ -78,7 +82,7 @@ def add_commands(commands: Any) -> None:
         "count",
         run_count,
         "count the documents that match a filter",
-        ["""count -d shop users '{"city": "Oslo"}'"""],
+        ["""count -d shop -c users '{"city": "Oslo"}'"""],
     )
     add_database(parser)
     add_collection(parser)
@@ -90,7 +94,7 @@ def add_commands(commands: Any) -> None:
         "aggregate",
         run_aggregate,
         "run an aggregation pipeline",
-        ["""aggregate -d shop users '[{"$sortByCount": "$city"}]'"""],
+        ["""aggregate -d shop -c users '[{"$sortByCount": "$city"}]'"""],
         "Prints a table on a terminal, and JSON lines otherwise.",
     )
     add_database(parser)
@@ -105,11 +109,11 @@ def _streams(db: VelocityDB) -> bool:
 
 
 def run_find(options: argparse.Namespace) -> int:
-    filter = load_object(options.filter, "the filter")
+    filter = parse_object(options.filter, "the filter")
     sort, fields = options.sort, options.fields
     with open_database(options, read_only=True) as db:
         collection = collection_of(db, options.collection)
-        filter = unwrapped(filter, collection.native_types)
+        filter = filter_for(collection, filter)
         warn_of_mistakes(collection, filter, sort or ())
         if options.explain:
             print_json(collection.explain(filter, sort, options.limit), indent=2)
@@ -130,10 +134,10 @@ def run_find(options: argparse.Namespace) -> int:
 
 
 def run_count(options: argparse.Namespace) -> int:
-    filter = load_object(options.filter, "the filter")
+    filter = parse_object(options.filter, "the filter")
     with open_database(options, read_only=True) as db:
         collection = collection_of(db, options.collection)
-        filter = unwrapped(filter, collection.native_types)
+        filter = filter_for(collection, filter)
         warn_of_mistakes(collection, filter)
         count = collection.count(filter)
     print_result(options, {"count": count}, count)
@@ -141,7 +145,7 @@ def run_count(options: argparse.Namespace) -> int:
 
 
 def run_aggregate(options: argparse.Namespace) -> int:
-    pipeline = load_argument(options.pipeline)
+    pipeline = parse_argument(options.pipeline)
     if not isinstance(pipeline, list):
         raise InputError(f"the pipeline must be a JSON array, got {json_type(pipeline)}")
     stages = {name for stage in pipeline if isinstance(stage, dict) for name in stage}
@@ -149,7 +153,7 @@ def run_aggregate(options: argparse.Namespace) -> int:
     with open_for_writing(options) if writes else open_database(options, read_only=True) as db:
         collection = collection_of(db, options.collection)
         native_types = collection.native_types
-        pipeline = unwrapped(pipeline, native_types)
+        pipeline = pipeline_for(collection, pipeline)
         match pipeline:
             case [{"$match": dict() as filter}, *_]:
                 warn_of_mistakes(collection, filter)

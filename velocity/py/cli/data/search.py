@@ -26,7 +26,10 @@ def add_commands(commands: Any) -> None:
         "search",
         run_search,
         "run a full-text search",
-        ["search -d shop articles 'quick fox'", "search -d shop articles 'jum*' --fields title^2"],
+        [
+            "search -d shop -c articles 'quick fox'",
+            "search -d shop -c articles 'jum*' --fields title^2",
+        ],
         "Searches the fields that the schema declares with fulltext=True, and requires the extra "
         "'search'. Prints the matching passages on a terminal, and JSON lines otherwise.",
     )

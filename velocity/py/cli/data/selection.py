@@ -9,9 +9,9 @@ from typing import Any
 from velocity.py.api.collection import Collection
 from velocity.py.cli.common.arguments import Parser
 from velocity.py.cli.common.console import print_notice
+from velocity.py.cli.common.literals import parse_object
 from velocity.py.console.hints import hints
 from velocity.py.formats.errors import InputError
-from velocity.py.formats.json_arguments import load_object
 
 
 def add_selection(parser: Parser, verb: str) -> None:
@@ -33,7 +33,7 @@ def selected_filter(options: argparse.Namespace, by_id: str) -> dict[str, Any] |
     if options.filter is not None:
         if options.id is not None:
             raise InputError("an id and --filter cannot be used together")
-        return load_object(options.filter, "the filter")
+        return parse_object(options.filter, "the filter")
     if options.id is None:
         raise InputError(f"no documents selected. Pass {by_id}, or --filter")
     if options.limit is not None:

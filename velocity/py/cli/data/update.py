@@ -6,6 +6,12 @@ import argparse
 from typing import Any
 
 from velocity.py.cli.common.database import collection_of
+from velocity.py.cli.common.decimals import (
+    array_filters_for,
+    filter_for,
+    update_for,
+)
+from velocity.py.cli.common.literals import parse_argument
 from velocity.py.cli.common.options import (
     add_collection,
     add_command,
@@ -14,7 +20,7 @@ from velocity.py.cli.common.options import (
     add_native_types,
     add_unsharded,
 )
-from velocity.py.cli.common.values import print_result, unwrapped
+from velocity.py.cli.common.values import print_result
 from velocity.py.cli.common.writing import collection_to_write, open_for_writing
 from velocity.py.cli.data.selection import (
     add_selection,
@@ -23,7 +29,6 @@ from velocity.py.cli.data.selection import (
     warn_of_mistakes,
 )
 from velocity.py.formats.errors import InputError
-from velocity.py.formats.json_arguments import load_argument
 from velocity.py.formats.json_text import json_type
 
 
@@ -34,9 +39,9 @@ def add_commands(commands: Any) -> None:
         run_update,
         "change fields of one document, or of all that match a filter",
         [
-            """update -d shop users ada '{"city": "London"}'""",
-            """update -d shop visits home '{"$inc": {"count": 1}}' --upsert""",
-            """update -d shop users --filter '{"age": {"$gte": 18}}' '{"$set": {"adult": true}}'""",
+            """update -d shop -c users ada '{"city": "London"}'""",
+            """update -d shop -c visits home '{"$inc": {"count": 1}}' --upsert""",
+            """update -d shop -c users --filter '{"age": {"$gte": 18}}' '{"adult": true}'""",
         ],
         "The update is atomic, except with --batch-size. Prints the new version, or with --filter "
         "the number of documents.",
@@ -70,7 +75,7 @@ def run_update(options: argparse.Namespace) -> int:
     if filter is not None and options.ttl is not None:
         raise InputError("--ttl requires an id, got --filter")
     update = _load_update(options.update)
-    elements = None if options.array_filters is None else load_argument(options.array_filters)
+    elements = None if options.array_filters is None else parse_argument(options.array_filters)
     with open_for_writing(options, create=options.upsert) as db:
         name = options.collection
         target = (
@@ -78,7 +83,9 @@ def run_update(options: argparse.Namespace) -> int:
             if options.upsert
             else collection_of(db, name)
         )
-        filter, update, elements = unwrapped([filter, update, elements], target.native_types)
+        filter = filter_for(target, filter)
+        elements = array_filters_for(target, update, elements)
+        update = update_for(target, {"_id": options.id} if filter is None else filter, update)
         shared = {"upsert": options.upsert, "array_filters": elements}
         if filter is None:
             version = target.update(options.id, update, ttl=options.ttl, **shared)
@@ -93,7 +100,7 @@ def run_update(options: argparse.Namespace) -> int:
 
 
 def _load_update(text: str) -> Any:
-    update = load_argument(text)
+    update = parse_argument(text)
     if not isinstance(update, (dict, list)):
         raise InputError(f"the update must be a JSON object or array, got {json_type(update)}")
     for name in update if isinstance(update, dict) else ():

@@ -12,6 +12,10 @@ from velocity._core.errors import QueryError
 from velocity.py.api.database import VelocityDB
 from velocity.py.cli.common.console import print_notice
 from velocity.py.cli.common.database import collection_of, open_database
+from velocity.py.cli.common.decimals import (
+    filter_for,
+)
+from velocity.py.cli.common.literals import parse_object
 from velocity.py.cli.common.options import (
     add_collection,
     add_command,
@@ -19,13 +23,12 @@ from velocity.py.cli.common.options import (
     add_json,
     check_minimum,
 )
-from velocity.py.cli.common.values import print_json, unwrapped
+from velocity.py.cli.common.values import print_json
 from velocity.py.cli.common.writing import open_for_writing
 from velocity.py.cli.data.selection import (
     warn_of_mistakes,
 )
 from velocity.py.cluster.offline import offline_admin
-from velocity.py.formats.json_arguments import load_object
 from velocity.py.records.change_event import ChangeEvent
 from velocity.py.records.resume_token import since_of, token_of
 
@@ -38,7 +41,7 @@ def add_commands(commands: Any) -> None:
         "watch",
         run_watch,
         "print the changes of a collection as they happen",
-        ["""watch -d shop users '{"city": "Oslo"}' --since 0 --limit 1"""],
+        ["""watch -d shop -c users '{"city": "Oslo"}' --since 0 --limit 1"""],
         "Outputs one JSON line per change until Ctrl-C, or until the reader closes the pipe.",
     )
     add_database(parser)
@@ -69,12 +72,12 @@ def _position(text: str) -> int | ChangeEvent:
 
 
 def run_watch(options: argparse.Namespace) -> int:
-    filter = None if options.filter is None else load_object(options.filter, "the filter")
+    filter = None if options.filter is None else parse_object(options.filter, "the filter")
     if options.limit is not None:
         check_minimum("--limit", options.limit, 0)
     with suppress(KeyboardInterrupt), _open(options) as db, ExitStack() as stack:
         collection = collection_of(db, options.collection)
-        filter = unwrapped(filter, collection.native_types)
+        filter = filter_for(collection, filter)
         changes = stack.enter_context(collection.watch(filter, options.since))
         warn_of_mistakes(collection, filter or {})
         print_notice(f"watching {options.collection!r}. Press Ctrl-C to stop")

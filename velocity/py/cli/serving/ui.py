@@ -48,7 +48,7 @@ def add_commands(commands: Any) -> None:
         "ui",
         run_ui,
         "serve the web console for a directory or a server",
-        ["ui shop", "ui 127.0.0.1:7001 --http 127.0.0.1:8080"],
+        ["ui -d shop", "ui --connect 127.0.0.1:7001 --http 127.0.0.1:8080"],
         "The console is read-only without --http-write, and never becomes the owner of a "
         "directory. It runs until it receives SIGINT or SIGTERM, and reconnects if the database "
         "restarts.",

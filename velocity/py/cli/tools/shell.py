@@ -42,7 +42,7 @@ def add_commands(commands: Any, program: Parser, main: Main) -> None:
         "shell",
         lambda options: run_shell(options, program, main),
         "start an interactive prompt",
-        ["shell shop", "shell --connect 127.0.0.1:7001"],
+        ["shell -d shop", "shell --connect 127.0.0.1:7001"],
         "At the prompt, omit 'velocity' and the database options. JSON needs no quotes, and may "
         "span lines. The extra 'cli' adds multi-line editing, color and relaxed JSON.",
     )

@@ -91,6 +91,7 @@ def _next_argument(
     option = None
     for word in arguments:
         if option is not None:
+            positionals = [action for action in positionals if action.dest != option.dest]
             given[option.dest], option = word, None
         elif word in parser.visible_options:
             option = (

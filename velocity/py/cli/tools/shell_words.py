@@ -7,6 +7,7 @@ import re
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
+from velocity.py.cli.common.literals import FloatLiteral
 from velocity.py.formats.errors import InputError
 from velocity.py.formats.json_text import DECODER
 from velocity.py.runtime.extras import missing_extra
@@ -15,6 +16,7 @@ JSON_TOKEN = re.compile(
     r"""(?P<string>"(?:[^"\\\n]|\\.)*"|'(?:[^'\\\n]|\\.)*')|(?P<unclosed>["'].*)"""
     r"""|(?P<comment>//.*|/\*.*?\*/)|(?P<bare>[^\s"'{}\[\]:,/]+)|\S"""
 )
+_MISSING_DIGIT = re.compile(r"(?<!\d)(?=\.)|(?<=\.)(?!\d)")  # JSON has neither .5 nor 5.
 _WORD = re.compile(r"""[{\[]|"[^"\n]*"?|'[^'\n]*'?|\S+""")
 
 
@@ -100,7 +102,21 @@ def _from_json5(text: str, strict_error: ValueError) -> str:
         advice = missing_extra("Relaxed JSON", "json5", "cli")
         raise InputError(f"invalid JSON: {strict_error}. {advice}") from None
     try:
-        hooks = {name: getattr(DECODER, name) for name in ("object_pairs_hook", "parse_float")}
-        return json.dumps(json5.loads(text, **hooks))
+        unique_fields: Any = DECODER.object_pairs_hook
+        parsed = json5.loads(text, object_pairs_hook=unique_fields, parse_float=FloatLiteral)
+        return _with_digits(parsed)
     except ValueError as error:
         raise InputError(f"invalid JSON: {str(error).replace('<string>:', 'line ')}") from None
+
+
+def _with_digits(value: object) -> str:
+    """Like `json.dumps`, but keep all digits of each number, including trailing zeros."""
+    if isinstance(value, FloatLiteral):
+        DECODER.parse_float(value.text)  # checks the range
+        return _MISSING_DIGIT.sub("0", value.text.removeprefix("+"))
+    if isinstance(value, list):
+        return f"[{', '.join(map(_with_digits, value))}]"
+    if isinstance(value, dict):
+        fields = (f"{json.dumps(name)}: {_with_digits(item)}" for name, item in value.items())
+        return f"{{{', '.join(fields)}}}"
+    return json.dumps(value)

@@ -18,7 +18,15 @@ from velocity.py.api.registry import is_mongodb
 from velocity.py.cli.common.arguments import one_of
 from velocity.py.cli.common.console import Phases, print_notice
 from velocity.py.cli.common.database import MONGODB, connect_with, through_owner
-from velocity.py.cli.common.options import TOKEN_VARIABLE, add_command, add_json, add_tls, token_of
+from velocity.py.cli.common.options import (
+    TOKEN_VARIABLE,
+    add_command,
+    add_json,
+    add_source,
+    add_tls,
+    source_of,
+    token_of,
+)
 from velocity.py.cli.common.values import print_result
 from velocity.py.console.attachment import check_exists
 from velocity.py.console.redaction import redacted
@@ -42,13 +50,16 @@ def add_commands(commands: Any) -> None:
         "copy",
         run_copy,
         "copy a database to a directory, a server, a cluster or MongoDB",
-        ["copy shop shop-copy", "copy shop mongodb://127.0.0.1/shop --unsharded jobs --follow"],
+        [
+            "copy -d shop shop-copy",
+            "copy -d shop mongodb://127.0.0.1/shop --unsharded jobs --follow",
+        ],
         "Keeps schemas, indexes, versions, times and expiry, and verifies the result. To resume an "
         "interrupted copy, run the same command again. To move a live database, use --follow: once "
         "the copy has caught up, stop the writers, press Ctrl-C, and wait for exit code 0.",
     )
     add = parser.add_argument
-    add("source", metavar="FROM", help=f"database to read: {_PLACES}")
+    add_source(parser, f"the database to read: {_PLACES}")
     add("target", metavar="TO", help=f"database to write: {_PLACES}")
     names: dict[str, Any] = {"action": "append", "metavar": "NAME"}
     add("-c", "--collection", help="copy only this collection (repeatable)", **names)
@@ -92,7 +103,7 @@ def _add_connection(group: Any) -> None:
 
 
 def run_copy(options: argparse.Namespace) -> int:
-    places = [os.path.expanduser(each) for each in (options.source, options.target)]
+    places = [os.path.expanduser(each) for each in (source_of(options), options.target)]
     endpoints.check_paths(*places)
     with ExitStack() as stack:
         source = stack.enter_context(_open("source", places[0], options))

@@ -9,12 +9,12 @@ from velocity.py.api.database import VelocityDB
 from velocity.py.cli.common.arguments import one_of
 from velocity.py.cli.common.console import Progress, print_notice
 from velocity.py.cli.common.database import collection_of, open_database
-from velocity.py.cli.common.options import add_command, add_database
+from velocity.py.cli.common.decimals import shared_filter_for
+from velocity.py.cli.common.literals import parse_object
+from velocity.py.cli.common.options import add_collection, add_command, add_database
 from velocity.py.cli.common.skipping import SkipReport, add_skip_entry
-from velocity.py.cli.common.values import unwrapped
 from velocity.py.cluster.offline import with_complete_log
 from velocity.py.embedded.opening import OtherSettingsError
-from velocity.py.formats.json_arguments import load_object
 from velocity.py.formats.readers import FORMATS
 from velocity.py.language.id_field import ID
 from velocity.py.transfer.exporting import export
@@ -33,8 +33,8 @@ def add_commands(commands: Any) -> None:
         "export collections to a file",
         [
             "export -d shop --schemas -o shop.jsonl.gz",
-            "export -d shop users -o users.csv",
-            """export -d shop users --filter '{"age": {"$gte": 18}}' -o adults.parquet""",
+            "export -d shop -c users -o users.csv",
+            """export -d shop -c users --filter '{"age": {"$gte": 18}}' -o adults.parquet""",
         ],
         "JSON and msgpack files contain export records, which 'velocity import' reads without "
         "further options. Other formats contain plain documents. A warning names the fields whose "
@@ -42,7 +42,7 @@ def add_commands(commands: Any) -> None:
         "are replaced.",
     )
     add_database(parser)
-    parser.add_argument("collection", nargs="*", help="collections to export (default: all)")
+    add_collection(parser, "collection to export; repeatable (default: all)", nargs="*")
     parser.add_argument(
         "-o",
         "--output",
@@ -83,7 +83,7 @@ def _open(options: argparse.Namespace) -> VelocityDB:
 
 
 def run(options: argparse.Namespace) -> int:
-    filter = load_object(options.filter, "the filter")
+    filter = parse_object(options.filter, "the filter")
     with (
         _open(options) as opened,
         with_complete_log(SkipReport(options).attach(opened)) as db,
@@ -94,7 +94,7 @@ def run(options: argparse.Namespace) -> int:
             collections,
             options.output,
             format=options.format,
-            filter=unwrapped(filter, any(each.native_types for each in collections)),
+            filter=shared_filter_for(collections, filter),
             id_field=options.id_field,
             schemas=options.schemas,
             progress=Progress,
