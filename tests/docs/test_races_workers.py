@@ -12,7 +12,7 @@ IDS = [f"n{n:03}" for n in range(TOTAL)]
 
 @pytest.mark.races("README.md")
 def test_each_reminder_is_sent_once(example):
-    claim = example.prepare("with ")
+    claim = example.prepare("if job")
     example["reminders"].purge()
     example["reminders"].put_many({"to": id} for id in IDS)
     assert sorted(line.split()[1] for line in example.race(claim)) == IDS
@@ -26,14 +26,14 @@ def add_repairs(example):
 
 @pytest.mark.races("docs/getting-started/tutorial.md#queue-work")
 def test_each_repair_is_claimed_once(example):
-    claim = example.prepare("with ")
+    claim = example.prepare("if job")
     add_repairs(example)
     assert sorted(line.split()[0] for line in example.race(claim)) == IDS
 
 
 @pytest.mark.races("docs/getting-started/tutorial.md#use-a-transaction")
 def test_each_repair_is_charged_once(example):
-    finish = example.prepare("finish(")
+    finish = example.prepare("if job")
     add_repairs(example)
     example.race(finish)
     assert example["bikes"]["b1"]["price"] == 40 + 25 * TOTAL and not counted(example["todo"])

@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 import velocity
+from support.type_checkers import type_check
 from support.waiting import DEADLINE
 from velocity._core import errors
 from velocity._core.testing import storage
@@ -92,15 +93,11 @@ def test_extensions_do_not_enable_the_gil():
 
 
 @pytest.mark.slow
-def test_a_document_is_a_mapping_for_type_checkers_too():
-    pytest.importorskip("mypy")
+def test_a_document_is_a_mapping_for_type_checkers_too(tmp_path):
     code = (
         "import velocity\n"
         "users = velocity.open().create_collection('users')\n"
         "users['b'] = users['a']\n"
     )
-    command = [sys.executable, "-m", "mypy", "--config-file=", "--strict", "-c", code]
-    done = subprocess.run(
-        command, cwd=ROOT.parent, capture_output=True, text=True, timeout=DEADLINE
-    )
+    done = type_check("mypy", code, tmp_path)
     assert done.returncode == 0, done.stdout

@@ -3,14 +3,10 @@
 from __future__ import annotations
 
 import re
-import subprocess
-import sys
-from pathlib import Path
 
 import pytest
 
-import velocity
-from support.waiting import DEADLINE
+from support.type_checkers import CHECKERS, type_check
 
 PROGRAM = """
 from __future__ import annotations
@@ -145,24 +141,15 @@ WRONG = {
     'db["users"].find({}, sort=5)': '"sort"',
     'velocity.open("data", storage_mode="fast")': "storage_mode",
 }
-CHECKERS = {"mypy": ["--config-file=", "--strict"], "pyright": ["--pythonpath", sys.executable]}
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("checker", CHECKERS)
 def test_typed_handles(checker, tmp_path):
-    pytest.importorskip(checker)
     pytest.importorskip("typing_extensions")
-
-    def check(program):
-        (tmp_path / "program.py").write_text(program, encoding="utf-8")
-        command = [sys.executable, "-m", checker, *CHECKERS[checker], str(tmp_path / "program.py")]
-        root = Path(velocity.__file__).parents[1]
-        return subprocess.run(command, cwd=root, capture_output=True, text=True, timeout=DEADLINE)
-
-    done = check(PROGRAM)
+    done = type_check(checker, PROGRAM, tmp_path)
     assert done.returncode == 0, done.stdout
-    done = check(PROGRAM + "\n".join(WRONG) + "\n")
+    done = type_check(checker, PROGRAM + "\n".join(WRONG) + "\n", tmp_path)
     reports = re.split(r"program\.py:(?=\d)", done.stdout)
     for number, word in enumerate(WRONG.values(), PROGRAM.count("\n") + 1):
         assert any(each.startswith(f"{number}:") and word in each for each in reports), done.stdout

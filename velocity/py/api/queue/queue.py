@@ -62,8 +62,9 @@ class Queue(Generic[Body]):
         >>> import velocity
         >>> emails = velocity.open().queue("emails")
         >>> id = emails.put({"to": "ada@example.com"})
-        >>> with emails.claim(wait=5) as job:
-        ...     print(job.body["to"])
+        >>> if job := emails.claim(wait=5):
+        ...     with job:
+        ...         print(job.body["to"])
         ada@example.com
     """
 
