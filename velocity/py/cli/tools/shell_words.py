@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterable, Iterator
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from velocity.py.cli.common.literals import FloatLiteral
 from velocity.py.formats.errors import InputError
