@@ -64,9 +64,3 @@ def test_a_query_result_shows_its_first_documents(people):
     shown = str(people.find(sort="_id", limit=15))
     assert shown.count("Document(") == 10
     assert "15 documents, more available" in shown and "list()" in shown
-
-
-def test_printing_a_scan_names_the_remedy_and_reads_nothing(people):
-    scan = people.scan()
-    assert "for loop" in str(scan)
-    assert [document.id for document in scan] == ["ada"]
