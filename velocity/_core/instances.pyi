@@ -27,6 +27,8 @@ class Encoder:
 
     def encode(self, value: Any, json: Any = ...) -> Any:
         """Return the stored form of a value, given its JSON form or an `Origin`."""
+    def is_same(self, a: Any, b: Any) -> bool:
+        """Whether two values certainly have equal parts of equal classes. 1 is the same as 1.0."""
 
 class Decoder:
     def __call__(self, value: Any) -> Any: ...
@@ -103,13 +105,22 @@ class BindingBase(Generic[_T]):
         revision: str | None = None,
     ) -> _T:
         """Return the instance for the parts of a document. Raises SchemaError."""
-    def fields(self, collection: str, id: str, value: Any, kept: Set[str], new: bool) -> Any:
-        """Return the fields to store for an instance, after checking that they can be read back.
+    def fields(
+        self,
+        collection: str,
+        id: str,
+        value: Any,
+        declared: Any,
+        new: bool,
+        read_stored: Any = None,
+    ) -> Any:
+        """Return the fields to store for an instance or a dict. Raises SchemaError.
 
-        The check is skipped with a custom `default`, whose output only the application may be able
-        to read. The id field and the version field are stored only if `kept` has their names.
+        See py/schema/validated.py for the rule, and for `Declarations` and `ReadStored`. An
+        instance of a plain model needs no more if its values have the declared classes, or if it
+        reads back the same.
         """
-    def _read_back(self, id: str, fields: Any) -> _T:
+    def _read_back(self, id: str, version: int, fields: Any) -> _T:
         """Return the instance for fields that are about to be written. Raises one of INVALID."""
     def _stored(self, id: str, value: Any, kept: Set[str]) -> Any:
         """Return the fields of an instance. Of the special ones, only those in `kept` stay."""

@@ -9,6 +9,8 @@ from cpython.mapping cimport PyMapping_Check
 from cpython.object cimport PyObject_Call
 
 import datetime as _datetime
+import decimal
+import uuid
 from collections.abc import Mapping
 from types import GenericAlias
 
@@ -30,6 +32,11 @@ ROOT = "root"
 INVALID = (TypeError, ValueError, RecursionError)
 
 cdef object datetime = _datetime.datetime
+cdef object Decimal = decimal.Decimal
+# The classes, other than those of documents, whose `==` is known to compare entire values.
+cdef tuple COMPARABLE = (
+    _datetime.date, _datetime.time, _datetime.timedelta, uuid.UUID, set, frozenset
+)
 cdef object MISSING = object()
 
 include "bindings/instances/encoding.pxi"

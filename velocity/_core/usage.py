@@ -130,20 +130,6 @@ def warn_of_local_default(name: str) -> None:
     )
 
 
-def warn_of_lost_field(given: type, name: str, model: type) -> None:
-    """Warn that a typed collection will not return a value of an instance that is written."""
-    if issubclass(given, model):
-        _warn(
-            f"the value of {name!r:.80} is not stored, because the field has exclude=True. Remove "
-            "that setting to store it, or use a private attribute for a value that is not stored"
-        )
-    else:
-        _warn(
-            f"a {given.__name__} is written to a collection of {model.__name__}, whose reads "
-            f"ignore its field {name!r:.80}. Pass a {model.__name__}"
-        )
-
-
 class Absent:
     """An attribute that users of other libraries expect. Its AttributeError has a remedy.
 

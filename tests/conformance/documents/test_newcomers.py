@@ -57,7 +57,7 @@ def test_sets_and_arrays_as_lists(db):
                 filter = {"n": {operator: values}}
                 assert handle.count(filter) == len(handle.find(filter)) == 1
                 assert len(handle.aggregate([{"$match": filter}])) == 1
-                assert handle.update_where(filter, {"k": 1}) == 1
+                assert handle.update_where(filter, {"id": 1}) == 1
         assert handle.count({"_id": {"$in": numpy.array(["1", "3"])}}) == 1
 
 

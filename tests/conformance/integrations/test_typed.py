@@ -203,7 +203,8 @@ def test_default_hook_takes_precedence(scratch):
     db = scratch.open(default=repr)
     db.create_collection("c")
     orders = db.collection("c", type=Order)
-    orders["a"] = Order(Decimal(1), date(2024, 2, 29), UUID(int=5))
+    with pytest.warns(velocity.UsageWarning, match="a form that Order cannot read"):
+        orders["a"] = Order(Decimal(1), date(2024, 2, 29), UUID(int=5))
     assert db["c"]["a"]["due"] == "datetime.date(2024, 2, 29)"
 
 

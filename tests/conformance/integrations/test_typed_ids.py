@@ -104,7 +104,7 @@ def test_uuid_ids(db):
     things = db.create_collection("c", type=ByUuid)
     id = UUID(things.add(ByUuid()))
     assert things[id].id == things.find_one({"id": id}).id == id and id in things
-    made = things.find_one_and_update({"id": {"$in": []}}, {"n": 1}, upsert=True)
+    made = things.find_one_and_update({"id": {"$in": []}}, {}, upsert=True)
     assert things.delete_many([id, made.id]) == 2
 
 

@@ -56,13 +56,11 @@ def test_write_that_raises_was_not_applied(jobs):
             take(jobs)
         assert [(each.id, each.version) for each in jobs.untyped.scan()] == [("a", 1)]
     assert jobs.find_one_and_update({}, {"n": 1}) == Job(1, id="a")  # the update makes it valid
-    for take in (
-        lambda: jobs.find_one_and_update({}, {"n": "one"}),
-        lambda: jobs.find_one_and_delete({}, fields=["state"]),
-    ):
-        with pytest.raises(SchemaError, match="Nothing was changed") as caught:
-            take()
-        assert "`untyped`" in caught.value.remedy
+    with pytest.raises(SchemaError, match="(?s)after this update.*Nothing was changed"):
+        jobs.find_one_and_update({}, {"n": "one"})
+    with pytest.raises(SchemaError, match="Nothing was changed") as caught:
+        jobs.find_one_and_delete({}, fields=["state"])
+    assert "`untyped`" in caught.value.remedy
     jobs.untyped.update("a", {"n": "one"})
     swapped = jobs.compare_and_swap("a", {"state": "open"}, {"state": "done"})
     assert swapped.version == 4

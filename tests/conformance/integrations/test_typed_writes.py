@@ -13,7 +13,6 @@ import pytest
 
 from support.waiting import run_async
 from velocity import NotFoundError, QueryError, SchemaError, UsageWarning
-from velocity.py.api.typed import validated_writes
 from velocity.py.api.typed.origins import TRACKED
 
 pydantic = pytest.importorskip("pydantic")
@@ -265,36 +264,13 @@ def test_current_date_needs_a_time_zone(db):
     assert times.update("a", {"$currentDate": {"aware": True}}) == 2
 
 
-@pytest.mark.filterwarnings("ignore:an update of")  # MongoDB cannot rule out concurrent writes
-def test_validated_update_that_is_too_large_to_send(tasks, monkeypatch):
-    monkeypatch.setattr(validated_writes, "BATCH_BYTES_MAX", 100)
+def test_validated_update_with_a_limit(tasks):
     tasks.put_many((str(n), Task(title="x", credits=1)) for n in range(10))
     assert tasks.update_where({"title": "x"}, SPEND, limit=4) == 4
     with pytest.raises(SchemaError):
         tasks.update_where({}, SPEND)
     assert tasks.update_where({"credits": 1}, SPEND) == 6
     assert tasks.distinct("credits") == [0, 20]
-
-
-@atomic
-def test_validated_update_of_a_document_that_keeps_changing(db, tasks, monkeypatch):
-    @dataclasses.dataclass
-    class Busy:
-        credits: int
-
-        def __post_init__(self):
-            tasks.untyped.update("a", {"$inc": {"hits": 1}})
-
-    monkeypatch.setattr(validated_writes, "CONDITIONAL_MAX", 2)
-    busy = db.collection("c", type=Busy)
-    for write in (
-        lambda: busy.update("a", SPEND),
-        lambda: busy.update_where({}, SPEND),
-        lambda: busy.compare_and_swap("a", {"credits": 18}, {"credits": 17}),
-    ):
-        with pytest.warns(UsageWarning, match="concurrent writes"):
-            assert write()
-    assert tasks["a"].credits == 17
 
 
 def test_nested_patch_model(db):

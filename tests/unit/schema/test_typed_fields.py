@@ -136,7 +136,8 @@ def test_bound_of_another_kind_is_rejected(make):
 def test_validator_that_changes_its_own_result_is_not_applied_to_an_update(make):
     hashed = Annotated[str, pydantic.AfterValidator(lambda text: f"h({text})")]
     logins = make(pydantic.create_model("Login", password=(hashed, ...)))
-    logins.update("a", {"password": "x"}, upsert=True)
+    with pytest.warns(UsageWarning, match="'password' is stored as it was given"):
+        logins.update("a", {"password": "x"}, upsert=True)
     assert logins["a"].password == "h(x)"
 
 
@@ -159,7 +160,7 @@ def test_losing_an_excluded_value_warns(make):
         lambda: accounts.add_many([secret]),
         lambda: accounts.put_many({"b": secret}),
     ):
-        with pytest.warns(UsageWarning, match="'password' is not stored") as caught:
+        with pytest.warns(UsageWarning, match="'logins.password' is not stored") as caught:
             write()
         assert [each.filename for each in caught] == [__file__]
 
@@ -177,7 +178,7 @@ def test_instances_of_other_models(make):
     pages.update("a", Patch(url="https://a.com", day=None), exclude_unset=False)
     assert pages["a"] == Page(n=5, url="https://a.com", email="patched")
     pages.put("b", Visit())
-    with pytest.warns(UsageWarning, match="ignore its field 'logins'"):
+    with pytest.warns(UsageWarning, match="'logins' is not stored"):
         pages.put("b", Account())
 
 

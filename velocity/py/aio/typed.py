@@ -65,6 +65,15 @@ def _plan_steps(write: Callable[[], Any]) -> tuple[Any, ...]:
     return None, write, (), {}
 
 
+def _unless_on_loop(read: Callable[[str], R], id: str) -> R:
+    """Replaces TypedDocuments._read_stored. The pairs of `put_many` are built in a thread."""
+    try:
+        asyncio.get_running_loop()
+    except RuntimeError:
+        return read(id)
+    raise WouldBlock
+
+
 def _review_inline(sampler: Sampler, checks: list[Check]) -> None:
     """Replaces TypedDocuments._review on the event loop."""
     if sampler.due(checks):
@@ -95,6 +104,7 @@ class AsyncTypedDocuments(AsyncWrapper[Sync], Generic[Sync, T]):
         self._planner._direct = None
         self._checks: list[Check] = []  # those of the call that is being planned
         vars(self._planner).update(_call=_plan, _steps=_plan_steps, _review=self._checks.extend)
+        self._planner._read_stored = partial(_unless_on_loop, sync._read_stored)
 
     def _method(self, name: str) -> Callable[..., Any]:
         """Return the untyped method of this name."""

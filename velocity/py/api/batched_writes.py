@@ -11,10 +11,16 @@ import sys
 from collections.abc import Callable, Generator, Iterator, Mapping
 from contextlib import closing
 from functools import partial
-from itertools import islice
+from itertools import chain, islice
 from typing import TYPE_CHECKING, Any
 
-from velocity._core.errors import NOTHING_CHANGED, QueryError, UnavailableError, VelocityError
+from velocity._core.errors import (
+    NOTHING_CHANGED,
+    ConflictError,
+    QueryError,
+    UnavailableError,
+    VelocityError,
+)
 from velocity._core.limits import check, checked
 from velocity.py.api.outcomes import add_progress
 from velocity.py.language.arguments import checked_count
@@ -87,13 +93,19 @@ def write_all(
     listed, rest = _split_id_list(filter)
     try:
         with closing(_candidates(collection, filter, limit)) as candidates:
-            ids = candidates if listed is None else (id for id in candidates if id in listed)
+            ids: Iterator[str] = (id for id in candidates if listed is None or id in listed)
             while count != limit:
                 most = min(size, sys.maxsize if limit is None else limit - count)
                 if not (batch := next_batch(ids, most)):
                     break
                 check()
-                count += write(restricted(rest, batch))
+                try:
+                    count += write(restricted(rest, batch))
+                except ConflictError:  # a smaller batch conflicts less often
+                    if len(batch) == 1:
+                        raise
+                    size = len(batch) // 2
+                    ids = chain(batch, ids)
     except VelocityError as error:
         if count:
             report_progress(error, count)

@@ -24,7 +24,7 @@ from velocity._core.errors import (
 )
 from velocity._core.foreign import TimeToLive, plain
 from velocity._core.limits import checked
-from velocity.py.api.attempts import Attempts
+from velocity.py.api.attempts import OPTIMISTIC_MAX, Attempts
 from velocity.py.api.backend import IF_PRESENT, Op, OpKind
 from velocity.py.api.outcomes import finishing
 from velocity.py.language.arguments import checked_count, checked_update
@@ -39,7 +39,8 @@ if TYPE_CHECKING:
 
 EXACT_MAX = 3  # attempts that search again if a match was removed, before it is skipped
 STRICT_MAX = 10  # attempts at an upsert that allows no other write between search and insert
-APPLICATION_LEASE = 5.0  # seconds for which a lock counts while `before_write` may run
+APPLICATION_LEASE = 5.0  # seconds for which a lock counts while the application's code may run
+REVALIDATED_MAX = 10_000  # documents that the later attempts of a write may validate in vain
 # After these, edits are repeated on the general path, which determines the error to report.
 EDIT_FAILURES = EditDeclinedError, SchemaError, UniqueError
 
@@ -47,16 +48,24 @@ T = TypeVar("T")
 
 Filter = Mapping[str, Any]
 Write = tuple[OpKind, Any]  # the kind of an operation, and its fields
-# Gets the document that a claim would return, and returns the result in its place, or raises to
+# Gets the document that a claim would delete, and returns the result in its place, or raises to
 # prevent the write. It is called again after a conflict.
 BeforeWrite = Callable[[Document], Any]
-NewDocument = Callable[[Filter, Change], Document]  # builds the document that an upsert inserts
 
 
 class CompiledUpdate:
-    """An update that is parsed on first use: the core computes simple ones without that."""
+    """An update that is parsed on first use: the core computes simple ones without that.
+
+    Attributes:
+        is_validated: Whether only `write_of` and `apply` give the right results, because they run
+            the application's code. A backend must not apply `given` itself.
+        lease: That of the locks under which they may run.
+    """
 
     __slots__ = ("_change", "_collection", "given")
+
+    is_validated = False
+    lease: float | None = None
 
     def __init__(
         self, collection: Collection, update: Any, filter: Filter | None, array_filters: Any
@@ -92,6 +101,10 @@ class CompiledUpdate:
         update, filter, array_filters = self.given
         return self._collection._edit_program(update, document, filter, array_filters)
 
+    def new_document(self, filter: Filter) -> Document:
+        """Return the document that an upsert inserts."""
+        return new_document(filter, self.change())
+
     def write_of(self, document: Document) -> Write:
         """An "update" with the fields to merge, or a "rewrite" with all new fields."""
         update, _, array_filters = self.given
@@ -121,6 +134,7 @@ class FilteredWrite:
     ) -> None:
         self.filter, self.update, self.limit = filter, update, checked_count("limit", limit)
         self.name = "delete_where" if update is None else "update_where"
+        self.lease = None if update is None else update.lease
         self._collection, self._attempts = collection, 0
 
     def attempt(
@@ -147,6 +161,9 @@ class FilteredWrite:
         try:
             count = write(required)
         except ConflictError:
+            is_slow = self.update is not None and self.update.is_validated
+            if is_slow and (self._attempts - OPTIMISTIC_MAX) * found > REVALIDATED_MAX:
+                raise self.given_up(f"all {self._attempts} attempts") from None
             return None
         return count if count or not truncated else None
 
@@ -173,7 +190,18 @@ def apply_operators(
 ) -> int:
     """Collection.update with operators or a pipeline."""
     update = CompiledUpdate(collection, operators, None, array_filters)
-    with collection._attempts("update") as attempts:
+    return update_document(collection, id, update, ttl, after_conflict)
+
+
+def update_document(
+    collection: Collection,
+    id: str,
+    update: CompiledUpdate,
+    ttl: TimeToLive | None,
+    after_conflict: Callable[[], None] = lambda: None,
+) -> int:
+    """Update one document, and return its new version."""
+    with collection._attempts("update", update.lease) as attempts:
         while attempts.begin() and (document := collection.get(id)) is not None:
             if (written := update.apply(document, ttl)) is not None:
                 return written.version
@@ -191,51 +219,45 @@ def claim(
     return_new: bool,
     ttl: TimeToLive | None = None,
     array_filters: Sequence[Mapping[str, Any]] | None = None,
-    before_write: BeforeWrite | None = None,
-    create: NewDocument = new_document,
-    returns_stored: bool = False,
-    compile: Callable[..., CompiledUpdate] = CompiledUpdate,
     after_conflict: Callable[[], None] = lambda: None,
-) -> Any:
-    """Collection.find_one_and_update. With `returns_stored`, `before_write` only checks the new
-    document, and the result is that document with its revision. `after_conflict` is called when a
-    match has changed before its write, and may raise."""
-    returns_stored = return_new and (returns_stored or before_write is None)
-    filter = collection._plain_filter(filter)
-    update = compile(collection, changes, filter, array_filters)
-    inserts, lease = 0, APPLICATION_LEASE if before_write else None
-    with Attempts("find_one_and_update", [collection], lease=lease) as attempts:
+) -> Document | None:
+    """Collection.find_one_and_update. `after_conflict` is called when a match has changed before
+    its write, and may raise."""
+    update = CompiledUpdate(collection, changes, collection._plain_filter(filter), array_filters)
+    return update_first(collection, update, sort, upsert, return_new, ttl, after_conflict)
+
+
+def update_first(
+    collection: Collection,
+    update: CompiledUpdate,
+    sort: Any,
+    upsert: bool,
+    return_new: bool,
+    ttl: TimeToLive | None,
+    after_conflict: Callable[[], None] = lambda: None,
+) -> Document | None:
+    """Like `claim`, for an update that has the filter."""
+    filter = update.given[1] or {}
+    inserts = 0
+    with Attempts("find_one_and_update", [collection], lease=update.lease) as attempts:
         while attempts.begin():
-            if (old := collection._first_match(filter, sort)) is None:
-                change = update.change()  # an invalid update is reported even without a match
-                if not upsert:
-                    return None
-                new = create(filter, change)
-                result = before_write(new._as_version(1)) if before_write and return_new else None
-                insert: Op = "insert", collection, new.id, new.fields, ttl, None
-                arguments = filter, insert, inserts < STRICT_MAX
-                if not returns_stored:
-                    if _inserts(collection._insert_unless_found, *arguments):
-                        return result
-                elif (written := _inserts(collection._insert_and_return, *arguments)) is not None:
-                    return written
-                inserts += 1
-            elif before_write:
-                kind, changed = update.write_of(old)
-                fields = {**old.to_dict(), **changed} if kind == "update" else changed
-                new = Document(old.id, fields)._as_version(old.version + 1)
-                result = before_write(new if return_new else old)
-                if not returns_stored:
-                    rewrite: Op = "rewrite", collection, old.id, fields, ttl, old._stamp
-                    with suppress(ConflictError):
-                        collection._backend.apply([rewrite])
-                        return result
-                elif (written := collection._rewrite(old, fields, ttl)) is not None:
-                    return written
-            elif (written := update.apply(old, ttl)) is not None:
-                return written if return_new else old
-            if old is not None:
+            if (old := collection._first_match(filter, sort)) is not None:
+                if (written := update.apply(old, ttl)) is not None:
+                    return written if return_new else old
                 after_conflict()
+                continue
+            update.change()  # an invalid update is reported even without a match
+            if not upsert:
+                return None
+            new = update.new_document(filter)
+            insert: Op = "insert", collection, new.id, new.fields, ttl, None
+            arguments = filter, insert, inserts < STRICT_MAX
+            if not return_new:
+                if _inserts(collection._insert_unless_found, *arguments):
+                    return None
+            elif (written := _inserts(collection._insert_and_return, *arguments)) is not None:
+                return written
+            inserts += 1
 
 
 def take(
@@ -273,14 +295,13 @@ def update_or_insert(
     filter: Filter,
     update: CompiledUpdate,
     write: Callable[[Filter], int],
-    create: NewDocument = new_document,
 ) -> int:
     """Return the number of matches that `write` has updated, or else insert one document."""
-    with collection._attempts("update_where") as attempts:
+    with collection._attempts("update_where", update.lease) as attempts:
         while attempts.begin():
             if count := write(filter):
                 return count
-            new = create(filter, update.change())
+            new = update.new_document(filter)
             insert: Op = "insert", collection, new.id, new.fields, None, None
             if _inserts(collection._insert_unless_found, filter, insert, False):
                 return 1
@@ -338,7 +359,7 @@ def _may_be_written(document: Document, version: int, stamp: int, replaced: int 
 def write_matches(collection: Collection, write: FilteredWrite) -> int:
     """Write each matching document in one batch, and retry if one has changed."""
     backend = collection._backend
-    with collection._attempts(write.name) as attempts:
+    with collection._attempts(write.name, write.lease) as attempts:
         while attempts.begin():
             found = backend.find(collection, write.filter, limit=write.limit)
             if (count := write.attempt(found, backend.apply)) is not None:

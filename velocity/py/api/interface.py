@@ -91,9 +91,9 @@ class Handle(PymongoRemedies, ABC):
         """Open a snapshot of the collections that have this one's `_transaction_scope`."""
         return database.snapshot()
 
-    def _attempts(self, call: str) -> Attempts:
+    def _attempts(self, call: str, lease: float | None = None) -> Attempts:
         """Return the retry loop of a call that writes to this collection."""
-        return Attempts(call, [cast("Collection", self)])
+        return Attempts(call, [cast("Collection", self)], lease=lease)
 
     _validates_searches = False  # whether a conflict of a search is final, without `_revalidate`
 

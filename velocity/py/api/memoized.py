@@ -34,7 +34,7 @@ from velocity._core.foreign import TimeToLive, plain
 from velocity.py.api.attempts import ATTEMPTS_MAX
 from velocity.py.api.memoized_identity import functions_of
 from velocity.py.api.memoized_ids import ids_of
-from velocity.py.api.memoized_types import result_binding, warn_of_models
+from velocity.py.api.memoized_types import result_binding, stored_result, warn_of_models
 from velocity.py.runtime.threads import native_lock
 
 if TYPE_CHECKING:
@@ -169,8 +169,7 @@ class _ResultCache:
 
     def _fields(self, id: str, result: Any) -> Any:
         if self.binding is not None:
-            value = self.binding.model(result)
-            return self.binding.fields(self.results.name, id, value, frozenset(), new=True)
+            return stored_result(self.binding, self.results.name, id, result)
         fields = plain({_RESULT: result}, self.results._backend.default, self.results._native_types)
         if fields[_RESULT] is not result:
             warn_of_models(self.name, result)

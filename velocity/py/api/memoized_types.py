@@ -18,6 +18,13 @@ def result_binding(field: str, hint: Any, default: Default | None) -> Any:
     return binding_of(model, (None, None, None), default)
 
 
+def stored_result(binding: Any, collection: str, id: str, result: Any) -> Any:
+    """Return the fields to store for a result. Raises SchemaError."""
+    from velocity.py.schema.validated import Declarations
+
+    return binding.fields(collection, id, binding.model(result), Declarations(), new=True)
+
+
 def warn_of_models(function: str, result: Any) -> None:
     """Warn if a result has an instance that would be returned as a dict."""
     values = [result]

@@ -250,10 +250,11 @@ def _commit_matches(
     filter: Filter,
     limit: int | None,
     commit: Callable[[Matches], int | None],
+    lease: float | None = None,
 ) -> int:
     """Return the result of `commit`, which is None after a conflict."""
     matches = None
-    with collection._attempts(call) as attempts:
+    with collection._attempts(call, lease) as attempts:
         while attempts.begin():
             try:
                 if matches is None:
@@ -274,7 +275,9 @@ def _commit_matches(
 def write_matches(collection: EmbeddedCollection, write: FilteredWrite) -> int:
     """Collection._write_matches."""
     update, _, array_filters = write.update.given if write.update else (None, None, None)
-    in_core = type(update) in (dict, list) if write.update else collection._deletes_in_core
+    in_core = collection._deletes_in_core
+    if write.update:
+        in_core = type(update) in (dict, list) and not write.update.is_validated
     given = collection, write.filter, update, array_filters
     if write.limit == 0:
         collection._find_documents(write.filter, None, 0, 0)  # validates the filter
@@ -297,7 +300,8 @@ def write_matches(collection: EmbeddedCollection, write: FilteredWrite) -> int:
         return write.commit(len(matches), partial(commit, matches))
 
     with _reporting_size():
-        return _commit_matches(collection, write.name, write.filter, write.limit, attempt)
+        arguments = write.name, write.filter, write.limit
+        return _commit_matches(collection, *arguments, attempt, write.lease)
 
 
 def _computed(

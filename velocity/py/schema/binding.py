@@ -3,22 +3,21 @@
 from __future__ import annotations
 
 import uuid
-from collections.abc import Callable, Iterator, Mapping, Set
-from contextlib import suppress
+from collections.abc import Callable
 from functools import lru_cache
 from typing import Any, TypeVar
 
 from velocity._core.document import Document
 from velocity._core.errors import SchemaError
-from velocity._core.foreign import fields_of
 from velocity._core.instances import INVALID, BindingBase, Special
 from velocity._core.suggestions import similar
-from velocity._core.usage import forwarder, warn_of_lost_field
+from velocity._core.usage import warn_application
+from velocity.py.schema.field_rules import Certain, rule_of
 from velocity.py.schema.models import reader_of
 from velocity.py.schema.native import after_read, before_write
 from velocity.py.schema.places import Place, stored_names
-from velocity.py.schema.serializers import check_read_back, has_custom_serializers
 from velocity.py.schema.stored import Form, codec_of, form_of, is_pydantic
+from velocity.py.schema.validated import Declarations, ReadStored, ValidatedWrite
 from velocity.py.values.ids import new_id
 
 T = TypeVar("T")
@@ -67,11 +66,25 @@ class Binding(BindingBase[T]):
         self.root.names |= {name: name for each in self.specials for name in each.aliases}
         ids = Place([model], form_of(form.default, False))  # an id is always text
         self._id_place = ids.at(self.id.stored) if self.id else Place([], form)
-        self.is_serialized = has_custom_serializers(self.root)
+        self._special_attributes = tuple(each.attribute for each in self.specials)
         self._has_aliases = self.root.has_aliases
-        self._may_lose = self.is_serialized or self.root.has_excluded
+        derives = self.root.has_validators or self.root.has_computed
+        self._is_plain = form.default is None and not derives
         self.has_integer_ids = self._id_place.classes == [int]
         self.has_text_ids = str in self._id_place.classes or not self._id_place.classes
+        self._certain = self._certain_fields()
+
+    def _certain_fields(self) -> dict[str, Certain] | None:
+        """Return the test of the stored fields, if their classes prove that they read back."""
+        if self.root.has_serializers or self._has_aliases:
+            return None
+        if (fields := rule_of(self.model).certain_fields()) is None:
+            return None
+        for special in self.specials:
+            kind = int if special is self.version else str
+            if kind not in fields.pop(special.stored).values:
+                return None
+        return fields
 
     def for_collection(self, collection: Any) -> Binding[T]:
         """Return this binding in the form that a collection stores, with native types or not."""
@@ -105,36 +118,49 @@ class Binding(BindingBase[T]):
             )
         return str(uuid.uuid4()) if self._id_place.classes == [uuid.UUID] else new_id()
 
-    @forwarder
-    def _warn_of_losses(self, id: str, value: Any, fields: Any, instance: T | None) -> None:
-        """Compare a value with the instance that was read back, if there is one."""
-        if instance is not None and (name := self._lost_field(value, fields, instance)) is not None:
-            warn_of_lost_field(type(value), name, self.model)
-        if self.is_serialized:
-            with suppress(*INVALID):  # as with a custom `default`
-                specials = [each.attribute for each in self.specials]
-                check_read_back(value, self._read_back(id, fields), specials)
-
-    def completed(self, collection: str, id: str, fields: Any, kept: Set[str]) -> Any:
-        """Return the fields for a new document with the model's defaults. Raises SchemaError."""
-        instance = self.read(collection, id, 1, fields)
+    def _validated(
+        self,
+        id: str,
+        value: Any,
+        fields: Any,
+        declared: Declarations,
+        read_stored: ReadStored | None,
+    ) -> Any:
+        """The general path of `fields`, given the stored form of the value."""
+        if type(fields) is dict and declared.defaults:
+            fields = self._with_schema_defaults(fields, declared)
         try:
-            whole = self._stored(id, instance, kept)
+            write = ValidatedWrite(self, declared, id, fields)
+        except INVALID:
+            if self.form.default is None:
+                raise
+            warn_application(  # the application may read it in another way
+                f"the {type(value).__name__} is stored in a form that {self.model.__name__} cannot "
+                "read. Check its values, and the results of the database's `default` function"
+            )
+            return fields
+        return write.of_value(value, read_stored)
+
+    def _with_schema_defaults(self, fields: dict[str, Any], declared: Declarations) -> Any:
+        given = {self.root.names.get(name, name) for name in fields}
+        return {n: each for n, each in declared.defaults.items() if n not in given} | fields
+
+    def completed(self, collection: str, id: str, fields: Any, declared: Declarations) -> Any:
+        """Like `fields`, for the stored form of a new document. Its undeclared fields stay."""
+        try:
+            given = self._with_schema_defaults(fields, declared)
+            return ValidatedWrite(self, declared, id, given).of_document()
         except INVALID as error:
             raise self._invalid(collection, id, error) from error
-        return _filled(fields, whole)
 
-    def _lost_field(self, value: Any, fields: Any, instance: T) -> str | None:
-        """Return a field of a value that the instance which is read back does not have."""
-        if self.is_instance(value):
-            if not self.root.has_excluded:
-                return None
-            specials = [each.attribute for each in self.specials]
-            return next((name for name in _excluded(value, instance) if name not in specials), None)
-        if isinstance(value, Mapping) or isinstance(instance, dict) or not isinstance(fields, dict):
-            return None
-        read = {*self.root.names, *(fields_of(instance) or fields)}
-        return min(fields.keys() - read, default=None)
+    def with_defaults(self, collection: str, old: Document, declared: Declarations) -> Any:
+        """Return a document's fields with those that reads add. Raises SchemaError."""
+        instance = self.instance(collection, old)
+        try:
+            whole = self._stored(old.id, instance, declared.names)
+        except INVALID as error:
+            raise self._invalid(collection, old.id, error) from error
+        return _filled(old.to_dict(), whole)
 
     def _invalid(self, collection: str, id: str | None, error: Exception) -> SchemaError:
         which = "the new document" if id is None else f"document {id!r}"
@@ -180,27 +206,6 @@ def _filled(given: Any, whole: Any) -> Any:
     if isinstance(given, list) and isinstance(whole, list) and len(given) == len(whole):
         return list(map(_filled, given, whole))
     return given
-
-
-def _excluded(given: Any, read: Any) -> Iterator[str]:
-    """Yield the excluded fields, at any depth, that do not have their value when read back."""
-    if is_pydantic(type(given)):
-        for name, field in codec_of(type(given)).fields.items():
-            own, other = getattr(given, name, None), getattr(read, name, None)
-            if not field.exclude:
-                yield from _excluded(own, other)
-                continue
-            with suppress(ValueError):  # an array has no truth value
-                if own is other or own == other:
-                    continue
-            yield name
-    elif isinstance(given, Mapping) and isinstance(read, Mapping):
-        yield from _excluded(list(given.values()), list(read.values()))
-    elif isinstance(given, (list, tuple)) and isinstance(read, (list, tuple)):
-        for pair in zip(given, read, strict=False):
-            yield from _excluded(*pair)
-    elif (fields := fields_of(given)) is not None:
-        yield from _excluded(fields, fields_of(read))
 
 
 def _special(model: Any, argument: str, name: Any, alias: str | None) -> Special | None:

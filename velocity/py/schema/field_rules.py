@@ -6,15 +6,24 @@ import dataclasses
 import types
 from collections.abc import Callable, Iterator
 from dataclasses import MISSING
+from datetime import datetime
 from functools import cached_property, lru_cache, partial
-from typing import Any, get_args, get_origin
+from typing import Any, NamedTuple, get_args, get_origin
 
-from velocity.py.schema.model_fields import declared_fields, is_qualified, is_typed_dict
+from velocity.py.schema.model_fields import declared_fields, hints_of, is_qualified, is_typed_dict
 from velocity.py.schema.models import UNIONS, Reader, value_reader
 from velocity.py.schema.places import Place
 from velocity.py.schema.stored import LEGACY, codec_of, is_pydantic
+from velocity.py.values.equality import copied, values_equal
 
 COMPUTED = object()  # the default of a field whose factory may return any value
+
+
+class Certain(NamedTuple):
+    """The classes of the values, and of the items of lists, that a field accepts as they are."""
+
+    values: frozenset[type]
+    items: frozenset[type]
 
 
 class FieldRule:
@@ -40,12 +49,16 @@ class FieldRule:
         self.kind: Any = get_origin(hint) or hint
         self.read, self.default, self.is_plain = read, default, is_plain and read is not None
         self._arguments, self._library = get_args(hint), library
-        is_scalar = self.is_plain and self.kind in (str, int, float, bool)
+        is_scalar = self.is_plain and self.kind in (str, int, float, bool, bytes, datetime)
         self._certain = frozenset(options if is_scalar else ())
+
+    def is_certain(self, value: Any) -> bool:
+        """Whether the field accepts every value of this one's class as it is."""
+        return type(value) in self._certain
 
     def accepts(self, value: Any) -> bool:
         """Whether the field certainly accepts a stored value."""
-        if type(value) in self._certain:
+        if self.is_certain(value):
             return True
         if self.read is None:
             return False
@@ -55,6 +68,18 @@ class FieldRule:
             return False
         return True
 
+    def keeps(self, value: Any, root: Place, path: str) -> bool:
+        """Whether validation certainly leaves a stored value at a path as it is."""
+        if self.is_certain(value):
+            return True
+        if self.read is None:
+            return False
+        try:
+            read = self.read(copied(value))  # a validator may modify it
+            return root.form.is_same(read, value) or values_equal(root.at(path).encode(read), value)
+        except Exception:  # a validator may raise anything
+            return False
+
     @cached_property
     def fields(self) -> dict[str, FieldRule]:
         """The rules of a model's fields by their stored names. Empty if these are not known."""
@@ -62,11 +87,21 @@ class FieldRule:
         if library is None or self._arguments:
             return {}
         is_separable = self.is_plain and self._library in (library, "standard")
-        is_separable &= not hasattr(self.kind, "__post_init__")
         try:
+            is_separable &= not _runs_own_code(self.kind)
             return dict((_pydantic if library == "pydantic" else _others)(self.kind, is_separable))
         except NameError:  # a nested class that only pydantic can resolve
             return {}
+
+    def certain_fields(self) -> dict[str, Certain] | None:
+        """Return the values that each field keeps as they are, or None if one has no such test."""
+        found = {}
+        for name, rule in self.fields.items():
+            items = rule.item._certain if rule.item and rule.kind is list else frozenset()
+            if not rule._certain and not items:
+                return None
+            found[name] = Certain(rule._certain, items)
+        return found or None
 
     @cached_property
     def item(self) -> FieldRule | None:
@@ -88,7 +123,7 @@ class FieldRule:
     def forbids_extras(self) -> bool:
         """Whether the model rejects undeclared fields."""
         if is_pydantic(self.kind):
-            return bool(_config_of(self.kind).get("extra") == "forbid")
+            return bool(codec_of(self.kind).extra == "forbid")
         config = getattr(self.kind, "__struct_config__", None)
         return config is not None and config.forbid_unknown_fields
 
@@ -137,6 +172,21 @@ def _library_of(kind: Any) -> str | None:
 
 def _config_of(model: Any) -> Any:
     return model.model_config if hasattr(model, "model_config") else model.__pydantic_config__
+
+
+def _runs_own_code(model: Any) -> bool:
+    """Whether a class has a `__post_init__`, or is a dataclass with another hook that reads run."""
+    if hasattr(model, "__post_init__"):
+        return True
+    if is_pydantic(model) or not dataclasses.is_dataclass(model):
+        return False
+    kind: Any = model
+    code = getattr(kind.__init__, "__code__", None)
+    is_generated = code is not None and code.co_filename == "<string>"
+    has_inputs = any(type(each) is dataclasses.InitVar for each in hints_of(kind).values())
+    is_frozen = kind.__dataclass_params__.frozen
+    has_setter = not is_frozen and kind.__setattr__ is not object.__setattr__
+    return not is_generated or has_inputs or has_setter
 
 
 def _has_post_init(model: Any) -> bool:

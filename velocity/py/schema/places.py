@@ -57,7 +57,7 @@ class Place:
         hints: The types. There are several below a union, and none at an undeclared path.
         form: How the collection stores values.
         encode: Converts a value with the serializer of its pydantic field. None outside pydantic.
-        validate: Converts a value with the validators of its pydantic field.
+        validate: Converts a value with its pydantic field. See `PydanticCodec.validate_field`.
     """
 
     def __init__(
@@ -65,7 +65,7 @@ class Place:
         hints: Sequence[Any],
         form: Form,
         encode: Encode | None = None,
-        validate: Encode | None = None,
+        validate: Callable[..., Any] | None = None,
     ) -> None:
         self.hints = [each for hint in hints for each in _alternatives(hint)]
         self.form, self._encode, self.validate = form, encode, validate
@@ -129,6 +129,11 @@ class Place:
     def undeclared(self) -> Place:
         """A place below this one that has no type and no serializer."""
         return Place([], self.form, self._inferred)
+
+    @property
+    def in_pydantic(self) -> bool:
+        """Whether the place is within a pydantic model."""
+        return self._encode is not None
 
     def declares(self, value: Any) -> bool:
         """Whether a value has one of the declared classes."""
@@ -269,9 +274,28 @@ class Place:
         )
 
     @cached_property
-    def has_excluded(self) -> bool:
-        """Whether a pydantic model here or below has a field with `exclude=True`."""
-        return any(each.exclude for codec in self._codecs for each in codec.fields.values())
+    def excluded(self) -> frozenset[str]:
+        """The stored names of the fields with `exclude=True` of the pydantic models here."""
+        codecs = map(codec_of, filter(is_pydantic, self._own_classes))
+        return frozenset(
+            codec.stored_name(name, field)
+            for codec in codecs
+            for name, field in codec.fields.items()
+            if field.exclude
+        )
+
+    @cached_property
+    def has_models(self) -> bool:
+        """Whether an object with declared fields is here or below."""
+        return any(place.names for place in self.reachable)
+
+    def ignores(self, name: Any) -> bool:
+        """Whether reads of the objects here skip a field of this name."""
+        return name not in self.names and self._ignores_undeclared
+
+    @cached_property
+    def _ignores_undeclared(self) -> bool:
+        return bool(self.names) and all(map(_ignores_undeclared, self.classes))
 
     @cached_property
     def computed(self) -> frozenset[str]:
@@ -287,7 +311,8 @@ class Place:
     @cached_property
     def has_unstored(self) -> bool:
         """Whether a pydantic model here or below has attributes that are not stored."""
-        return self.has_excluded or any(codec.has_private for codec in self._codecs)
+        has_excluded = any(place.excluded for place in self.reachable)
+        return has_excluded or any(codec.has_private for codec in self._codecs)
 
     @cached_property
     def has_serializers(self) -> bool:
@@ -407,9 +432,9 @@ class Place:
                     return next(iter(made.values() if isinstance(made, dict) else made))
             return self.form.in_pydantic(value)
 
-        def validate(value: Any) -> Any:
+        def validate(value: Any, is_stored: bool = False) -> Any:
             assert self.validate is not None
-            made = self.validate(wrap(value))
+            made = self.validate(wrap(value), is_stored=is_stored)
             [item] = made.values() if isinstance(made, Mapping) else made
             return item
 
@@ -434,6 +459,14 @@ def _names_of(model: Any) -> dict[str, str]:
         for name, field in codec.fields.items():
             names |= dict.fromkeys(codec.names_of(name), codec.stored_name(name, field))
     return names | {name: name for name in codec.names}
+
+
+def _ignores_undeclared(kind: Any) -> bool:
+    """False for a class that returns or rejects the fields that it does not declare."""
+    if is_pydantic(kind):
+        return codec_of(kind).extra == "ignore" and not codec_of(kind).may_be_scalar
+    config = getattr(kind, "__struct_config__", None)
+    return not issubclass(kind, Mapping) and not (config and config.forbid_unknown_fields)
 
 
 def _item_hints(hint: Any) -> list[Any]:

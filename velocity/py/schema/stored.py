@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from datetime import date, datetime, timedelta
 from decimal import Decimal
-from functools import lru_cache, partial
+from functools import cached_property, lru_cache, partial
 from typing import Any
 
 from velocity._core.errors import SchemaError
@@ -210,6 +210,7 @@ class PydanticCodec:
         self.names = frozenset(self.stored_name(*each) for each in self.fields.items()).union(
             self.computed
         )
+        self.extra = config.get("extra") or "ignore"
         self.has_private = bool(getattr(model, "__private_attributes__", None))
         self.is_root = issubclass(model, pydantic.RootModel)
         self.may_be_scalar = self.is_root or bool(decorators.model_serializers)
@@ -242,6 +243,22 @@ class PydanticCodec:
             and getattr(model, "model_dump", None) is pydantic.BaseModel.model_dump
         )
 
+    @cached_property
+    def serialized(self) -> frozenset[str]:
+        """The attributes that pass through a serializer other than pydantic's own."""
+        nodes = list(schema_nodes(self._model.__pydantic_core_schema__, set()))
+        if not any(map(_has_custom_serializer, nodes)):
+            return frozenset()
+        if self.may_be_scalar:
+            return frozenset(self.fields)
+        own = next(node for node in nodes if node.get("cls") is self._model)
+        nested = {id(node) for node in nodes if node["type"] == "model"}  # they have their own set
+        return frozenset(
+            name
+            for name, schema in field_schemas(own["schema"]).items()
+            if any(map(_has_custom_serializer, schema_nodes(schema, {*nested})))
+        )
+
     def stored_name(self, name: str, field: Any) -> str:
         """Return the name under which a field is stored."""
         alias = getattr(field, "serialization_alias", field.alias)
@@ -254,11 +271,22 @@ class PydanticCodec:
         names = (name, field.alias, field.serialization_alias, *choices)
         return frozenset(each for each in names if isinstance(each, str))
 
-    def validate_field(self, name: str, value: Any) -> Any:
-        """Validate a value as one field does, without the validators of the entire model."""
+    def validate_field(self, name: str, value: Any, is_stored: bool = False) -> Any:
+        """Validate a value as one field does, without the validators of the entire model.
+
+        With `is_stored`, a union is resolved as in `read`.
+        """
         if name not in self._validators:
             self._validators[name] = _field_validator(self._adapter.core_schema, self._model, name)
-        return self._validators[name].validate_python(value, strict=False, **self._validation)
+        validator = self._validators[name]
+        if is_stored and self._is_ambiguous:
+            from pydantic_core import to_json
+
+            with suppress(TypeError, ValueError):
+                made = validator.validate_json(to_json(value), **self._validation)
+                if any(self.dump_field(name, made, form) == value for form in (LEGACY, NATIVE)):
+                    return made
+        return validator.validate_python(value, strict=False, **self._validation)
 
     def input_name(self, name: str) -> str:
         """Return a name under which validation finds a field."""
@@ -402,6 +430,12 @@ def _field_validator(schema: Any, model: Any, name: str) -> Any:
         part = field_schemas(part)[name]["schema"]
     whole = {**schema, "schema": part} if schema["type"] == "definitions" else part
     return SchemaValidator(whole, own.get("config"))
+
+
+def _has_custom_serializer(node: Mapping[str, Any]) -> bool:
+    function = node.get("serialization", {}).get("function")
+    module = getattr(getattr(function, "func", function), "__module__", None)
+    return function is not None and not str(module).startswith("pydantic.")
 
 
 def _rejects_its_computed_fields(node: Mapping[str, Any]) -> bool:

@@ -65,7 +65,7 @@ class _Model:
         if not typed.untyped.native_types:
             others = legacy_value(others)
         stored = stored_object(self._root, declared, False) | others
-        return dict(typed._binding.completed(typed.name, id, stored, typed._kept))
+        return dict(typed._binding.completed(typed.name, id, stored, typed._declared))
 
     def _without_id(self, id: str, fields: dict[str, Any]) -> dict[str, Any]:
         """Omit the columns that only hold the id. Warn if that of the id field has another."""

@@ -30,6 +30,19 @@ cdef object value_of(Special special, value):
     return None
 
 
+cdef bint has_classes(dict fields, dict certain) except -1:
+    """Whether each field passes its test, which is a `Certain` of py/schema/field_rules.py."""
+    for name, test in certain.items():
+        value = fields.get(name, MISSING)
+        if type(value) is list and (items := (<tuple>test)[1]):
+            for item in <list>value:
+                if type(item) not in <frozenset>items:
+                    return False
+        elif type(value) not in <frozenset>(<tuple>test)[0]:
+            return False
+    return len(fields) == len(certain)
+
+
 cdef class BindingBase:
     """The methods of `Binding` that run for each document. It sets the attributes."""
 
@@ -38,7 +51,9 @@ cdef class BindingBase:
     cdef public Encoder form
     cdef public object model, root
     cdef public object _read, _before_write, _id_place
-    cdef public bint has_integer_ids, has_text_ids, _may_be_scalar, _may_lose, _has_aliases
+    cdef public bint has_integer_ids, has_text_ids, _may_be_scalar, _is_plain, _has_aliases
+    cdef public tuple _special_attributes
+    cdef public dict _certain
 
     @classmethod
     def __class_getitem__(cls, model):
@@ -93,27 +108,29 @@ cdef class BindingBase:
     def read(self, collection, id, version, fields, revision=None):
         return self.valid(collection, id, version, self.own_copy(fields), revision)
 
-    def fields(self, collection, id, value, kept, bint new):
-        instance = None
+    def fields(self, collection, id, value, declared, bint new, read_stored=None):
         try:
-            fields = self.stored(id, value, kept)
-            if self.form.default is None and isinstance(id, str):
-                instance = self.read_back(id, fields)
-            if self._may_lose or type(value) is not self.model:
-                self._warn_of_losses(id, value, fields, instance)
+            fields = self.stored(id, value, declared.names)
+            if not isinstance(id, str):
+                return fields  # the collection reports the id
+            if self._is_plain and type(value) is self.model:
+                if self._certain is not None and has_classes(fields, self._certain):
+                    return fields
+                if self.form.same(value, self.read_back(id, 1, fields), self._special_attributes):
+                    return fields
+            return self._validated(id, value, fields, declared, read_stored)
         except INVALID as error:
             raise self._invalid(collection, None if new else id, error) from error
-        return fields
 
-    def _read_back(self, id, fields):
-        return self.read_back(id, fields)
+    def _read_back(self, id, version, fields):
+        return self.read_back(id, version, fields)
 
     def _stored(self, id, value, kept):
         return self.stored(id, value, kept)
 
     @cython.final
-    cdef object read_back(self, id, fields):
-        instance = self.build(id, 1, self.own_copy(fields), None)
+    cdef object read_back(self, id, version, fields):
+        instance = self.build(id, version, self.own_copy(fields), None)
         if self.id is not None and self.id.stored not in fields and self.id_in(instance) != id:
             raise ValueError(f"its id would be read as {self.own_id(instance)!r}")
         return instance

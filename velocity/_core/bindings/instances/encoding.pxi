@@ -14,12 +14,13 @@ FOREIGN, INFER = foreign, infer
 cdef class Attributes:
     """The encoder of a class whose fields are attributes."""
 
-    cdef tuple fields
+    cdef tuple fields, attributes
     cdef dict blank  # has all names, so that a copy need not grow
     cdef object unset
 
     def __init__(self, dict attributes not None, dict constants=None, unset=MISSING):
         self.fields, self.unset = tuple(attributes.items()), unset
+        self.attributes = tuple(attributes.values())
         self.blank = (constants or {}) | attributes
 
 
@@ -45,6 +46,61 @@ cdef class Encoder:
 
     def encode(self, value, json=foreign):
         return self.value(value, json)
+
+    def is_same(self, a, b):
+        return self.same(a, b, ())
+
+    @cython.final
+    cdef inline bint same(self, a, b, tuple ignored) except -1:
+        """Whether two values have equal parts of equal classes, apart from some attributes."""
+        return a is b or self.same_parts(a, b, ignored)
+
+    @cython.final
+    cdef bint same_parts(self, a, b, tuple ignored) except -1:
+        if type(a) is not type(b):
+            return type(a) in (int, float) and type(b) in (int, float) and a == b
+        if is_primitive(a):
+            return a == b
+        Py_EnterRecursiveCall(" in a nested value")
+        try:
+            if type(a) is list or type(a) is tuple:
+                return self.same_items(a, b)
+            if type(a) is dict:
+                return self.same_fields(<dict>a, <dict>b, ignored)
+            if type(layout := self.encoders.get(type(a))) is Attributes:
+                return self.same_attributes(<Attributes>layout, a, b, ignored)
+            if (extras := getattr(a, "__pydantic_extra__", MISSING)) is not MISSING:
+                return (self.same_fields(a.__dict__, b.__dict__, ignored)
+                        and self.same(extras, b.__pydantic_extra__, ()))
+            if type(a) is Decimal:
+                return str(a) == str(b)
+            return isinstance(a, COMPARABLE) and a == b
+        finally:
+            Py_LeaveRecursiveCall()
+
+    @cython.final
+    cdef bint same_items(self, a, b) except -1:
+        cdef Py_ssize_t at
+        if len(a) != len(b):
+            return False
+        for at in range(len(a)):
+            if not self.same(a[at], b[at], ()):
+                return False
+        return True
+
+    @cython.final
+    cdef bint same_fields(self, dict a, dict b, tuple ignored) except -1:
+        for name, item in b.items():
+            if not self.same(a.get(name, MISSING), item, ()) and name not in ignored:
+                return False
+        return len(a) == len(b)
+
+    @cython.final
+    cdef bint same_attributes(self, Attributes layout, a, b, tuple ignored) except -1:
+        for name in layout.attributes:
+            if not self.same(getattr(a, name), getattr(b, name), ()) and name not in ignored:
+                return False
+        return True
 
     @cython.final
     cdef inline object value(self, value, json):

@@ -17,6 +17,7 @@ from velocity.py.api.queue.job import Job
 from velocity.py.api.queue.queue import Queue
 from velocity.py.schema.binding import Binding, binding_of
 from velocity.py.schema.places import Place
+from velocity.py.schema.validated import Declarations
 
 
 class BodyBinding(Binding[Body]):
@@ -26,7 +27,9 @@ class BodyBinding(Binding[Body]):
         super().__init__(*arguments)
         self.id = self.version = None
         self.specials, self.root, self._may_be_scalar = [], Place([self.model], self.form), False
+        self._special_attributes = ()
         self._has_aliases = self.root.has_aliases
+        self._certain = self._certain_fields()
 
     def _invalid(self, collection: str, id: str | None, error: Exception) -> SchemaError:
         which = "a new job" if id is None else f"job {id!r}"
@@ -76,7 +79,7 @@ class TypedQueue(Queue[Body]):
 
     @forwarder
     def _stored_body(self, body: Any) -> Any:
-        return self._binding.fields(self.name, "", body, frozenset(), new=True)
+        return self._binding.fields(self.name, "", body, Declarations(), new=True)
 
     def _instance(self, id: str, stored: Any) -> Body:
         return self._binding.read(self.name, id, 0, stored)

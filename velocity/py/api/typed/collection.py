@@ -17,6 +17,7 @@ from collections.abc import (
 from contextlib import suppress
 from decimal import Decimal
 from functools import cache, partial
+from operator import attrgetter
 from typing import TYPE_CHECKING, Any, TypeVar, cast, overload
 
 from velocity._core.document import Document
@@ -28,7 +29,7 @@ from velocity._core.engine import (
 from velocity._core.errors import NOTHING_CHANGED, NotFoundError, SchemaError
 from velocity._core.foreign import TimeToLive
 from velocity._core.limits import within
-from velocity._core.usage import check_update, forwarder
+from velocity._core.usage import check_update, forwarder, warn_application
 from velocity.py.api.backend import load
 from velocity.py.api.batched_writes import write_all
 from velocity.py.api.collection import (
@@ -40,9 +41,9 @@ from velocity.py.api.collection import (
     ScannedValues,
 )
 from velocity.py.api.cursor import BATCH_SIZE, Cursor
-from velocity.py.api.filtered_writes import CompiledUpdate, claim, take, update_or_insert
+from velocity.py.api.filtered_writes import CompiledUpdate, take, update_first, update_or_insert
 from velocity.py.api.handles import ProxyCollection
-from velocity.py.api.indexes import IndexFields
+from velocity.py.api.indexes import IndexFields, parse_fields
 from velocity.py.api.interface import SearchFields
 from velocity.py.api.methods import METHODS, Call, Method, Timeout
 from velocity.py.api.typed import defaults, validated_writes
@@ -50,19 +51,22 @@ from velocity.py.api.typed.documents import Id, TypedDocuments, TypedTransaction
 from velocity.py.api.typed.filters import stored_filter
 from velocity.py.api.typed.pipelines import stored_pipeline, stored_projection
 from velocity.py.api.typed.results import TypedChangeEvent, TypedSearchHit, TypedWatch
+from velocity.py.api.typed.unique import unique_index_problem
 from velocity.py.api.typed.updates import stored_array_filters
-from velocity.py.api.typed.validation import ValidatedUpdate, is_harmless
+from velocity.py.api.typed.validation import Validate, ValidatedUpdate
 from velocity.py.api.usage import argument_checks
 from velocity.py.language.arguments import SortOrder
 from velocity.py.language.id_field import ID
 from velocity.py.language.projections import returned_part
 from velocity.py.language.updates import Change
 from velocity.py.language.upsert import new_document
+from velocity.py.records.index_info import signed_fields
 from velocity.py.records.results import CASRequest
 from velocity.py.schema.binding import Binding
 from velocity.py.schema.native import native_paths
 from velocity.py.schema.places import Place
 from velocity.py.schema.type_paths import checked_types
+from velocity.py.schema.validated import Declarations
 from velocity.py.values.native import has_native
 
 if TYPE_CHECKING:
@@ -112,7 +116,7 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
     """
 
     def __init__(self, collection: Collection, binding: Binding[T]) -> None:
-        super().__init__(collection, binding, set())
+        super().__init__(collection, binding, Declarations())
         self.untyped = self._direct = collection
         self._read_definition()
 
@@ -128,24 +132,30 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         check_write(self.untyped)
         return write()
 
-    def _update_validated(self, key: str, update: Any, **options: Any) -> int:
+    def _update_validated(self, validate: Validate, key: str, update: Any, **options: Any) -> int:
         def run(of: Collection) -> int:
             filters = options.get("array_filters")
-            compiled = ValidatedUpdate(self._validate, of, update, None, filters)
+            compiled = ValidatedUpdate(validate, of, update, None, filters)
             return validated_writes.update_one(of, key, compiled, options.get("ttl"))
 
         return self._atomic("update", run, options.get("consistency"))
 
-    def _swap_validated(self, request: CASRequest, **options: Any) -> CASResult:
-        run = partial(validated_writes.swap, request=request, validate=self._validate)
+    def _swap_validated(self, validate: Validate, request: CASRequest, **options: Any) -> CASResult:
+        run = partial(validated_writes.swap, request=request, validate=validate)
         return self._atomic("compare_and_swap", run, **options)
 
     def _read_definition(self) -> None:
-        """Store the id field and the version field only if the schema or an index needs them."""
-        if names := {each.stored for each in self._binding.specials}:
-            schema, indexes = self.untyped.schema, self.untyped.indexes
-            used = {path.removeprefix("-") for index in indexes for path in index.fields}
-            self._kept |= names & used.union(() if schema is None else schema.fields)
+        """Read what the schema and the indexes declare, and warn of a misleading unique index."""
+        schema, indexes = self.untyped.schema, self.untyped.indexes
+        fields = {} if schema is None else schema.fields
+        indexed = {path.removeprefix("-") for index in indexes for path in index.fields}
+        declared = self._declared
+        declared.names.update(fields, indexed)
+        declared.defaults = given({name: each.default for name, each in fields.items()})
+        declared.allowed = frozenset(fields) if schema is not None and schema.strict else None
+        for index in filter(attrgetter("unique"), indexes):
+            if problem := unique_index_problem(self._binding.root, index.fields, index.where):
+                warn_application(problem)
 
     def in_transaction(self, transaction: Transaction) -> TypedTransaction[T]:
         """Return a handle whose reads and writes of this collection belong to a transaction.
@@ -230,10 +240,7 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         Raises:
             SchemaError: A document is not valid for the type.
         """
-
-        def complete(old: Document) -> Any:
-            return self._binding.completed(self._name, old.id, old.to_dict(), self._kept)
-
+        complete = partial(self._binding.with_defaults, self._name, declared=self._declared)
         run = partial(defaults.fill_defaults, complete=complete, size=batch_size)
         count = self._atomic("update_where", run, None, timeout)
         self._sampler.expire()
@@ -246,16 +253,24 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         where: Filter = None,
         name: str | None = None,
     ) -> str:
-        """Build an index on the stored values of fields. See `Collection.create_index`."""
+        """Build an index on the stored values of fields. See `Collection.create_index`.
+
+        Raises:
+            SchemaError: A new unique index would compare `Decimal` values as strings.
+        """
         where = stored_filter(self._scope, where, literal=True)
-        name = self.untyped.create_index(self._index_fields(fields), unique, where, name)
+        paths = signed_fields(parse_fields(self._index_fields(fields)))
+        if unique and (problem := unique_index_problem(self._binding.root, paths, where)):
+            if not any(each.unique and list(each.fields) == list(paths) for each in self.indexes):
+                raise SchemaError(problem)
+        name = self.untyped.create_index(paths, unique, where, name)
         self._read_definition()
         return name
 
     def _index_fields(self, fields: Any) -> Any:
         if isinstance(fields, str):
             return stored_projection(self._scope, [fields])[0]
-        is_list = isinstance(fields, (list, tuple))  # or a pair of a path and a direction
+        is_list = isinstance(fields, Iterable)  # or a pair of a path and a direction
         return tuple(map(self._index_fields, fields)) if is_list else fields
 
     def drop_index(self, name: str) -> None:
@@ -497,6 +512,10 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
                 for hit in hits
             ]
 
+        if isinstance(fields, Mapping):
+            fields = {self._path(name): weight for name, weight in fields.items()}
+        elif isinstance(fields, Iterable):
+            fields = [*map(self._path, [fields] if isinstance(fields, str) else fields)]
         return self._call("search", convert, text, fields, limit, timeout=timeout)
 
     def watch(
@@ -551,7 +570,7 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         part: Any = returned_part(fields, self._binding.form.native_types)
         return lambda document: _validated(convert, part(document))
 
-    def _new_document(self, filter: Filter, _stored: object, change: Change) -> Document:
+    def _new_document(self, filter: Filter, change: Change) -> Document:
         """An upsert inserts the filter's values as they were given, and the type's defaults."""
         seed = stored_filter(self._scope, filter or {}, literal=True)
         new = new_document(seed, change, self._binding.new_id)
@@ -585,27 +604,32 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         changes = self._update(update, None, exclude_unset)
         if type(update) is not dict or "$set" not in update:
             check_update(update)
-        is_read_enough = return_new and fields is None and not self._rule.is_recomputed
-        is_simple = is_read_enough and not upsert and array_filters is None
+        is_simple = return_new and fields is None and not upsert and array_filters is None
         if is_simple and ttl is None and consistency is None and timeout is None:
-            claimed = self._binding.try_claim(
-                self.untyped, matching, changes, order, CompiledUpdate
-            )
-            if claimed is not NotImplemented:
-                return claimed  # type: ignore[no-any-return]
+            if self._is_harmless(changes):
+                claimed = self._binding.try_claim(
+                    self.untyped, matching, changes, order, CompiledUpdate
+                )
+                if claimed is not NotImplemented:
+                    return claimed  # type: ignore[no-any-return]
         filters = stored_array_filters(self._scope, update, array_filters)
-        arguments = matching, changes, order, upsert, return_new, ttl, filters
-        convert, create = self._returned(fields), partial(self._new_document, filter)
+        convert = self._returned(fields)
 
-        # The new document is converted before the write, but has no revision until then.
-        again = bool(return_new and self._binding.revision)
-        is_checked = is_read_enough or is_harmless(self._rule, changes)
-        compile = CompiledUpdate if is_checked else partial(ValidatedUpdate, self._validate)
-        steps = *arguments, convert, create, again, compile
-        found = self._atomic(
-            "find_one_and_update", lambda of: claim(of, *steps), consistency, timeout
-        )
-        return convert(found) if again and found is not None else cast("T | None", found)
+        def check(old: Document | None, new: Document) -> None:
+            """The result is converted before the write too, so that the call cannot fail after."""
+            if (returned := new if return_new else old) is not None:
+                convert(returned)
+
+        def run(of: Collection) -> Document | None:
+            stored = of._plain_filter(matching)
+            compiled = ValidatedUpdate(self._validator(update), of, changes, stored, filters)
+            compiled.create = partial(self._new_document, filter)
+            compiled.check = check
+            compiled.needs_revision = return_new and self._binding.revision is not None
+            return update_first(of, compiled, order, upsert, return_new, ttl)
+
+        found = self._atomic("find_one_and_update", run, consistency, timeout)
+        return None if found is None else convert(found)
 
     @forwarder
     def find_one_and_delete(
@@ -652,12 +676,12 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         filters = stored_array_filters(self._scope, fields, array_filters)
         options = given({"limit": limit, "array_filters": filters, "batch_size": batch_size})
         inserts = upsert and limit != 0
-        if (is_direct := is_harmless(self._rule, update)) and not inserts:
+        if (is_direct := self._is_harmless(update)) and not inserts:
             options |= {"consistency": consistency, "timeout": timeout}
             return self._call("update_where", int, matching, update, **options)
 
         def run(of: Collection) -> int:
-            compiled = ValidatedUpdate(self._validate, of, update, matching, filters)
+            compiled = ValidatedUpdate(self._validator(fields), of, update, matching, filters)
             validated = partial(validated_writes.update_matches, of, compiled)
             write: Callable[..., int]
             if is_direct:
@@ -668,8 +692,8 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
                 write = partial(write_all, of, write=validated, size=batch_size, limit=limit)
             if not inserts:
                 return write(matching)
-            create = partial(self._new_document, filter)
-            return update_or_insert(of, matching, compiled, write, create)
+            compiled.create = partial(self._new_document, filter)
+            return update_or_insert(of, matching, compiled, write)
 
         check_update(update)
         return self._steps(lambda: self._atomic("update_where", run, consistency, timeout))
@@ -693,7 +717,13 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
     # --- columns ---
 
     def _table(self, fields: Iterable[str] | None, filter: Filter) -> tuple[Any, Any]:
-        paths = [*map(self._path, fields)] if isinstance(fields, (list, tuple)) else fields
+        paths = stored_projection(self._scope, fields)
+        if (id := self._binding.id) is not None:  # a table has the ids in the column `_id`
+            renamed = {sign + name: sign + ID for name in id.aliases for sign in ("", "-")}
+            if isinstance(paths, dict):
+                paths = {renamed.get(path, path): kept for path, kept in paths.items()}
+            elif isinstance(paths, list):
+                paths = [renamed.get(path, path) if type(path) is str else path for path in paths]
         return paths, self._filter(filter)
 
     def column(self, path: str, filter: Filter = None, *, timeout: Timeout = None) -> Any:

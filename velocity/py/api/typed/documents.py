@@ -33,6 +33,8 @@ from velocity.py.api.revisions import check_request_alone
 from velocity.py.api.sampling import BoundModel, Check, identity_of, sampler_of
 from velocity.py.api.swap import checked_swap
 from velocity.py.api.typed import origins
+from velocity.py.api.typed.assignments import Assignments
+from velocity.py.api.typed.harmless import harmless_test
 from velocity.py.api.typed.patches import warn_of_defaults
 from velocity.py.api.typed.pipelines import stored_projection
 from velocity.py.api.typed.query_checks import checks_of
@@ -41,7 +43,7 @@ from velocity.py.api.typed.scope import Scope
 from velocity.py.api.typed.translations import translations_of
 from velocity.py.api.typed.unfilled import instance_reader
 from velocity.py.api.typed.updates import stored_array_filters, stored_fields
-from velocity.py.api.typed.validation import ValidatedUpdate, is_harmless, validate_result
+from velocity.py.api.typed.validation import Validate, ValidatedUpdate, validate_result
 from velocity.py.api.usage import checks_arguments
 from velocity.py.language.arguments import SortOrder
 from velocity.py.language.id_field import ID
@@ -50,7 +52,7 @@ from velocity.py.language.upsert import new_document
 from velocity.py.records.results import CASRequest
 from velocity.py.schema.binding import Binding
 from velocity.py.schema.field_rules import rule_of
-from velocity.py.schema.serializers import check_assignments
+from velocity.py.schema.validated import Declarations, ReadStored
 
 if TYPE_CHECKING:
     from velocity.py.api.transaction import Transaction
@@ -70,11 +72,13 @@ class TypedDocuments(PymongoRemedies, Generic[T]):
         type: The type of the instances.
     """
 
-    def __init__(self, collection: Collection, binding: Binding[T], kept: set[str]) -> None:
+    def __init__(self, collection: Collection, binding: Binding[T], declared: Declarations) -> None:
         name, binding = collection.name, binding.for_collection(collection)
         self.type = binding.model
         self._collection, self._name, self._binding = collection, name, binding
-        self._kept = kept  # the id field and version field, if they are also stored
+        self._declared = declared
+        self._read_stored: ReadStored = collection.get  # the document that a write replaces
+        self._assignments = Assignments(binding, declared.names)
         self._scope = Scope(binding.root, binding.form, binding, source=(name, binding))
         self._translations = translations_of(binding)
         self._plain_sort: SortOrder = None  # the last that needed no translation and no check
@@ -87,7 +91,7 @@ class TypedDocuments(PymongoRemedies, Generic[T]):
         self._marks_parts = bool(binding.version or binding.revision)
         self._rule = rule_of(binding.model)
         self._checks = checks_of(self._sampler, self._rule)
-        self._validate = partial(validate_result, binding, name)
+        self._is_harmless = harmless_test(self._rule, binding.root)
 
     def _method(self, name: str) -> Callable[..., Any]:
         """Return the untyped method of this name."""
@@ -106,11 +110,17 @@ class TypedDocuments(PymongoRemedies, Generic[T]):
         """Make checks, which may read documents, and report their findings."""
         self._sampler.review(self._collection, checks)
 
-    def _update_validated(self, key: str, update: Any, **options: Any) -> int:
-        """Like the untyped `update`, but raise SchemaError if the result is unreadable."""
+    def _validator(self, given: Any) -> Validate:
+        """Return the validation of the results of an update, as the application has given it."""
+        value = given.get("$set") if type(given) is dict else given
+        is_validated = self._binding.is_instance(value)
+        return partial(validate_result, self._binding, self._name, self._declared, is_validated)
+
+    def _update_validated(self, validate: Validate, key: str, update: Any, **options: Any) -> int:
+        """Like the untyped `update`, but store the validated result."""
         raise NotImplementedError
 
-    def _swap_validated(self, request: CASRequest, **options: Any) -> CASResult:
+    def _swap_validated(self, validate: Validate, request: CASRequest, **options: Any) -> CASResult:
         """Like `_update_validated`, for `compare_and_swap`."""
         raise NotImplementedError
 
@@ -138,21 +148,19 @@ class TypedDocuments(PymongoRemedies, Generic[T]):
             check_same_id(id, binding.own_id(value))
         if overwrites and (origins.TRACKED or self._parts or self._marks_parts):
             origins.check_overwrite(self._name, self._sampler, binding, id, value)
-        return id, binding.fields(self._name, id, value, self._kept, False)
+        read_stored = self._read_stored if overwrites else None
+        return id, binding.fields(self._name, id, value, self._declared, False, read_stored)
 
     @forwarder
     def _new_pair(self, value: T) -> tuple[str, Any]:
         if self._binding.id is None and "id" in self._rule.fields:
             check_empty_id(value)
         id = self._binding.own_id(value) or self._binding.new_id()
-        return id, self._binding.fields(self._name, id, value, self._kept, new=True)
+        return id, self._binding.fields(self._name, id, value, self._declared, new=True)
 
     def _completed(self, new: Document) -> Any:
         """Return the fields for an upsert to insert, with the schema's and the type's defaults."""
-        schema = self._collection.schema
-        declared = {} if schema is None else schema.fields
-        defaults = {name: each.default for name, each in declared.items()}
-        return self._binding.completed(self._name, new.id, given(defaults) | new.fields, self._kept)
+        return self._binding.completed(self._name, new.id, new.fields, self._declared)
 
     def _projection(
         self, fields: Any, removes: bool = False
@@ -191,9 +199,9 @@ class TypedDocuments(PymongoRemedies, Generic[T]):
             value = given.get("$set", given) if type(given) is dict else given
             if not (exclude_unset and origins.is_shallow(value)):
                 origins.check_overwrite(self._name, self._sampler, binding, key, value, merges=True)
-        if binding.is_serialized:
-            check_assignments(binding.root, given)
         update = self._translations.update(given, key, exclude_unset)
+        if update is not given:  # otherwise it has only scalars of the declared types
+            self._assignments.check(given, exclude_unset)
         only_sets = type(update) is dict and len(update) == 1 and "$set" in update
         if not only_sets and (checks := self._checks.of_update(update)):
             self._review(checks)
@@ -308,10 +316,12 @@ class TypedDocuments(PymongoRemedies, Generic[T]):
         update = self._update(fields, key, exclude_unset)
         filters = stored_array_filters(self._scope, fields, array_filters)
         options = {"ttl": ttl, "consistency": consistency}
-        if (is_direct := is_harmless(self._rule, update)) and not upsert:
+        if (is_direct := self._is_harmless(update)) and not upsert:
             return self._call("update", int, key, update, array_filters=filters, **options)
         check_update(update)
-        write = self._method("update") if is_direct else self._update_validated
+        write: Callable[..., int] = self._method("update")
+        if not is_direct:
+            write = partial(self._update_validated, self._validator(fields))
 
         def run() -> int:
             attempts = Attempts("update")  # without a lock, because the type's own code runs
@@ -369,22 +379,24 @@ class TypedDocuments(PymongoRemedies, Generic[T]):
         is_insert = expected is None and not expected_version and expected_revision is None
         merges = not (replace or is_insert or value is None)
         fields: Any = value
-        if isinstance(value, Mapping) and merges:
-            if binding.is_serialized:
-                check_assignments(binding.root, value)
+        is_patch = merges and (isinstance(value, Mapping) or not binding.is_instance(value))
+        if is_patch and isinstance(value, Mapping):
             fields = stored_fields(self._scope, value, key)
+            self._assignments.check(value)
+        elif is_patch:
+            whole = self._pair(key, fields)[1]  # its other fields are the model's defaults
+            own = {self._scope.root.child(name)[0] for name in binding.form.encode(value)}
+            fields = {name: each for name, each in whole.items() if name in own}
+            warn_of_defaults(binding, value, fields, "Pass a dict of the fields to change")
         elif value is not None:
             fields = self._pair(key, fields, overwrites=not is_insert)[1]
         old = None if expected is None else stored_fields(self._scope, expected, key, False)
         read = partial(binding.read, self._name, key)
-        if merges and not binding.is_instance(value):
-            warn_of_defaults(binding, value, fields, "Pass a dict of the fields to change")
-            if not is_harmless(self._rule, fields):
-                terms = CASRequest(
-                    key, old, fields, expected_version, False, ttl, expected_revision
-                )
-                swap = partial(self._swap_validated, terms, **given({"consistency": consistency}))
-                return self._steps(lambda: TypedCASResult(swap(), read))
+        if is_patch and not self._is_harmless(fields):
+            terms = CASRequest(key, old, fields, expected_version, False, ttl, expected_revision)
+            level = given({"consistency": consistency})
+            swap = partial(self._swap_validated, self._validator(value), terms, **level)
+            return self._steps(lambda: TypedCASResult(swap(), read))
         return self._call(
             "compare_and_swap",
             lambda result: TypedCASResult(result, read),
@@ -479,28 +491,27 @@ class TypedTransaction(TypedDocuments[T]):
     """
 
     def __init__(self, of: TypedDocuments[T], transaction: Transaction) -> None:
-        super().__init__(of._collection, of._binding, of._kept)
+        super().__init__(of._collection, of._binding, of._declared)
         self._transaction = transaction
+        self._read_stored = self._method("get")
 
     def _method(self, name: str) -> Callable[..., Any]:
         return partial(getattr(self._transaction, name), self._name)
 
-    def _update_validated(self, key: str, update: Any, **options: Any) -> int:
+    def _update_validated(self, validate: Validate, key: str, update: Any, **options: Any) -> int:
         if (old := self._transaction.get(self._name, key)) is not None:
             filters = options.get("array_filters")
-            compiled = ValidatedUpdate(self._validate, self._collection, update, None, filters)
-            kind, changed = compiled.write_of(old)
-            if compiled.has_recomputed:
-                fields = {**old.to_dict(), **changed} if kind == "update" else changed
+            compiled = ValidatedUpdate(validate, self._collection, update, None, filters)
+            _, fields = compiled.write_of(old)
+            if compiled.has_corrected:
                 ttl = options.get("ttl")
                 return self._transaction._write("rewrite", self._name, key, fields, ttl)
         return self._transaction.update(self._name, key, update, **options)
 
-    def _swap_validated(self, request: CASRequest, **options: Any) -> CASResult:
+    def _swap_validated(self, validate: Validate, request: CASRequest, **options: Any) -> CASResult:
         swap = checked_swap(self._transaction._handle(self._name), request)
         if (old := self._transaction.get(self._name, request.key)) is not None and swap.holds(old):
-            computed = self._validate(old, swap.write(old)[1])
-            request = dataclasses.replace(request, value={**swap.value, **computed})
+            request = dataclasses.replace(request, value=validate(old, swap.write(old)[1]))
         return self._transaction.compare_and_swap(self._name, request, **options)
 
     @forwarder

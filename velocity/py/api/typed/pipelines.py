@@ -5,7 +5,7 @@ A stage that is not listed here is rejected for documents with a Decimal or a si
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
 from typing import Any
 
@@ -37,7 +37,9 @@ def stored_projection(scope: Scope, fields: Any) -> Any:
     """Return the `fields` argument of a query, with stored names and values."""
     if is_object(fields):
         return _project(scope, fields)[0]
-    if not isinstance(fields, (list, tuple, set, frozenset)):
+    if isinstance(fields, str):
+        return _selected(scope, fields)
+    if not isinstance(fields, Iterable):
         return fields
     return [_selected(scope, each) for each in fields]
 

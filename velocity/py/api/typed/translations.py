@@ -89,7 +89,8 @@ class Translations:
 
     def _keeps_assigned(self, place: Place, value: Any) -> bool:
         root = self._scope.root
-        return not root.has_serializers and not root.has_validators and place.keeps(value)
+        is_plain = not root.has_serializers and not root.has_validators
+        return is_plain and bool(place.hints) and place.keeps(value)
 
     def _plan(self, steps: list[Step]) -> Plan | None:
         """Return None if a step has no plan, or two names are those of one field."""

@@ -64,6 +64,7 @@ def stored_fields(
         return made
     else:
         if assigned:
+            made = {name: each for name, each in made.items() if not scope.root.ignores(name)}
             made = patch_fields(binding, fields, made, exclude_unset)
         if not binding.is_instance(fields):
             made = stored_object(scope.root, made, assigned)

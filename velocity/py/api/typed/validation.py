@@ -1,7 +1,7 @@
-"""Keeps updates from making a document unreadable, or its computed fields out of date.
+"""Makes an update store the validated instances of its results.
 
-Most updates are proven harmless field by field, and run as untyped ones do. Any other is computed
-and validated before it is written (validated_writes.py).
+Most updates are proven to do so field by field (harmless.py), and run as untyped ones do. For any
+other, the general paths of filtered_writes.py get a `ValidatedUpdate`.
 """
 
 from __future__ import annotations
@@ -9,114 +9,47 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import MISSING
-from datetime import datetime, timezone
-from decimal import Decimal
-from functools import lru_cache
 from typing import Any
 
 from velocity._core.document import Document
-from velocity._core.errors import NOTHING_CHANGED, SchemaError
-from velocity._core.usage import warn_application
-from velocity.py.api.filtered_writes import CompiledUpdate, Write
+from velocity._core.errors import NOTHING_CHANGED, ConflictError, SchemaError
+from velocity._core.foreign import TimeToLive
+from velocity._core.instances import INVALID
+from velocity.py.api.backend import Op
+from velocity.py.api.collection import Collection
+from velocity.py.api.filtered_writes import APPLICATION_LEASE, CompiledUpdate, Filter, Write
+from velocity.py.language.updates import Change
 from velocity.py.schema.binding import Binding
-from velocity.py.schema.computed import corrections
-from velocity.py.schema.field_rules import FieldRule, rule_of
-from velocity.py.values.equality import copied
+from velocity.py.schema.field_rules import rule_of
+from velocity.py.schema.validated import Declarations, ValidatedWrite
+from velocity.py.values.equality import values_equal
 
-# Gets a document and its new fields, and returns those that computed values change in addition.
-Validate = Callable[[Document, Mapping[str, Any]], dict[str, Any]]
-
-
-def is_harmless(root: FieldRule, update: Any) -> bool:
-    """Whether a stored update leaves every valid document valid, or is itself invalid."""
-    if type(update) is not dict:
-        return not isinstance(update, list)
-    if root.is_recomputed:
-        return False
-    fields = root.fields
-    for name, value in update.items():
-        if name in fields:
-            if not fields[name].accepts(value):
-                return False
-        elif type(value) is not dict or not str(name).startswith("$"):
-            if not _ignores_extras(root):
-                return False
-        elif name != "$setOnInsert":  # an upsert validates its document
-            for path, operand in value.items():
-                if not _is_harmless(name, _target(root, str(path)), operand):
-                    return False
-    return True
-
-
-def _ignores_extras(rule: FieldRule) -> bool:
-    if rule.kind is Any:
-        return rule.is_plain and not rule.is_union
-    return not rule.forbids_extras and any(each.read for each in rule.fields.values())
-
-
-@lru_cache(maxsize=4096)
-def _target(root: FieldRule, path: str) -> FieldRule | bool:
-    """Return the rule that decides on a change of a path, or else whether it is harmless."""
-    last = root
-    for parent, name, rule in root.walk(path):
-        is_list = parent.item is not None and parent.kind is not dict
-        if parent is not last or (is_list and name.isdigit()):  # which may pad a list with None
-            return False
-        if parent.default is not MISSING:  # the update may create it
-            if any(each.default is MISSING for each in parent.fields.values()):
-                return False
-        if rule is None:
-            return _ignores_extras(parent)
-        last = rule
-    return last
-
-
-def _is_harmless(operator: str, rule: FieldRule | bool, operand: Any) -> bool:
-    if isinstance(rule, bool):
-        return rule and operator != "$rename"
-    if operator in ("$set", "$min", "$max"):
-        return rule.accepts(operand)
-    if operator == "$unset":
-        return rule.read is not None and rule.default is not MISSING
-    if not rule.is_plain:
-        return False
-    if operator in ("$inc", "$mul"):
-        return rule.kind in (int, float, Decimal) and rule.accepts(operand)
-    if operator == "$currentDate":
-        return operand is True and rule.accepts(datetime.now(timezone.utc))
-    if operator in ("$push", "$addToSet"):
-        is_many = isinstance(operand, dict) and "$each" in operand
-        return rule.item is not None and rule.accepts(operand["$each"] if is_many else [operand])
-    return operator in ("$pull", "$pullAll", "$pop") and rule.item is not None
+# Gets a document and its fields after an update, and returns the fields to store.
+Validate = Callable[[Document, Mapping[str, Any]], Mapping[str, Any]]
+Create = Callable[[Change], Document]  # builds the document that an upsert inserts
 
 
 def validate_result(
-    binding: Binding[Any], collection: str, old: Document, fields: Mapping[str, Any]
-) -> dict[str, Any]:
-    """A `Validate`, which raises SchemaError if the new fields are unreadable."""
-    try:
-        own = copied(fields)  # reading may modify them
-        instance = binding.read(collection, old.id, old.version + 1, own)
-    except SchemaError as error:
-        if not _is_repair(binding, old, fields):
-            error.amend(problem=f"after this update, {error.problem}", effect=NOTHING_CHANGED)
-            raise
-        return {}
-    if not rule_of(binding.model).is_recomputed:
-        return {}
-    try:
-        dumped = binding._stored(old.id, instance, set())
-    except Exception as error:  # a property may raise anything, but the document is valid
-        warn_of_stale_fields(collection, f"computing them raised {error!r:.200}")
-        return {}
-    return corrections(binding.root, fields, dumped)
+    binding: Binding[Any],
+    collection: str,
+    declared: Declarations,
+    is_validated: bool,
+    old: Document,
+    fields: Mapping[str, Any],
+) -> Mapping[str, Any]:
+    """A `Validate`, which raises SchemaError if the new fields are unreadable.
 
-
-def warn_of_stale_fields(collection: str, cause: str) -> None:
-    warn_application(
-        f"this update of {collection!r} leaves the stored values of computed fields out of date, "
-        f"because {cause}"
-    )
+    `is_validated` says whether the update is an instance of the model.
+    """
+    try:
+        write = ValidatedWrite(binding, declared, old.id, dict(fields), old.version + 1)
+        return write.of_update(old, is_validated)
+    except INVALID as cause:
+        if _is_repair(binding, old, fields):
+            return fields
+        error = binding._invalid(collection, old.id, cause)
+        problem = f"after this update, {error.problem}"
+        raise error.amend(problem=problem, effect=NOTHING_CHANGED) from cause
 
 
 def _is_repair(binding: Binding[Any], old: Document, fields: Mapping[str, Any]) -> bool:
@@ -132,22 +65,59 @@ def _is_repair(binding: Binding[Any], old: Document, fields: Mapping[str, Any]) 
 
 
 class ValidatedUpdate(CompiledUpdate):
-    """An update that validates each resulting document before it is written.
+    """An update whose results are validated in this process before they are written.
 
     Attributes:
-        has_recomputed: Whether a result has computed values that the ordinary update would not set.
+        create: Builds the document of an upsert.
+        check: Gets the document before and after the update, and may raise to prevent the write.
+        needs_revision: Whether the written documents must be returned with their revisions.
+        has_corrected: Whether validation has changed a result.
     """
 
-    __slots__ = ("_validate", "has_recomputed")
+    __slots__ = ("_validate", "check", "create", "has_corrected", "needs_revision")
 
-    def __init__(self, validate: Validate, *arguments: Any) -> None:
-        super().__init__(*arguments)
-        self._validate, self.has_recomputed = validate, False
+    lease = APPLICATION_LEASE
+    is_validated = True
+
+    def __init__(
+        self,
+        validate: Validate,
+        collection: Collection,
+        update: Any,
+        filter: Filter | None,
+        array_filters: Any,
+    ) -> None:
+        super().__init__(collection, update, filter, array_filters)
+        self._validate = validate
+        self.create: Create | None = None
+        self.check: Callable[[Document | None, Document], object] = lambda old, new: None
+        self.needs_revision = False
+        self.has_corrected = False
+
+    def new_document(self, filter: Filter) -> Document:
+        assert self.create is not None
+        new = self.create(self.change())
+        self.check(None, new._as_version(1))
+        return new
 
     def write_of(self, document: Document) -> Write:
         kind, changed = super().write_of(document)
         fields = {**document.to_dict(), **changed} if kind == "update" else changed
-        if computed := self._validate(document, fields):
-            self.has_recomputed = True
-            return kind, {**changed, **computed}
-        return kind, changed
+        validated = self._validate(document, fields)
+        if values_equal(validated, fields):
+            return kind, changed
+        self.has_corrected = True
+        return "rewrite", validated
+
+    def apply(self, document: Document, ttl: TimeToLive | None) -> Document | None:
+        kind, changed = self.write_of(document)
+        fields = {**document.to_dict(), **changed} if kind == "update" else changed
+        new = Document(document.id, fields)._as_version(document.version + 1)
+        self.check(document, new)
+        if self.needs_revision:
+            return self._collection._rewrite(document, fields, ttl)
+        write: Op = kind, self._collection, document.id, changed, ttl, document._stamp
+        with suppress(ConflictError):  # `_rewrite` would read the document again from a server
+            self._collection._backend.apply([write])
+            return new
+        return None

@@ -41,7 +41,7 @@ class ReplicaCollection(EmbeddedCollection):
     _write_matches = Collection._write_matches
     _insert_unless_found = Collection._insert_unless_found
 
-    def _attempts(self, call: str) -> Attempts:
+    def _attempts(self, call: str, lease: float | None = None) -> Attempts:
         return Attempts(call)  # a write lock would stop the thread that applies the log
 
     def _check_output(self, name: str) -> None:

@@ -72,6 +72,8 @@ class ShardWrite:
         """Return the update at the current time, or None for a deletion."""
         if self._call.update is None:
             return None
+        if self._call.update.is_validated:
+            raise Unsuitable
         update, filter, array_filters = self._call.update.given
         selectors = Selectors(filter, array_filters)
         return edits.operators(self._writes.rules, "-", update, None, selectors)

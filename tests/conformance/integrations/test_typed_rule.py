@@ -1,0 +1,290 @@
+"""A typed write stores the validated instance, or reports first what would not read back equal."""
+
+import dataclasses
+import itertools
+from datetime import date
+from decimal import Decimal
+from typing import Annotated, Any
+from uuid import UUID, uuid4
+
+import pytest
+
+from support.waiting import run_async
+from velocity import ConflictError, Schema, SchemaError, UniqueError, UsageWarning
+
+pydantic = pytest.importorskip("pydantic")
+BaseModel, Field = pydantic.BaseModel, pydantic.Field
+pytestmark = pytest.mark.needs("atomic")
+
+
+class User(BaseModel):
+    email: Annotated[str, pydantic.AfterValidator(str.lower)]
+    token: UUID = Field(default_factory=uuid4)
+
+
+class SignUp(User):
+    password: str
+
+
+class Payment(BaseModel):
+    cents: int = 0
+
+
+class Transfer(Payment):
+    reference: str = "R-1"
+
+
+class Cash(Payment):
+    pass
+
+
+class Order(BaseModel):
+    payment: Payment = Payment()
+    others: list[Payment] = []
+    extra: Any = None
+    due: date | str = ""
+
+
+class Charge(BaseModel):
+    amount: Annotated[Decimal, pydantic.BeforeValidator(lambda cents: Decimal(cents) / 100)]
+    note: str = "none"
+
+
+@dataclasses.dataclass
+class Doubling:
+    amount: int
+
+    def __post_init__(self):
+        self.amount *= 2
+
+
+@dataclasses.dataclass
+class Line:
+    count: int
+    total: int = 0
+
+    def __post_init__(self):
+        self.total = 10 * self.count
+
+
+@pytest.fixture
+def db(scratch):
+    return scratch.open()
+
+
+def test_an_undeclared_field_is_not_stored(db):
+    users, sign_up = db.create_collection("c", type=User), SignUp(email="A", password="secret")
+    users.put("a", User(email="a"))
+    for write in (
+        lambda: users.add(sign_up),
+        lambda: users.add(sign_up.model_dump()),
+        lambda: users.put("a", sign_up),
+        lambda: users.put_many({"a": sign_up.model_dump()}),
+        lambda: users.update("a", sign_up, exclude_unset=True),
+        lambda: users.update_where({}, {"$set": sign_up}, exclude_unset=False),
+        lambda: users.compare_and_swap("a", {"email": "a"}, sign_up),
+    ):
+        with pytest.warns(UsageWarning, match="'password' is not stored") as caught:
+            write()
+        assert len(caught) == 1
+    assert {(*sorted(each), each["email"]) for each in users.untyped.values()} == {
+        ("email", "token", "a")
+    }
+
+
+def test_an_update_that_names_an_undeclared_field_stores_it_with_a_warning(db):
+    orders = db.create_collection("c", type=Order)
+    orders.put("a", Order())
+    for update, name in (
+        ({"note": 1}, "note"),
+        ({"$set": {"payment.note": 1}}, "payment.note"),
+        ({"$push": {"others": {"note": 1}}}, "others.note"),
+    ):
+        with pytest.warns(UsageWarning, match=f"stores the field '{name}'"):
+            orders.update("a", update)
+        assert orders.untyped.count({name: 1}) == 1
+    assert orders.untyped["a"]["others"] == [{"cents": 0, "note": 1}]
+
+
+def test_fields_of_other_writers_survive_a_dict_that_was_read(db):
+    orders = db.create_collection("c", type=Order)
+    foreign = {"fax": "555", "payment": {"cents": 1, "iban": "X"}, "others": [{"iban": "Y"}]}
+    orders.untyped.put("a", foreign)
+    orders.put("a", orders.untyped["a"].to_dict() | {"extra": 1})
+    completed = {"others": [{"cents": 0, "iban": "Y"}], "extra": 1, "due": ""}
+    assert orders.untyped["a"].to_dict() == foreign | completed
+
+
+def test_asyncio_reads_those_fields_in_a_thread(scratch):
+    async def main():
+        async with scratch.open_async() as db:
+            payments = await db.create_collection("c", type=Payment)
+            await payments.untyped.put("a", {"fax": "555"})
+            await payments.put("a", {"fax": "555", "cents": 1})
+            await payments.put_many({"a": {"fax": "555", "cents": 2}})
+            async with db.transaction() as tx:
+                await payments.in_transaction(tx).put("a", {"fax": "555", "cents": 3})
+            return (await payments.untyped.get("a")).to_dict()
+
+    assert run_async(main()) == {"fax": "555", "cents": 3}
+
+
+def test_the_fields_and_defaults_of_a_schema_take_precedence(db):
+    schema = (
+        Schema("c", strict=True).add_field("cents", "int", default=5).add_field("fax", "string")
+    )
+    transfers = db.create_collection("c", schema, type=Transfer)
+    transfers.put("a", {"fax": "555"})
+    assert transfers.untyped["a"].to_dict() == {"cents": 5, "fax": "555"}
+
+
+@pytest.mark.parametrize(
+    ("changes", "message"),
+    [
+        ({"payment": Transfer()}, "'payment.reference' is not stored"),
+        ({"others": [Payment(), Transfer()]}, "'others.reference' is not stored"),
+        ({"payment": Cash()}, "the Cash in 'payment' reads back as a Payment"),
+        ({"extra": {"key": UUID(int=1)}}, "the UUID in 'extra.key' reads back as a str"),
+        ({"due": "2027-01-04"}, "the str in 'due' reads back as a date"),
+    ],
+)
+def test_a_value_that_reads_back_as_another_warns_before_the_write(db, changes, message):
+    orders = db.create_collection("c", type=Order)
+    orders.put("a", Order())
+    for write in (
+        lambda: orders.put("a", Order(**changes)),
+        lambda: orders.update("a", changes),
+        lambda: orders.update("a", Order(**changes), exclude_unset=True),
+        lambda: orders.find_one_and_update({}, {"$set": changes}),
+        lambda: db.queue("q", type=Order).put(Order(**changes)),
+    ):
+        with pytest.raises(UsageWarning, match=message):
+            write()
+    assert orders.untyped["a"].version == 1
+
+
+@pytest.mark.parametrize("instance", [Charge(amount=1990), Doubling(1)], ids=repr)
+def test_an_instance_that_each_read_would_change_is_rejected(db, instance):
+    typed = db.create_collection("c", type=type(instance))
+    typed.untyped.put("a", {"amount": 1})
+    for write in (
+        lambda: typed.put("a", instance),
+        lambda: typed.update("a", instance, exclude_unset=False),
+        lambda: db.queue("q", type=type(instance)).put(instance),
+    ):
+        with pytest.raises(SchemaError, match="'amount' would read back as another value"):
+            write()
+    assert typed.untyped["a"].version == 1
+
+
+def test_the_input_of_such_a_validator_is_stored_with_a_warning(db):
+    charges = db.create_collection("c", type=Charge)
+    with pytest.warns(UsageWarning, match="'amount' is stored as it was given"):
+        charges.put("a", {"amount": 1990})
+    assert charges.untyped["a"].to_dict() == {"amount": 1990, "note": "none"}
+    charges.update("a", [{"$set": {"note": "paid"}}])
+    assert charges["a"] == Charge(amount=1990, note="paid")
+
+
+def test_a_value_that_every_read_replaces_warns(db):
+    counter = itertools.count()
+
+    @dataclasses.dataclass
+    class Stamped:
+        stamp: int = 0
+
+        def __post_init__(self):
+            self.stamp = next(counter)
+
+    stamped = db.create_collection("c", type=Stamped)
+    with pytest.warns(UsageWarning, match="'stamp' reads back as another value each time"):
+        stamped.put("a", Stamped())
+    assert "a" in stamped
+
+
+def test_an_empty_update_validates_older_documents(db):
+    users = db.create_collection("c", type=User)
+    users.untyped.put("a", {"email": "A", "fax": "555"})
+    assert users.update_where({}, {}, batch_size=10) == 1
+    assert users.count({"email": "a", "token": users["a"].token, "fax": "555"}) == 1
+
+
+@pytest.mark.needs("unique_indexes")
+def test_a_validator_protects_a_unique_index(db):
+    users = db.create_collection("c", type=User)
+    users.create_index("email", unique=True)
+    users.put_many({"a": User(email="a"), "b": User(email="b")})
+    modified = users["b"]
+    modified.email = "A"
+    for write in (
+        lambda: users.put("b", modified),
+        lambda: users.add({"email": "A"}),
+        lambda: users.update("b", [{"$set": {"email": {"$toUpper": "a"}}}]),
+    ):
+        with pytest.raises(UniqueError):
+            write()
+
+
+@pytest.mark.needs("unique_indexes")
+def test_a_unique_index_on_the_strings_of_decimals_is_rejected(db):
+    class Item(BaseModel):
+        sku: str = ""
+        size: Decimal
+        price: Annotated[Decimal, pydantic.AfterValidator(lambda price: round(price, 2))]
+
+    items = db.create_collection("c", type=Item, native_types=False)
+    for fields, where in ("size", None), (["sku", "-size"], None), ("sku", {"size": Decimal(1)}):
+        with pytest.raises(SchemaError, match="cannot compare 'size' by value"):
+            items.create_index(fields, unique=True, where=where)
+    items.create_index("price", unique=True)
+    items.add({"size": 1, "price": "1.0"})
+    with pytest.raises(UniqueError):
+        items.add({"size": 2, "price": "1.00"})
+    items.untyped.create_index("size", unique=True)
+    for call in lambda: db.collection("c", type=Item), lambda: items.create_index("size", True):
+        with pytest.warns(UsageWarning, match="cannot compare 'size' by value"):
+            call()
+
+
+@pytest.mark.slow
+def test_an_update_larger_than_an_entry_of_the_raft_log(db):
+    lines = db.create_collection("c", type=Line)
+    lines.untyped.put_many(
+        (str(n), {"count": 1, "total": 10, "pad": "x" * 60_000}) for n in range(90)
+    )
+    assert lines.update_where({}, {"$inc": {"count": 1}}) == 90
+    assert lines.count({"total": 20}) == 90
+
+
+@pytest.mark.slow
+def test_a_document_that_keeps_changing_is_never_written_unvalidated(db):
+    lines = db.create_collection("c", type=Line)
+    lines.put("a", Line(1))
+
+    class Busy(Line):
+        def __post_init__(self):
+            lines.untyped.update("a", {"$inc": {"hits": 1}})
+
+    busy = db.collection("c", type=Busy)
+    for write in (
+        lambda: busy.update("a", {"count": 2}),
+        lambda: busy.update_where({}, {"count": 2}),
+        lambda: busy.compare_and_swap("a", {"count": 1}, {"count": 2}),
+    ):
+        with pytest.raises(ConflictError, match="Nothing was changed"):
+            write()
+    assert lines["a"] == Line(1)
+
+
+def test_tables_accept_any_name_of_a_field(db):
+    pytest.importorskip("pyarrow")
+
+    class Account(BaseModel, alias_generator=str.upper, serialize_by_alias=True):
+        id: str = ""
+        name: str = "Ada"
+        secret: str = "x"
+
+    accounts = db.create_collection("c", type=Account, id_field="id")
+    accounts.put("a", Account())
+    for fields in ["-secret"], {"secret": 0}, {"id": 1, "name": 1}, iter(["id", "name"]):
+        assert accounts.to_arrow(fields).to_pylist() == [{"_id": "a", "NAME": "Ada"}]

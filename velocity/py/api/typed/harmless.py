@@ -1,0 +1,109 @@
+"""Proves field by field that an update stores what the validation of its results would store."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import MISSING
+from datetime import datetime, timezone
+from decimal import Decimal
+from functools import lru_cache, partial
+from typing import Any
+
+from velocity._core.instances import ByShape
+from velocity.py.schema.field_rules import FieldRule
+from velocity.py.schema.places import Place
+
+
+@lru_cache(maxsize=512)
+def harmless_test(root: FieldRule, place: Place) -> Callable[[Any], bool]:
+    """Return the test of a model's stored updates.
+
+    It is true if an update keeps every document valid and as validated, or is itself invalid.
+    """
+
+    def by_classes(update: dict[str, Any]) -> Callable[[Any], bool] | None:
+        """Most updates only set scalars, whose classes decide for all updates of that shape."""
+        changes = update["$set"] if update.keys() == {"$set"} else update
+        if root.is_recomputed or type(changes) is not dict or not changes:
+            return None
+        rules = root.fields
+        is_certain = all(
+            name in rules and rules[name].is_certain(changes[name]) for name in changes
+        )
+        return bool if is_certain else None  # which is true of such an update
+
+    return partial(ByShape(by_classes).convert, partial(_is_harmless, root, place))
+
+
+def _is_harmless(root: FieldRule, place: Place, update: Any) -> bool:
+    if type(update) is not dict:
+        return not isinstance(update, list)
+    if root.is_recomputed or not update:  # an empty update validates the stored documents again
+        return False
+    fields = root.fields
+    for name, value in update.items():
+        if name in fields:
+            if not fields[name].keeps(value, place, name):
+                return False
+        elif type(value) is not dict or not str(name).startswith("$"):
+            if not _ignores_extras(root):
+                return False
+        elif name != "$setOnInsert":  # an upsert validates its document
+            for path, operand in value.items():
+                if not _is_harmless_change(
+                    name, _target(root, str(path)), operand, place, str(path)
+                ):
+                    return False
+    return True
+
+
+def _ignores_extras(rule: FieldRule) -> bool:
+    if rule.kind is Any:
+        return rule.is_plain and not rule.is_union
+    return not rule.forbids_extras and any(each.read for each in rule.fields.values())
+
+
+@lru_cache(maxsize=4096)
+def _target(root: FieldRule, path: str) -> FieldRule | bool:
+    """Return the rule that decides on a change of a path, or else whether it is harmless."""
+    last = root
+    for parent, name, rule in root.walk(path):
+        is_list = parent.item is not None and parent.kind is not dict
+        if parent is not last or (is_list and name.isdigit()):  # which may pad a list with None
+            return False
+        if _may_be_incomplete(parent):
+            return False
+        if rule is None:
+            return _ignores_extras(parent)
+        last = rule
+    return last
+
+
+def _may_be_incomplete(rule: FieldRule) -> bool:
+    """Whether an update below an object may create it without a value that reads need or add."""
+    defaults = [each.default for each in rule.fields.values()]
+    if rule.default is None:
+        return any(each is not None for each in defaults)
+    return rule.default is not MISSING and any(each is MISSING for each in defaults)
+
+
+def _is_harmless_change(
+    operator: str, rule: FieldRule | bool, operand: Any, root: Place, path: str
+) -> bool:
+    if isinstance(rule, bool):
+        return rule and operator != "$rename"
+    if operator in ("$set", "$min", "$max"):
+        return rule.keeps(operand, root, path)
+    if operator == "$unset":
+        return rule.read is not None and rule.default is None
+    if not rule.is_plain:
+        return False
+    if operator in ("$inc", "$mul"):
+        return rule.kind in (int, float, Decimal) and rule.accepts(operand)
+    if operator == "$currentDate":
+        return operand is True and rule.accepts(datetime.now(timezone.utc))
+    if operator == "$addToSet" or (operator == "$push" and rule.kind is list):
+        is_many = isinstance(operand, dict) and "$each" in operand
+        items = operand["$each"] if is_many else [operand]
+        return rule.item is not None and rule.keeps(items, root, path)
+    return operator in ("$pull", "$pullAll", "$pop") and rule.item is not None
