@@ -4,10 +4,13 @@ import json
 import sqlite3
 import subprocess
 import sys
+import warnings
 from contextlib import closing
 from dataclasses import dataclass
 from datetime import date, datetime
 from decimal import Decimal
+from typing import Annotated
+from uuid import UUID, uuid4
 
 import pytest
 
@@ -201,6 +204,60 @@ def test_an_empty_cell_gives_the_default_of_a_field_that_cannot_be_none(db, file
     ]:
         with pytest.raises(SchemaError, match="not a valid Part"):
             parts.import_file(file(content, name), id_field="_id")
+
+
+@pytest.mark.needs("unique_indexes")
+def test_an_import_stores_what_put_stores(db, file):
+    pydantic = pytest.importorskip("pydantic")
+
+    class User(pydantic.BaseModel):
+        mail: Annotated[str, pydantic.AfterValidator(str.lower)]
+        token: UUID = pydantic.Field(default_factory=uuid4)
+
+        @pydantic.computed_field
+        def host(self) -> str:
+            return self.mail.partition("@")[2]
+
+    users = db.create_collection("users", type=User)
+    users.create_index("mail", unique=True)
+    users.import_file(file("_id,mail,token,host\na,Ada@Example.com,,stale\n"), id_field="_id")
+    token = str(users["a"].token)
+    stored = {"mail": "ada@example.com", "token": token, "host": "example.com"}
+    assert users.untyped["a"].fields == stored
+    with pytest.raises(SchemaError, match="line 2: .*mail"):
+        users.import_file(file("_id,mail\nb,ADA@example.com\n"), id_field="_id")
+
+
+@pytest.mark.parametrize("ids", [{"id_field": "_id"}, {"auto_id": True}])
+def test_an_index_on_the_id_field_finds_imported_documents(ids, db, file):
+    parts = db.create_collection("parts", type=Part, id_field="name")
+    parts.create_index("name")
+    parts.import_file(file("_id,stock\nbolt,1\n"), **ids)
+    [stored] = parts.untyped.scan()
+    assert stored["name"] == stored.id
+
+
+@pytest.mark.parametrize("format", ["csv", "sqlite"])
+def test_an_export_with_serializers_and_undeclared_fields_imports_back(format, db, tmp_path):
+    pydantic = pytest.importorskip("pydantic")
+
+    def split(value):
+        return value.split("|") if isinstance(value, str) else value
+
+    class Post(pydantic.BaseModel):
+        tags: Annotated[
+            list[str], pydantic.BeforeValidator(split), pydantic.PlainSerializer("|".join)
+        ]
+        part: Part
+
+    source, copy = (db.create_collection(name, type=Post) for name in ("source", "copy"))
+    source["a"] = Post(tags=["x", "y"], part=Part(1, "bolt"))
+    source.untyped.update("a", {"$set": {"seen": 1, "part.color": "red"}})
+    with warnings.catch_warnings():
+        warnings.simplefilter("ignore")  # it describes an import without the model
+        source.export_file(tmp_path / f"a.{format}")
+    copy.import_file(tmp_path / f"a.{format}", id_field="_id")
+    assert copy.untyped["a"] == source.untyped["a"]
 
 
 def test_a_column_that_contradicts_the_id_causes_a_warning(db, file):

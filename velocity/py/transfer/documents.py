@@ -15,6 +15,7 @@ from velocity.py.formats.readers import TABLES, Source
 from velocity.py.formats.spelling import option
 from velocity.py.language.id_field import ID
 from velocity.py.transfer.destination import Destination
+from velocity.py.transfer.generated_ids import IdGenerator
 from velocity.py.transfer.ids import IdFields, field_list
 from velocity.py.transfer.lookalikes import Normalizer, has_lookalikes
 from velocity.py.transfer.names import Nesting, renamed
@@ -59,9 +60,10 @@ class Documents:
         plan: Plan,
         destination: Destination,
         model: Model | None,
+        generator: IdGenerator | None,
     ) -> None:
         self._settings, self._target, self._plan = settings, target, plan
-        self._destination, self._model = destination, model
+        self._destination, self._model, self._generator = destination, model, generator
         self._is_plain, self._name = settings.is_plain, settings.collection or ""
         self._collection: str | None = None  # the first collection that a record names
         self._position = Position(0, "", 0, 0)  # of the last value
@@ -110,6 +112,8 @@ class Documents:
                 return
             document = self._document(position, value)
             if self._model:
+                if self._generator:  # the model may store the id, or derive fields from it
+                    [document] = self._generator.assigned([document])
                 document = document._replace(
                     fields=self._model.stored(document.id, document.fields, self._is_table)
                 )

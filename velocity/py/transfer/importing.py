@@ -65,7 +65,7 @@ def import_files(
             ids = _id_generator(paths, settings, target) if settings.auto_id else None
             if first.is_stream and len(paths) == 1 and not settings.dry_run:
                 with writing(settings, target, summary, ids, None) as writer:
-                    documents = Documents(settings, target, plan, writer, model)
+                    documents = Documents(settings, target, plan, writer, model, ids)
                     documents.add_all(first.source, first.options, first.prefix)
                 notes = [*first.source.notes, *plan.unmatched_options(), *documents.notes()]
             else:
@@ -114,7 +114,7 @@ def _validate_and_store(
         spool = Spool(file)
         with _scratch_database() as scratch:
             validation = Validation(settings, target, scratch, summary, ids, spool)
-            documents = Documents(settings, target, plan, validation, model)
+            documents = Documents(settings, target, plan, validation, model, ids)
             for each in inputs:
                 notes += define_indexes(each.path, settings, validation)
                 documents.add_all(each.source, each.options, each.prefix)

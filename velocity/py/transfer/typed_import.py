@@ -7,10 +7,12 @@ from collections.abc import Iterable, Mapping
 from datetime import datetime, time, timedelta
 from decimal import Decimal
 from enum import Enum, EnumMeta
+from functools import partial
 from pathlib import PurePath
 from typing import Any, Literal, get_args, get_origin
 from uuid import UUID
 
+from velocity._core.document import Document
 from velocity._core.errors import SchemaError
 from velocity._core.usage import warn_application
 from velocity.py.api.typed.collection import TypedCollection
@@ -64,8 +66,10 @@ class _Model:
         others = {name: value for name, value in fields.items() if name not in declared}
         if not typed.untyped.native_types:
             others = legacy_value(others)
-        stored = stored_object(self._root, declared, False) | others
-        return dict(typed._binding.completed(typed.name, id, stored, typed._declared))
+        given = stored_object(self._root, declared, False) | others
+        # As the replaced document, the row makes the write keep the fields that the model lacks.
+        replaced = partial(Document, fields=given)
+        return dict(typed._binding.fields(typed.name, id, given, typed._declared, False, replaced))
 
     def _without_id(self, id: str, fields: dict[str, Any]) -> dict[str, Any]:
         """Omit the columns that only hold the id. Warn if that of the id field has another."""

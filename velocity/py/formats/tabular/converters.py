@@ -146,6 +146,8 @@ class Converter:
         try:
             return load_json(cell, wrappers_of(self._options.native_types))
         except InputError as error:
+            if self._options.origin_of(self._name) == "model":
+                return cell  # its serializer may write a list as text, which its validator reads
             raise ValueError(error) from None
 
 
