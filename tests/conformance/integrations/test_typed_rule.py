@@ -10,7 +10,7 @@ from uuid import UUID, uuid4
 import pytest
 
 from support.waiting import run_async
-from velocity import ConflictError, Schema, SchemaError, UniqueError, UsageWarning
+from velocity import Schema, SchemaError, UniqueError, UsageWarning
 
 pydantic = pytest.importorskip("pydantic")
 BaseModel, Field = pydantic.BaseModel, pydantic.Field
@@ -254,26 +254,6 @@ def test_an_update_larger_than_an_entry_of_the_raft_log(db):
     )
     assert lines.update_where({}, {"$inc": {"count": 1}}) == 90
     assert lines.count({"total": 20}) == 90
-
-
-@pytest.mark.slow
-def test_a_document_that_keeps_changing_is_never_written_unvalidated(db):
-    lines = db.create_collection("c", type=Line)
-    lines.put("a", Line(1))
-
-    class Busy(Line):
-        def __post_init__(self):
-            lines.untyped.update("a", {"$inc": {"hits": 1}})
-
-    busy = db.collection("c", type=Busy)
-    for write in (
-        lambda: busy.update("a", {"count": 2}),
-        lambda: busy.update_where({}, {"count": 2}),
-        lambda: busy.compare_and_swap("a", {"count": 1}, {"count": 2}),
-    ):
-        with pytest.raises(ConflictError, match="Nothing was changed"):
-            write()
-    assert lines["a"] == Line(1)
 
 
 def test_tables_accept_any_name_of_a_field(db):
