@@ -31,6 +31,16 @@ def each(items: Iterable[Any], verb: str, what: str) -> Iterator[Any]:
         raise SchemaError(f"{verb}_many requires an iterable of {what}, got {kind}") from None
 
 
+def is_absent(argument: Any) -> bool:
+    """Whether a filter or a sort is None or empty."""
+    return argument is None or (isinstance(argument, (Mapping, list, tuple)) and not argument)
+
+
+def has_id_order(filter: Any, sort: Any) -> bool:
+    """Whether a query returns its documents in id order, as one without a filter or a sort does."""
+    return is_absent(sort) and (filter is None or (isinstance(filter, Mapping) and not filter))
+
+
 def name_bytes(name: Any, size_max: int) -> bytes:
     """Validate a collection's name and return it as UTF-8."""
     if not isinstance(name, str):

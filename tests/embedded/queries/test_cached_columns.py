@@ -41,7 +41,7 @@ def test_the_second_read_caches(read):
     with velocity.open() as db:
         users = fill(db)
         first = read(users)
-        assert cached(db) < COUNT
+        assert cached(db) < COUNT * 2
         assert read(users) == first
         assert COUNT * 9 < cached(db) < COUNT * 40
         assert read(users) == first

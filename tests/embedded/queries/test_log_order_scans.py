@@ -20,6 +20,7 @@ from velocity import CorruptionError
 from velocity._core import engine
 
 COUNT = 12_000
+ALL = {"n": {"$gte": 0}}  # an empty filter would walk the ids
 SETTINGS = {"storage_mode": "persistent", "cache_size": 0.25}
 THREAD_IO = Path("/proc/thread-self/io")
 
@@ -113,14 +114,14 @@ def test_a_stream_that_stops_early_reads_little(db, call):
 
 def test_empty_tags_are_skipped_after_the_first_pages_are_deleted(db):
     jobs = db["jobs"]
-    order = [each.id for each in jobs.find(limit=COUNT)]
+    order = [each.id for each in jobs.find(ALL, limit=COUNT)]
     for start, end in (0, 3000), (3000, 9000), (9000, COUNT - 1):
         jobs.delete_many(order[start:end])
-        assert [each.id for each in jobs.find(limit=3)] == order[end : end + 3]
-        assert jobs.explain(limit=1)["documents_examined"] < 1000
-        assert sorted(each.id for each in jobs.cursor({"n": {"$gte": 0}})) == sorted(order[end:])
+        assert [each.id for each in jobs.find(ALL, limit=3)] == order[end : end + 3]
+        assert jobs.explain(ALL, limit=1)["documents_examined"] < 1000
+        assert sorted(each.id for each in jobs.cursor(ALL)) == sorted(order[end:])
     jobs.delete(order[-1])
-    assert jobs.find_one() is None
+    assert jobs.find_one(ALL) is None
 
 
 @pytest.mark.slow
@@ -131,7 +132,7 @@ def test_memory_is_bounded_after_the_first_pages_stop_matching(tmp_path, text):
         jobs = db.create_collection("jobs")
         for n in range(3000):
             jobs.put(f"j{n}", {"text": "x", "data": bytes(50_000)})
-        order = [each.id for each in jobs.find(limit=3000, fields=["text"])]
+        order = [each.id for each in jobs.find({"text": "x"}, limit=3000, fields=["text"])]
         jobs.put_many((id, {}) for id in order[:300])
         db.compact()
         Path("/proc/self/clear_refs").write_text("5")  # resets the peak

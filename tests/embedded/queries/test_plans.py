@@ -35,12 +35,16 @@ def test_query_without_an_index_scans(jobs, mode):
     assert (plan["plan"], plan["index"], plan["returned"]) == ("scan", [], 1)
     assert plan["documents_examined"] == 400
     in_rounds = mode == "persistent"  # a scan of the log examines more than it needs
-    for filter in {}, {"n": {"$gte": 0}}:
-        examined = jobs.explain(filter, limit=10, offset=5)["documents_examined"]
-        assert 15 <= examined <= (100 if in_rounds else 15)
+    examined = jobs.explain({"n": {"$gte": 0}}, limit=10, offset=5)["documents_examined"]
+    assert 15 <= examined <= (100 if in_rounds else 15)
     rare = jobs.explain({"n": {"$lt": 40}}, limit=1)["documents_examined"]
     assert 1 <= rare <= (400 if in_rounds else 361)  # as many as come before the first of the 40
     assert jobs.explain(sort="n", limit=10)["documents_examined"] == 400
+
+
+def test_a_page_without_a_filter_reads_only_its_documents(jobs):
+    plan = jobs.explain(limit=10, offset=5)
+    assert (plan["plan"], plan["documents_examined"]) == ("id", 10)
 
 
 @pytest.mark.parametrize("nested", [False, True])

@@ -33,6 +33,10 @@ class NotSerializable(AssertionError):
     """A transaction committed although one of its reads was outdated."""
 
 
+def by_id(id, _):
+    return id
+
+
 def overlaid(state, own):
     return {id: fields for id, fields in {**state, **own}.items() if fields is not None}
 
@@ -45,8 +49,8 @@ class Session:
         self.own, self.first, self.reads, self.tied = {}, {}, [], Counter()
 
     def holds(self, state):
-        by_id = all(state.get(id) == fields for id, fields in self.first.items())
-        return by_id and all(read(state) for read in self.reads)
+        is_intact = all(state.get(id) == fields for id, fields in self.first.items())
+        return is_intact and all(read(state) for read in self.reads)
 
     def expect(self, read):
         own = dict(self.own)
@@ -72,6 +76,8 @@ class Session:
     def find(self):
         rng = self.rng
         (filter, matches), (sort, key) = rng.choice(FILTERS), rng.choice(SORTS)
+        if not filter and sort is None:
+            key = by_id
         if rng.random() < 0.3:
             found = self.tx.find_one("c", filter, sort, fields=rng.choice([None, ["token"]]))
             limit, offset, has_more, documents = 1, 0, None, [] if found is None else [found]

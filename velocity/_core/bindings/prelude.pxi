@@ -28,7 +28,7 @@ import os
 import sys
 from collections.abc import Mapping
 
-from velocity._core.arguments import as_object, each, name_bytes
+from velocity._core.arguments import as_object, each, has_id_order, name_bytes
 from velocity._core.foreign import plain
 from velocity._core.reprs import lazy_repr, query_result_repr
 from velocity._core.suggestions import similar

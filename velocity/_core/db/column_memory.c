@@ -9,6 +9,7 @@ void cached_column_clear(cached_column *column) {
     free(column->types);
     free(column->values);
     codes_free(&column->codes);
+    buffer_free(&column->ids);
     *column = (cached_column){.path = column->path, .uncacheable = column->uncacheable,
                               .read_at = column->read_at};
 }
@@ -42,7 +43,7 @@ uint64_t column_cache_memory(const vel_collection *c, size_t capacity) {
     if (c->changed_tags) memory += (c->changed_mask + 1) * sizeof *c->changed_tags;
     for (uint32_t i = 0; i < x->count; i++)
         if (x->columns[i].populated)
-            memory += capacity * CELL_SIZE + codes_memory(&x->columns[i].codes);
+            memory += capacity * CELL_SIZE + cached_column_text(&x->columns[i]);
     return memory;
 }
 

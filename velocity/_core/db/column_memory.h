@@ -16,6 +16,8 @@
 typedef uint64_t column_path;
 #define COLUMN_PATH_BITS 16
 VEL_INLINE uint32_t column_path_first(column_path path) { return (uint16_t)path; }
+/* The path of the ids, which no field has. While they are cached, the rows are in id order. */
+#define COLUMN_PATH_IDS ((column_path)1 << COLUMN_PATH_BITS)
 
 typedef struct {
     column_path path;
@@ -25,6 +27,8 @@ typedef struct {
     uint8_t *types;            /* [capacity] */
     int64_t *values;           /* [capacity] */
     column_codes codes;        /* dictionary for COLUMN_OTHER rows */
+    vel_buffer ids;            /* for COLUMN_PATH_IDS: the values are offsets in it (row_ids.h) */
+    size_t id_count;           /* its entries, including those of removed rows */
 } cached_column;
 
 typedef struct column_cache {
@@ -51,6 +55,10 @@ bool column_cache_trim(vel_engine *e, int64_t before);
 
 /* Returns NULL if the field has no column. */
 cached_column *cached_column_find(column_cache *x, column_path path);
+/* The memory of a column's dictionary or ids, in bytes. */
+VEL_INLINE uint64_t cached_column_text(const cached_column *column) {
+    return codes_memory(&column->codes) + column->ids.size;
+}
 /* Free a column's values but keep tracking its field. */
 void cached_column_clear(cached_column *column);
 /* Reserve `capacity` rows in all cached columns. Returns VEL_OK, VEL_E_MEMORY_LIMIT or VEL_E_NOMEM.

@@ -1,6 +1,8 @@
 /* column.c: see column.h. */
 #include "eval/column.h"
 
+#include "base/limits.h"
+#include "eval/row_ids.h"
 #include "platform/pages.h"
 
 #define PREFETCH_DISTANCE 24       /* records prefetched ahead of the current one */
@@ -25,6 +27,7 @@ void columns_close(vel_columns *x) {
     key_table_free(&x->inline_names);
     free(x->inline_positions);
     free(x->others);
+    buffer_free(&x->ids);
     memset(x, 0, sizeof *x);
 }
 
@@ -358,8 +361,71 @@ vel_status columns_add(vel_columns *x, const uint8_t *const *records, size_t cou
         }
         int64_t expiry = record_expiry(records[i]);
         if (vel_unlikely(expiry) && expiry <= x->now) continue;
-        status = add_row(x, records[i]);
+        if (x->keeps_ids) status = row_ids_add(&x->ids, x->rows, records[i]);
+        if (!status) status = add_row(x, records[i]);
     }
+    return status;
+}
+
+/* --- sorting ---------------------------------------------------------------------------------- */
+
+/* The offset in the text of the bytes of a row that has some. */
+static int64_t text_start(const vel_column *c, size_t row) {
+    while (row && c->types.data[row - 1] & COLUMN_FIXED) row--;
+    return load_i64(c->values.data + sizeof(int64_t) * row);
+}
+
+/* Fill the reserved buffers of `to` with these rows of `from`. */
+static void gather(vel_column *to, const vel_column *from, const uint32_t *order, size_t rows) {
+    const int64_t *values = (const int64_t *)(const void *)from->values.data;
+    int64_t value = 0;
+    store_i64(to->values.data, 0);
+    for (size_t row = 0; row < rows; row++) {
+        if (row + PREFETCH_DISTANCE < rows)
+            __builtin_prefetch(values + order[row + PREFETCH_DISTANCE] + 1);
+        uint8_t type = from->types.data[order[row]];
+        if (type != COLUMN_NULL) value = values[order[row] + 1];  /* else as in columns_end */
+        if (!(type & COLUMN_FIXED)) {
+            int64_t start = text_start(from, order[row]);
+            size_t size = (size_t)(value - start);
+            if (size) memcpy(to->text.data + to->text.size, from->text.data + start, size);
+            to->text.size += size;
+            value = (int64_t)to->text.size;
+        }
+        set_row(to, row, type, value);
+    }
+    to->types.size = from->types.size;
+    to->values.size = from->values.size;
+}
+
+static vel_status reorder(vel_column *c, const uint32_t *order, size_t rows) {
+    vel_column sorted = {.number = c->number, .met = c->met, .longest = c->longest};
+    if (limits_check() || limits_fit(0, c->types.size + c->values.size + c->text.size))
+        return VEL_E_STOPPED;
+    vel_status status = reserve(&sorted.types, c->types.size);
+    if (!status) status = reserve(&sorted.values, c->values.size);
+    if (!status) status = reserve(&sorted.text, c->text.size);
+    if (!status) {
+        gather(&sorted, c, order, rows);
+        vel_column unsorted = {.types = c->types, .values = c->values, .text = c->text};
+        sorted.path = c->path;
+        *c = sorted;
+        column_close(&unsorted);
+    } else {
+        column_close(&sorted);
+    }
+    return status;
+}
+
+vel_status columns_sort(vel_columns *x) {
+    if (x->rows < 2) return VEL_OK;
+    if (limits_fit(0, x->rows * (ROW_IDS_SORT_BYTES + sizeof(uint32_t)))) return VEL_E_STOPPED;
+    uint32_t *order = malloc(x->rows * sizeof *order);
+    vel_status status = order ? row_ids_sort(&x->ids, 0, x->rows, order) : VEL_E_NOMEM;
+    buffer_free(&x->ids);
+    for (uint32_t i = 0; i < x->count && !status; i++)
+        status = reorder(&x->columns[i], order, x->rows);
+    free(order);
     return status;
 }
 

@@ -63,6 +63,8 @@ typedef struct {
     vel_column *columns;
     uint32_t count, capacity;
     bool all;              /* create a column for each top-level field that occurs */
+    bool keeps_ids;        /* columns_add collects `ids`, for columns_sort */
+    vel_buffer ids;        /* see row_ids.h */
     uint64_t expected;     /* upper bound on the number of rows; 0: unknown */
     int64_t now;           /* ns: documents that have expired by then are skipped */
     size_t rows;           /* filled */
@@ -90,6 +92,9 @@ vel_status columns_add(vel_columns *x, const uint8_t *const *records, size_t cou
 /* Fill a row without a record. The caller increments x->rows. Returns as columns_add does. */
 vel_status column_set(vel_column *c, size_t row, const uint8_t *value, const uint8_t *end);
 void columns_end(vel_columns *x);
+/* Put all rows in id order. Requires: keeps_ids, and columns_add has filled every row. Returns
+ * VEL_OK, VEL_E_NOMEM or VEL_E_STOPPED. */
+vel_status columns_sort(vel_columns *x);
 
 /* Write strings in numpy's layout: `width` characters of 4 bytes each, padded with zeros. `to` has
  * space for `width` characters per row. Requires: the column has only strings and nulls, none

@@ -11,6 +11,9 @@
  * the rows or older. If the ring has overflowed, the columns are discarded and that read counts as
  * the first.
  *
+ * A read that needs id order also requests the ids (COLUMN_PATH_IDS). While they are cached, every
+ * fill and refresh leaves the rows sorted by them.
+ *
  * Memory: the cache takes 9 bytes per document and column, another 4.5 per document, and the
  * distinct values. It takes at most as much as the slab has allocated, and leaves an eighth of
  * max_memory free. It is freed when a write runs out of memory, after COLUMN_CACHE_IDLE without a

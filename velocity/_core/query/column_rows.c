@@ -1,8 +1,10 @@
 /* column_rows.c: see column_rows.h. */
 #include "query/column_rows.h"
 
+#include "base/pressure.h"
 #include "db/block.h"
 #include "db/wake.h"
+#include "eval/row_ids.h"
 #include "keydir/read.h"
 #include "scan/memory_scan.h"
 
@@ -12,7 +14,37 @@
 #define NO_TAG UINT32_MAX
 #define PREFETCH_GROUP 16u         /* changed documents that are prefetched together */
 
+/* A set of tags: an array, and a hash table for lookups. */
+typedef struct {
+    uint32_t *tags, *slots;    /* owned */
+    size_t count;
+    uint32_t mask;             /* of the slots, which hold a tag or NO_TAG */
+} tag_set;
+
+VEL_INLINE bool has_tag(const tag_set *s, uint32_t tag, uint32_t *at) {
+    for (*at = tag & s->mask; s->slots[*at] != NO_TAG; *at = (*at + 1) & s->mask)
+        if (s->slots[*at] == tag) return true;
+    return false;
+}
+
 /* --- rows ------------------------------------------------------------------------------------- */
+
+static bool is_cached_field(const cached_column *column) {
+    return column->populated && column->path != COLUMN_PATH_IDS;
+}
+
+/* Returns NULL unless the ids are cached. */
+static cached_column *cached_ids(column_cache *x) {
+    cached_column *column = cached_column_find(x, COLUMN_PATH_IDS);
+    return column && column->populated ? column : NULL;
+}
+
+static vel_status set_id(cached_column *column, size_t row, const uint8_t *record) {
+    column->types[row] = COLUMN_STRING;
+    column->values[row] = (int64_t)column->ids.size;
+    column->id_count++;
+    return row_ids_add(&column->ids, row, record);
+}
 
 static vel_status set_cell(cached_column *column, size_t row, const uint8_t *value,
                            const uint8_t *end) {
@@ -47,7 +79,7 @@ static vel_status set_row(column_cache *x, size_t row, const uint8_t *record) {
     vel_field field;
     uint32_t left = 0;
     for (uint32_t i = 0; i < x->count; i++) {
-        if (!x->columns[i].populated) continue;
+        if (!is_cached_field(&x->columns[i])) continue;
         x->columns[i].types[row] = 0;
         x->columns[i].values[row] = 0;
         left++;
@@ -72,7 +104,9 @@ static vel_status set_row(column_cache *x, size_t row, const uint8_t *record) {
 /* Returns VEL_BUSY if the columns are full: they cannot grow while the caller is pinned. */
 static vel_status add_row(column_cache *x, uint32_t tag, const uint8_t *record) {
     if (x->rows == x->capacity) return VEL_BUSY;
+    cached_column *ids = cached_ids(x);
     vel_status status = set_row(x, x->rows, record);
+    if (!status && ids) status = set_id(ids, x->rows, record);
     if (!status) x->tags[x->rows++] = tag;
     return status;
 }
@@ -85,6 +119,69 @@ static void move_row(column_cache *x, size_t from, size_t to) {
         column->types[to] = column->types[from];
         column->values[to] = column->values[from];
     }
+}
+
+/* --- id order --------------------------------------------------------------------------------- */
+
+/* Merge two lists of rows in id order. `order` has the first, and space for the second. */
+static void merge_rows(const cached_column *ids, uint32_t *order, size_t count,
+                       const uint32_t *added, size_t added_count) {
+    while (added_count) {
+        uint32_t row = added[--added_count];
+        size_t low = 0;
+        for (size_t high = count; low < high;) {
+            size_t middle = (low + high) / 2, offset = (size_t)ids->values[order[middle]];
+            if (row_ids_compare(&ids->ids, offset, (size_t)ids->values[row]) < 0) low = middle + 1;
+            else high = middle;
+        }
+        memmove(order + low + added_count + 1, order + low, (count - low) * sizeof *order);
+        order[low + added_count] = row;
+        count = low;
+    }
+}
+
+/* Replace the items of an array with those at the positions `order`. */
+VEL_INLINE void gather(void *array, size_t size, const uint32_t *order, size_t count,
+                       uint8_t *spare) {
+    for (size_t i = 0; i < count; i++)
+        memcpy(spare + i * size, (const uint8_t *)array + order[i] * size, size);
+    memcpy(array, spare, count * size);
+}
+
+static vel_status gather_rows(column_cache *x, const uint32_t *order, size_t count) {
+    uint8_t *spare = malloc((count + 1) * sizeof(int64_t));
+    if (!spare) return VEL_E_NOMEM;
+    gather(x->tags, sizeof *x->tags, order, count, spare);
+    for (uint32_t i = 0; i < x->count; i++) {
+        cached_column *column = &x->columns[i];
+        if (!column->populated) continue;
+        gather(column->types, sizeof *column->types, order, count, spare);
+        gather(column->values, sizeof *column->values, order, count, spare);
+    }
+    x->rows = count;
+    free(spare);
+    return VEL_OK;
+}
+
+/* Sort the rows from `first_added` on into the earlier ones, which are in id order, and remove
+ * those of the earlier ones that have a tag of the set. Requires: the ids are cached. */
+static vel_status sort_rows(column_cache *x, size_t first_added, const tag_set *removed) {
+    const cached_column *ids = cached_ids(x);
+    size_t kept = 0, added_count = x->rows - first_added;
+    size_t offset = added_count ? (size_t)ids->values[first_added] : 0;
+    size_t size = (x->rows + added_count + 1) * sizeof(uint32_t);
+    if (!pressure_admits(0, size + added_count * ROW_IDS_SORT_BYTES + x->rows * sizeof(int64_t)))
+        return VEL_E_MEMORY_LIMIT;
+    uint32_t *order = malloc(size), at;
+    if (!order) return VEL_E_NOMEM;
+    uint32_t *added = order + x->rows;
+    for (size_t row = 0; row < first_added; row++)
+        if (!has_tag(removed, x->tags[row], &at)) order[kept++] = (uint32_t)row;
+    vel_status status = row_ids_sort(&ids->ids, offset, added_count, added);
+    if (!status) merge_rows(ids, order, kept, added, added_count);
+    if (!status) status = gather_rows(x, order, kept + added_count);
+    free(order);
+    return status;
 }
 
 /* --- all documents ---------------------------------------------------------------------------- */
@@ -115,9 +212,9 @@ static vel_status track_changes(vel_engine *e, vel_collection *c) {
 static void reject_largest(column_cache *x) {
     cached_column *largest = x->columns;
     for (uint32_t i = 1; i < x->count; i++)
-        if (codes_memory(&x->columns[i].codes) > codes_memory(&largest->codes))
+        if (cached_column_text(&x->columns[i]) > cached_column_text(largest))
             largest = &x->columns[i];
-    if (largest->codes.count) largest->uncacheable = true;
+    if (cached_column_text(largest)) largest->uncacheable = true;
 }
 
 vel_status column_rows_fill(vel_engine *e, vel_collection *c) {
@@ -128,7 +225,8 @@ vel_status column_rows_fill(vel_engine *e, vel_collection *c) {
     x->mask = 0;
     for (uint32_t i = 0; i < x->count; i++) {
         codes_free(&x->columns[i].codes);
-        if (x->columns[i].populated) x->mask |= (uint64_t)1 << x->columns[i].path % 64;
+        x->columns[i].ids.size = x->columns[i].id_count = 0;
+        if (is_cached_field(&x->columns[i])) x->mask |= (uint64_t)1 << x->columns[i].path % 64;
     }
     x->rows = 0;
     vel_status status = track_changes(e, c);
@@ -140,28 +238,16 @@ vel_status column_rows_fill(vel_engine *e, vel_collection *c) {
     x->changes_end = c->change_count;
     commit_lock_release(&e->commit_lock);
     bool any = false;
-    for (uint32_t i = 0; i < x->count; i++) any |= x->columns[i].populated;
+    for (uint32_t i = 0; i < x->count; i++) any |= is_cached_field(&x->columns[i]);
     if (!status && !any) status = VEL_NOT_FOUND;
     /* Charge for the distinct values, whose size is now known. */
     if (!status && (status = column_cache_reserve(e, c, x->capacity))) reject_largest(x);
+    if (!status && cached_ids(x)) status = sort_rows(x, 0, NULL);
     background_wake_flusher(e);  /* the flusher frees idle columns */
     return status;
 }
 
 /* --- documents that were changed -------------------------------------------------------------- */
-
-/* A set of tags: an array, and a hash table for lookups. */
-typedef struct {
-    uint32_t *tags, *slots;    /* owned */
-    size_t count;
-    uint32_t mask;             /* of the slots, which hold a tag or NO_TAG */
-} tag_set;
-
-VEL_INLINE bool has_tag(const tag_set *s, uint32_t tag, uint32_t *at) {
-    for (*at = tag & s->mask; s->slots[*at] != NO_TAG; *at = (*at + 1) & s->mask)
-        if (s->slots[*at] == tag) return true;
-    return false;
-}
 
 /* Collect the tags of the changes [from, end). Returns VEL_END if the ring lacks some. */
 static vel_status take_changes(vel_engine *e, vel_collection *c, uint64_t from, uint64_t end,
@@ -228,6 +314,22 @@ static vel_status read_changed(vel_engine *e, vel_view *view, const tag_set *s) 
     return status ? status : snapshot_status(view->snapshot, &error);
 }
 
+/* Replace the rows of all documents with these tags. Returns VEL_END if most of the cached ids are
+ * those of removed rows, whose memory only a fill reclaims. */
+static vel_status replace_rows(vel_engine *e, vel_view *view, const tag_set *s) {
+    column_cache *x = view->c->columns;
+    const cached_column *ids = cached_ids(x);
+    if (!ids) {
+        remove_rows(x, s);
+        return read_changed(e, view, s);
+    }
+    if (ids->id_count > 2 * x->rows) return VEL_END;
+    size_t first_added = x->rows;
+    vel_status status = read_changed(e, view, s);
+    if (!status) status = sort_rows(x, first_added, s);
+    return status ? status : column_cache_reserve(e, view->c, x->capacity);  /* for the new ids */
+}
+
 vel_status column_rows_refresh(vel_engine *e, vel_view *view) {
     vel_collection *c = view->c;
     column_cache *x = c->columns;
@@ -240,8 +342,7 @@ vel_status column_rows_refresh(vel_engine *e, vel_view *view) {
     if (!status && s.count) {
         size_t most = x->rows + s.count;  /* if all of them are new */
         if (most > x->capacity) status = column_cache_reserve(e, c, most + most / SPARE_SHARE);
-        if (!status) remove_rows(x, &s);
-        if (!status) status = read_changed(e, view, &s);
+        if (!status) status = replace_rows(e, view, &s);
     }
     if (!status) x->changes = x->changes_end = target;
     free(s.tags);
@@ -259,7 +360,7 @@ static uint64_t row_checksum(const column_cache *x, size_t row, uint32_t tag) {
     uint8_t buffer[9];
     for (uint32_t i = 0; i < x->count; i++) {
         const uint8_t *end = NULL;
-        if (!x->columns[i].populated) continue;
+        if (!is_cached_field(&x->columns[i])) continue;
         const uint8_t *value = cached_value(&x->columns[i], row, buffer, &end);
         sum = xxh3_64(value ? value : buffer, value ? (size_t)(end - value) : 0, sum);
     }

@@ -122,6 +122,7 @@ static vel_status read_cached(vel_collection *c, vel_column_scan *s) {
         if (!column_request_add(&r, s->columns.columns[i].number, &position) || position != i)
             return VEL_NOT_FOUND;
     if (status) return status;
+    if (!s->filter && !column_request_add(&r, COLUMN_PATH_IDS, &position)) return VEL_NOT_FOUND;
     if (!column_filter_request(&filter, s->filter, &r) || !column_cache_enter(s->walk.view, &r))
         return VEL_NOT_FOUND;
     status = column_filter_open(&filter, &r);
@@ -156,9 +157,12 @@ static vel_status scan_step(vel_engine *e, vel_collection *c, vel_column_scan *s
     s->columns.now = walk_time(e, &s->walk);
     vel_status status = s->walk.cursor ? VEL_NOT_FOUND : read_cached(c, s);
     if (status != VEL_NOT_FOUND) return status;
-    if (memory_order_is_faster(e, c, &s->walk)) return read_memory(e, c, s, error);
     read_context r = {s, c};
-    return engine_visit_next(e, c, &s->walk, read_record, &r, error);
+    s->columns.keeps_ids = !s->filter;
+    status = memory_order_is_faster(e, c, &s->walk)
+                 ? read_memory(e, c, s, error)
+                 : engine_visit_next(e, c, &s->walk, read_record, &r, error);
+    return !status && s->walk.done && !s->filter ? columns_sort(&s->columns) : status;
 }
 
 vel_status column_scan_next(vel_engine *e, vel_collection *c, vel_column_scan *s,

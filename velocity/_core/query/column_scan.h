@@ -2,7 +2,7 @@
  * their rows are aligned.
  *
  * The values come from cached columns (column_cache.h) if available, otherwise from the documents
- * in address order. The order of the rows is unspecified.
+ * in address order. The rows of a scan without a filter end in id order.
  *
  * Threads: a scan belongs to one thread. It runs without the GIL, pinned for a slice at a time,
  * concurrently with writers. A document that exists throughout the scan has exactly one row.

@@ -63,6 +63,7 @@ from velocity.py.api.methods import Timeout, intercepted
 from velocity.py.language.arguments import (
     SortOrder,
     checked_count,
+    effective_sort,
     has_operators,
     id_range,
     sort_of,
@@ -774,7 +775,8 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
             filter: A MongoDB-style filter, such as `{"age": {"$gte": 18}}`. None matches all
                 documents.
             sort: A path such as `"age"`, or `"-age"` for descending order, or a list of them. Pairs
-                such as `[("age", -1)]` are also accepted. Without a sort, the order is unspecified.
+                such as `[("age", -1)]` are also accepted. Without a sort, the order is by id if
+                there is no filter, and otherwise unspecified.
             limit: The maximum number of documents to return. None means no limit.
             offset: The number of matching documents to skip.
             fields: A list of paths to return, a list of paths with a leading `-` to omit, or a
@@ -1012,9 +1014,11 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
             if filter is not None or sort is not None or limit is not None or offset:
                 raise QueryError("pipeline cannot be combined with filter, sort, limit or offset")
             return aggregation.explain(self, pipeline)
-        filter, order = self._plain_filter(filter), sort_of(sort)
+        filter = self._plain_filter(filter)
         most, skipped = checked_count("limit", limit), checked_count("offset", offset) or 0
-        return self._explain(filter, sort, order, skipped, most)
+        if most is not None or skipped:  # a complete result is scanned, and sorted afterwards
+            sort = effective_sort(filter, sort)
+        return self._explain(filter, sort, sort_of(sort), skipped, most)
 
     @intercepted
     def search(
@@ -1240,7 +1244,7 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
     def column(self, path: str, filter: Filter = None, *, timeout: Timeout = None) -> Any:
         """Return one field of the matching documents as a NumPy array.
 
-        Requires `numpy`.
+        Without a filter, the values are in id order. Requires `numpy`.
 
         Args:
             path: A field name or a dotted path. `_id` selects the ids.
@@ -1266,7 +1270,7 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
     ) -> Any:
         """Return the matching documents as a `pyarrow.Table`, with their ids in the column `_id`.
 
-        Requires `pyarrow`.
+        Without a filter, the rows are in id order. Requires `pyarrow`.
 
         Args:
             fields: The paths to include, or top-level fields with a leading `-` to omit. None
@@ -1288,7 +1292,8 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
     ) -> Any:
         """Return the matching documents as a `pandas.DataFrame`.
 
-        A field with mixed types gives a column of objects. Requires `pandas` and `pyarrow`.
+        Without a filter, the rows are in id order. A field with mixed types gives a column of
+        objects. Requires `pandas` and `pyarrow`.
 
         Args:
             fields: The columns, as for `to_arrow`.
@@ -1455,7 +1460,7 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
         most, skipped = checked_count("limit", limit), checked_count("offset", offset) or 0
         project = self._projector(fields, filter)
         more = None if most is None else most + 1
-        documents = self._find_for(fields, filter, sort, skipped, more)
+        documents = self._find_for(fields, filter, effective_sort(filter, sort), skipped, more)
         has_more = most is not None and len(documents) > most
         if has_more:
             del documents[most:]

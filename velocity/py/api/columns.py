@@ -1,8 +1,8 @@
 """Columns of a collection as numpy arrays and Arrow tables.
 
 The core lays out the values (eval/column.h) without a Python object per value, and the arrays are
-views of its memory. Rows are unordered, but columns that are read together are aligned. numpy and
-pyarrow are imported on first use. All functions are thread-safe.
+views of its memory. Rows are in id order unless there is a filter, and columns that are read
+together are aligned. numpy and pyarrow are imported on first use. All functions are thread-safe.
 """
 
 from __future__ import annotations

@@ -14,7 +14,7 @@ from velocity._core.engine import decoded_size, detect_fork
 from velocity._core.errors import QueryError
 from velocity._core.foreign import plain
 from velocity._core.limits import Growth, checked, within
-from velocity.py.language.arguments import checked_count, sort_of
+from velocity.py.language.arguments import checked_count, effective_sort, sort_of
 from velocity.py.runtime.deferred import Deferred
 from velocity.py.runtime.threads import released_on_fork
 from velocity.py.values.equality import copied
@@ -193,5 +193,6 @@ def _found(
     filter = copied(collection._plain_filter(filter))  # the caller may modify its own
     most, skipped = checked_count("limit", limit), checked_count("offset", offset) or 0
     project = collection._projector(fields, filter)
-    with closing(collection._stream_for(fields, filter, sort_of(sort), skipped, most)) as found:
+    order = sort_of(effective_sort(filter, sort))
+    with closing(collection._stream_for(fields, filter, order, skipped, most)) as found:
         yield from found if project is None else map(project, found)

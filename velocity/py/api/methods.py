@@ -107,6 +107,7 @@ class Method:
     _is_composed: bool = False  # its general form only calls other methods of its handle
     _summarizes: bool = False  # its result has no documents, and does not depend on their order
     _makes_table: bool = False  # its result has a column for each field
+    _has_id_order: bool = False  # its result is in id order unless it has a filter or a sort
     _follows_writes: bool = False  # it reads the changes, so a snapshot does not have it
     _ends_handles: bool = False  # earlier handles of the collection stop working
 
@@ -166,6 +167,7 @@ _ONE_ID = {**_ONE_CALL, "fast_path": True, "by_id": "one"}
 _MANY_IDS = {**_ONE_ID, "by_id": "many"}
 _BULK = {**_MANY_IDS, "bounded": True, "untimed": True, "metric": "batch"}
 _OPERATIONS = {**_QUERY, "takes_operations": True, "metric": "batch"}
+_COLUMNS = {"wire": None, "traced": True, "bounded": True, "_has_id_order": True}
 _DDL = {"changes_catalog": True, "traced": True}
 
 _TABLE = (
@@ -209,14 +211,14 @@ _TABLE = (
     _collection("scan", _READ, wire="_begin_scan"),
     _collection("scan_bounds", _READ, wire="_bounds", internal=True),
     _collection("scan_page", _READ, wire="_page", internal=True),
-    _collection("find", _READ, reads_inline=True, metric="find", **_QUERY),
-    _collection("find_one", _READ, reads_inline=True, metric="find", **_QUERY),
+    _collection("find", _READ, reads_inline=True, metric="find", _has_id_order=True, **_QUERY),
+    _collection("find_one", _READ, reads_inline=True, metric="find", _has_id_order=True, **_QUERY),
     _collection("first_match", _READ, wire="_first_match", internal=True, bounded=True),
     _collection("count", _READ, reads_inline=True, metric="count", _summarizes=True, **_QUERY),
     _collection("distinct", _READ, _summarizes=True, **_QUERY),
     # See only_reads.
     _collection("aggregate", _READ, metric="aggregate", takes_pipeline=True, **_QUERY),
-    _collection("cursor", _READ, wire=None, traced=True),
+    _collection("cursor", _READ, wire=None, traced=True, _has_id_order=True),
     _collection("aggregate_cursor", _READ, wire=None, traced=True),
     _collection(
         "open_cursor", _READ, wire="_open_cursor", internal=True, bounded=True, takes_pipeline=True
@@ -236,9 +238,9 @@ _TABLE = (
     _collection("delete_where", _WRITE, removes=True, metric="delete", **_QUERY),
     _collection("backfill", _WRITE, wire="_backfill", internal=True),
     # Columns
-    _collection("column", _READ, wire=None, traced=True, bounded=True),
-    _collection("to_arrow", _READ, wire=None, traced=True, bounded=True, _makes_table=True),
-    _collection("to_pandas", _READ, wire=None, traced=True, bounded=True, _makes_table=True),
+    _collection("column", _READ, **_COLUMNS),
+    _collection("to_arrow", _READ, _makes_table=True, **_COLUMNS),
+    _collection("to_pandas", _READ, _makes_table=True, **_COLUMNS),
     _collection("import_file", _WRITE, wire=None),
     _collection("export_file", _READ, wire=None, traced=True, _is_composed=True),
     _collection("put_arrow", _WRITE, traced=True, bounded=True),

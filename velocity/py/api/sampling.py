@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from velocity._core.errors import QueryError, UsageWarning
 from velocity._core.usage import advisory, warn_application
+from velocity.py.language.arguments import ANY_ORDER
 
 if TYPE_CHECKING:
     from velocity.py.api.collection import Collection
@@ -123,7 +124,7 @@ def sample(collection: Collection, path: str, filter: Any = None) -> list[dict[s
     """Return some documents, with only the field in which a path starts. With a filter, the
     first match suffices, because finding more could take a scan of the collection."""
     found = collection.find(
-        filter,
+        ANY_ORDER if filter is None else filter,
         limit=SAMPLE_MAX if filter is None else 1,
         fields=[path.partition(".")[0]],
         consistency="local" if collection.level else None,  # it must not need a quorum

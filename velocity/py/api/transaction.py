@@ -47,7 +47,13 @@ from velocity.py.api.collection import Collection
 from velocity.py.api.methods import Timeout
 from velocity.py.api.swap import Swap, checked_object, swap_result
 from velocity.py.api.usage import checks_arguments
-from velocity.py.language.arguments import SortOrder, checked_count, has_operators, id_range
+from velocity.py.language.arguments import (
+    SortOrder,
+    checked_count,
+    effective_sort,
+    has_operators,
+    id_range,
+)
 from velocity.py.language.id_field import ID
 from velocity.py.language.projections import part_of, projection_of
 from velocity.py.language.updates import Change, read_update
@@ -499,6 +505,7 @@ class Transaction:
         """
         if timeout is not None:
             return within(timeout, self.find, collection, filter, sort, limit, offset, fields)
+        sort = effective_sort(filter, sort)
         return self._find(collection, filter, sort, limit, offset, fields, is_page=True)
 
     def _find(
@@ -582,6 +589,7 @@ class Transaction:
             fields: The fields to return, as for `Collection.find`.
             timeout: The time limit of this call, in seconds. None means no limit.
         """
+        sort = effective_sort(filter, sort)
         return next(iter(within(timeout, self._find, collection, filter, sort, 1, 0, fields)), None)
 
     @checks_arguments

@@ -6,6 +6,7 @@ import sys
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from velocity._core.arguments import has_id_order
 from velocity._core.document import Document
 from velocity._core.errors import QueryError, SchemaError
 from velocity._core.foreign import Default, plain
@@ -14,6 +15,8 @@ Sort = tuple[tuple[str, int], ...]
 SortOrder = str | Sequence[str | tuple[str, int]] | Mapping[str, int] | None  # as users pass it
 
 BRANCHES = frozenset({"$and", "$or", "$nor"})  # logical operators that combine filters
+# Matches every document, for a read that must not pay for the id order of an empty filter.
+ANY_ORDER: Mapping[str, Any] = {"$and": [{}]}
 
 
 def has_operators(value: Any) -> bool:
@@ -101,6 +104,11 @@ def sort_of(sort: Any) -> Sort:
             raise QueryError(f"sort has the field {path!r} more than once")
         seen.add(path)
     return fields
+
+
+def effective_sort(filter: Any, sort: Any) -> Any:
+    """Return the sort of a call of `find` or `cursor` with these arguments."""
+    return "_id" if has_id_order(filter, sort) else sort
 
 
 def _sort_field(index: int, field: Any) -> tuple[str, int]:

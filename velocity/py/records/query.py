@@ -14,7 +14,7 @@ class Query:
     Attributes:
         collection: The name of the collection.
         filter: A MongoDB-style filter. An empty one matches all documents.
-        sort: The sort order, such as `"-age"`. None leaves the order unspecified.
+        sort: The sort order, such as `"-age"`. See `Collection.find`.
         limit: The maximum number of documents to return. None means no limit.
         offset: The number of matching documents to skip.
         fields: The paths to return. None returns all fields.

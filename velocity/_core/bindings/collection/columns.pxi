@@ -156,7 +156,8 @@ cdef class ColumnsBase(CollectionBase):
     """Adds the column reads from which py/api/columns.py builds arrays."""
 
     def _columns(self, paths, filter=None):
-        """Return a ColumnData for each path, with one row per matching document.
+        """Return a ColumnData for each path, with one row per matching document. Without a
+        filter, the rows are in id order.
 
         A path of None selects the ids. If `paths` is None, return the ids and all top-level fields
         in order of first use.
@@ -165,7 +166,7 @@ cdef class ColumnsBase(CollectionBase):
         cdef Filter compiled = None
         cdef vel_error error
         cdef vel_status status
-        if filter is not None:
+        if filter is not None and filter != {}:
             compiled = filter if isinstance(filter, Filter) else self._filter(filter)
             if compiled._names != self.c.names:
                 raise ValueError("the filter belongs to another collection")

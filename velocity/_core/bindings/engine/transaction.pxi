@@ -344,7 +344,7 @@ cdef class TransactionBase:
     cdef object _find_equal(self, object name, object filter):
         """Like `find_one`, in a collection that has been searched. Return UNSEEN to decline."""
         cdef CollectionBase c = self._collection(name, "")
-        if c is None or not is_equality(filter):
+        if c is None or not is_equality(filter) or not filter:
             return UNSEEN
         cdef tuple tables = self._tabulate()
         written, searches = (<dict>tables[1]).get(name, ()), (<dict>tables[2]).get(name)

@@ -4,6 +4,55 @@
 DEF SELECTIONS_MAX = 64    # compiled projections that a handle caches
 
 
+from cpython.sequence cimport PySequence_Fast_ITEMS
+
+cdef extern from "eval/row_ids.h" nogil:
+    size_t ROW_IDS_SORT_BYTES
+    vel_status row_ids_add(vel_buffer *ids, size_t row, const uint8_t *record)
+    vel_status row_ids_sort(const vel_buffer *ids, size_t offset, size_t count, uint32_t *rows)
+
+
+cdef inline bint takes_id_order(object filter, object sort) except -1:
+    """Return `has_id_order`, without a call of Python for the usual queries."""
+    if type(filter) is dict and filter:
+        return False
+    if sort is None and (filter is None or type(filter) is dict):
+        return True
+    if type(sort) in (str, list, tuple, dict) and sort:
+        return False
+    return has_id_order(filter, sort)
+
+
+cdef int sort_by_id(list documents) except -1:
+    """Sort stored documents in place. Requires: no other thread has the list."""
+    cdef PyObject **items = PySequence_Fast_ITEMS(documents)
+    cdef vel_buffer ids, order, unsorted
+    cdef vel_status status
+    cdef size_t i, count = len(documents)
+    memset(&ids, 0, sizeof(ids))
+    memset(&order, 0, sizeof(order))
+    memset(&unsorted, 0, sizeof(unsorted))
+    try:
+        for i in range(count):
+            if row_ids_add(&ids, i, (<Document>items[i])._record):
+                raise MemoryError()
+        check_fit(ids.size, count * ROW_IDS_SORT_BYTES)
+        if buffer_reserve(&order, count * sizeof(uint32_t)):
+            raise MemoryError()
+        with nogil:
+            status = row_ids_sort(&ids, 0, count, <uint32_t *>order.data)
+        if status or buffer_reserve(&unsorted, count * sizeof(items[0])):
+            raise MemoryError()
+        memcpy(unsorted.data, items, count * sizeof(items[0]))
+        for i in range(count):
+            items[i] = (<PyObject **>unsorted.data)[(<uint32_t *>order.data)[i]]
+        return 0
+    finally:
+        buffer_free(&ids)
+        buffer_free(&order)
+        buffer_free(&unsorted)
+
+
 cdef object positional_sort(str method, object sort, object by_keyword):
     """`find` has a parameter for each way to pass `sort`, because only one of them may warn."""
     if by_keyword is not None:
@@ -316,6 +365,8 @@ cdef class QueryBase(QueryExecutor):
         cdef bound_query a
         if sort is None and (id := only_id(filter)) is not None:
             return self._read(id, None)
+        if takes_id_order(filter, sort):
+            sort = "_id"
         bound_query_open(&a)
         try:
             cached = self._cached_plan(filter, sort, 1, &a.shape, &a.bound)
@@ -355,8 +406,29 @@ cdef class QueryBase(QueryExecutor):
     @cython.final
     cdef object _find_all(self, object filter, object sort, object limit, object offset,
                           object fields):
-        """Return the result of `find`. A query that holds more than its result, because it sorts
-        what it skips or projects what it has found, starts again if that is too much.
+        """Return the result of `find`."""
+        if takes_id_order(filter, sort):
+            if limit is None and type(offset) is int and not offset:
+                return self._find_everything(fields)
+            sort = "_id"
+        return self._find_within_memory(filter, sort, limit, offset, fields)
+
+    @cython.final
+    cdef object _find_everything(self, object fields):
+        """Return all documents in id order. Unlike a walk of the ids, a scan reads the disk
+        sequentially, and does not make later inserts maintain a tree.
+        """
+        cdef QueryResult result = self._find_within_memory(None, None, None, 0, fields)
+        if len(result.documents) > 1:
+            sort_by_id(result.documents)
+            result._documents_changed()
+        return result
+
+    @cython.final
+    cdef object _find_within_memory(self, object filter, object sort, object limit, object offset,
+                                    object fields):
+        """Run a query. One that holds more than its result, because it sorts what it skips or
+        projects what it has found, starts again if that is too much.
         """
         if (fields is None and (sort is None or (type(offset) is int and not offset))
                 or self._waiting is not None  # it declines before it holds much

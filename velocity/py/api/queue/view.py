@@ -12,6 +12,7 @@ from functools import cache, partial
 from types import SimpleNamespace
 from typing import Any
 
+from velocity._core.arguments import has_id_order
 from velocity._core.document import Document
 from velocity._core.engine import QueryResult, check_write
 from velocity._core.errors import NotFoundError, QueryError
@@ -33,7 +34,7 @@ from velocity.py.api.queue.lease_ends import (
     with_lease_end,
     without,
 )
-from velocity.py.language.arguments import checked_count, has_operators
+from velocity.py.language.arguments import ANY_ORDER, checked_count, has_operators
 from velocity.py.language.id_field import ID
 
 OTHERS = {"state": {"$in": OTHER_STATES}}
@@ -49,7 +50,7 @@ class JobsView(ProxyCollection):
         self._jobs = jobs  # the handle that a transaction's usage checks recognize
 
     def __bool__(self) -> bool:
-        return self.find_one(fields=["state"]) is not None
+        return self.find_one(ANY_ORDER, fields=["state"]) is not None
 
     def _estimated_count(self) -> int:
         return max(0, self._jobs._estimated_count() - self._jobs.count(OTHERS))
@@ -81,6 +82,10 @@ class JobsView(ProxyCollection):
             return _RESTRICTED[name](jobs, **given)
         if given.get("pipeline") is not None:
             return _aggregate(jobs, method, given)
+        if method._has_id_order and has_id_order(given.get("filter"), given.get("sort")):
+            if "sort" not in signature.parameters:  # columns, which then come from this view's scan
+                return function(self, **{**given, "filter": None})
+            given["sort"] = ID
         if "filter" in signature.parameters:
             return _query(jobs, method, given)
         if _is_hidden(jobs, given.get("id")):

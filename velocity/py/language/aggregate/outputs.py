@@ -27,6 +27,7 @@ from velocity.py.language.aggregate.registry import (
     run_stages,
     stage,
 )
+from velocity.py.language.arguments import ANY_ORDER
 from velocity.py.language.expressions.conversions import number_text, time_text
 from velocity.py.language.expressions.values import (
     MISSING,
@@ -243,7 +244,7 @@ class Merge:
         with collection._attempts("$merge") as attempts:
             while attempts.begin():
                 observed, expected = (collection, None) if is_by_id else collection._observed()
-                if into_empty is not None and observed.find_one({}) is None:
+                if into_empty is not None and observed.find_one(ANY_ORDER) is None:
                     merged = into_empty
                 else:
                     merged = self._merged(observed, rows)
