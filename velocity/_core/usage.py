@@ -14,6 +14,7 @@ from contextlib import suppress
 from types import CodeType, FrameType
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from velocity._core.arguments import has_id_order, is_absent
 from velocity._core.errors import UsageWarning, VelocityError
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -63,11 +64,61 @@ def warn_application(message: str) -> None:
 
 
 def check_positional_sort(method: str, sort: Any) -> None:
-    """Warn if the second argument of `find` or `find_one` looks like pymongo's projection."""
-    if isinstance(sort, dict) and sort and -1 not in sort.values():
+    """Warn if a sort that is passed by position could be pymongo's projection."""
+    if _is_projection(sort) and sort:
         _warn(
-            f"the second argument of {method} is the sort order, not a projection. Use "
-            f"{method}(filter, fields=...) to select fields, or {method}(filter, sort=...) to sort"
+            f"this argument of {method} is the sort order, not a projection: {sort!r:.80}. Pass it "
+            "as fields=... to select fields, or as sort=... to sort"
+        )
+
+
+def _is_projection(sort: Any) -> bool:
+    if isinstance(sort, Mapping):
+        return -1 not in sort.values()
+    if isinstance(sort, (list, tuple)):
+        return all(isinstance(path, str) and not path.startswith("-") for path in sort)
+    return False
+
+
+def check_upsert(upsert: Any) -> None:
+    """Warn if the `upsert` of `find_one_and_update` is pymongo's sort, which has its position."""
+    if upsert is None or isinstance(upsert, (list, tuple, Mapping)):
+        _warn(
+            f"upsert must be a boolean, got {upsert!r:.80}. Pass the arguments of "
+            "find_one_and_update after the update by name, such as sort=... and upsert=True"
+        )
+
+
+def check_page(filter: Any, sort: Any, limit: Any, offset: Any) -> None:
+    """Warn about pymongo's `limit=0`, and about an offset into an order that can change."""
+    if type(limit) is int and limit == 0:
+        _warn(
+            "limit=0 returns no documents. Use limit=None to return all of them, or count(filter) "
+            "for their number"
+        )
+    if is_absent(sort) and offset and not has_id_order(filter, sort):
+        _warn(
+            "the matches of a filter have no stable order, so pages with an offset can repeat and "
+            "skip documents. Pass a sort, such as sort='_id'"
+        )
+
+
+def check_ids(method: str, ids: Any) -> None:
+    """Warn if the ids of `get_many` or `delete_many` are a mapping, as a filter is."""
+    if isinstance(ids, Mapping) and not isinstance(ids, PymongoRemedies):  # a collection
+        by_filter = "delete_where" if method == "delete_many" else "find"
+        _warn(
+            f"{method} takes ids, not a filter, and uses the keys of a mapping as the ids. Use "
+            f"{by_filter}(filter) for a filter, or {method}(list(mapping)) for ids"
+        )
+
+
+def check_index_fields(fields: Any) -> None:
+    """Warn if the fields of `create_index` are a mapping with values that would be ignored."""
+    if isinstance(fields, Mapping) and any(kind != 1 for kind in fields.values()):
+        _warn(
+            "create_index ignores the values of a mapping, and indexes its keys in ascending "
+            "order. Pass a list, such as ['state', '-priority'] or [('priority', -1)]"
         )
 
 

@@ -35,7 +35,7 @@ CORRECT = [
     ("find", ({},), {"sort": {"name": 1}}),
     ("find", ({},), {"sort": {"name": 1}, "timeout": 60}),
     ("find", ({}, {"name": -1}), {}),
-    ("find", ({}, ["name"]), {}),
+    ("find", ({}, ["-name"]), {}),
     ("find_one", ({},), {"sort": {"name": 1}, "fields": {"name": 1}}),
     ("update", ("ada", {"$set": DOTTED}), {}),
     ("update", ("ada", {"hosts": {"a.example": 1}}), {}),

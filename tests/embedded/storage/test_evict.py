@@ -181,7 +181,7 @@ def test_few_survivors_do_not_pin_the_memory_of_their_size_class(indexed):
                 for n in range(count):
                     cache.put(f"{size}-{turn}-{n}", {"text": "x" * size, "n": n})
                 read[f"{size}-{turn}-{n}"] = size
-                assert [len(doc["text"]) for doc in cache.get_many(read)] == list(read.values())
+                assert [len(doc["text"]) for doc in cache.get_many([*read])] == list(read.values())
             assert len(cache) * (size + 100) > 1_300_000, size
             assert cache.count({"n": {"$gte": 0}}) == len(cache)
             assert db.stats().memory_usage <= 2**21

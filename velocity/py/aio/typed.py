@@ -39,7 +39,7 @@ from velocity.py.api.sampling import Check, Sampler
 from velocity.py.api.typed.collection import TypedCollection
 from velocity.py.api.typed.documents import Id, TypedDocuments, TypedTransaction, given
 from velocity.py.api.typed.results import TypedChangeEvent
-from velocity.py.api.usage import check_arguments
+from velocity.py.api.usage import CHECKS, check_arguments
 from velocity.py.runtime.threads import no_op
 
 if TYPE_CHECKING:
@@ -79,6 +79,11 @@ def _review_inline(sampler: Sampler, checks: list[Check]) -> None:
     if sampler.due(checks):
         raise WouldBlock
     sampler.report(checks)
+
+
+async def _without_warnings(call: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+    """Make a call as the library, which issues no UsageWarning."""
+    return await call(*args, **kwargs)
 
 
 def _forwards(method: Callable[Concatenate[S, P], R]) -> Async[S, P, R]:
@@ -127,7 +132,10 @@ class AsyncTypedDocuments(AsyncWrapper[Sync], Generic[Sync, T]):
                 check_write(self._sync.untyped)
             run = self._runner.wait_or_stop if METHODS[name].bounded else self._runner.wait
             return await run(convert)
-        result = await self._method(verb)(*arguments, **options)
+        call = self._method(verb)
+        if name in CHECKS and not METHODS[name].writes_documents:  # the typed method has checked
+            call = partial(_without_warnings, call)
+        result = await call(*arguments, **options)
         if isinstance(result, (list, QueryResult)) and len(result) > ITEMS_MAX:
             return await self._runner.wait(convert, result)
         return convert(result)

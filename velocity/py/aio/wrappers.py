@@ -145,7 +145,11 @@ def copy_metadata(call: F, method: Any) -> F:
 def _check_usage(sync: Any, name: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
     """Issue the warnings of a call that does not run in the caller's thread."""
     handle = getattr(sync, "_jobs", sync)  # a queue writes to its collection
-    if not isinstance(handle, Collection):  # the first argument is a collection's name
+    if isinstance(handle, TypedCollection):
+        handle = handle.untyped
+    elif name == "query":  # its only argument has the collection's name
+        handle = None
+    elif not isinstance(handle, Collection):  # the first argument is a collection's name
         handles = getattr(sync, "_handles", {})  # a transaction has none
         handle = handles.get(args[0]) if args and isinstance(args[0], str) else None
         args = args[1:]
@@ -317,7 +321,10 @@ def cursors(
 ) -> Callable[Concatenate[AsyncWrapper[S], P], AsyncCursor[T]]:
     """Wrap a cursor as an asynchronous iterator."""
 
+    @forwarder
     def call(self: AsyncWrapper[S], /, *args: P.args, **kwargs: P.kwargs) -> AsyncCursor[T]:
+        _check_usage(self._sync, method.__name__, args, kwargs)
+
         def open() -> Cursor[T]:
             if isinstance(self._sync, Collection):
                 check_query(self._sync, query_of(method.__name__, args, kwargs), lambda: True)

@@ -281,6 +281,11 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
             NotFoundError: The index does not exist.
             SchemaError: The schema requires the index.
         """
+        if isinstance(name, (list, tuple, Mapping)):
+            raise SchemaError(
+                f"name must be a string, got {type(name).__name__}. Pass the name that "
+                "create_index returns, or one from `indexes`"
+            )
         self._backend.drop_index(self, name)
 
     # --- documents by id ---
@@ -540,7 +545,7 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
         """Delete several documents atomically, and return how many existed.
 
         Args:
-            ids: The ids of the documents.
+            ids: The ids of the documents. To delete by a filter, use `delete_where`.
             consistency: The consistency level of this write. If given, it must be the collection's.
             timeout: The time limit of this call, in seconds. None means no limit.
         """

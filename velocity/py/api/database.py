@@ -38,6 +38,7 @@ from velocity.py.api.methods import METHODS, Call, Method, Timeout, intercepted
 from velocity.py.api.outcomes import finishing
 from velocity.py.api.signatures import Described, GetByName, NamedMethod, PopByName
 from velocity.py.api.snapshot import Snapshot
+from velocity.py.api.usage import checks_arguments
 from velocity.py.config.settings import Config, consistency_setting, flag_setting, seconds_setting
 from velocity.py.config.values import QUEUE_ATTEMPTS, QUEUE_KEEP, QUEUE_LEASE
 from velocity.py.records.enums import Consistency
@@ -621,6 +622,7 @@ class VelocityDB:
         self._check_open()
         return transact(self, compare, then, otherwise)
 
+    @checks_arguments
     def query(
         self, query: Query, *, consistency: Consistency | str | None = None, timeout: Timeout = None
     ) -> QueryResult:

@@ -241,6 +241,7 @@ class Transaction:
         document = self._document(collection, id)
         return default if document is None else _for_caller(document)
 
+    @checks_arguments
     def get_many(self, collection: str, ids: Iterable[str]) -> list[Document | None]:
         """Return the documents with these ids, in order, with None for each missing one.
 

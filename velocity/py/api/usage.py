@@ -11,8 +11,12 @@ from velocity._core.usage import (
     advisory,
     caller_level,
     check_added,
+    check_ids,
+    check_index_fields,
+    check_page,
     check_positional_sort,
     check_update,
+    check_upsert,
     forwarder,
 )
 from velocity.py.runtime.deferred import Deferred
@@ -29,6 +33,26 @@ P = ParamSpec("P")
 T = TypeVar("T")
 
 
+Check = Callable[[tuple[Any, ...], dict[str, Any]], None]  # takes the arguments of a call
+
+
+def _argument(position: int, keyword: str | None, check: Callable[[Any], None]) -> Check:
+    """Return the check of one argument, if it is given. Without a keyword: only by position."""
+
+    @forwarder
+    def run(args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
+        if position < len(args):
+            check(args[position])
+        elif keyword in kwargs:
+            check(kwargs[keyword])
+
+    return run
+
+
+def _sort_at(position: int, method: str) -> Check:
+    return _argument(position, None, partial(check_positional_sort, method))
+
+
 @forwarder
 def _check_each_added(documents: Any) -> None:
     if isinstance(documents, (list, tuple)):  # an iterator can be read only once
@@ -36,15 +60,39 @@ def _check_each_added(documents: Any) -> None:
             check_added(fields)
 
 
-# By method: the position and keyword of an argument, and its check.
-CHECKS: dict[str, tuple[int, str | None, Callable[[Any], None]]] = {
-    "add": (0, "fields", check_added),
-    "add_many": (0, "documents", _check_each_added),
-    "find": (1, None, partial(check_positional_sort, "find")),
-    "find_one": (1, None, partial(check_positional_sort, "find_one")),
-    "find_one_and_update": (1, "update", check_update),
-    "update": (1, "fields", check_update),
-    "update_where": (1, "fields", check_update),
+@forwarder
+def _check_page(args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
+    if len(args) > 2 or "limit" in kwargs or "offset" in kwargs:
+        given = dict(zip(_PAGE_PARAMETERS, args), **kwargs)
+        check_page(*map(given.get, _PAGE_PARAMETERS))
+
+
+@forwarder
+def _check_query_object(query: Any) -> None:
+    check_page(*(getattr(query, name, None) for name in _PAGE_PARAMETERS))
+
+
+_PAGE_PARAMETERS = ("filter", "sort", "limit", "offset")
+
+# The checks of each method.
+CHECKS: dict[str, list[Check]] = {
+    "add": [_argument(0, "fields", check_added)],
+    "add_many": [_argument(0, "documents", _check_each_added)],
+    "create_index": [_argument(0, "fields", check_index_fields)],
+    "cursor": [_sort_at(1, "cursor"), _check_page],
+    "delete_many": [_argument(0, "ids", partial(check_ids, "delete_many"))],
+    "find": [_sort_at(1, "find"), _check_page],
+    "find_one": [_sort_at(1, "find_one")],
+    "find_one_and_delete": [_sort_at(1, "find_one_and_delete")],
+    "find_one_and_update": [
+        _argument(1, "update", check_update),
+        _sort_at(2, "find_one_and_update"),
+        _argument(3, "upsert", check_upsert),
+    ],
+    "get_many": [_argument(0, "ids", partial(check_ids, "get_many"))],
+    "query": [_argument(0, "query", _check_query_object)],
+    "update": [_argument(1, "fields", check_update)],
+    "update_where": [_argument(1, "fields", check_update)],
 }
 
 
@@ -108,9 +156,8 @@ def check_operands(handle: Any, operands: set[tuple[str, str]]) -> bool:
 @forwarder
 def check_arguments(name: str, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
     """Warn about the arguments of a call of this method of Collection."""
-    if name in CHECKS:
-        position, keyword, check = CHECKS[name]
-        check(args[position] if position < len(args) else keyword and kwargs.get(keyword))
+    for check in CHECKS.get(name, ()):
+        check(args, kwargs)
 
 
 @forwarder

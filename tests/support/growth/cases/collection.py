@@ -122,7 +122,9 @@ QUERIES = {
     "find page": Indexed(lambda d: d.users.find({"group": 1}, "-n", 10)),
     "find merged page": Indexed(lambda d: d.users.find({"group": {"$in": [1, 2]}}, "n", 10)),
     "find page of ids": Case(lambda d: d.users.find({"_id": {"$gt": d.id}}, "_id", 10)),
-    "find page with ties": Indexed(lambda d: d.users.find({"n": {"$gt": d.n}}, ["n", "_id"], 10)),
+    "find page with ties": Indexed(
+        lambda d: d.users.find({"n": {"$gt": d.n}}, sort=["n", "_id"], limit=10)
+    ),
     "find newest with ties": Indexed(lambda d: d.users.find({}, ["-n", "_id"], 10)),
     "find unindexed": Case(lambda d: d.users.find({"m": d.n}), SCAN),
     "find unindexed top": Case(lambda d: d.users.find(sort="-m", limit=3), SCAN, BUFFERS),

@@ -468,6 +468,8 @@ cdef class CollectionBase:
         cdef int64_t start
         if has_moved(self):
             return self._moved.get_many(ids, consistency=consistency)
+        if type(ids) is not list:
+            check_ids("get_many", ids)
         if consistency is not None:
             self._check_level(consistency, False)
         # Copy the list: the id bytes must stay alive while the GIL is released.
@@ -920,6 +922,8 @@ cdef class CollectionBase:
             return within(timeout, self.delete_many, ids, consistency=consistency)
         if has_moved(self):
             return self._moved.delete_many(ids, consistency=consistency)
+        if type(ids) is not list:
+            check_ids("delete_many", ids)
         check_write(self)
         batch = _Batch.__new__(_Batch, self._engine)
         if consistency is not None:

@@ -54,12 +54,20 @@ cdef int sort_by_id(list documents) except -1:
 
 
 cdef object positional_sort(str method, object sort, object by_keyword):
-    """`find` has a parameter for each way to pass `sort`, because only one of them may warn."""
+    """A query has a parameter for each way to pass `sort`, because only one of them may warn."""
     if by_keyword is not None:
         raise TypeError(f"{method}() got multiple values for argument 'sort'")
-    if isinstance(sort, dict):
+    if type(sort) is not str and not starts_as_sort(sort):
         check_positional_sort(method, sort)
     return sort
+
+
+cdef bint starts_as_sort(object sort) except -1:
+    """Return True for the usual lists that cannot be a projection, which saves a call of Python."""
+    if type(sort) not in (list, tuple) or not sort:
+        return False
+    first = sort[0]
+    return type(first) is not str or (<str>first).startswith("-")
 
 
 cdef class QueryBase(QueryExecutor):
@@ -392,6 +400,9 @@ cdef class QueryBase(QueryExecutor):
         if has_moved(self):
             return self._moved.find(filter, sort=sort, limit=limit, offset=offset, fields=fields,
                                     consistency=consistency)
+        if ((type(limit) is int and not limit)
+                or (offset and type(sort) is not str and filter is not None)):
+            check_page(filter, sort, limit, offset)
         check_operands(self, filter)
         if consistency is not None:
             self._check_level(consistency, False)
@@ -483,22 +494,30 @@ cdef class QueryBase(QueryExecutor):
         result.fill(documents, more, offset + len(documents) if total else None, self, filter)
         return result
 
-    def find_one_and_update(self, filter, update, sort=None, upsert=False, return_new=True, *,
-                            fields=None, ttl=None, array_filters=None, consistency=None,
+    @cython.embedsignature(False)
+    def find_one_and_update(self, filter, update, _sort=None, upsert=False, return_new=True, *,
+                            sort=None, fields=None, ttl=None, array_filters=None, consistency=None,
                             timeout=None):
+        ("find_one_and_update($self, filter, update, sort=None, upsert=False, return_new=True, *, "
+         "fields=None, ttl=None, array_filters=None, consistency=None, timeout=None)\n--\n\n")
+        if _sort is not None:
+            sort = positional_sort("find_one_and_update", _sort, sort)
         if timeout is not None:
-            return within(timeout, self.find_one_and_update, filter, update, sort, upsert,
-                          return_new, fields=fields, ttl=ttl, array_filters=array_filters,
-                          consistency=consistency)
+            return within(timeout, self.find_one_and_update, filter, update, None, upsert,
+                          return_new, sort=sort, fields=fields, ttl=ttl,
+                          array_filters=array_filters, consistency=consistency)
         if fields is not None:
             part = self._returned_part(fields)
-            return part(self.find_one_and_update(filter, update, sort, upsert, return_new, ttl=ttl,
-                                                 array_filters=array_filters,
+            return part(self.find_one_and_update(filter, update, None, upsert, return_new,
+                                                 sort=sort, ttl=ttl, array_filters=array_filters,
                                                  consistency=consistency))
         if has_moved(self):
-            return self._moved.find_one_and_update(filter, update, sort, upsert, return_new,
-                                                   ttl=ttl, array_filters=array_filters,
+            return self._moved.find_one_and_update(filter, update, sort=sort, upsert=upsert,
+                                                   return_new=return_new, ttl=ttl,
+                                                   array_filters=array_filters,
                                                    consistency=consistency)
+        if type(upsert) is not bool:
+            check_upsert(upsert)
         check_write(self)
         check_update_usage(update)
         check_operands(self, filter)

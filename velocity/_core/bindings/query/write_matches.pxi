@@ -469,14 +469,19 @@ cdef class MatchWriter(QueryBase):
         return general(filter, limit=limit, batch_size=batch_size, consistency=consistency,
                        timeout=timeout)
 
-    def find_one_and_delete(self, filter, sort=None, *, fields=None, consistency=None,
+    @cython.embedsignature(False)
+    def find_one_and_delete(self, filter, _sort=None, *, sort=None, fields=None, consistency=None,
                             timeout=None):
+        ("find_one_and_delete($self, filter, sort=None, *, fields=None, consistency=None, "
+         "timeout=None)\n--\n\n")
+        if _sort is not None:
+            sort = positional_sort("find_one_and_delete", _sort, sort)
         if (timeout is None and fields is None and is_ordinary_call(self, consistency)
                 and not has_moved(self)):
             check_operands(self, filter)
             if (document := take_cached(self, filter, sort)) is not None:
                 return document
-        return self._general_find_one_and_delete(filter, sort, fields=fields,
+        return self._general_find_one_and_delete(filter, sort=sort, fields=fields,
                                                  consistency=consistency, timeout=timeout)
 
     def _claim(self, filter, update, sort, upsert, return_new, ttl=None, array_filters=None):

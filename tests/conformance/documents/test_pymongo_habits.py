@@ -1,0 +1,241 @@
+"""A call with PyMongo's usual arguments works, raises, or warns before it has any effect."""
+
+from __future__ import annotations
+
+import warnings
+from contextlib import nullcontext
+from functools import partial
+from typing import Any, NamedTuple
+
+import pytest
+
+from support.waiting import run_async
+from velocity import Query, UsageWarning, VelocityError
+
+DOCUMENTS = {"a": {"user": 7, "n": 2}, "b": {"user": 7, "n": 1}, "user": {"user": 8, "n": 3}}
+SEVEN, INC, DESCENDING = {"user": 7}, {"$inc": {"n": 1}}, [("n", -1)]
+REJECTED = (VelocityError, TypeError, AttributeError)
+IN_TRANSACTION = pytest.param(
+    "transaction", marks=pytest.mark.needs("atomic", "queries_in_transactions")
+)
+
+pytestmark = pytest.mark.needs("synchronous_api")
+each_way = pytest.mark.parametrize("way", ["collection", "database", IN_TRANSACTION])
+
+
+class Habit(NamedTuple):
+    """A call, and a part of its warning. Without that it raises, unless it `works`."""
+
+    method: str
+    args: tuple[Any, ...]
+    kwargs: dict[str, Any]
+    warning: str | None = None
+    works: bool = False
+
+
+def warns(warning, method, *args, **kwargs):
+    return Habit(method, args, kwargs, warning)
+
+
+def raises(method, *args, **kwargs):
+    return Habit(method, args, kwargs)
+
+
+def works(method, *args, **kwargs):
+    return Habit(method, args, kwargs, works=True)
+
+
+PROJECTED = {
+    "find": [SEVEN],
+    "find_one": [SEVEN],
+    "cursor": [SEVEN],
+    "find_one_and_delete": [{"user": 9}],
+    "find_one_and_update": [{"user": 9}, INC],
+}
+HABITS = [
+    # A mapping where ids or paths are expected
+    warns("delete_where", "delete_many", SEVEN),
+    warns("delete_where", "delete_many", {}),
+    warns("delete_where", "delete_many", {"_id": {"$in": ["a"]}}, timeout=60),
+    warns("delete_where", "delete_many", ids=SEVEN),
+    warns(r"find\(filter", "get_many", SEVEN),
+    warns("ascending", "create_index", {"n": -1}),
+    warns("ascending", "create_index", {"n": "text"}),
+    raises("delete_many", filter=SEVEN),
+    works("delete_many", {"nobody": 1}.keys()),
+    works("get_many", ("a", "b")),
+    works("create_index", {"n": 1}),
+    # A projection in the position of the sort
+    *(
+        warns("fields=", method, *args, projection)
+        for method, args in PROJECTED.items()
+        for projection in ({"n": 1}, {"n": 0}, {"n": True, "_id": False}, ["n"], ("user", "n"))
+    ),
+    *(raises(method, *args, projection={"n": 1}) for method, args in PROJECTED.items()),
+    *(raises(method, *args, session=None) for method, args in PROJECTED.items()),
+    *(
+        works(method, *args, sort=sort, **options)
+        for method, args in PROJECTED.items()
+        for sort in (DESCENDING, {"n": 1}, ["n"])
+        for options in ({}, {"timeout": 60, "fields": ["n"]})
+    ),
+    *(
+        works(method, *args, sort)
+        for method, args in PROJECTED.items()
+        for sort in ("n", ["user", "-n"], DESCENDING, {"n": -1})
+    ),
+    # A sort in the position of `upsert`
+    warns("by name", "find_one_and_update", {"user": 9}, INC, None, DESCENDING),
+    warns("by name", "find_one_and_update", {"user": 9}, INC, None, None, True),
+    raises("find_one_and_update", SEVEN, INC, return_document=True),
+    raises("find_one_and_delete", SEVEN, None, DESCENDING),
+    # Pages
+    *(
+        habit
+        for method in ("find", "cursor")
+        for habit in (
+            warns("limit=None", method, SEVEN, limit=0),
+            warns("limit=None", method, SEVEN, None, 0, 10),
+            warns("stable order", method, SEVEN, limit=1, offset=1),
+            warns("stable order", method, filter=SEVEN, sort=[], offset=1, timeout=60),
+            raises(method, SEVEN, skip=1),
+            raises(method, SEVEN, limit=-1),
+            works(method, SEVEN, limit=1, offset=0),
+            works(method, SEVEN, sort=["n"], offset=1),
+            works(method, {}, offset=1),
+        )
+    ),
+    # The other methods that PyMongo has
+    raises("find_one", "a"),
+    raises("insert_many", [{"user": 9, "n": 1}, {"_id": "c", "n": 1}], ordered=False),
+    raises("insert_many", [{"_id": "c", "n": 1}]),
+    raises("create_index", [("n", "text")]),
+    raises("create_index", "n", expireAfterSeconds=60),
+    raises("create_index", "n", sparse=True),
+    works("create_index", [("user", 1), ("n", -1)], name="both"),
+    raises("drop_index", [("n", 1)]),
+    raises("aggregate", [], allowDiskUse=True),
+    works("aggregate", [{"$match": SEVEN}]),
+    raises("distinct", key="n"),
+    works("distinct", "n", SEVEN),
+    raises("watch", [{"$match": {"operationType": "insert"}}]),
+    raises("watch", []),
+    raises("watch", full_document="updateLookup"),
+    raises("watch", None, "updateLookup"),
+]
+
+
+def calls(owner, way, backend):
+    """Yield each habit that applies, and a function that makes its call."""
+    first = ("logins",) if way in ("database", "transaction") else ()
+    for habit in HABITS:
+        is_supported = "atomic" not in backend.lacks or "_and_" not in habit.method
+        if is_supported and hasattr(owner, habit.method):
+            method = getattr(owner, habit.method)
+            yield habit, partial(method, *first, *habit.args, **habit.kwargs)
+
+
+def expectation(habit):
+    if habit.warning is not None:
+        return pytest.raises(UsageWarning, match=habit.warning)
+    return nullcontext() if habit.works else pytest.raises(REJECTED)
+
+
+def contents(documents):
+    return {each.id: each.to_dict() for each in documents}
+
+
+@pytest.fixture
+def db(scratch):
+    db = scratch.open()
+    db.create_collection("logins").put_many(DOCUMENTS)
+    return db
+
+
+@pytest.fixture(autouse=True)
+def _warnings_are_errors():
+    with warnings.catch_warnings():
+        warnings.simplefilter("error", UsageWarning)
+        warnings.filterwarnings("ignore", "created collection")
+        yield
+
+
+@each_way
+def test_each_habit(db, way, backend):
+    with db.transaction() if way == "transaction" else nullcontext(db) as owner:
+        if way == "collection":
+            owner = db["logins"]
+        for habit, start in calls(owner, way, backend):
+            with expectation(habit):
+                start()
+    assert contents(db["logins"].values()) == DOCUMENTS
+    assert {index.name for index in db["logins"].indexes} <= {"n_1", "both"}
+
+
+@each_way
+def test_each_habit_with_asyncio(scratch, way, backend):
+    async def finish(started):
+        if hasattr(started, "__aenter__"):  # a cursor or a change stream
+            async with started:
+                return
+        await started
+
+    async def main():
+        async with scratch.open_async() as db:
+            logins = await db.create_collection("logins")
+            await logins.put_many(DOCUMENTS)
+            async with db.transaction() if way == "transaction" else nullcontext(db) as owner:
+                if way == "collection":
+                    owner = logins
+                for habit, start in calls(owner, way, backend):
+                    with expectation(habit):
+                        await finish(start())
+            assert contents(await logins.values()) == DOCUMENTS
+
+    run_async(main())
+
+
+def test_the_habits_of_a_database_and_of_results_raise(db):
+    logins = db["logins"]
+    for call in (
+        lambda: logins.find().sort("n", -1),
+        lambda: logins.find().limit(1),
+        lambda: logins.find().skip(1),
+        lambda: logins.find().count(),
+        lambda: logins.cursor().sort("n"),
+        lambda: logins.rename("other"),
+        lambda: db.drop_collection(logins),
+        lambda: db.create_collection("capped", capped=True, size=100),
+        lambda: db.list_collections(filter={"name": "logins"}),
+        lambda: db.aggregate([{"$documents": []}]),
+        lambda: db.watch([]),
+    ):
+        with pytest.raises(REJECTED):
+            call()
+    assert db.list_collections() == ["logins"]
+
+
+def test_a_query_object_warns_about_its_offset(db, scratch):
+    query = Query("logins", SEVEN, offset=1)
+    with pytest.raises(UsageWarning, match="stable order"):
+        db.query(query)
+    db.close()
+
+    async def main():
+        async with scratch.open_async() as db:
+            with pytest.raises(UsageWarning, match="stable order"):
+                await db.query(query)
+
+    run_async(main())
+
+
+def test_a_call_that_warns_has_its_released_result(db):
+    logins = db["logins"]
+    with pytest.warns(UsageWarning) as caught:
+        assert [each.id for each in logins.find({}, ["n"])] == ["b", "a", "user"]
+        assert logins.find(SEVEN, limit=0).total == 2
+        assert logins.create_index({"n": -1}) == "n_1"
+        assert logins.get_many({"a": None}) == [DOCUMENTS["a"]]
+        assert logins.delete_many({"a": DOCUMENTS["a"]}) == 1
+    assert [each.filename for each in caught] == [__file__] * 5
+    assert logins.delete_many(logins) == 2  # a collection is a mapping, but no filter
