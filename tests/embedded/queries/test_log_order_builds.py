@@ -105,7 +105,7 @@ def test_writes_to_pending_documents(tmp_path, seed, mask, where):
         check_entries(db["jobs"])
     with velocity.open(tmp_path, **SETTINGS) as db:
         check_entries(db["jobs"])
-        db["jobs"].delete_many(documents)
+        db["jobs"].delete_many([*documents])
         assert db["jobs"].indexes[0].entries == 0 and not db["jobs"].indexes[0].multikey
         assert "rebuilt" not in db.health().checks["recovery"]
 
