@@ -141,3 +141,27 @@ def test_writes_without_a_majority(tmp_path, capsys):
         assert len(db["eventual"]) == 3
         assert main([*importing, "-c", "strong"]) == 2
     assert "invalid documents" not in capsys.readouterr().err
+
+
+def test_imported_queues_and_locks_are_replicated(cluster, run):
+    with velocity.open("old") as db, db.lock("nightly"):
+        db.queue("emails").put("first", key="k")
+        db.queue("emails").put("second", key="k")
+    assert main(["export", "-d", "old", "-o", "all.jsonl"]) == 0
+    assert "not replicated" not in run("import", "all.jsonl").err
+    db = cluster.nodes["n1"]
+    assert [job.body for job in db.queue("emails").claim_many(2, renew=False)] == ["first"]
+    assert db.lock("nightly").acquire(0, renew=False)
+    assert not cluster.nodes["n2"].lock("nightly").acquire(0)
+
+
+def test_the_jobs_in_a_local_collection_do_not_become_a_queue(cluster):
+    with velocity.open() as source:
+        source.queue("q").put("hello", id="a")
+        fields = source["q"]["a"].fields
+    db = cluster.nodes["n1"]
+    db.create_collection("q", consistency="local").put("a", fields)
+    with pytest.raises(velocity.ConsistencyError, match="other nodes do not share it"):
+        db.queue("q")
+    assert db.queue("q", consistency="local").claim(renew=False).body == "hello"
+    db.drop_collection("q")

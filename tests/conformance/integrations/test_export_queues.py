@@ -231,3 +231,12 @@ def test_a_read_only_handle_inspects_the_jobs_of_an_earlier_import(source, tmp_p
         db.create_collection("q").put("a", source["q"]["a"].fields)
     with velocity.open(tmp_path / "new", read_only=True) as db:
         assert db.queue("q", create=False).counts()["ready"] == 1
+    assert main(["queue", "show", "-d", str(tmp_path / "new"), "q"]) == 0
+
+
+@pytest.mark.slow
+def test_a_job_that_fills_most_of_a_row(source, tmp_path):
+    source.queue("q").put(body := {"text": "x" * 9_000_000})
+    with velocity.open() as db:
+        transfer(source["q"], db.create_collection("q"), tmp_path / "q.csv")
+        assert db.queue("q").claim().body == body

@@ -14,11 +14,13 @@ from velocity.py.api.queue.recognition import queue_fields
 from velocity.py.formats.conversion import legacy_value
 from velocity.py.formats.errors import InputError
 from velocity.py.formats.json_text import NATIVE_WRAPPERS
+from velocity.py.formats.limits import DOCUMENT_MAX
 from velocity.py.formats.selection import Row, Selection
 from velocity.py.transfer.records import expiry_of, fields_of, record_of
 from velocity.py.transfer.summary import InputDocument
 
 RECORD = "_record"  # the name of that field
+_REPEATED_MAX = DOCUMENT_MAX // 3  # characters of a record. A larger one fits a row only once
 
 
 class QueueSelection(Selection):
@@ -29,7 +31,9 @@ class QueueSelection(Selection):
             record = record_of(self.collection.name, document, False, NATIVE_WRAPPERS)
             id = {self.id_field: self._exported_id(document)}
             text = json.dumps(record, ensure_ascii=False)
-            yield document.id, {**id, **document.fields, **id, RECORD: text}
+            is_large = len(text) > _REPEATED_MAX
+            fields = {"state": document.get("state")} if is_large else document.fields
+            yield document.id, {**id, **fields, **id, RECORD: text}
 
     def warn(self, field: str, id: str | None, effect: str) -> None:
         """Record only what affects the id field, which an import reads before the record."""

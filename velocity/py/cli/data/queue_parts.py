@@ -9,7 +9,9 @@ from typing import Any
 from velocity._core.errors import NotFoundError
 from velocity._core.suggestions import similar
 from velocity.py.api.database import VelocityDB
+from velocity.py.api.queue.adoption import holds_jobs
 from velocity.py.api.queue.arguments import checked_topic
+from velocity.py.api.queue.catalog import LOCKS
 from velocity.py.api.queue.info import JobInfo
 from velocity.py.api.queue.queue import Queue
 from velocity.py.cli.common.arguments import Parser
@@ -32,11 +34,17 @@ def add_topic(parser: Parser, help: str) -> None:
 
 def queue_of(db: VelocityDB, name: str) -> Queue:
     """Return the queue without creating it. Raises NotFoundError."""
-    if name not in (names := db.list_queues()):
+    names = db.list_queues()
+    if name not in names and not _has_imported_jobs(db, name):
         near = similar(name, names)
         remedy = None if near else "Run 'velocity queue' to list the queues"
         raise NotFoundError(f"queue {name!r:.80} does not exist", suggestions=near, remedy=remedy)
     return db.queue(name, create=False)
+
+
+def _has_imported_jobs(db: VelocityDB, name: str) -> bool:
+    """Such a collection is listed as a queue only once it has been opened as one."""
+    return name != LOCKS and name in db and holds_jobs(db[name])
 
 
 def dead_jobs(queue: Queue, topic: str | None) -> Iterator[JobInfo]:
