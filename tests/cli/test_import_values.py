@@ -91,11 +91,13 @@ def test_pandas_range_index(format, load):
         assert found == plain and "the pandas index range(" in notes
 
 
-def test_duplicate_column_names_are_rejected(load):
-    one = pa.array([1])
-    twice = pa.StructArray.from_arrays([one, one], ["id", "id"])
-    for table, name in (pa.table([one, one], ["id", "id"]), "id"), ({"in": twice}, "in.id"):
-        assert f"duplicate column name {name!r}" in load("a.parquet", parquet_of(table), code=2)[1]
+def test_repeated_column_names_are_numbered(load):
+    columns = [pa.array([1]), pa.array([2])]
+    twice = pa.StructArray.from_arrays(columns, ["n", "n"])
+    both = {"n": 1, "n_2": 2}
+    for table, expected in (pa.table(columns, ["n", "n"]), both), ({"in": twice}, {"in": both}):
+        found, notes = load("a.parquet", parquet_of(table))
+        assert found == [expected] and "repeat a name are imported as 'n_2'" in notes
 
 
 def test_duckdb_types(load, tmp_path):

@@ -917,13 +917,16 @@ class BatchApplier:
 def nested_column(data: ColumnData) -> tuple[Any, ...] | None:
     """Return the tree of a column of lists or objects, or None if it has none."""
 
+def encode_field(c: CollectionBase, value: object) -> bytes: ...
 def put_rows(
     c: CollectionBase,
-    stream: object,
     ids: str | Callable[[], str],
     keep_id: bool,
     east_us: int | None,
     on_repeat: Callable[[str, int, int], None],
+    stream: object,
+    encoded: Sequence[int],
+    on_decline: Callable[[list[int]], int] | None = None,
 ) -> int: ...
 def set_schema(collection: CollectionBase, schema: _Compiled | None) -> None:
     """Install a schema without validating the existing documents.

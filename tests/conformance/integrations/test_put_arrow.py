@@ -123,10 +123,9 @@ def test_pandas_index_and_extension_types(c):
     assert c["a"].fields == {"name": "a", "n": 4}
     c.put_arrow(frame.set_index("n"), "n")
     assert c["4"].fields == {"name": "a", "n": 4}
-    with pytest.raises(
-        velocity.SchemaError, match="column 'month' .*: integer extension types are not supported"
-    ):
+    with pytest.warns(velocity.UsageWarning, match="column 'month' .* its underlying integers"):
         c.put_arrow(frame.assign(month=pandas.Period("2024-01")), "name")
+    assert c["a"]["month"] == 648
 
 
 def test_arrow_export_round_trips(db, c):
@@ -137,10 +136,6 @@ def test_arrow_export_round_trips(db, c):
 
 
 WRONG = {
-    "a duration": (
-        {"_id": ["a"], "d": [dt.timedelta(1)]},
-        "column 'd' .*: times of day and durations",
-    ),
     "a far date": (
         {"_id": ["a"], "d": pa.array([2_932_897], pa.date32())},
         "row 1, column 'd': dates must be in the years 1 to 9999",
@@ -160,7 +155,7 @@ WRONG = {
         "row 1, column 'n': integers must be at most",
     ),
     "too many digits": (
-        {"_id": ["a"], "n": [Decimal("123456789012345.67")]},
+        {"_id": ["a"], "n": [Decimal("123456789012345.6789")]},
         "row 1, column 'n': a decimal has more digits",
     ),
     "too long": (

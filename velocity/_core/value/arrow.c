@@ -4,8 +4,9 @@
 #include <time.h>
 
 #include "value/arrow_plan.h"
-#include "value/decimal.h"
+#include "value/decimal_text.h"
 #include "value/record.h"
+#include "value/value_parts.h"
 #include "value/value_write.h"
 
 static bool is_null(const struct ArrowArray *a, int64_t at) {
@@ -187,11 +188,15 @@ static vel_status write_container(const column *c, const struct ArrowArray *a, i
 static vel_status write_time(const column *c, int64_t value, uint8_t **p, vel_error *error) {
     int64_t us = value / c->per_us - (value % c->per_us < 0);
     if (__builtin_mul_overflow(us, c->us_per, &us) ||
-        __builtin_sub_overflow(us, c->east_us, &us) || !time_valid(us, 0))
+        __builtin_sub_overflow(us, c->east_us, &us) || !time_valid(us, c->east_us))
         return reject(error, c, "datetimes must be in the years 1 to 9999");
-    *(*p)++ = c->zoneless ? TAG_NAIVE_TIME : TAG_TIME;
+    *(*p)++ = c->zoneless ? TAG_NAIVE_TIME : c->east_us ? TAG_TIME_TZ : TAG_TIME;
     store_i64(*p, us);
     *p += 8;
+    if (c->east_us) {
+        store_i64(*p, c->east_us);
+        *p += 8;
+    }
     return VEL_OK;
 }
 
@@ -206,9 +211,9 @@ static unsigned drop_digit(uint64_t words[4]) {
     return (unsigned)rest;
 }
 
-/* Write a decimal with the scale of its column, less the trailing zeros that do not fit. */
-static vel_status write_decimal(const column *c, const uint8_t *data, uint8_t **p,
-                                vel_error *error) {
+/* Read a decimal with the scale of its column, less the trailing zeros that do not fit. Returns
+ * false if a document cannot hold it. */
+static bool read_decimal(const column *c, const uint8_t *data, vel_decimal *out) {
     bool negative = data[c->width - 1] >> 7, carry = true;
     uint64_t words[4];
     memset(words, negative ? 0xFF : 0, sizeof words);
@@ -220,37 +225,73 @@ static vel_status write_decimal(const column *c, const uint8_t *data, uint8_t **
     for (int64_t exponent = -c->size; exponent >= INT8_MIN && exponent <= INT8_MAX; exponent++) {
         unsigned __int128 low = (unsigned __int128)words[1] << 64 | words[0];
         if (!words[3] && !words[2] && low < (unsigned __int128)DECIMAL_LIMIT) {
-            *p = decimal_write(*p, (vel_decimal){(__int128)(negative ? -low : low), (int)exponent});
-            return VEL_OK;
+            *out = (vel_decimal){(__int128)(negative ? -low : low), (int)exponent};
+            return true;
         }
         if (drop_digit(words)) break;
     }
-    return reject(error, c, "a decimal must have at most 34 digits and an exponent from -128 to "
-                            "127. Round the column first");
+    return false;
 }
 
 #define EXACT_DIGITS 1000000000000000  /* 10^15: below it, a float keeps every digit */
+#define EXACT_POWER 22                 /* of ten, as a float */
 
-/* Write a decimal as an int if it is integral, otherwise as a float if no digit is lost. */
-static vel_status write_number(const column *c, const uint8_t *data, uint8_t **p,
-                               vel_error *error) {
-    __int128 value;
-    int64_t scale = c->size;
-    memcpy(&value, data, sizeof(value));
-    for (; scale && value % 10 == 0; scale--) value /= 10;
-    if (!scale && value == (int64_t)value) {
-        *p = int_write(*p, (int64_t)value);
-        return VEL_OK;
+/* Find the nearest float. Returns false unless its shortest text has the decimal's value. */
+static bool float_with_digits(vel_decimal d, double *real) {
+    if (decimal_magnitude(d) < EXACT_DIGITS && d.exponent < 0 && d.exponent >= -EXACT_POWER) {
+        double power = 1;
+        for (int i = d.exponent; i; i++) power *= 10;
+        *real = (double)(int64_t)d.coefficient / power;
+        return true;
     }
-    if (value <= -EXACT_DIGITS || value >= EXACT_DIGITS || scale > 22)
+    char text[DECIMAL_TEXT_MAX];
+    vel_decimal shown;
+    *decimal_format(text, d) = 0;
+    *real = strtod(text, NULL);
+    return decimal_from_float(*real, &shown) && !decimal_order(d, shown);
+}
+
+/* Write a decimal as an int if it is integral, otherwise as a float. Returns the byte after it, or
+ * NULL if a digit would be lost. */
+static uint8_t *number_write(uint8_t *p, vel_decimal d) {
+    int64_t integer;
+    double real;
+    while (d.exponent < 0 && d.coefficient % 10 == 0) {
+        d.coefficient /= 10;
+        d.exponent++;
+    }
+    if (d.exponent >= 0 && decimal_to_int(d, &integer)) return int_write(p, integer);
+    if (!float_with_digits(d, &real)) return NULL;
+    *p = TAG_F64;
+    memcpy(p + 1, &real, 8);
+    return p + 9;
+}
+
+/* Requires: `out` has space for a decimal. */
+static vel_status write_decimal(const column *c, const uint8_t *data, vel_buffer *out,
+                                vel_error *error) {
+    vel_decimal d;
+    uint8_t *end = NULL;
+    if (read_decimal(c, data, &d))
+        end = (c->native ? decimal_write : number_write)(out->data + out->size, d);
+    if (!end && c->native)
+        return reject(error, c, "a decimal must have at most 34 digits and an exponent from -128 "
+                                "to 127. Round the column first");
+    if (!end)
         return reject(error, c, "a decimal has more digits than an integer or a float can hold. "
                                 "Cast the column first, or use native_types=True");
-    double real = (double)(int64_t)value, power = 1;
-    while (scale--) power *= 10;  /* exact up to 10^22, so that the quotient is the nearest float */
-    real /= power;
-    *(*p)++ = TAG_F64;
-    memcpy(*p, &real, 8);
-    *p += 8;
+    out->size = (size_t)(end - out->data);
+    return VEL_OK;
+}
+
+static vel_status write_encoded(const column *c, const struct ArrowArray *a, int64_t at,
+                                vel_buffer *out) {
+    size_t size;
+    char unused[FORMATTED_MAX];
+    const uint8_t *value = read_bytes(c, a, at, unused, &size);
+    if (buffer_reserve(out, size)) return VEL_E_NOMEM;
+    memcpy(out->data + out->size, value, size);
+    out->size += size;
     return VEL_OK;
 }
 
@@ -284,10 +325,8 @@ static vel_status write_value(const column *c, const struct ArrowArray *a, int64
         out->size = (size_t)(p - out->data);
         return status;
     case COLUMN_DECIMAL:
-        status = (c->native ? write_decimal : write_number)(
-            c, (const uint8_t *)a->buffers[1] + at * c->width, &p, error);
-        out->size = (size_t)(p - out->data);
-        return status;
+        return write_decimal(c, (const uint8_t *)a->buffers[1] + at * c->width, out, error);
+    case COLUMN_ENCODED: return write_encoded(c, a, at, out);
     case COLUMN_CODES:
         return write_value(c->inner, a->dictionary,
                            read_int(a->buffers[1], at, c->width, c->is_signed), out, error);
@@ -305,6 +344,8 @@ static vel_status write_value(const column *c, const struct ArrowArray *a, int64
     out->size += 9;
     return VEL_OK;
 }
+
+#define ID_TYPES "id must be a string or an integer"
 
 vel_status arrow_id(const arrow_plan *plan, const struct ArrowArray *array, int64_t row,
                     vel_buffer *out, vel_error *error) {
@@ -326,10 +367,17 @@ vel_status arrow_id(const arrow_plan *plan, const struct ArrowArray *array, int6
                                            : sprintf(text, "%llu", (unsigned long long)number));
         return VEL_OK;
     }
-    if (!c->text) return reject(error, c, "id must be a string or an integer");
+    if (!c->text && c->kind != COLUMN_ENCODED) return reject(error, c, ID_TYPES);
     size_t size;
     char formatted[FORMATTED_MAX];
     const uint8_t *data = read_bytes(c, a, at, formatted, &size);
+    if (c->kind == COLUMN_ENCODED) {
+        value_parts id = parts_read(data);
+        if (id.kind != KIND_STRING && id.kind != KIND_INT) return reject(error, c, ID_TYPES);
+        bool is_int = id.kind == KIND_INT;
+        size = is_int ? (size_t)sprintf(formatted, "%lld", (long long)id.number) : id.size;
+        data = is_int ? (const uint8_t *)formatted : id.data;
+    }
     if (!size || size > ID_SIZE_MAX || !utf8_valid(data, size))
         return reject(error, c, "id must be 1 to 1024 bytes of UTF-8");
     memcpy(text, data, size);

@@ -37,13 +37,24 @@ struct ArrowArrayStream {
 /* The mapping from the columns of a table to fields. */
 typedef struct arrow_plan arrow_plan;
 
-/* Create a plan for a table's schema. Column `id_field`, if not NULL, supplies the ids; with
- * keep_id it is also stored as a field. east_us is the UTC offset for time columns without a zone;
- * if NULL, such columns require native types. The caller frees the plan with arrow_plan_free.
- * Returns VEL_OK, VEL_E_NOMEM, or VEL_E_INVALID with the reason in *error. */
-vel_status arrow_plan_new(const struct ArrowSchema *schema, const char *id_field, bool keep_id,
-                          const int64_t *east_us, vel_names *names, arrow_plan **out,
-                          vel_error *error);
+typedef struct {
+    const char *id_field;    /* the column that supplies the ids, or NULL */
+    bool keep_id;            /* it is also stored as a field */
+    const int64_t *east_us;  /* the UTC offset of times without a zone. If NULL, they remain naive,
+                              * which requires native types */
+    bool *declined;          /* a zeroed flag for each column, or NULL if nothing else converts */
+} arrow_options;
+
+/* Create a plan for a table's schema. The caller frees it with arrow_plan_free.
+ *
+ * py/formats/arrow/values.py defines the conversion. The core declines each column that it could
+ * not convert alike: it then sets their flags in options->declined and returns VEL_NOT_FOUND.
+ * Otherwise returns VEL_OK, VEL_E_NOMEM, or VEL_E_INVALID with the reason in *error. */
+vel_status arrow_plan_new(const struct ArrowSchema *schema, const arrow_options *options,
+                          vel_names *names, arrow_plan **out, vel_error *error);
+/* Declare that a binary column without nulls holds valid encoded values, which use the plan's
+ * names. Returns false if there is no such column. */
+bool arrow_plan_set_encoded(arrow_plan *plan, uint32_t number);
 void arrow_plan_free(arrow_plan *plan);
 
 /* Append the id of a row to *out, as text. Requires: row < array->length, and an id_field.

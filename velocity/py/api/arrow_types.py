@@ -1,51 +1,84 @@
-"""Arrow arrays of Python objects, for the columns that the core does not lay out."""
+"""Infers the Arrow types of field values, for tables in memory and for exported files."""
 
 from __future__ import annotations
 
-from datetime import date, datetime
+from datetime import date, datetime, timedelta, timezone
 from decimal import Decimal
 from typing import Any
 
 from velocity._core.errors import QueryError
-from velocity.py.values.native import as_datetime, has_native
+from velocity.py.api.shapes import EXACT_MAX, NaiveDatetime, Shape, whole_digits
+from velocity.py.values.native import as_datetime
 
 DIGITS_128, DIGITS_256 = 38, 76  # of Arrow's decimals
 
 
-class NaiveDatetime:
-    """The kind of a datetime without a time zone, which needs another column type."""
+class NoCommonType(Exception):
+    """The values of a column do not fit one Arrow type."""
 
 
-def kind_of(value: Any) -> type:
-    return NaiveDatetime if type(value) is datetime and value.tzinfo is None else type(value)
+class TooManyDigits(NoCommonType):
+    """The decimals of a column do not fit the widest decimal type."""
 
 
-class DecimalWidth:
-    """The digits that a column needs before and after the point."""
+def arrow_type(pyarrow: Any, shape: Shape, is_nested: bool = False) -> Any:
+    """Return the type that holds the values of a shape. Raises NoCommonType."""
+    kinds = shape.kinds
+    if kinds == {int, float}:
+        if shape.largest_integer > EXACT_MAX:
+            raise NoCommonType("it mixes floats and integers beyond 2**53")
+        return pyarrow.float64()
+    if kinds - {int} == {Decimal}:
+        return _decimal_type(pyarrow, shape)
+    if kinds == {date, NaiveDatetime}:
+        return scalar_type(pyarrow, NaiveDatetime, is_nested)
+    if len(kinds) > 1:
+        names = ("naive datetime" if kind is NaiveDatetime else kind.__name__ for kind in kinds)
+        raise NoCommonType("it mixes " + " and ".join(sorted(names)))
+    if shape.is_irregular():
+        raise NoCommonType("it has too many levels or names")
+    if shape.items:
+        return pyarrow.list_(arrow_type(pyarrow, shape.items, True))
+    if kinds == {dict}:
+        fields = shape.fields.items()
+        return pyarrow.struct([(name, arrow_type(pyarrow, each, True)) for name, each in fields])
+    if not kinds:
+        return pyarrow.null()
+    return scalar_type(pyarrow, next(iter(kinds)), is_nested, next(iter(shape.offsets), None))
 
-    def __init__(self) -> None:
-        self.whole = 0
-        self.scales: set[int] = set()
 
-    def add(self, value: Decimal | int) -> None:
-        _, digits, exponent = Decimal(value).as_tuple()
-        self.whole = max(self.whole, len(digits) + int(exponent) if value else 0)
-        self.scales.add(-int(exponent))
+def scalar_type(pyarrow: Any, kind: type, is_nested: bool, offset: timedelta | None = None) -> Any:
+    """Return the type for values of one kind. `offset` is that of the first aware datetime."""
+    if kind is datetime:
+        zone = timezone(column_offset(offset, is_nested))
+        return pyarrow.infer_type([datetime(2000, 1, 1, tzinfo=zone)])
+    if kind is NaiveDatetime:
+        return pyarrow.timestamp("us")
+    if kind is str:
+        return pyarrow.string() if is_nested else pyarrow.large_string()
+    if kind is bytes:
+        return pyarrow.binary() if is_nested else pyarrow.large_binary()
+    makers = {bool: pyarrow.bool_, int: pyarrow.int64, float: pyarrow.float64, date: pyarrow.date32}
+    return makers[kind]()
 
-    @property
-    def scale(self) -> int:
-        return max(0, *self.scales)
 
-    def arrow_type(self, pyarrow: Any) -> Any:
-        """Raises ValueError if no type holds all values."""
-        digits = self.whole + self.scale
-        if digits > DIGITS_256:
-            raise ValueError(
-                f"its decimals need {digits} digits at a common scale, and Arrow has {DIGITS_256}"
-            )
-        if digits > DIGITS_128:
-            return pyarrow.decimal256(DIGITS_256, self.scale)
-        return pyarrow.decimal128(DIGITS_128, self.scale)
+def column_offset(first: timedelta | None, is_nested: bool) -> timedelta:
+    """Return the UTC offset of a column of datetimes. Arrow's offsets are whole minutes."""
+    if first and is_nested and not first % timedelta(minutes=1):
+        return first
+    return timedelta()
+
+
+def _decimal_type(pyarrow: Any, shape: Shape) -> Any:
+    scale = max(0, *shape.scales)
+    digits = max(shape.whole_digits, whole_digits(shape.largest_integer)) + scale
+    if digits > DIGITS_256:
+        raise TooManyDigits(
+            f"its decimals need {digits} digits at a common scale, and Arrow has {DIGITS_256}"
+        )
+    if digits > DIGITS_128:
+        return pyarrow.decimal256(DIGITS_256, scale)
+    return pyarrow.decimal128(DIGITS_128, scale)
 
 
 def fitted(value: Any, kind: Any) -> Any:
@@ -63,59 +96,13 @@ def fitted(value: Any, kind: Any) -> Any:
 
 def array_of(pyarrow: Any, name: str, values: list[Any]) -> Any:
     """Convert Python objects to an Arrow array. Raises QueryError if they have no common type."""
+    shape = Shape()
+    for value in values:
+        shape.add(value)
     try:
-        if not has_native(values):
-            return _inferred(pyarrow, values)
-        kind = _common_type(pyarrow, values)
+        kind = arrow_type(pyarrow, shape)
         return pyarrow.array([fitted(value, kind) for value in values], kind)
-    except (pyarrow.ArrowException, TypeError, ValueError, OverflowError) as error:
+    except (NoCommonType, pyarrow.ArrowException, ValueError, OverflowError) as error:
         raise QueryError(
             f"cannot convert the values of field {name!r} to one Arrow type: {error}"
         ) from error
-
-
-def _common_type(pyarrow: Any, values: list[Any]) -> Any:
-    """pyarrow's inference would cut datetimes among dates, and take naive ones for UTC."""
-    values = [value for value in values if value is not None]
-    kinds = set(map(kind_of, values))
-    if not has_native(values):
-        return _inferred(pyarrow, values).type
-    if kinds == {list}:
-        return pyarrow.list_(_common_type(pyarrow, [item for value in values for item in value]))
-    if kinds == {dict}:
-        names = dict.fromkeys(name for value in values for name in value)
-        return pyarrow.struct({n: _common_type(pyarrow, [v.get(n) for v in values]) for n in names})
-    if kinds <= {date, NaiveDatetime}:
-        return pyarrow.date32() if kinds == {date} else pyarrow.timestamp("us")
-    if not kinds <= {Decimal, int}:
-        raise _mixture(kinds)
-    width = DecimalWidth()
-    for value in values:
-        width.add(value)
-    return width.arrow_type(pyarrow)
-
-
-def _inferred(pyarrow: Any, values: list[Any]) -> Any:
-    made = pyarrow.array(values)
-    if "timestamp" in str(made.type) or "binary" in str(made.type):
-        _check_same_type(values)
-    return made
-
-
-def _check_same_type(values: list[Any]) -> None:
-    """Raise TypeError for datetimes mixed with numbers, or bytes with strings, which pyarrow would
-    coerce.
-    """
-    kinds = {type(value) for value in values if value is not None}
-    if len(kinds) > 1 and kinds & {datetime, bytes}:
-        raise _mixture(kinds)
-    if kinds == {list}:
-        _check_same_type([item for value in values if value for item in value])
-    if kinds == {dict}:
-        for name in {name for value in values if value for name in value}:
-            _check_same_type([value[name] for value in values if value and name in value])
-
-
-def _mixture(kinds: set[type]) -> TypeError:
-    names = ("naive datetime" if kind is NaiveDatetime else kind.__name__ for kind in kinds)
-    return TypeError("it mixes " + " and ".join(sorted(names)))

@@ -7,9 +7,11 @@ together are aligned. numpy and pyarrow are imported on first use. All functions
 
 from __future__ import annotations
 
+import datetime as dt
 import sys
 from collections.abc import Callable, Iterable, Mapping, Set
-from datetime import timedelta
+from functools import partial
+from importlib.util import find_spec
 from itertools import islice
 from typing import Any, Protocol
 
@@ -118,7 +120,18 @@ def put_arrow(
             "pyarrow.Table, or a DataFrame of pandas 2.2 or later"
         )
     ids = new_id if auto_id else id_field
-    return put_rows(target, stream(), ids, ids != ID, _east_us(timezone), _warn_of_repeat)
+    zone = _zone(timezone)
+    east_us = None if zone is None else zone.utcoffset(None) // dt.timedelta(microseconds=1)
+    put = partial(put_rows, target, ids, ids != ID, east_us, _warn_of_repeat)
+    capsule = stream()
+
+    def put_declined(declined: list[int]) -> int:
+        if find_spec("pyarrow") is None:
+            return put(capsule, ())
+        converted = load("velocity.py.formats.arrow.declined:ConvertedStream")
+        return int(converted(target, capsule, declined, zone).store(put))
+
+    return put(capsule, (), put_declined)
 
 
 def _warn_of_repeat(id: str, first: int, second: int) -> None:
@@ -167,17 +180,17 @@ def _with_index(data: Any) -> Any:
     return data.reset_index(drop=index.name is None or index.name in data.columns)
 
 
-def _east_us(timezone: str | None) -> int | None:
-    """Return a time zone's offset east of UTC, in microseconds."""
+def _zone(timezone: str | None) -> dt.timezone | None:
+    """Return the fixed time zone that the argument of `put_arrow` names."""
     if timezone is None or timezone == UTC:
-        return None if timezone is None else 0
+        return None if timezone is None else dt.timezone.utc
     offset = offset_of(timezone) if isinstance(timezone, str) else None
     if offset is None:
         raise SchemaError(
             f"timezone must be 'UTC' or an offset such as '+02:00', got {timezone!r:.80}. For a "
             "zone with daylight saving time, make the column timezone-aware first"
         )
-    return offset.utcoffset(None) // timedelta(microseconds=1)
+    return offset
 
 
 def import_extra(module: str, extra: str) -> Any:

@@ -10,10 +10,10 @@ from velocity._core.engine import ColumnData
 from velocity._core.errors import MemoryLimitError, QueryError
 from velocity._core.limits import checked, expect
 from velocity.py.api import columns
-from velocity.py.api.columns import BOOL, FLOAT, INT, NULL, ColumnSource, import_extra
+from velocity.py.api.columns import FLOAT, INT, NULL, ColumnSource, import_extra
+from velocity.py.api.shapes import EXACT_MAX
 from velocity.py.language.id_field import ID
 
-_EXACT_MAX = 1 << 53  # floats represent all integers up to this value
 _EXPANSION_MAX = 64  # from Arrow to pandas: a number in an object becomes a dict
 _SLICE_BYTES = 1 << 19
 
@@ -76,8 +76,6 @@ def _expect_frame(table: Any) -> None:
 
 def _lossless_array(numpy: Any, pyarrow: Any, data: ColumnData) -> Any:
     """Return an Arrow array, or None if there is none, or its conversion would change values."""
-    if data.met & BOOL and data.met & FLOAT:
-        return None
     if data.met & INT and data.met & FLOAT:
         is_int = numpy.frombuffer(data.types, numpy.uint8) == INT
         if _has_long(columns.raw_values(numpy, data)[is_int]):
@@ -101,4 +99,4 @@ def _would_change(types: Any, array: Any, is_nested: bool = False) -> bool:
 
 
 def _has_long(ints: Any) -> bool:
-    return bool(ints.min() < -_EXACT_MAX or ints.max() > _EXACT_MAX)
+    return bool(ints.min() < -EXACT_MAX or ints.max() > EXACT_MAX)

@@ -5,14 +5,18 @@ The types are those that `arrow_types.array_of` gives the same values as Python 
 
 from __future__ import annotations
 
-from datetime import datetime, timedelta, timezone
+from datetime import date, datetime, timedelta
 from typing import Any
 
-from velocity.py.api.arrow_types import DIGITS_128
+from velocity.py.api.arrow_types import DIGITS_128, scalar_type
+from velocity.py.api.shapes import NaiveDatetime
 
 NULL, BOOL, INT, FLOAT, TIME, BYTES, STRING, LIST, OBJECT = range(9)  # value/value_parts.h
 DECIMAL, DATE, NAIVE_TIME = range(9, 12)
-TYPES = {BOOL: "bool_", INT: "int64", FLOAT: "float64", BYTES: "binary", STRING: "string"}
+KINDS: dict[int, type] = {
+    BOOL: bool, INT: int, FLOAT: float, TIME: datetime, BYTES: bytes, STRING: str, DATE: date,
+    NAIVE_TIME: NaiveDatetime,
+}  # fmt: skip
 
 
 def nested_array(numpy: Any, pyarrow: Any, node: tuple[Any, ...]) -> Any:
@@ -32,20 +36,13 @@ def nested_array(numpy: Any, pyarrow: Any, node: tuple[Any, ...]) -> Any:
         buffers.append(pyarrow.py_buffer(text))
     children = {name: nested_array(numpy, pyarrow, child) for name, child in fields}
     if kind == OBJECT:
-        if pyarrow.infer_type([{"b": 0, "a": 0}])[0].name == "a":  # older releases sort fields
-            children = dict(sorted(children.items()))
         made = pyarrow.struct([(name, child.type) for name, child in children.items()])
     elif kind == LIST:
         made = pyarrow.list_(children[""].type)
-    elif kind == TIME:
-        zone = timezone(timedelta(microseconds=east_us))
-        made = pyarrow.infer_type([datetime(2000, 1, 1, tzinfo=zone)])
-    elif kind in (DATE, NAIVE_TIME):
-        made = pyarrow.date32() if kind == DATE else pyarrow.timestamp("us")
     elif kind == DECIMAL:
         made = pyarrow.decimal128(DIGITS_128, scale)
     else:
-        made = getattr(pyarrow, TYPES[kind])()
+        made = scalar_type(pyarrow, KINDS[kind], True, timedelta(microseconds=east_us))
     return pyarrow.Array.from_buffers(made, count, buffers, children=list(children.values()))
 
 

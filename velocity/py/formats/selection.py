@@ -6,13 +6,11 @@ import struct
 import tempfile
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
-from datetime import datetime
-from decimal import Decimal
 from typing import IO, Any
 
 from velocity._core.document import Document
-from velocity.py.api.arrow_types import DecimalWidth, kind_of
 from velocity.py.api.collection import Collection
+from velocity.py.api.shapes import Bounds, Shape
 from velocity.py.formats.errors import InputError
 from velocity.py.formats.spelling import option
 from velocity.py.language.id_field import ID
@@ -24,9 +22,9 @@ _SIZE = struct.Struct("<I")  # precedes each row in a table's file
 
 Row = tuple[str, dict[str, Any]]  # an id, and the fields including the id field
 
-EXACT_MAX = 1 << 53  # floats represent all integers up to this value
-FIELDS_MAX = 1000  # of a nested object. More suggest a map, whose keys are data
-DEPTH_MAX = 30  # levels. Readers of Arrow and Parquet limit the depth of a schema
+# Readers of Arrow and Parquet limit the depth of a schema. More names suggest a map, whose keys
+# are data.
+BOUNDS = Bounds(depth=30, fields=1000)
 
 
 class Selection:
@@ -121,9 +119,9 @@ class Table:
     """
 
     def __init__(self, rows: Iterator[Row], id_field: str, file: IO[bytes]) -> None:
-        self.shape = Shape()
+        self.shape = Shape(BOUNDS)
         self.columns = self.shape.fields
-        self.columns[id_field] = Shape()
+        self.columns[id_field] = Shape(BOUNDS)
         self._file = file
         for row in rows:
             self.shape.add_fields(row[1])
@@ -149,52 +147,3 @@ def _listed(fields: dict[str, str | None]) -> str:
         text += f" and {len(fields) - len(shown)} more"
     first = "" if shown[0][1] is None else f" (first in document {shown[0][1]!r:.80})"
     return f"{'field' if len(fields) == 1 else 'fields'} {text}{first}"
-
-
-class Shape:
-    """A summary of the values of a field, including the values nested in them."""
-
-    def __init__(self, depth: int = 0) -> None:
-        self.count = 0  # of values, including nulls
-        self.kinds: set[type] = set()  # of values other than null
-        self.fields: dict[str, Shape] = {}  # of the objects
-        self.items: Shape | None = None  # of the lists
-        self.objects = 0
-        self.largest_integer = 0  # in magnitude
-        self.width = DecimalWidth()  # of the decimals
-        self.has_offset = False  # a datetime that is not in UTC
-        self._depth = depth
-
-    def add(self, value: Any) -> None:
-        self.count += 1
-        if value is None:
-            return
-        kind = kind_of(value)
-        self.kinds.add(kind)
-        if kind is int:
-            self.largest_integer = max(self.largest_integer, abs(value))
-        elif kind is Decimal:
-            self.width.add(value)
-        elif kind is datetime:
-            self.has_offset |= bool(value.utcoffset())
-        elif kind is dict and not self.is_irregular():
-            self.add_fields(value)
-        elif kind is list and not self.is_irregular():
-            self.items = self.items or Shape(self._depth + 1)
-            for item in value:
-                self.items.add(item)
-
-    def add_fields(self, fields: dict[str, Any]) -> None:
-        self.objects += 1
-        for name, value in fields.items():
-            if name not in self.fields:
-                self.fields[name] = Shape(self._depth + 1)
-            self.fields[name].add(value)
-
-    def is_irregular(self) -> bool:
-        """Return whether the values are too deep or too wide to be described."""
-        return self._depth > DEPTH_MAX or len(self.fields) > FIELDS_MAX
-
-    def optional_fields(self) -> list[str]:
-        """Return the names of the fields that some of the objects lack."""
-        return [name for name, shape in self.fields.items() if shape.count < self.objects]

@@ -12,7 +12,7 @@ from datetime import date, datetime
 from decimal import Decimal
 from typing import Any
 
-from velocity.py.api.arrow_types import NaiveDatetime
+from velocity.py.api.shapes import NaiveDatetime
 from velocity.py.formats.errors import CorruptInputError, InputError, not_found
 from velocity.py.formats.json_text import (
     NATIVE_WRAPPERS,

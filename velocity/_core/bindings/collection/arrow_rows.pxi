@@ -3,6 +3,7 @@
 
 cdef extern from "value/arrow.h" nogil:
     ctypedef struct ArrowSchema "struct ArrowSchema":
+        int64_t n_children
         void (*release)(ArrowSchema *) noexcept nogil
     ctypedef struct ArrowArray "struct ArrowArray":
         int64_t length
@@ -14,9 +15,14 @@ cdef extern from "value/arrow.h" nogil:
         void (*release)(ArrowArrayStream *) noexcept nogil
     ctypedef struct arrow_plan:
         pass
-    vel_status arrow_plan_new(const ArrowSchema *schema, const char *id_field, bint keep_id,
-                              const int64_t *east_us, vel_names *names, arrow_plan **out,
-                              vel_error *error)
+    ctypedef struct arrow_options:
+        const char *id_field
+        bint keep_id
+        const int64_t *east_us
+        void *declined
+    vel_status arrow_plan_new(const ArrowSchema *schema, const arrow_options *options,
+                              vel_names *names, arrow_plan **out, vel_error *error)
+    bint arrow_plan_set_encoded(arrow_plan *plan, uint32_t number)
     void arrow_plan_free(arrow_plan *plan)
     vel_status arrow_id(const arrow_plan *plan, const ArrowArray *array, int64_t row,
                         vel_buffer *out, vel_error *error)
@@ -66,6 +72,12 @@ cdef class _Rows:
             raise_stream(&self.stream)
         return 0
 
+    cdef int give_back(self, object capsule) except -1:
+        """Return the stream, of which no batch has been read, to its capsule."""
+        (<ArrowArrayStream *>PyCapsule_GetPointer(capsule, "arrow_array_stream"))[0] = self.stream
+        self.stream.release = NULL
+        return 0
+
     cdef bint next(self) except -1:
         """Replace the batch by the next one; False at the end of the stream."""
         cdef int failed
@@ -106,30 +118,59 @@ cdef class _Rows:
                 self.stream.release(&self.stream)
 
 
-def put_rows(CollectionBase c, object stream, ids, bint keep_id, east_us, on_repeat):
+def encode_field(CollectionBase c, value):
+    """Encode a value for a column of `put_rows`. Raises SchemaError."""
+    cdef vel_buffer out
+    c._check()
+    memset(&out, 0, sizeof(out))
+    try:
+        value_encode(value, c.c.names, &out)
+        return (<const char *>out.data)[:out.size]
+    finally:
+        buffer_free(&out)
+
+
+def put_rows(CollectionBase c, ids, bint keep_id, east_us, on_repeat, object stream, encoded,
+             on_decline=None):
     """Store each row of an Arrow stream capsule and return the number of rows.
 
     `ids` is the name of a column, or a function that generates an id. `on_repeat` is called with
     the first repeated id and its two row numbers, before the second is stored. For `east_us`,
-    see arrow_plan_new.
+    see arrow_options. `encoded` has the numbers of the columns that hold results of encode_field.
+
+    If the core declines columns, the stream stays in the capsule, and the result is that of
+    `on_decline` for their numbers.
     """
     cdef _Rows rows = _Rows.__new__(_Rows)
     cdef vel_error error
     cdef vel_status status
-    cdef const char *name = NULL
+    cdef arrow_options options
+    cdef bytearray declined
     cdef int64_t count = 0, at = 0, east = 0 if east_us is None else east_us
+    memset(&options, 0, sizeof(options))
+    options.keep_id = keep_id
+    options.east_us = NULL if east_us is None else &east
     if callable(ids):
         rows.new_id = ids
     else:
-        encoded = ids.encode()
-        name, rows.on_repeat = encoded, on_repeat
+        id_field = ids.encode()
+        options.id_field = id_field
+        rows.on_repeat = on_repeat
     try:
         rows.open(stream)
+        if on_decline is not None:
+            declined = bytearray(rows.schema.n_children)
+            options.declined = <char *>declined
         error.path[0] = error.what[0] = 0
-        status = arrow_plan_new(&rows.schema, name, keep_id, NULL if east_us is None else &east,
-                                c.c.names, &rows.plan, &error)
+        status = arrow_plan_new(&rows.schema, &options, c.c.names, &rows.plan, &error)
+        if status == VEL_NOT_FOUND:
+            rows.give_back(stream)
+            return on_decline([number for number, flag in enumerate(declined) if flag])
         if status:
             raise_rows(c, status, &error)
+        for number in encoded:
+            if not arrow_plan_set_encoded(rows.plan, number):
+                raise ValueError(f"column {number} is not a binary column")
         while rows.next():
             at = 0
             while at < rows.array.length:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import os
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Container, Iterable, Iterator
 from typing import IO, Any
 
 from velocity._core.plurals import counted
@@ -157,7 +157,7 @@ def _arrow(file: IO[bytes], converters: Converters) -> Iterator[Any]:
     def count() -> int:
         return sum(batch.num_rows for batch in batches())
 
-    yield from _rows(reader.schema, _slices(batches()), count, converters)
+    yield from _rows(reader.schema, slices(batches()), count, converters)
 
 
 def _streams(file: IO[bytes], converters: Converters) -> Iterator[Any]:
@@ -188,12 +188,13 @@ def _streams(file: IO[bytes], converters: Converters) -> Iterator[Any]:
     while True:
         file.seek(start)
         schema = pyarrow.ipc.open_stream(file).schema
-        yield from _rows(schema, _slices(batches()), count, converters)
+        yield from _rows(schema, slices(batches()), count, converters)
         if (start := file.tell()) == size:
             return
 
 
-def _slices(batches: Iterator[Any]) -> Iterator[Any]:
+def slices(batches: Iterator[Any]) -> Iterator[Any]:
+    """Validate batches, and split them into parts whose Python objects fit in memory."""
     for batch in batches:
         batch.validate(full=True)  # pyarrow trusts the offsets in a file
         size = batch.get_total_buffer_size()  # `nbytes` fails for view types in pyarrow 20
@@ -211,15 +212,17 @@ def _rows(
 ) -> Iterator[Any]:
     """Yield a document or an InputError for each row. `count` returns the number of rows."""
     converts = converters.of_schema(schema, intervals)
-    name, index = _range_index(schema, count, converters.notes)
-    documents = (each for batch in batches for each in _documents(batch, converts))
-    for number, document in enumerate(documents):
+    name, index = _range_index(schema, converts.keys(), count, converters.notes)
+    converted = (each for batch in batches for each in documents(batch, converts))
+    for number, document in enumerate(converted):
         if number < len(index) and isinstance(document, dict):
             document = {name: index[number], **document}
         yield document
 
 
-def _range_index(schema: Any, count: Callable[[], int], notes: Notes) -> tuple[str, range]:
+def _range_index(
+    schema: Any, names: Container[str], count: Callable[[], int], notes: Notes
+) -> tuple[str, range]:
     """Return the name and values of a pandas index that is stored only as metadata.
 
     The range is empty if there is none to import.
@@ -235,7 +238,7 @@ def _range_index(schema: Any, count: Callable[[], int], notes: Notes) -> tuple[s
         if not length or index == range(length):
             return "", range(0)
         reason = "it has no name"
-    elif str(name) in schema.names:
+    elif str(name) in names:
         reason = f"a column has the same name, {name!r}"
     elif length != count():
         reason = (
@@ -248,7 +251,7 @@ def _range_index(schema: Any, count: Callable[[], int], notes: Notes) -> tuple[s
     return "", range(0)
 
 
-def _documents(batch: Any, converts: dict[str, Convert]) -> Iterator[Any]:
+def documents(batch: Any, converts: dict[str, Convert]) -> Iterator[Any]:
     """Convert each row to a document, or to an InputError if that fails."""
     try:
         columns = [convert(array) for convert, array in zip(converts.values(), batch.columns)]
@@ -261,5 +264,5 @@ def _documents(batch: Any, converts: dict[str, Convert]) -> Iterator[Any]:
             yield dict(zip(converts, row))
         return
     half = batch.num_rows // 2
-    yield from _documents(batch.slice(0, half), converts)
-    yield from _documents(batch.slice(half), converts)
+    yield from documents(batch.slice(0, half), converts)
+    yield from documents(batch.slice(half), converts)

@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 import struct
-from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator
 from decimal import Decimal
 from itertools import islice
 from typing import Any
 
+from velocity.py.formats.column_names import numbering_notes, unique_names
 from velocity.py.formats.conversion import object_of, to_field_value
 from velocity.py.formats.errors import InputError
 from velocity.py.formats.limits import DOCUMENT_MAX, YEARS, too_large
-from velocity.py.formats.notes import Notes
+from velocity.py.formats.notes import Notes, quoted
 from velocity.py.formats.options import ReadOptions
 from velocity.py.values.decimals import CONTEXT, DIGITS_MAX
 
@@ -23,33 +23,33 @@ _NATIVE_EXTENSIONS = ("arrow.uuid", "arrow.json", "arrow.bool8")
 _DAY = 86_400  # seconds
 
 
-def _check_names(names: Sequence[str], parent: str = "") -> None:
-    """Raise InputError for a duplicate name, because the values of one column would be lost."""
-    for name, count in Counter(names).items():
-        if count > 1:
-            raise InputError(f"duplicate column name {parent + name!r}. Rename one column")
-
-
 def nanoseconds_note(path: str) -> str:
     return f"column {path!r} has nanoseconds, which are truncated to microseconds"
 
 
 class Converters:
-    """Builds the converters of a file's columns."""
+    """Builds the converters of a table's columns.
+
+    Attributes:
+        extension_notes: The notes on columns whose values lose the meaning that their type gave.
+    """
 
     def __init__(self, options: ReadOptions, notes: Notes) -> None:
         import pyarrow
 
         self.notes = notes
+        self.extension_notes: list[str] = []
         self._pyarrow, self._types = pyarrow, pyarrow.types
         self._type_of = options._replace(guess=True).type_of  # only what --types specifies
         self._intervals: Iterator[bool] = iter(())
 
     def of_schema(self, schema: Any, intervals: Iterable[bool] = ()) -> dict[str, Convert]:
         """`intervals` has for each leaf column whether its type is Parquet's INTERVAL."""
-        _check_names(schema.names)
+        names = unique_names(schema.names)
+        for note in numbering_notes(schema.names, names):
+            self.notes.add(note)
         self._intervals = iter(intervals)
-        return {field.name: self._of_field(field, field.name) for field in schema}
+        return {name: self._of_field(field, name) for name, field in zip(names, schema)}
 
     def _of_field(self, field: Any, path: str) -> Convert:
         """Return a converter, which raises InputError if any value of the array is invalid."""
@@ -58,10 +58,12 @@ class Converters:
         if not name or name in _NATIVE_EXTENSIONS:
             return self._of_type(kind, path)
         storage = getattr(kind, "storage_type", kind)
-        self.notes.add(
+        note = (
             f"column {path!r} has an extension type, such as a pandas period, and is imported as "
             f"its underlying {'integers' if self._types.is_integer(storage) else 'values'}"
         )
+        self.notes.add(note)
+        self.extension_notes.append(note)
         convert = self._of_type(storage, path)
         return lambda array: convert(getattr(array, "storage", array))
 
@@ -69,6 +71,10 @@ class Converters:
         types = self._types
         if types.is_dictionary(kind):
             return self._dictionary(self._of_type(kind.value_type, path))
+        if types.is_run_end_encoded(kind):
+            return _runs(self._of_type(kind.value_type, path))
+        if types.is_union(kind):
+            return self._union(kind, path)
         if types.is_struct(kind):
             return self._struct(kind, path)
         if types.is_map(kind):
@@ -121,16 +127,39 @@ class Converters:
 
         def converted(array: Any) -> list[Any]:
             used, dictionary = array.indices.unique().drop_null(), array.dictionary
-            if self._types.is_string_view(dictionary.type):  # as from polars. It has no take()
+            if self._types.is_string_view(dictionary.type):  # as from polars. Views have no take()
                 dictionary = dictionary.cast("large_string")
+            elif self._types.is_binary_view(dictionary.type):
+                dictionary = dictionary.cast("large_binary")
             values = dict(zip(used.to_pylist(), convert(dictionary.take(used))))
             return list(map(values.get, array.indices.to_pylist()))
 
         return converted
 
+    def _union(self, kind: Any, path: str) -> Convert:
+        converts = [self._of_field(field, path) for field in kind]
+
+        def numbers(array: Any, width: str, buffer: int) -> list[int]:
+            """pyarrow's own properties ignore the offset of a slice."""
+            buffers = [None, array.buffers()[buffer]]
+            type = self._pyarrow.type_for_alias(width)
+            found = self._pyarrow.Array.from_buffers(type, len(array), buffers, offset=array.offset)
+            return list(found.to_pylist())
+
+        def converted(array: Any) -> list[Any]:
+            members = map(kind.type_codes.index, numbers(array, "int8", 1))
+            rows = numbers(array, "int32", 2) if kind.mode == "dense" else range(len(array))
+            return [converts[n](array.field(n).slice(row, 1))[0] for n, row in zip(members, rows)]
+
+        return converted
+
     def _struct(self, kind: Any, path: str) -> Convert:
-        names = [field.name for field in kind]
-        _check_names(names, f"{path}.")
+        given = [field.name for field in kind]
+        names = unique_names(given)
+        if numbered := [new for old, new in zip(given, names) if new != old]:
+            self.notes.add(
+                f"column {path!r}: fields that repeat a name are imported as {quoted(numbered)}"
+            )
         if set(names) - {"typed_value"} == {"metadata", "value"} and all(
             self._types.is_binary(getattr(each, "value_type", each))
             for each in (kind.field("metadata").type, kind.field("value").type)
@@ -139,7 +168,7 @@ class Converters:
                 f"column {path!r} is a variant, and is imported in its binary encoding. To get its "
                 "values, cast it to JSON when you write the file"
             )
-        converts = [self._of_field(field, f"{path}.{field.name}") for field in kind]
+        converts = [self._of_field(field, f"{path}.{name}") for name, field in zip(names, kind)]
 
         def converted(array: Any) -> list[Any]:
             columns = [convert(child) for convert, child in zip(converts, array.flatten())]
@@ -171,16 +200,21 @@ class Converters:
         return converted
 
     def _microseconds(self, array: Any, path: str) -> Any:
-        """Cast an array of nanoseconds."""
+        """Cast an array of nanoseconds, and drop the last three digits that a value shows."""
         kind, pyarrow = array.type, self._pyarrow
         if self._types.is_timestamp(kind):
             coarser = pyarrow.timestamp("us", kind.tz)
         else:
             coarser = (pyarrow.time64 if self._types.is_time(kind) else pyarrow.duration)("us")
         truncated = array.cast(coarser, safe=False)
-        if not truncated.cast(kind).equals(array):
-            self.notes.add(nanoseconds_note(path))
-        return truncated
+        if truncated.cast(kind).equals(array):
+            return truncated
+        self.notes.add(nanoseconds_note(path))
+        if not self._types.is_timestamp(kind):
+            return truncated
+        # The cast rounds towards 1970, which would make an earlier time later.
+        ticks = array.view("int64").to_pylist()
+        return pyarrow.array([each if each is None else each // 1000 for each in ticks], coarser)
 
     def _interval(self, path: str, months: int, days: int, nanoseconds: int) -> float | str:
         if not months:
@@ -192,6 +226,20 @@ class Converters:
             ("months", path),
         )
         return text
+
+
+def _runs(convert: Convert) -> Convert:
+    """Return the converter of a run-end encoded array whose values `convert` converts."""
+
+    def converted(array: Any) -> list[Any]:
+        runs = array.find_physical_offset(), array.find_physical_length()
+        ends = array.run_ends.slice(*runs).to_pylist()
+        values: list[Any] = []
+        for value, end in zip(convert(array.values.slice(*runs)), ends):
+            values += [value] * (min(end - array.offset, len(array)) - len(values))
+        return values
+
+    return converted
 
 
 def _without_padding(value: Decimal) -> Decimal:

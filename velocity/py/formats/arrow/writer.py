@@ -2,22 +2,26 @@
 
 from __future__ import annotations
 
-from datetime import date, datetime
+from collections.abc import Iterator
+from datetime import date, timezone
 from decimal import Decimal
 from itertools import islice
 from typing import IO, Any
 
-from velocity.py.api.arrow_types import NaiveDatetime, fitted
+from velocity.py.api.arrow_types import (
+    NoCommonType,
+    TooManyDigits,
+    arrow_type,
+    column_offset,
+    fitted,
+)
+from velocity.py.api.shapes import NaiveDatetime, Shape
 from velocity.py.formats.errors import InputError, library
-from velocity.py.formats.selection import EXACT_MAX, Selection, Shape, Table
+from velocity.py.formats.selection import Selection, Table
 from velocity.py.formats.tabular.cells import text_of
 
 BATCH = 100_000  # rows per row group or record batch
 BATCH_BYTES = 16 << 20  # limits a batch of large rows
-
-
-class _NoCommonType(Exception):
-    """The values of a column do not fit one Arrow type."""
 
 
 def write(file: IO[bytes], selection: Selection, format: str) -> None:
@@ -45,72 +49,54 @@ def write(file: IO[bytes], selection: Selection, format: str) -> None:
 
 def _column_type(selection: Selection, table: Table, name: str, format: str) -> Any:
     """Return a column's Arrow type, or None if its values must be converted to strings."""
-    effects: list[tuple[str, str]] = []
+    import pyarrow
+
+    column = table.columns[name]
+    parts = list(_parts(column, name))
     try:
-        kind = _type(table.columns[name], name, format, effects)
-    except _NoCommonType:
+        kind = arrow_type(pyarrow, column)
+        if format == "parquet" and any(shape.objects and not shape.fields for _, shape in parts):
+            raise NoCommonType("Parquet has no empty structs")
+    except TooManyDigits as error:
+        raise InputError(
+            f"{format} cannot hold field {name!r:.80}: {error}. Export JSON instead"
+        ) from None
+    except NoCommonType:
         selection.add_warning(
             f"column {name!r} is exported as strings because {format} has no type that fits all of "
             "its values"
         )
         return None
-    for path, effect in effects:
-        selection.warn(path, None, effect)
-    return kind if table.columns[name].count else None  # the ids of an empty table
+    for path, shape in parts:
+        for field in shape.optional_fields():
+            selection.warn(f"{path}.{field}", None, "missing fields are exported as null")
+        for effect in _effects(shape, shape is not column):
+            selection.warn(path, None, effect)
+    return kind if column.count else None  # the ids of an empty table
 
 
-def _type(shape: Shape, path: str, format: str, effects: list[tuple[str, str]]) -> Any:
-    """Return the Arrow type of a shape, and append what it changes to `effects`."""
-    import pyarrow
-
-    if shape.kinds == {int, float} and shape.largest_integer <= EXACT_MAX:
-        effects.append((path, "integers among floats are exported as floats"))
-        return pyarrow.float64()
-    if shape.kinds - {int} == {Decimal}:
-        return _decimal_type(shape, path, format, effects)
-    if shape.kinds == {date, NaiveDatetime}:
-        effects.append((path, "dates among naive datetimes are exported as their midnight"))
-        return pyarrow.timestamp("us")
-    if len(shape.kinds) > 1 or shape.is_irregular():
-        raise _NoCommonType
+def _parts(shape: Shape, path: str) -> Iterator[tuple[str, Shape]]:
+    """Yield a shape and those nested in it, with their paths."""
+    yield path, shape
     if shape.items:
-        return pyarrow.list_(_type(shape.items, path, format, effects))
-    if shape.kinds == {dict}:
-        if format == "parquet" and not shape.fields:  # it has no empty structs
-            raise _NoCommonType
-        for name in shape.optional_fields():
-            effects.append((f"{path}.{name}", "missing fields are exported as null"))
-        fields = shape.fields.items()
-        return pyarrow.struct([(n, _type(s, f"{path}.{n}", format, effects)) for n, s in fields])
-    if shape.has_offset:
-        effects.append((path, "datetimes are converted to UTC"))
-    scalars = {
-        bool: pyarrow.bool_(),
-        int: pyarrow.int64(),
-        float: pyarrow.float64(),
-        str: pyarrow.large_string(),
-        bytes: pyarrow.large_binary(),
-        datetime: pyarrow.timestamp("us", "UTC"),
-        NaiveDatetime: pyarrow.timestamp("us"),
-        date: pyarrow.date32(),
-    }
-    return scalars[next(iter(shape.kinds))] if shape.kinds else pyarrow.null()
+        yield from _parts(shape.items, path)
+    for name, field in shape.fields.items():
+        yield from _parts(field, f"{path}.{name}")
 
 
-def _decimal_type(shape: Shape, path: str, format: str, effects: list[tuple[str, str]]) -> Any:
-    import pyarrow
-
-    if shape.width.scales != {shape.width.scale}:
-        effects.append((path, "decimals are padded with zeros to the largest scale"))
-    if int in shape.kinds:
-        effects.append((path, "integers among decimals are exported as decimals"))
-        shape.width.add(shape.largest_integer)
-    try:
-        return shape.width.arrow_type(pyarrow)
-    except ValueError as error:
-        raise InputError(
-            f"{format} cannot hold field {path!r:.80}: {error}. Export JSON instead"
-        ) from None
+def _effects(shape: Shape, is_nested: bool) -> Iterator[str]:
+    """Describe how its Arrow type changes the values of a shape, apart from nested ones."""
+    if shape.kinds == {int, float}:
+        yield "integers among floats are exported as floats"
+    if shape.kinds == {date, NaiveDatetime}:
+        yield "dates among naive datetimes are exported as their midnight"
+    if len(shape.scales) > 1 or min(shape.scales, default=0) < 0:
+        yield "decimals are padded with zeros to the largest scale"
+    if shape.kinds == {int, Decimal}:
+        yield "integers among decimals are exported as decimals"
+    offset = column_offset(next(iter(shape.offsets), None), is_nested)
+    if shape.offsets.keys() - {offset}:
+        yield f"datetimes are converted to {timezone(offset)}"
 
 
 def _array(values: list[Any], kind: Any, native_types: bool) -> Any:

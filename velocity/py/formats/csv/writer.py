@@ -9,7 +9,7 @@ from datetime import date, datetime
 from decimal import Decimal
 from typing import IO, Any
 
-from velocity.py.api.arrow_types import NaiveDatetime
+from velocity.py.api.shapes import NaiveDatetime
 from velocity.py.formats.csv.blocks import block_of
 from velocity.py.formats.csv.dialect import enclosed, header_line
 from velocity.py.formats.csv.inference import Column, decide_all

@@ -12,7 +12,7 @@ from decimal import Decimal
 from typing import IO, Any
 from zipfile import ZipFile, ZipInfo
 
-from velocity.py.api.arrow_types import NaiveDatetime
+from velocity.py.api.shapes import EXACT_MAX, NaiveDatetime
 from velocity.py.formats.errors import InputError, library
 from velocity.py.formats.excel.workbooks import (
     AUTHOR,
@@ -21,7 +21,7 @@ from velocity.py.formats.excel.workbooks import (
     ROWS_MAX,
     expands_too_much,
 )
-from velocity.py.formats.selection import EXACT_MAX, Selection, Table
+from velocity.py.formats.selection import Selection, Table
 from velocity.py.formats.spelling import option
 from velocity.py.formats.tabular.cells import text_of
 from velocity.py.platform.temporary import temporary_directory

@@ -1,0 +1,306 @@
+"""put_arrow and import_file store the same values. to_arrow and an export give the same types."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+from datetime import date, datetime, timedelta, timezone
+from decimal import Decimal
+from uuid import UUID
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+import velocity
+from support.store import emptied
+from support.waiting import DEADLINE
+
+pa = pytest.importorskip("pyarrow", "20")
+parquet = pytest.importorskip("pyarrow.parquet")
+
+pytestmark = pytest.mark.filterwarnings("ignore::velocity.UsageWarning")
+
+SUMMER = 1_782_858_600  # 00:30 on 1 July in Oslo, in seconds
+PER_SECOND = {"s": 1, "ms": 10**3, "us": 10**6, "ns": 10**9}
+ZONES = [None, "UTC", "Etc/UTC", "+00:00", "-03:30", "Europe/Oslo"]
+
+
+def integers(kind):
+    bits = min(kind.bit_width - pa.types.is_signed_integer(kind), 63)
+    return pa.array(
+        [-(1 << bits) if pa.types.is_signed_integer(kind) else 0, (1 << bits) - 1], kind
+    )
+
+
+def decimals(kind, *texts):
+    return pa.array(map(Decimal, texts), kind)
+
+
+def leaves():
+    """Yield arrays of two values."""
+    yield pa.nulls(2)
+    yield pa.array([True, False])
+    for bits in 8, 16, 32, 64:
+        yield from (integers(pa.type_for_alias(f"{sign}int{bits}")) for sign in ("", "u"))
+    for kind in pa.float16(), pa.float32(), pa.float64():
+        yield pa.array([0.1, float("-inf")]).cast(kind)
+    for kind in pa.string(), pa.large_string(), pa.string_view():
+        yield pa.array(["", "longer than twelve bytes: é"], kind)
+    for kind in pa.binary(), pa.large_binary(), pa.binary_view(), pa.binary(2):
+        yield pa.array([b"\0\xff", b"ab"], kind)
+    for make in pa.decimal32, pa.decimal64, pa.decimal128, pa.decimal256:
+        yield from (decimals(make(9, 2), "-19.90", "3"), decimals(make(8, -2), "1.2E+3", "0"))
+    yield decimals(pa.decimal128(38, 18), "123456789012345.67", "0.30000000000000004")
+    yield decimals(pa.decimal256(76, 40), "1E-30", "-0.5")
+    yield decimals(pa.decimal256(75, 0), "1E+40", "1E+19")
+    yield pa.array([date.min, date.max], pa.date32())
+    yield pa.array([-86_400_000, 0], pa.date64())
+    for unit, ticks in PER_SECOND.items():
+        yield from (pa.array([SUMMER * ticks + 1, -1], pa.timestamp(unit, each)) for each in ZONES)
+        yield pa.array([300 * ticks + 1, -1], pa.duration(unit))
+        yield pa.array([34_200 * ticks + 1, 0], (pa.time32 if ticks < 10**6 else pa.time64)(unit))
+    for months in 0, 2:
+        yield pa.array([(months, 1, 5), (months, 0, 0)], pa.month_day_nano_interval())
+    yield pa.array([UUID(int=1).bytes, UUID(int=1 << 127).bytes], pa.uuid())
+    yield pa.array(['{"a": 1}', "[]"], pa.json_())
+    yield pa.array([1, 0], pa.int8()).cast(pa.bool8())
+    yield pa.array([648, 1]).cast(pa.opaque(pa.int64(), "period", "pandas"))
+    yield pa.array([[1, 2], [3, 4]], pa.list_(pa.int8(), 2)).cast(
+        pa.fixed_shape_tensor(pa.int8(), [2])
+    )
+
+
+def in_dictionary(values):
+    values = getattr(values, "storage", values)  # an Arrow file cannot hold extension types here
+    return pa.DictionaryArray.from_arrays(pa.array([1, None, 0], pa.int8()), values)
+
+
+SECOND_IS_NULL = pa.array([False, True])
+NESTINGS = {
+    "alone": lambda values: values,
+    "null": lambda values: pa.concat_arrays([pa.nulls(1, values.type), values]),
+    "list": lambda values: pa.ListArray.from_arrays([0, None, 0, 2], values),
+    "large_list": lambda values: pa.LargeListArray.from_arrays([0, 1, 2, 2], values),
+    "fixed_list": lambda values: pa.FixedSizeListArray.from_arrays(values, 1),
+    "list_view": lambda values: pa.ListViewArray.from_arrays([1, 0], [1, 2], values),
+    "large_list_view": lambda values: pa.LargeListViewArray.from_arrays([1, 0], [1, 2], values),
+    "struct": lambda values: pa.StructArray.from_arrays([values], ["a"], mask=SECOND_IS_NULL),
+    "repeated_names": lambda values: pa.StructArray.from_arrays([values, values], ["a", "a"]),
+    "map": lambda values: pa.MapArray.from_arrays([0, 2, 2], ["b", "a"], values),
+    "integer_map": lambda values: pa.MapArray.from_arrays([0, 1, 2], [7, 7], values),
+    "dictionary": in_dictionary,
+    "runs": lambda values: pa.RunEndEncodedArray.from_arrays([2, 3], values),
+    "sparse_union": lambda values: pa.UnionArray.from_sparse(pa.array([0, 0], "int8"), [values]),
+    "dense_union": lambda values: pa.UnionArray.from_dense(
+        pa.array([0, 0], "int8"), pa.array([0, 1], "int32"), [values]
+    ),
+    "deep": lambda values: pa.ListArray.from_arrays(
+        [0, 2],
+        pa.StructArray.from_arrays([pa.MapArray.from_arrays([0, 1, 2], ["k"] * 2, values)], ["m"]),
+    ),
+}
+
+
+@pytest.fixture
+def db(scratch):
+    return scratch.open()
+
+
+@pytest.fixture(params=[False, pytest.param(True, marks=pytest.mark.needs("native_types"))])
+def pair(request, db):
+    """Collections for put_arrow and for import_file, without and with native types."""
+    return [db.create_collection(name, native_types=request.param) for name in ("put", "imported")]
+
+
+def table_of(column):
+    return pa.table({"id": [str(row) for row in range(len(column))], "value": column})
+
+
+def written(table, path):
+    if path.suffix == ".parquet":
+        parquet.write_table(table, path)
+        return path
+    with pa.ipc.new_file(path, table.schema) as file:
+        file.write_table(table)
+    return path
+
+
+def stored(collection):
+    """Show the types, the scales and the UTC offsets, which == ignores."""
+    return [(document.id, repr(document.fields)) for document in collection.scan()]
+
+
+def assert_same_values(pair, table, path, **options):
+    put, imported = pair
+    for each in pair:
+        each.clear()
+    imported.import_file(written(table, path), id_field="id", **options)
+    assert put.put_arrow(table, "id", **options) == len(table)
+    assert stored(put) == stored(imported), table.schema
+
+
+def assert_same_types(collection, path):
+    collection.export_file(path)
+    read = parquet.read_table if path.suffix == ".parquet" else pa.ipc.open_file
+    assert read(path).schema.types == collection.to_arrow().schema.types
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("nesting", NESTINGS)
+def test_every_type(pair, nesting, tmp_path):
+    for values in leaves():
+        is_naive = getattr(values.type, "tz", "") is None
+        needs_zone = is_naive and not pair[0].native_types
+        table = table_of(NESTINGS[nesting](values))
+        for zone in ["+02:00", "UTC" if needs_zone else None] if is_naive else [None]:
+            assert_same_values(pair, table, tmp_path / "in.arrow", timezone=zone)
+            assert_same_types(pair[0], tmp_path / "out.arrow")
+
+
+def test_columns_that_the_core_declines_among_others(pair, tmp_path):
+    table = pa.table(
+        {
+            "zoned": pa.array([SUMMER] * 3, pa.timestamp("s", "Europe/Oslo")),
+            "id": ["a", "b", "c"],
+            "duration": [None, timedelta(minutes=5), timedelta(1)],
+            "n": [1, 2, 3],
+            "map": pa.array([[], [("k", "v")], None], pa.map_(pa.string(), pa.string())),
+        }
+    )
+    chunks = pa.Table.from_batches(table.to_batches(max_chunksize=2)).slice(1)
+    assert_same_values(pair, chunks, tmp_path / "in.parquet")
+    assert_same_types(pair[0], tmp_path / "out.parquet")
+    assert str(pair[0]["b"]["zoned"]) == "2026-07-01 00:30:00+02:00"
+    assert pair[0].count({"duration": 300, "n": 2, "map.k": "v"}) == 1
+
+
+def test_slices_of_runs_and_unions(db):
+    codes = pa.array([5, 2, 5, 2], "int8")
+    members = [pa.array([timedelta(seconds=n) for n in range(4)]), pa.array([10, 11, 12, 13])]
+    named = ["time", "n"], [5, 2]
+    columns = {
+        "_id": list("abcd"),
+        "runs": pa.RunEndEncodedArray.from_arrays([1, 2, 4], ["x", "y", "z"]),
+        "sparse": pa.UnionArray.from_sparse(codes, members, *named),
+        "dense": pa.UnionArray.from_dense(codes, pa.array([0, 0, 1, 1], "int32"), members, *named),
+    }
+    items = db.create_collection("items")
+    items.put_arrow(pa.table(columns).slice(1, 2))
+    assert [list(each.fields.values()) for each in items.scan()] == [["y", 11, 10], ["z", 2, 1]]
+
+
+def test_nanoseconds_before_1970_are_dropped(pair, tmp_path):
+    table = table_of(pa.array([-1], pa.timestamp("ns", "UTC")))
+    assert_same_values(pair, table, tmp_path / "in.parquet")
+    assert str(pair[1]["0"]["value"]) == "1969-12-31 23:59:59.999999+00:00"
+
+
+@pytest.mark.slow
+@settings(deadline=None)
+@given(
+    number=st.floats(-1e30, 1e30).map(repr) | st.integers(-(10**20), 10**20).map(str),
+    shift=st.integers(-20, 5),
+)
+def test_decimals_without_native_types(db, tmp_path, number, shift):
+    sign, digits, exponent = Decimal(number).as_tuple()
+    scale = min(-exponent - shift, 60)
+    value = Decimal((sign, digits, -scale))
+    table = table_of(pa.array([value], pa.decimal256(76, scale)))
+    put, imported = emptied(db, "put"), emptied(db, "imported")
+    path = written(table, tmp_path / "in.arrow")
+    if imported.import_file(path, id_field="id", on_error="skip").invalid:
+        with pytest.raises(velocity.SchemaError):
+            put.put_arrow(table, "id")
+    else:
+        put.put_arrow(table, "id")
+    assert stored(put) == stored(imported)
+
+
+@pytest.mark.parametrize("name", ["in.arrow", "in.parquet"])
+def test_repeated_column_names_are_numbered(pair, tmp_path, name):
+    table = pa.table([["x"], [1], ["two"], [3], [4]], ["id", "a", "a", "a_2", "id"])
+    assert_same_values(pair, table, tmp_path / name)
+    assert pair[0]["x"].fields == {"id": "x", "a": 1, "a_3": "two", "a_2": 3, "id_2": 4}
+
+
+@pytest.mark.parametrize("ids", [["a", "b"], [7, -8]])
+def test_a_declined_column_supplies_the_ids(db, ids):
+    items = db.create_collection("items")
+    items.put_arrow(pa.table({"_id": pa.RunEndEncodedArray.from_arrays([1, 2], ids)}))
+    assert items.get_many(map(str, ids)).count(None) == 0
+
+
+def maps(values, kind):
+    return pa.array([[("k", value)] for value in values], pa.map_(pa.string(), kind))
+
+
+@pytest.mark.parametrize(
+    ("column", "reason"),
+    [
+        (maps([0] * 12_000 + [1 << 63], pa.uint64()), "row 12001, column 'value'"),
+        (maps([None, 0], pa.timestamp("s")), "row 2, column 'value': .* no time zone"),
+        (maps([0, 2_932_897], pa.date32()), "row 2, .*years 1 and 9999.*'value'"),
+        (maps([Decimal("0." + "1" * 20)], pa.decimal128(30, 20)), "row 1, .*more digits"),
+    ],
+)
+def test_an_invalid_value_in_a_declined_column_is_located(db, column, reason):
+    with pytest.raises(velocity.SchemaError, match=reason):
+        db.create_collection("items").put_arrow(table_of(column), "id")
+
+
+def test_an_error_of_the_producer_is_reported(db):
+    table = table_of(pa.array([timedelta(1)]))
+
+    def batches():
+        yield from table.to_batches()
+        raise RuntimeError("no more rows")
+
+    with pytest.raises(velocity.SchemaError, match="cannot read the Arrow stream.*no more rows"):
+        db.create_collection("items").put_arrow(
+            pa.RecordBatchReader.from_batches(table.schema, batches()), "id"
+        )
+
+
+def at(offset):
+    return datetime(2026, 7, 1, tzinfo=timezone(timedelta(seconds=offset)))
+
+
+@pytest.mark.needs("native_types")
+@pytest.mark.parametrize(
+    "values",
+    [
+        [1, 2.5], [1, Decimal("1E+40")], [date(2026, 1, 1), datetime(2026, 1, 1)], [None, None],
+        [at(7200), at(0)], [at(0), at(7200)], [at(1172)], [[], None], [{"b": "x"}, {"a": b""}],
+    ],
+    ids=repr,
+)  # fmt: skip
+@pytest.mark.parametrize("is_nested", [False, True])
+def test_mixed_values_have_one_type(db, tmp_path, values, is_nested):
+    items = db.create_collection("items", native_types=True)
+    items.put_many((str(n), {"v": [v] if is_nested else v}) for n, v in enumerate(values))
+    assert_same_types(items, tmp_path / "out.parquet")
+
+
+WITHOUT_PYARROW = """
+import sys
+sys.modules["pyarrow"] = None
+import datetime, polars, velocity
+
+items = velocity.open().create_collection("items")
+frame = polars.DataFrame({"_id": ["a"], "at": [datetime.datetime(2026, 7, 1, 0, 30)]})
+items.put_arrow(frame.with_columns(polars.col("at").dt.replace_time_zone("Europe/Oslo")))
+print(items["a"]["at"])
+try:
+    items.put_arrow(frame.with_columns(polars.col("at").dt.time()))
+except velocity.SchemaError as error:
+    print(error)
+"""
+
+
+@pytest.mark.slow
+def test_without_pyarrow_zoned_times_keep_their_instant():
+    pytest.importorskip("polars")
+    command = [sys.executable, "-c", WITHOUT_PYARROW]
+    output = subprocess.check_output(command, text=True, timeout=DEADLINE)
+    assert output.startswith("2026-06-30 22:30:00+00:00\n") and "requires pyarrow" in output
