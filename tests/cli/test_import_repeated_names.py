@@ -8,7 +8,7 @@ import pytest
 from support.importing import file_of, imported
 
 
-@pytest.fixture(params=["csv", "xlsx"])
+@pytest.fixture(params=["csv", "xlsx", "parquet", "arrow"])
 def load(request, tmp_path):
     """Import a row with the values 1, 2, ... below these names."""
 

@@ -29,9 +29,17 @@ class Outcome(NamedTuple):
 
 
 def file_of(rows, format):
-    """Return the content of a csv or xlsx file with these rows."""
+    """Return the content of a csv, xlsx, parquet or arrow file with these rows."""
     if format == "csv":
         return "".join(",".join(str(cell or "") for cell in row) + "\n" for row in rows)
+    if format in ("parquet", "arrow"):
+        pyarrow, file = pytest.importorskip("pyarrow"), io.BytesIO()
+        table = pyarrow.table(list(map(pyarrow.array, zip(*rows[1:]))), rows[0])
+        if format == "parquet":
+            pytest.importorskip("pyarrow.parquet").write_table(table, file)
+        else:
+            pytest.importorskip("pyarrow.feather").write_feather(table, file)
+        return file.getvalue()
     book, file = pytest.importorskip("openpyxl").Workbook(), io.BytesIO()
     for row in rows:
         book.active.append(row)

@@ -13,6 +13,7 @@ from velocity.py.formats.errors import CorruptInputError, InputError, library
 from velocity.py.formats.limits import DOCUMENT_MAX, ENCODED_MAX, too_large
 from velocity.py.formats.notes import Notes
 from velocity.py.formats.options import ReadOptions
+from velocity.py.formats.spelling import option
 
 BATCH = 10_000  # rows in memory at a time
 BATCH_BYTES = 8 << 20  # limits a batch of large rows
@@ -25,7 +26,7 @@ def rows(
     file: IO[bytes], format: str, options: ReadOptions, notes: Notes
 ) -> Iterator[tuple[int, Any]]:
     """Yield each row as a document, with its number. Raises CorruptInputError."""
-    pyarrow = library("pyarrow", f"--format {format}")
+    pyarrow = library("pyarrow", option("format", format))
     read = _parquet if format == "parquet" else _arrow
     try:
         yield from enumerate(read(file, Converters(options, notes)), 1)

@@ -18,6 +18,7 @@ from velocity.py.api.arrow_types import (
 from velocity.py.api.shapes import NaiveDatetime, Shape
 from velocity.py.formats.errors import InputError, library
 from velocity.py.formats.selection import Selection, Table
+from velocity.py.formats.spelling import option
 from velocity.py.formats.tabular.cells import text_of
 
 BATCH = 100_000  # rows per row group or record batch
@@ -25,8 +26,8 @@ BATCH_BYTES = 16 << 20  # limits a batch of large rows
 
 
 def write(file: IO[bytes], selection: Selection, format: str) -> None:
-    pyarrow = library("pyarrow", f"--format {format}")
-    parquet = library("pyarrow.parquet", f"--format {format}", "pyarrow")
+    pyarrow = library("pyarrow", option("format", format))
+    parquet = library("pyarrow.parquet", option("format", format), "pyarrow")
     with selection.table() as table:
         types = {name: _column_type(selection, table, name, format) for name in table.columns}
         text = pyarrow.large_string()
