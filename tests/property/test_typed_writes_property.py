@@ -26,7 +26,18 @@ class Spec(NamedTuple):
     default: Any = None  # a factory
 
 
+@dataclasses.dataclass
+class Home:
+    city: str = "oslo"
+    floor: int = 1
+
+    def __post_init__(self):
+        self.city = self.city.lower()
+
+
 SPECS = {
+    "home": Spec(Home | None, [None, Home("bern", 2)], None, lambda: None),
+    "scores": Spec(dict[str, int], [{}, {"a": 1}], None, dict),
     "email": Spec(str, ["a@x.org", "B@X.org", "C@x.org"], str.lower),
     "name": Spec(str, ["Ann", " Bo ", ""], str.strip, lambda: "nobody"),
     "level": Spec(int, [-5, 3, 50], lambda n: min(max(n, 0), 10), lambda: 7),
@@ -95,6 +106,15 @@ def struct_model(specs, derives, aliased):
 LIBRARIES = {"pydantic": pydantic_model, "dataclass": dataclass_model, "msgspec": struct_model}
 
 
+def as_json(value):
+    return vars(value) if isinstance(value, Home) else str(value)
+
+
+def without_nulls(fields):
+    """A missing field and None are the same to reads and queries."""
+    return {name: each for name, each in fields.items() if each is not None}
+
+
 class Scene:
     def __init__(self, db, library, rng, folder):
         self.db, self.rng, self.folder = db, rng, folder
@@ -153,14 +173,14 @@ class Scene:
         if self.rng.random() < 0.5:
             self.typed.update(id, {"$set": inputs or {"count": 2}}, upsert=True)
         else:
-            path.write_text(json.dumps({"_id": id, **inputs}, default=str))
+            path.write_text(json.dumps({"_id": id, **inputs}, default=as_json))
             self.typed.import_file(path, id_field="_id")
         self.expect(id, inputs)
 
     def change(self, inputs):
         """Return an update, and apply it to the inputs."""
         name, spec = self.rng.choice(sorted(self.specs.items()))
-        way = self.rng.choice(["merge", "$set", "$inc", "$unset", "$push", "stage"])
+        way = self.rng.choice(["merge", "$set", "$inc", "$unset", "$push", "stage", "path"])
         if way == "$inc":
             name = self.rng.choice([each for each in ("count", "level") if each in self.specs])
             inputs[name] += 6
@@ -171,6 +191,12 @@ class Scene:
         if way == "$push" and "tags" in self.specs:
             inputs["tags"] = [*inputs["tags"], "a"]
             return {"$push": {"tags": "a"}}
+        if way == "path" and "scores" in self.specs:
+            inputs["scores"] = inputs["scores"] | {"b": 2}
+            return {"$set": {"scores.b": 2}}
+        if way == "path" and inputs.get("home"):
+            inputs["home"] = Home("ROM", inputs["home"].floor)
+            return {"$set": {"home.city": "ROM"}}
         if way == "stage":
             inputs["count"] += 1
             return [{"$set": {"count": {"$add": ["$count", 1]}}}]
@@ -202,17 +228,18 @@ class Scene:
         assert body == jobs.get(id).body
         assert body == self.model(**{name: getattr(body, name) for name in self.specs} | inputs)
         self.mirror.put("m", body)
-        assert self.db.queue("jobs").get(id).body == self.mirror.untyped["m"].to_dict()
+        assert without_nulls(self.db.queue("jobs").get(id).body) == self.stored(self.mirror, "m")
+
+    def stored(self, typed, id):
+        return without_nulls(typed.untyped[id].to_dict())
 
     def check(self, id):
         typed, expected = self.typed, self.expected[id]
         assert typed[id] == expected
         self.mirror.put("m", expected)
-        stored = typed.untyped[id].to_dict()
-        for name, value in self.mirror.untyped["m"].items():
-            assert stored.pop(name, None) == value
-        assert stored.keys() <= {"foreign"}
-        for name in self.specs.keys() - {"tags"}:
+        foreign = {"foreign": 1}
+        assert self.stored(typed, id) | foreign == self.stored(self.mirror, "m") | foreign
+        for name in self.specs.keys() - {"tags", "scores", "home"}:
             value = getattr(expected, name)
             ids = {key for key, each in self.expected.items() if getattr(each, name) == value}
             assert set(typed.find({name: value}).ids) == ids
@@ -224,6 +251,7 @@ def run(library, seed, folder):
     rng = random.Random(seed)
     with velocity.open(native_types=rng.random() < 0.5) as db, warnings.catch_warnings():
         warnings.filterwarnings("ignore", "the field 'password' is not stored")
+        warnings.filterwarnings("ignore", "some documents .* lack the field 'note'")  # a factory
         scene = Scene(db, library, rng, folder)
         for _ in range(30):
             id = rng.choice("abc")

@@ -134,7 +134,7 @@ def test_an_empty_update_corrects_untyped_writes(orders):
 
 
 def test_a_property_that_raises_warns(orders):
-    with pytest.warns(UsageWarning, match="serializing it raised"):
+    with pytest.warns(UsageWarning, match="serializing the Order raised"):
         orders.update("a", {"$set": {"lines.0.count": 0}})
     assert orders["a"].lines[0].count == 0
 

@@ -1,6 +1,7 @@
 """A typed write stores the validated instance, or reports first what would not read back equal."""
 
 import dataclasses
+import enum
 import itertools
 from datetime import date
 from decimal import Decimal
@@ -200,6 +201,107 @@ def test_a_value_that_every_read_replaces_warns(db):
     with pytest.warns(UsageWarning, match="'stamp' reads back as another value each time"):
         stamped.put("a", Stamped())
     assert "a" in stamped
+
+
+class Status(enum.Enum):
+    PAID, UNKNOWN = "paid", "unknown"
+
+    @classmethod
+    def _missing_(cls, value):
+        return cls.UNKNOWN
+
+
+class Person(BaseModel):
+    name: Annotated[str, pydantic.AfterValidator(str.lower)]
+
+
+def by_name(people):
+    return sorted(people, key=lambda person: person.name)
+
+
+def lower_keys(counts):
+    return {key.lower(): count for key, count in counts.items()}
+
+
+class Shared(BaseModel):
+    n: int = Field(0, ge=0)
+    status: Status = Status.PAID
+    people: Annotated[list[Person], pydantic.AfterValidator(by_name)] = []
+    counts: Annotated[dict[str, int], pydantic.AfterValidator(lower_keys)] = {}
+    limit: int | None = None
+
+
+PEOPLE = [{"name": "Bob", "iban": "B"}, {"name": "Al", "iban": "A"}]
+
+
+def test_an_update_leaves_the_values_of_other_writers(db):
+    shared = db.create_collection("c", type=Shared)
+    stored = {"status": "refunded", "people": PEOPLE, "counts": {"K": 1}}
+    shared.untyped.put("a", stored)
+    shared.update("a", {"$inc": {"n": 1}})
+    shared.find_one_and_update({}, {"$inc": {"n": 1}}, return_new=False)
+    assert shared.untyped["a"].to_dict() == stored | {"n": 2}
+
+
+def test_items_that_a_validator_rearranges_keep_their_own_fields(db):
+    shared = db.create_collection("c", type=Shared)
+    shared.untyped.put("a", {"people": PEOPLE, "counts": {}})
+    with pytest.warns(UsageWarning, match="rearranges its items"):
+        shared.update("a", {"$push": {"people": {"name": "cy"}}})
+    assert shared.untyped["a"]["people"] == [*PEOPLE, {"name": "cy"}]
+    for _ in range(2):
+        with pytest.warns(UsageWarning, match="changes the keys"):
+            shared.update("a", {"$inc": {"counts.K": 1}})
+    assert shared["a"].counts == {"k": 2}
+
+
+def test_a_missing_optional_field_stays_missing(db):
+    shared = db.create_collection("c", type=Shared)
+    shared.put("a", {})
+    shared.update("a", {"$inc": {"limit": 1}})
+    assert shared["a"].limit == 1
+
+
+def test_no_operator_stores_the_fields_of_a_subclass(db):
+    @dataclasses.dataclass
+    class Secret(Line):
+        password: str = "secret"
+
+    @dataclasses.dataclass
+    class Cart:
+        lines: list[Line] = dataclasses.field(default_factory=list)
+
+    carts, lines = db.create_collection("c", type=Cart), db.create_collection("d", type=Line)
+    for write in (
+        lambda: carts.update("a", {"$push": {"lines": Secret(1)}}, upsert=True),
+        lambda: carts.update("a", {"lines": [Secret(1)]}),
+        lambda: lines.update("a", {"$setOnInsert": Secret(1)}, upsert=True),
+    ):
+        with pytest.warns(UsageWarning, match="password' is not stored"):
+            write()
+    assert carts.untyped["a"]["lines"] == [lines.untyped["a"]] == [{"count": 1, "total": 10}]
+
+
+def test_a_property_that_raises_leaves_the_rule_in_force(db):
+    class Player(User):
+        @pydantic.computed_field
+        def ratio(self) -> float:
+            return 1 / 0
+
+    players = db.create_collection("c", type=Player)
+    with pytest.warns(UsageWarning, match="raised ZeroDivisionError|'password' is not stored"):
+        players.put("a", {"email": "A", "password": "secret"})
+    assert players.untyped["a"] == {"email": "a", "token": str(players["a"].token)}
+
+
+def test_the_rows_of_a_table_are_validated_first(db):
+    pyarrow = pytest.importorskip("pyarrow")
+    users = db.create_collection("c", type=User)
+    with pytest.raises(SchemaError, match="document 'b'"):
+        users.put_arrow(pyarrow.table({"_id": ["a", "b"], "email": ["A", None]}))
+    assert not users
+    assert users.put_arrow(pyarrow.table({"_id": ["a"], "email": ["A"], "fax": [5]})) == 1
+    assert users.untyped["a"] == {"email": "a", "token": str(users["a"].token), "fax": 5}
 
 
 def test_an_empty_update_validates_older_documents(db):

@@ -93,10 +93,12 @@ def write_all(
     listed, rest = _split_id_list(filter)
     try:
         with closing(_candidates(collection, filter, limit)) as candidates:
-            ids: Iterator[str] = (id for id in candidates if listed is None or id in listed)
+            ids = (id for id in candidates if listed is None or id in listed)
+            returned: list[str] = []  # the ids of a batch that has conflicted, in reverse
+            current = size
             while count != limit:
-                most = min(size, sys.maxsize if limit is None else limit - count)
-                if not (batch := next_batch(ids, most)):
+                most = min(current, sys.maxsize if limit is None else limit - count)
+                if not (batch := next_batch(chain(_popped(returned), ids), most)):
                     break
                 check()
                 try:
@@ -104,13 +106,20 @@ def write_all(
                 except ConflictError:  # a smaller batch conflicts less often
                     if len(batch) == 1:
                         raise
-                    size = len(batch) // 2
-                    ids = chain(batch, ids)
+                    current = len(batch) // 2
+                    returned += reversed(batch)
+                else:
+                    current = min(size, current + current // 2 + 1)
     except VelocityError as error:
         if count:
             report_progress(error, count)
         raise
     return count
+
+
+def _popped(ids: list[str]) -> Iterator[str]:
+    while ids:
+        yield ids.pop()
 
 
 def _candidates(

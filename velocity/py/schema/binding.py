@@ -68,15 +68,15 @@ class Binding(BindingBase[T]):
         self._id_place = ids.at(self.id.stored) if self.id else Place([], form)
         self._special_attributes = tuple(each.attribute for each in self.specials)
         self._has_aliases = self.root.has_aliases
-        derives = self.root.has_validators or self.root.has_computed
-        self._is_plain = form.default is None and not derives
+        self._has_validators = self.root.has_validators
+        self._is_checked_here = form.default is None and not self.root.has_computed
         self.has_integer_ids = self._id_place.classes == [int]
         self.has_text_ids = str in self._id_place.classes or not self._id_place.classes
         self._certain = self._certain_fields()
 
     def _certain_fields(self) -> dict[str, Certain] | None:
         """Return the test of the stored fields, if their classes prove that they read back."""
-        if self.root.has_serializers or self._has_aliases:
+        if self.root.has_serializers or self._has_validators or self._has_aliases:
             return None
         if (fields := rule_of(self.model).certain_fields()) is None:
             return None

@@ -9,6 +9,7 @@ from decimal import Decimal
 from typing import Any
 
 from velocity._core.errors import QueryError, SchemaError
+from velocity._core.foreign import fields_of
 from velocity.py.schema.places import LISTS, Place
 from velocity.py.schema.stored import is_pydantic
 
@@ -31,13 +32,17 @@ def coerced(place: Place, value: Any, assigned: bool = False) -> Any:
     if type(value) in LISTS:
         if place.element is place:
             return value
-        return type(value)(coerced(place.element, each, assigned) for each in value)
+        has_dicts = assigned and place.element.names and not place.in_pydantic
+        make = list if has_dicts else type(value)  # a set cannot hold them
+        return make(coerced(place.element, each, assigned) for each in value)
     if place.element is not place and not place.declares(value):
         return coerced(place.element, value, assigned)
     if isinstance(value, Mapping):
         if not place.names:
             return {name: coerced(place.values, each, assigned) for name, each in value.items()}
         return stored_object(place, value, assigned)
+    if assigned and place.names and not place.in_pydantic and fields_of(value) is not None:
+        return place.declared_part(place.encode(value))  # it may be of a subclass
     if value is None or not place.classes or is_pydantic(type(value)):
         return value
     if place.form.native_types:

@@ -104,7 +104,7 @@ def differences(
         inner = written.root if isinstance(written, kind) else written
         is_serialized |= bool(codec_of(kind).serialized)
         yield from differences(place, inner, read.root, path, is_serialized)
-    elif _attributes(kind) is not None and (fields := fields_for(written, kind)) is not None:
+    elif attributes_by_name(kind) is not None and (fields := fields_for(written, kind)) is not None:
         yield from _of_instance(place, written, fields, read, path, is_serialized)
     elif isinstance(written, Mapping) and isinstance(read, Mapping):
         yield from _of_mapping(place, written, read, path, is_serialized)
@@ -128,14 +128,15 @@ def _of_instance(
     is_serialized: bool,
 ) -> Iterator[Difference]:
     kind: Any = type(read)
-    attributes = _attributes(kind) or {}
+    attributes = attributes_by_name(kind) or {}
     extras = getattr(read, "__pydantic_extra__", None) or {}
+    known = attributes.keys() | extras.keys()
     for name, value in fields.items():
         stored, inner = place.child(name)
         below = (*path, stored)
         if name in extras:
             yield from differences(inner, value, extras[name], below, is_serialized)
-        elif name not in attributes:
+        elif name not in known:
             yield Difference(below, Cause.UNDECLARED, read=kind)
         elif (attribute := attributes[name]) is None:
             continue
@@ -144,7 +145,7 @@ def _of_instance(
         else:
             yield from differences(inner, value, getattr(read, attribute), below, is_serialized)
     is_declared = place.declares(written) or isinstance(written, kind)
-    if path and is_declared and not isinstance(written, Mapping):
+    if path and is_declared and not isinstance(written, Mapping) and fields.keys() <= known:
         if _generic(type(written)) is not _generic(kind):
             yield Difference(path, Cause.STORED_FORM, type(written), kind)
 
@@ -155,11 +156,12 @@ def _of_pydantic_field(
     codec, read = codec_of(type(instance)), getattr(instance, attribute, None)
     is_serialized |= attribute in codec.serialized
     found = list(differences(place, value, read, path, is_serialized))
-    if found and codec.fields[attribute].exclude:
+    field = codec.fields[attribute]
+    if found and (field.exclude or getattr(field, "exclude_if", None)):
         found = [Difference(path, Cause.EXCLUDED)]
     elif any(each.cause is not Cause.VALIDATION for each in found):
         with suppress(*REJECTED):  # the value may not have been validated yet
-            if place.form.is_same(codec.validate_field(attribute, value), read):
+            if not any(differences(place, codec.validate_field(attribute, value), read, path)):
                 lost = [each for each in found if each.cause is Cause.UNDECLARED]
                 found = lost or [Difference(path, Cause.VALIDATION)]
     yield from found
@@ -212,15 +214,16 @@ def _generic(model: Any) -> Any:
 
 
 @lru_cache(maxsize=512)
-def _attributes(model: Any) -> dict[str, str | None] | None:
+def attributes_by_name(model: Any) -> dict[str, str | None] | None:
     """Return the attribute for each name of a field, or None if the class is not a model.
 
-    A tag and a computed field have no attribute that is read.
+    A tag, a computed field and the start of an alias path have no attribute of their own.
     """
     if is_pydantic(model):
         codec = codec_of(model)
         aliases = {alias: name for name in codec.fields for alias in codec.names_of(name)}
         outputs = [*model.__pydantic_decorators__.computed_fields, *codec.computed]
+        outputs += [name for field in codec.fields.values() for name in _path_heads(field)]
         return dict.fromkeys(outputs) | aliases | {name: name for name in codec.fields}
     if issubclass(model, dict) or not (names := stored_names(model)):
         return {} if hasattr(model, "__struct_fields__") else None
@@ -228,17 +231,22 @@ def _attributes(model: Any) -> dict[str, str | None] | None:
     return dict.fromkeys([tag] if tag else []) | {name: name for name in names.values()} | names
 
 
+def _path_heads(field: Any) -> list[str]:
+    choices = getattr(field.validation_alias, "choices", [field.validation_alias])
+    return [each.path[0] for each in choices if hasattr(each, "path")]
+
+
 def fields_for(value: Any, model: type) -> Mapping[Any, Any] | None:
     """Return the fields that a value offers to a model, or None if it is not an object."""
     if isinstance(value, Mapping):
         return value
     kind: Any = type(value)
-    if _attributes(kind) is None:
+    if attributes_by_name(kind) is None:
         return None
     if not is_pydantic(kind):
         fields = {name: getattr(value, own) for name, own in stored_names(kind).items()}
         return {name: each for name, each in fields.items() if type(each).__name__ != "UnsetType"}
-    codec, known = codec_of(kind), _attributes(model) or {}
+    codec, known = codec_of(kind), attributes_by_name(model) or {}
     fields = {
         name if isinstance(value, model) else codec.stored_name(name, field): getattr(value, name)
         for name, field in codec.fields.items()

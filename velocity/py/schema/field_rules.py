@@ -113,7 +113,9 @@ class FieldRule:
 
         def read(value: Any) -> Any:
             assert outer is not None
-            return outer({"0": value} if is_dict else [value])
+            made = outer({"0": value} if is_dict else [value])
+            [item] = made.values() if is_dict else made
+            return item
 
         is_separable = self.is_plain and keys in ([], [str])
         default = None if is_dict else MISSING

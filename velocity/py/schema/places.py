@@ -13,7 +13,7 @@ from decimal import Decimal
 from fractions import Fraction
 from functools import cached_property, lru_cache, partial
 from ipaddress import IPv4Address
-from typing import Any, get_args, get_origin
+from typing import Any, cast, get_args, get_origin
 
 from velocity.py.schema.durations import duration_of
 from velocity.py.schema.model_fields import hints_of, is_qualified, is_typed_dict, unconstrained
@@ -161,6 +161,18 @@ class Place:
             if (own := names.get(name, name)) == name or own not in value
         }
 
+    def declared_part(self, value: Any) -> Any:
+        """Return a stored value without the fields, at any depth, that reads skip."""
+        if type(value) is list and self.has_models:
+            return [self.element.declared_part(each) for each in value]
+        if type(value) is not dict or not self.has_models:
+            return value
+        return {
+            name: self.child(name)[1].declared_part(each)
+            for name, each in value.items()
+            if not self.ignores(name)
+        }
+
     def encode(self, value: Any) -> Any:
         """Return the stored form of a value, or of a list's element.
 
@@ -291,7 +303,13 @@ class Place:
 
     def ignores(self, name: Any) -> bool:
         """Whether reads of the objects here skip a field of this name."""
-        return name not in self.names and self._ignores_undeclared
+        return name not in self.names and self._ignores_undeclared and name not in self._tags
+
+    @cached_property
+    def _tags(self) -> set[str]:
+        """The names of the fields that identify the msgspec structs here."""
+        structs = (kind for kind in self.classes if hasattr(kind, "__struct_config__"))
+        return {cast(Any, kind).__struct_config__.tag_field for kind in structs}
 
     @cached_property
     def _ignores_undeclared(self) -> bool:

@@ -1,4 +1,4 @@
-"""Adds to the stored form of a validated instance the fields that the model does not write."""
+"""Keeps, in the stored form of a validated instance, what a write should leave alone."""
 
 from __future__ import annotations
 
@@ -6,7 +6,9 @@ from collections import defaultdict, deque
 from collections.abc import Mapping
 from typing import Any
 
+from velocity._core.usage import warn_application
 from velocity.py.schema.places import Place
+from velocity.py.values.equality import values_equal
 
 _COMPOUND = (dict, list)
 
@@ -17,71 +19,111 @@ class Retainer:
     Args:
         keeps_computed: Whether computed values are carried over too, because they may depend on
             attributes that a read does not restore.
+        adds_none: Whether a missing field becomes None. Queries and reads treat both alike, but
+            operators such as `$inc` reject None.
     """
 
-    def __init__(self, keeps_computed: bool) -> None:
-        self._keeps_computed = keeps_computed
+    def __init__(self, keeps_computed: bool, adds_none: bool) -> None:
+        self._keeps_computed, self._adds_none = keeps_computed, adds_none
 
     def merge(self, place: Place, validated: Any, given: Any, present: Any) -> Any:
         """Return the stored form `validated`, with the fields of `given` that it lacks.
 
         An undeclared field is included only if `present` has it too.
         """
-        if not place.has_models:
+        if not place.has_models or validated is given:
             return validated
-        if type(validated) is dict and isinstance(given, Mapping):
-            others = present if isinstance(present, Mapping) else {}
-            return self._merge_object(place, validated, given, others)
-        if type(validated) is list and type(given) is list:
-            return self._merge_list(place.element, validated, given, present)
-        return validated
+        if type(validated) is dict and type(given) is dict:
+            if place.names or given.keys() <= validated.keys():
+                return self._merge_object(place, validated, given, _object(present))
+        elif type(validated) is list and type(given) is list:
+            if (origins := _origins(place.element, validated, given)) is not None:
+                others = _by_position(present, len(given))
+                return [
+                    each if at is None else self.merge(place.element, each, given[at], others[at])
+                    for each, at in zip(validated, origins, strict=True)
+                ]
+        if not self._has_more(place, given, present):
+            return validated
+        warn_application(
+            "a list or dict is stored as it was given, because a validator rearranges its items, "
+            "which have fields that the model does not write. Write the items in their final form"
+        )
+        return given
 
     def _merge_object(
         self,
         place: Place,
         validated: dict[str, Any],
-        given: Mapping[str, Any],
+        given: dict[str, Any],
         present: Mapping[str, Any],
     ) -> dict[str, Any]:
-        merged = dict(validated)
+        named = {place.child(name)[0] for name in given}
+        merged = {
+            name: each
+            for name, each in validated.items()
+            if each is not None or self._adds_none or name in named or not place.names
+        }
         for name, value in given.items():
             stored, inner = place.child(name)
             if name in place.computed and self._keeps_computed:
                 merged[name] = value
             elif name in validated:
-                if type(value) in _COMPOUND:
-                    merged[name] = self.merge(inner, validated[name], value, present.get(name))
-            elif place.names and (name in present or stored in place.excluded):
+                merged[name] = self.merge(inner, validated[name], value, present.get(name))
+            elif name in present or stored in place.excluded:
                 merged[name] = value
                 if stored not in given:  # it would hide the later writes to this alias
                     merged.pop(stored, None)
         return merged
-
-    def _merge_list(
-        self, element: Place, validated: list[Any], given: list[Any], present: Any
-    ) -> list[Any]:
-        others = _by_position(present, len(given))
-        if (origins := _origins(element, validated, given)) is None:
-            has_more = any(self._has_more(element, *each) for each in zip(given, others))
-            return given if has_more else validated
-        return [
-            each if at is None else self.merge(element, each, given[at], others[at])
-            for each, at in zip(validated, origins, strict=True)
-        ]
 
     def _has_more(self, place: Place, given: Any, present: Any) -> bool:
         """Whether a value has a field to carry over."""
         if type(given) is list:
             pairs = zip(given, _by_position(present, len(given)))
             return any(self._has_more(place.element, *each) for each in pairs)
-        if type(given) is not dict or type(present) is not dict:
-            return False
-        written = set(place.names.values()) - place.excluded
+        others = _object(present)
         return any(
-            (bool(place.names) and name not in written)
-            or self._has_more(place.child(name)[1], given[name], present[name])
-            for name in given.keys() & present.keys()
+            name in place.excluded
+            or (name in place.computed and self._keeps_computed)
+            or (name in others and place.ignores(name))
+            or self._has_more(place.child(name)[1], value, others.get(name))
+            for name, value in _object(given).items()
         )
+
+
+def with_untouched(place: Place, validated: Any, given: Any, old: Any, old_validated: Any) -> Any:
+    """Return the validated result of an update, with the old values that it has not affected.
+
+    Another writer may have stored a value that validation would change, such as a new enum member.
+
+    Args:
+        place: The place of the values.
+        validated: The stored form of the new instance.
+        given: The result of the update before validation.
+        old: The value before the update.
+        old_validated: The stored form of the old instance.
+    """
+    if values_equal(given, old) and values_equal(validated, old_validated):
+        return given
+    if not all(type(each) is dict for each in (validated, given, old, old_validated)):
+        return validated
+    if not place.names and given.keys() - validated.keys() and validated.keys() - given.keys():
+        warn_application(  # the next update of that key would not find its value
+            "an update is stored as it was given, because a validator changes the keys that it "
+            "writes. Pass the keys in their final form"
+        )
+        return given
+    shared = (given.keys() & old.keys() & old_validated.keys()) - place.computed
+    return {
+        name: with_untouched(place.child(name)[1], new, given[name], old[name], old_validated[name])
+        if name in shared
+        else new
+        for name, new in validated.items()
+    }
+
+
+def _object(value: Any) -> Mapping[str, Any]:
+    return value if isinstance(value, Mapping) else {}
 
 
 def _by_position(present: Any, count: int) -> list[Any]:
@@ -105,12 +147,9 @@ def _origins(element: Place, validated: list[Any], given: list[Any]) -> list[int
     for at, each in enumerate(given):
         positions[key(each)].append(at)
     origins = [found.popleft() if (found := positions[key(each)]) else None for each in validated]
-    old = sorted(at for unmatched in positions.values() for at in unmatched)
-    new = [at for at, origin in enumerate(origins) if origin is None]
-    if not old or not new:
+    unmatched = [at for rest in positions.values() for at in rest]
+    if not unmatched or None not in origins:
         return origins
-    if old != new and not len(old) == len(new) == 1:
+    if len(unmatched) > 1 or origins.count(None) > 1:
         return None
-    for at, origin in zip(new, old, strict=True):
-        origins[at] = origin
-    return origins
+    return [unmatched[0] if at is None else at for at in origins]

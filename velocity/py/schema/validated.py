@@ -3,14 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.document import Document
 from velocity._core.instances import INVALID
 from velocity._core.usage import warn_application
-from velocity.py.schema.differences import Cause, Difference, differences, warn_of_ignored_field
-from velocity.py.schema.retained import Retainer
+from velocity.py.schema.differences import (
+    Cause,
+    Difference,
+    attributes_by_name,
+    differences,
+    warn_of_ignored_field,
+)
+from velocity.py.schema.retained import Retainer, with_untouched
 from velocity.py.values.equality import copied, values_equal
 
 if TYPE_CHECKING:
@@ -61,7 +68,8 @@ class ValidatedWrite:
         if read_stored and any(each.cause is Cause.UNDECLARED for each in lost):
             stored = {} if (old := read_stored(self._id)) is None else old.to_dict()
         present = dict.fromkeys(self._declared.names) | dict(stored)
-        fields = self._fields(present, self._binding.is_instance(value), {})
+        fields = self._retaining(self._dumped(), present)
+        fields = self._stable(fields, self._binding.is_instance(value), {})
         for each in lost:
             kept = _at(fields, each.path) if each.cause is Cause.UNDECLARED else _MISSING
             if kept is _MISSING:
@@ -73,36 +81,58 @@ class ValidatedWrite:
 
     def of_document(self) -> Any:
         """Return the fields to store for a new document. It keeps its undeclared fields."""
-        return self._fields(self._given, False, {})
+        return self._stable(self._retaining(self._dumped(), self._given, adds_none=True), False, {})
 
-    def of_update(self, old: Mapping[str, Any], is_validated: bool) -> dict[str, Any]:
-        """Like `of_document`, for the result of an update. It adds no None for a missing field.
+    def of_update(self, old: Mapping[str, Any] | None, is_validated: bool) -> Any:
+        """Return the fields to store for the result of an update. It keeps its undeclared fields.
 
         Args:
-            old: The fields before the update.
+            old: The fields before the update. Those that it does not affect stay as they are.
+                None stores the validated values of all fields.
             is_validated: Whether the new values come from an instance of the model.
         """
-        fields = self._fields(self._given, is_validated, old).items()
-        return {name: each for name, each in fields if each is not None or name in self._given}
+        given, root = self._given, self._binding.root
+        validated = self._dumped()
+        if old is not None and not values_equal(validated, given):
+            with suppress(*INVALID):  # the update repairs the document
+                before = ValidatedWrite(self._binding, self._declared, self._id, old, self._version)
+                old_validated = before._dumped(quietly=True)
+                validated = with_untouched(root, validated, given, old, old_validated)
+        return self._stable(self._retaining(validated, given), is_validated, old or {})
 
-    def _fields(self, present: Any, is_validated: bool, old: Mapping[str, Any]) -> Any:
-        """Return the stored form of the instance, as far as it reads back equal."""
-        binding, given = self._binding, self._given
+    def _dumped(self, quietly: bool = False) -> Any:
+        """Return the stored form of the instance."""
+        binding = self._binding
         try:
-            dumped = binding._stored(self._id, self._instance, self._declared.names)
+            return binding._stored(self._id, self._instance, self._declared.names)
         except Exception as error:  # a property or a serializer may raise anything
-            warn_application(
-                f"the fields are stored as they were given, without the defaults and results of "
-                f"{binding.model.__name__}, because serializing it raised {error!r:.200}"
-            )
-            return given
-        fields = Retainer(binding.root.has_unstored).merge(binding.root, dumped, given, present)
-        if type(fields) is not dict or type(given) is not dict:  # the body of a job
-            return given if self._changes(fields) else fields
-        fields = self._restricted(fields)
-        if values_equal(fields, given) or not self._changes(fields):
-            return fields
-        return self._stable_part(fields, is_validated, old)
+            if not quietly:
+                warn_application(
+                    f"some values are stored as they were given, because serializing the "
+                    f"{binding.model.__name__} raised {error!r:.200}"
+                )
+        if type(self._given) is not dict:
+            return self._given
+        root = binding.root
+        model: Any = binding.model
+        attributes = attributes_by_name(model) or {}
+        fields = {name: each for name, each in self._given.items() if not root.ignores(name)}
+        for name, attribute in attributes.items():
+            stored, place = root.child(name)
+            if stored != name:
+                fields.pop(name, None)
+            elif attribute is None and name in self._given:
+                fields[name] = self._given[name]
+            elif attribute is not None and name not in root.excluded:
+                with suppress(Exception):
+                    fields[name] = place.encode(getattr(self._instance, attribute))
+        return fields
+
+    def _retaining(self, validated: Any, present: Any, adds_none: bool = False) -> Any:
+        """Add the given fields that the model does not write. See `Retainer.merge`."""
+        root, given = self._binding.root, self._given
+        fields = Retainer(root.has_unstored, adds_none).merge(root, validated, given, present)
+        return self._restricted(fields) if type(fields) is type(given) is dict else fields
 
     def _restricted(self, fields: dict[str, Any]) -> dict[str, Any]:
         """Leave out what a strict schema would reject, and keep the special fields as given."""
@@ -114,29 +144,27 @@ class ValidatedWrite:
             if name in given or (name not in specials and (allowed is None or name in allowed))
         }
 
-    def _stable_part(
-        self, fields: dict[str, Any], is_validated: bool, old: Mapping[str, Any]
-    ) -> dict[str, Any]:
-        """Take each of the fields that does not make the given ones read back differently."""
-        stable: dict[str, Any] = self._given
-        changes = self._changes(stable)
-        for name in {**fields, **stable}:
-            if values_equal(fields.get(name, _MISSING), stable.get(name, _MISSING)):
-                continue
-            trial = {**stable, name: fields.get(name, _MISSING)}
-            trial = {key: each for key, each in trial.items() if each is not _MISSING}
-            found = self._changes(trial)
-            if found.keys() <= changes.keys():
-                stable, changes = trial, found
-            elif name in stable and not values_equal(stable[name], old.get(name, _MISSING)):
-                change = next(each for key, each in found.items() if key not in changes)
-                self._report(change if change.path else change._replace(path=(name,)), is_validated)
-        for each in changes.values():
+    def _stable(self, fields: Any, is_validated: bool, old: Mapping[str, Any]) -> Any:
+        """Return the fields, with the given values for those that would not read back equal."""
+        given = self._given
+        if values_equal(fields, given) or not (changes := self._changes(fields)):
+            return fields
+        volatile = changes.keys() & self._changes(given).keys()
+        for path in volatile:
             warn_application(
-                f"{each.field!r:.80} reads back as another value each time, so queries do not "
-                "agree with reads. Set it before the write, and not in a validator"
+                f"{changes[path].field!r:.80} reads back as another value each time, so queries "
+                "do not agree with reads. Set it before the write, and not in a validator"
             )
-        return stable
+        unstable = [each for path, each in changes.items() if path not in volatile]
+        for each in unstable:
+            if not values_equal(_at(given, each.path[:1]), _at(old, each.path[:1])):
+                self._report(each, is_validated)
+        if type(fields) is not dict or type(given) is not dict:  # the body of a job
+            return given
+        names = {name for each in unstable for name in each.path[:1]}
+        stable = {name: each for name, each in fields.items() if name not in names}
+        stable |= {name: given[name] for name in names & given.keys()}
+        return stable if self._changes(stable).keys() <= volatile else given
 
     def _report(self, change: Difference, is_validated: bool) -> None:
         """A value that has already been validated is changed by every read and write."""

@@ -1,4 +1,4 @@
-"""Implements `import_file` for typed collections."""
+"""Implements `import_file` and `put_arrow` for typed collections."""
 
 from __future__ import annotations
 
@@ -13,8 +13,13 @@ from typing import Any, Literal, get_args, get_origin
 from uuid import UUID
 
 from velocity._core.document import Document
+from velocity._core.engine import Scan
 from velocity._core.errors import SchemaError
+from velocity._core.limits import checked
 from velocity._core.usage import warn_application
+from velocity.py.api import columns
+from velocity.py.api.bulk import put_in_chunks
+from velocity.py.api.collection import Collection
 from velocity.py.api.typed.collection import TypedCollection
 from velocity.py.formats.conversion import legacy_value
 from velocity.py.language.id_field import ID
@@ -32,15 +37,39 @@ _SECONDS = re.compile(r"-?[0-9]+(?:\.[0-9]+)?")
 def import_file(
     typed: TypedCollection[Any], path: Paths, options: Mapping[str, Any]
 ) -> ImportReport:
-    binding = typed._binding
-    if options.get("auto_id") and binding.id and not binding.has_text_ids:
+    _check_auto_id(typed, bool(options.get("auto_id")))
+    return collection_import.import_file(
+        typed.untyped, path, options, _Model(typed, options.get("id_field"))
+    )
+
+
+def put_arrow(
+    typed: TypedCollection[Any],
+    target: Collection,
+    data: Any,
+    id_field: str,
+    auto_id: bool,
+    timezone: str | None,
+) -> int:
+    _check_auto_id(typed, auto_id)
+    rows = columns.in_memory(typed.name, (), typed._native_types)
+    count = columns.put_arrow(rows, data, id_field, auto_id, timezone)
+    model = _Model(typed, id_field)
+    documents = (
+        Document(row.id, model.stored(row.id, row.to_dict(), is_row=True))
+        for row in checked(Scan(rows, b"", None))
+    )
+    validated = columns.in_memory(typed.name, documents, typed._native_types)
+    put_in_chunks(target, Scan(validated, b"", None))
+    return count
+
+
+def _check_auto_id(typed: TypedCollection[Any], auto_id: bool) -> None:
+    if auto_id and typed._binding.id and not typed._binding.has_text_ids:
         raise SchemaError(
             f"auto_id generates strings, which the id field of {typed.type.__name__} cannot "
             "hold. Pass id_field"
         )
-    return collection_import.import_file(
-        typed.untyped, path, options, _Model(typed, options.get("id_field"))
-    )
 
 
 class _Model:

@@ -51,7 +51,8 @@ cdef class BindingBase:
     cdef public Encoder form
     cdef public object model, root
     cdef public object _read, _before_write, _id_place
-    cdef public bint has_integer_ids, has_text_ids, _may_be_scalar, _is_plain, _has_aliases
+    cdef public bint has_integer_ids, has_text_ids, _may_be_scalar, _has_aliases
+    cdef public bint _is_checked_here, _has_validators
     cdef public tuple _special_attributes
     cdef public dict _certain
 
@@ -113,10 +114,10 @@ cdef class BindingBase:
             fields = self.stored(id, value, declared.names)
             if not isinstance(id, str):
                 return fields  # the collection reports the id
-            if self._is_plain and type(value) is self.model:
+            if self._is_checked_here and (type(value) is self.model or type(value) is dict):
                 if self._certain is not None and has_classes(fields, self._certain):
                     return fields
-                if self.form.same(value, self.read_back(id, 1, fields), self._special_attributes):
+                if self.reads_back_same(id, value, fields):
                     return fields
             return self._validated(id, value, fields, declared, read_stored)
         except INVALID as error:
@@ -127,6 +128,14 @@ cdef class BindingBase:
 
     def _stored(self, id, value, kept):
         return self.stored(id, value, kept)
+
+    @cython.final
+    cdef bint reads_back_same(self, id, value, fields) except -1:
+        if type(value) is dict and not issubclass(self.model, dict):
+            return False
+        if self._has_validators:  # they may modify their input
+            fields = self.form.value(fields, foreign)
+        return self.form.same(value, self.read_back(id, 1, fields), self._special_attributes)
 
     @cython.final
     cdef object read_back(self, id, version, fields):

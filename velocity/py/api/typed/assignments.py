@@ -124,7 +124,5 @@ def _check_read_back(place: Place, value: Any, path: Path, read: Reader) -> None
     is_field = place.validate is not None and not place.has_models
     is_serialized = is_field and stored != place.undeclared.encode(written)
     for each in differences(place, written, read(stored), path, is_serialized):
-        if each.cause is Cause.UNDECLARED and place.validate is None:  # only pydantic omits it
-            warn_of_ignored_field(each.field, each.read)
-        elif each.cause is not Cause.VALIDATION:
+        if each.cause is not Cause.VALIDATION:
             each.warn()

@@ -51,9 +51,9 @@ from velocity.py.api.typed.documents import Id, TypedDocuments, TypedTransaction
 from velocity.py.api.typed.filters import stored_filter
 from velocity.py.api.typed.pipelines import stored_pipeline, stored_projection
 from velocity.py.api.typed.results import TypedChangeEvent, TypedSearchHit, TypedWatch
-from velocity.py.api.typed.unique import unique_index_problem
+from velocity.py.api.typed.unique import may_be_rounded, unique_index_problem
 from velocity.py.api.typed.updates import stored_array_filters
-from velocity.py.api.typed.validation import Validate, ValidatedUpdate
+from velocity.py.api.typed.validation import REVALIDATION, Validate, ValidatedClaim, ValidatedUpdate
 from velocity.py.api.usage import argument_checks
 from velocity.py.language.arguments import SortOrder
 from velocity.py.language.id_field import ID
@@ -148,7 +148,9 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         """Read what the schema and the indexes declare, and warn of a misleading unique index."""
         schema, indexes = self.untyped.schema, self.untyped.indexes
         fields = {} if schema is None else schema.fields
-        indexed = {path.removeprefix("-") for index in indexes for path in index.fields}
+        indexed = {
+            path.removeprefix("-").partition(".")[0] for index in indexes for path in index.fields
+        }
         declared = self._declared
         declared.names.update(fields, indexed)
         declared.defaults = given({name: each.default for name, each in fields.items()})
@@ -261,7 +263,8 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         where = stored_filter(self._scope, where, literal=True)
         paths = signed_fields(parse_fields(self._index_fields(fields)))
         if unique and (problem := unique_index_problem(self._binding.root, paths, where)):
-            if not any(each.unique and list(each.fields) == list(paths) for each in self.indexes):
+            exists = any(each.unique and tuple(each.fields) == paths for each in self.indexes)
+            if not exists and not may_be_rounded(self._rule, self._binding.root, paths):
                 raise SchemaError(problem)
         name = self.untyped.create_index(paths, unique, where, name)
         self._read_definition()
@@ -614,18 +617,17 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
                     return claimed  # type: ignore[no-any-return]
         filters = stored_array_filters(self._scope, update, array_filters)
         convert = self._returned(fields)
-
-        def check(old: Document | None, new: Document) -> None:
-            """The result is converted before the write too, so that the call cannot fail after."""
-            if (returned := new if return_new else old) is not None:
-                convert(returned)
+        claim = partial(
+            ValidatedClaim,
+            _unchecked if self._is_harmless(changes) else self._validator(update),
+            create=partial(self._new_document, filter),
+            convert=convert,
+            return_new=return_new,
+            needs_revision=self._binding.revision is not None,
+        )
 
         def run(of: Collection) -> Document | None:
-            stored = of._plain_filter(matching)
-            compiled = ValidatedUpdate(self._validator(update), of, changes, stored, filters)
-            compiled.create = partial(self._new_document, filter)
-            compiled.check = check
-            compiled.needs_revision = return_new and self._binding.revision is not None
+            compiled = claim(of, changes, of._plain_filter(matching), filters)
             return update_first(of, compiled, order, upsert, return_new, ttl)
 
         found = self._atomic("find_one_and_update", run, consistency, timeout)
@@ -676,12 +678,16 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         filters = stored_array_filters(self._scope, fields, array_filters)
         options = given({"limit": limit, "array_filters": filters, "batch_size": batch_size})
         inserts = upsert and limit != 0
-        if (is_direct := self._is_harmless(update)) and not inserts:
+        revalidates = type(fields) is dict and not fields
+        is_direct = not revalidates and self._is_harmless(update)
+        if is_direct and not inserts:
             options |= {"consistency": consistency, "timeout": timeout}
             return self._call("update_where", int, matching, update, **options)
 
         def run(of: Collection) -> int:
-            compiled = ValidatedUpdate(self._validator(fields), of, update, matching, filters)
+            validate = self._validator(REVALIDATION if revalidates else fields)
+            create = partial(self._new_document, filter)
+            compiled = ValidatedUpdate(validate, of, update, matching, filters, create=create)
             validated = partial(validated_writes.update_matches, of, compiled)
             write: Callable[..., int]
             if is_direct:
@@ -692,7 +698,6 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
                 write = partial(write_all, of, write=validated, size=batch_size, limit=limit)
             if not inserts:
                 return write(matching)
-            compiled.create = partial(self._new_document, filter)
             return update_or_insert(of, matching, compiled, write)
 
         check_update(update)
@@ -758,10 +763,13 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         timezone: str | None = None,
         timeout: Timeout = None,
     ) -> int:
-        """Store the rows of a table, without validating them. See `Collection.put_arrow`."""
-        return self._call(
-            "put_arrow", int, data, id_field, auto_id=auto_id, timezone=timezone, timeout=timeout
-        )
+        """Store the rows of a table, as `import_file` does. See `Collection.put_arrow`.
+
+        All rows are validated before the first is stored.
+        """
+        put: Callable[..., int] = load("velocity.py.transfer.typed_import:put_arrow")
+        run = partial(put, self, data=data, id_field=id_field, auto_id=auto_id, timezone=timezone)
+        return self._steps(lambda: self._atomic("put_arrow", run, None, timeout))
 
     def export_file(
         self,
@@ -808,6 +816,11 @@ def _validated(convert: Callable[[Document], T], document: Document) -> T:
     except SchemaError as error:
         error.amend(effect=NOTHING_CHANGED, remedy="Fix or delete it through `untyped`")
         raise
+
+
+def _unchecked(_old: Document, fields: Mapping[str, Any]) -> Mapping[str, Any]:
+    """The `Validate` of a harmless update."""
+    return fields
 
 
 def _same(result: R) -> R:

@@ -112,9 +112,7 @@ class TypedDocuments(PymongoRemedies, Generic[T]):
 
     def _validator(self, given: Any) -> Validate:
         """Return the validation of the results of an update, as the application has given it."""
-        value = given.get("$set") if type(given) is dict else given
-        is_validated = self._binding.is_instance(value)
-        return partial(validate_result, self._binding, self._name, self._declared, is_validated)
+        return partial(validate_result, self._binding, self._name, self._declared, given)
 
     def _update_validated(self, validate: Validate, key: str, update: Any, **options: Any) -> int:
         """Like the untyped `update`, but store the validated result."""

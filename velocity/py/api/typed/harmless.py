@@ -26,11 +26,10 @@ def harmless_test(root: FieldRule, place: Place) -> Callable[[Any], bool]:
         changes = update["$set"] if update.keys() == {"$set"} else update
         if root.is_recomputed or type(changes) is not dict or not changes:
             return None
-        rules = root.fields
-        is_certain = all(
-            name in rules and rules[name].is_certain(changes[name]) for name in changes
-        )
-        return bool if is_certain else None  # which is true of such an update
+        for name, value in changes.items():
+            if name not in root.fields or not root.fields[name].is_certain(value):
+                return None
+        return lambda update: True
 
     return partial(ByShape(by_classes).convert, partial(_is_harmless, root, place))
 
@@ -38,7 +37,7 @@ def harmless_test(root: FieldRule, place: Place) -> Callable[[Any], bool]:
 def _is_harmless(root: FieldRule, place: Place, update: Any) -> bool:
     if type(update) is not dict:
         return not isinstance(update, list)
-    if root.is_recomputed or not update:  # an empty update validates the stored documents again
+    if root.is_recomputed:
         return False
     fields = root.fields
     for name, value in update.items():
@@ -70,6 +69,8 @@ def _target(root: FieldRule, path: str) -> FieldRule | bool:
     for parent, name, rule in root.walk(path):
         is_list = parent.item is not None and parent.kind is not dict
         if parent is not last or (is_list and name.isdigit()):  # which may pad a list with None
+            return False
+        if parent.kind in (set, frozenset):  # its elements may become equal
             return False
         if _may_be_incomplete(parent):
             return False

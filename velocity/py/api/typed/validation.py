@@ -9,14 +9,13 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import MISSING
-from typing import Any
+from typing import Any, cast
 
 from velocity._core.document import Document
 from velocity._core.errors import NOTHING_CHANGED, ConflictError, SchemaError
 from velocity._core.foreign import TimeToLive
 from velocity._core.instances import INVALID
 from velocity.py.api.backend import Op
-from velocity.py.api.collection import Collection
 from velocity.py.api.filtered_writes import APPLICATION_LEASE, CompiledUpdate, Filter, Write
 from velocity.py.language.updates import Change
 from velocity.py.schema.binding import Binding
@@ -28,22 +27,26 @@ from velocity.py.values.equality import values_equal
 Validate = Callable[[Document, Mapping[str, Any]], Mapping[str, Any]]
 Create = Callable[[Change], Document]  # builds the document that an upsert inserts
 
+REVALIDATION = object()  # the update that stores the validated values of all fields
+
 
 def validate_result(
     binding: Binding[Any],
     collection: str,
     declared: Declarations,
-    is_validated: bool,
+    update: Any,
     old: Document,
     fields: Mapping[str, Any],
 ) -> Mapping[str, Any]:
     """A `Validate`, which raises SchemaError if the new fields are unreadable.
 
-    `is_validated` says whether the update is an instance of the model.
+    `update` is as the application has given it, or REVALIDATION.
     """
     try:
         write = ValidatedWrite(binding, declared, old.id, dict(fields), old.version + 1)
-        return write.of_update(old, is_validated)
+        value = update.get("$set") if type(update) is dict else update
+        before = None if update is REVALIDATION else old.to_dict()
+        return cast("Mapping[str, Any]", write.of_update(before, binding.is_instance(value)))
     except INVALID as cause:
         if _is_repair(binding, old, fields):
             return fields
@@ -68,56 +71,78 @@ class ValidatedUpdate(CompiledUpdate):
     """An update whose results are validated in this process before they are written.
 
     Attributes:
-        create: Builds the document of an upsert.
-        check: Gets the document before and after the update, and may raise to prevent the write.
-        needs_revision: Whether the written documents must be returned with their revisions.
         has_corrected: Whether validation has changed a result.
     """
 
-    __slots__ = ("_validate", "check", "create", "has_corrected", "needs_revision")
+    __slots__ = ("_create", "_validate", "has_corrected")
 
     lease = APPLICATION_LEASE
     is_validated = True
 
-    def __init__(
-        self,
-        validate: Validate,
-        collection: Collection,
-        update: Any,
-        filter: Filter | None,
-        array_filters: Any,
-    ) -> None:
-        super().__init__(collection, update, filter, array_filters)
-        self._validate = validate
-        self.create: Create | None = None
-        self.check: Callable[[Document | None, Document], object] = lambda old, new: None
-        self.needs_revision = False
+    def __init__(self, validate: Validate, *arguments: Any, create: Create | None = None) -> None:
+        """The arguments are those of `CompiledUpdate`. An upsert requires `create`."""
+        super().__init__(*arguments)
+        self._validate, self._create = validate, create
         self.has_corrected = False
 
     def new_document(self, filter: Filter) -> Document:
-        assert self.create is not None
-        new = self.create(self.change())
-        self.check(None, new._as_version(1))
-        return new
+        assert self._create is not None
+        return self._create(self.change())
 
     def write_of(self, document: Document) -> Write:
         kind, changed = super().write_of(document)
         fields = {**document.to_dict(), **changed} if kind == "update" else changed
         validated = self._validate(document, fields)
-        if values_equal(validated, fields):
-            return kind, changed
-        self.has_corrected = True
+        self.has_corrected |= not values_equal(validated, fields)
         return "rewrite", validated
 
     def apply(self, document: Document, ttl: TimeToLive | None) -> Document | None:
-        kind, changed = self.write_of(document)
-        fields = {**document.to_dict(), **changed} if kind == "update" else changed
-        new = Document(document.id, fields)._as_version(document.version + 1)
-        self.check(document, new)
-        if self.needs_revision:
-            return self._collection._rewrite(document, fields, ttl)
-        write: Op = kind, self._collection, document.id, changed, ttl, document._stamp
-        with suppress(ConflictError):  # `_rewrite` would read the document again from a server
+        return self._write(document, self._result(document), ttl)
+
+    def _result(self, old: Document) -> Document:
+        return Document(old.id, self.write_of(old)[1])._as_version(old.version + 1)
+
+    def _write(self, old: Document, new: Document, ttl: TimeToLive | None) -> Document | None:
+        """Unlike `_rewrite`, it does not read the document again from a server."""
+        write: Op = "rewrite", self._collection, old.id, new.fields, ttl, old._stamp
+        with suppress(ConflictError):
             self._collection._backend.apply([write])
             return new
         return None
+
+
+class ValidatedClaim(ValidatedUpdate):
+    """That of `find_one_and_update`, which must not fail to convert its result after the write.
+
+    Args:
+        convert: Builds the result, or raises.
+        return_new: Whether it gets the new document instead of the old one.
+        needs_revision: Whether that document must have its revision.
+    """
+
+    __slots__ = ("_convert", "_needs_revision", "_return_new")
+
+    def __init__(
+        self,
+        *arguments: Any,
+        create: Create,
+        convert: Callable[[Document], object],
+        return_new: bool,
+        needs_revision: bool,
+    ) -> None:
+        super().__init__(*arguments, create=create)
+        self._convert, self._return_new = convert, return_new
+        self._needs_revision = needs_revision
+
+    def new_document(self, filter: Filter) -> Document:
+        new = super().new_document(filter)
+        if self._return_new:
+            self._convert(new._as_version(1))
+        return new
+
+    def apply(self, document: Document, ttl: TimeToLive | None) -> Document | None:
+        new = self._result(document)
+        self._convert(new if self._return_new else document)
+        if self._return_new and self._needs_revision:
+            return self._collection._rewrite(document, new.fields, ttl)
+        return self._write(document, new, ttl)
