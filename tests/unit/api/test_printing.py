@@ -2,17 +2,31 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 import pytest
 
 import velocity
 import velocity.aio
 from support.waiting import run_async
 
+
+@dataclass
+class User:
+    age: int
+
+
 RESULTS = {
     "scan": lambda db: db["users"].scan(),
     "ids": lambda db: iter(db["users"]),
     "scan of a transaction": lambda db: db.transaction().scan("users"),
     "scan of a queue": lambda db: db["jobs"].scan(),
+    "cursor": lambda db: db["users"].cursor(),
+    "keys": lambda db: db["users"].keys(),
+    "values": lambda db: db["users"].values(),
+    "items": lambda db: db["users"].items(),
+    "typed scan": lambda db: db.collection("users", type=User).scan(),
+    "typed watch": lambda db: db.collection("users", type=User).watch(since=0),
     "watch": lambda db: db["users"].watch(since=0),
 }
 

@@ -37,6 +37,7 @@ from velocity._core.errors import (
 )
 from velocity._core.foreign import Fields, TimeToLive
 from velocity._core.limits import checked
+from velocity._core.reprs import lazy_repr
 from velocity._core.suggestions import similar
 from velocity._core.usage import forwarder
 from velocity.py.api import batched_writes, filtered_writes
@@ -642,7 +643,7 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
 
     def keys(self) -> KeysView[str]:
         """Return a view of the ids, in id order."""
-        return KeysView(self)
+        return _Keys(self)
 
     def values(self) -> ValuesView[Document]:
         """Return a view of the documents, in id order."""
@@ -1613,6 +1614,7 @@ class ScannedValues(ValuesView[T]):
     """The values of a plain or typed collection, as its `scan` yields them."""
 
     __slots__ = ()
+    __repr__ = lazy_repr("ValuesView")
     _mapping: Any
 
     def __iter__(self) -> Iterator[T]:
@@ -1620,10 +1622,18 @@ class ScannedValues(ValuesView[T]):
         return values
 
 
+class _Keys(KeysView[str]):
+    """The ids of a collection."""
+
+    __slots__ = ()
+    __repr__ = lazy_repr("KeysView")
+
+
 class _Items(ItemsView[str, Document]):
     """The ids and documents, as a scan yields them."""
 
     __slots__ = ()
+    __repr__ = lazy_repr("ItemsView")
     _mapping: Collection
 
     def __iter__(self) -> Iterator[tuple[str, Document]]:

@@ -14,6 +14,7 @@ from velocity._core.engine import decoded_size, detect_fork
 from velocity._core.errors import QueryError
 from velocity._core.foreign import plain
 from velocity._core.limits import Growth, checked, within
+from velocity._core.reprs import ITERATE
 from velocity.py.language.arguments import checked_count, effective_sort, sort_of
 from velocity.py.runtime.deferred import Deferred
 from velocity.py.runtime.threads import released_on_fork
@@ -69,7 +70,7 @@ class Cursor(Iterator[T]):
         self._batches.close()
 
     def __repr__(self) -> str:
-        return f"<velocity.Cursor, {'closed' if self.closed else 'open'}>"
+        return f"<velocity.Cursor, {'closed' if self.closed else f'open. {ITERATE}'}>"
 
     def __reduce__(self) -> Any:
         raise TypeError("a cursor cannot be pickled or copied. Read its results into a list")

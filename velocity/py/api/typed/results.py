@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
 from velocity._core.document import Document
 from velocity._core.engine import CASResult, QueryResult
 from velocity._core.errors import QueryError
+from velocity._core.reprs import AWAIT_CHANGES, lazy_repr
 from velocity._core.usage import LIMIT, SKIP, SORT, present_names
 
 if TYPE_CHECKING:
@@ -166,6 +167,8 @@ class TypedChangeEvent(Generic[T]):
 class TypedWatch(Iterator[TypedChangeEvent[T]]):
     """A `Watch` that yields `TypedChangeEvent` objects, as returned by `TypedCollection.watch`."""
 
+    __repr__ = lazy_repr("TypedWatch", AWAIT_CHANGES)
+
     def __init__(self, watch: Watch, convert: Callable[[Document], T]) -> None:
         self._watch, self._convert = watch, convert
 
@@ -200,6 +203,8 @@ class TypedWatch(Iterator[TypedChangeEvent[T]]):
 
 class TypedScan(Iterator[T]):
     """A scan that yields instances."""
+
+    __repr__ = lazy_repr("Scan")
 
     def __init__(self, documents: Any, convert: Callable[[Document], T]) -> None:
         self._documents, self._convert = documents, convert
