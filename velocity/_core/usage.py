@@ -65,7 +65,7 @@ def warn_application(message: str) -> None:
 
 def check_positional_sort(method: str, sort: Any) -> None:
     """Warn if a sort that is passed by position could be pymongo's projection."""
-    if _is_projection(sort) and sort:
+    if type(sort) is not str and _is_projection(sort) and sort:
         _warn(
             f"this argument of {method} is the sort order, not a projection: {sort!r:.80}. Pass it "
             "as fields=... to select fields, or as sort=... to sort"
@@ -124,7 +124,7 @@ def check_index_fields(fields: Any) -> None:
 
 def check_update(update: Any) -> None:
     """Warn if an update without operators has a dotted name."""
-    if not isinstance(update, Mapping):
+    if (type(update) is dict and "$set" in update) or not isinstance(update, Mapping):
         return
     names = [name for name in update if isinstance(name, str)]
     dotted = next((name for name in names if "." in name), None)
