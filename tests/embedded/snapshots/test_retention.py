@@ -157,7 +157,7 @@ def test_max_memory_revokes_a_snapshot_and_no_write_fails(evict):
         begun = [old.scan(), old.cursor(batch_size=1)]
         for each in begun:
             next(each)
-        rewrite(jobs, 1, count=1100)
+        rewrite(jobs, 1, count=900)
         assert db.health().checks["snapshots"].startswith("warning")
         assert old.count({"turn": 0}) == COUNT
         rewrite(jobs, 2)
