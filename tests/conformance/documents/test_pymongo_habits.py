@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import warnings
 from contextlib import nullcontext
+from dataclasses import dataclass
 from functools import partial
 from typing import Any, NamedTuple
 
@@ -20,7 +21,14 @@ IN_TRANSACTION = pytest.param(
 )
 
 pytestmark = pytest.mark.needs("synchronous_api")
-each_way = pytest.mark.parametrize("way", ["collection", "database", IN_TRANSACTION])
+each_way = pytest.mark.parametrize("way", ["collection", "typed", "database", IN_TRANSACTION])
+
+
+@dataclass
+class Login:
+    user: int = 0
+    n: int = 0
+    id: str = ""
 
 
 class Habit(NamedTuple):
@@ -165,6 +173,8 @@ def test_each_habit(db, way, backend):
     with db.transaction() if way == "transaction" else nullcontext(db) as owner:
         if way == "collection":
             owner = db["logins"]
+        elif way == "typed":
+            owner = db.collection("logins", Login, id_field="id")
         for habit, start in calls(owner, way, backend):
             with expectation(habit):
                 start()
@@ -187,6 +197,8 @@ def test_each_habit_with_asyncio(scratch, way, backend):
             async with db.transaction() if way == "transaction" else nullcontext(db) as owner:
                 if way == "collection":
                     owner = logins
+                elif way == "typed":
+                    owner = await db.collection("logins", Login, id_field="id")
                 for habit, start in calls(owner, way, backend):
                     with expectation(habit):
                         await finish(start())

@@ -54,7 +54,7 @@ from velocity.py.api.typed.results import TypedChangeEvent, TypedSearchHit, Type
 from velocity.py.api.typed.unique import may_be_rounded, unique_index_problem
 from velocity.py.api.typed.updates import stored_array_filters
 from velocity.py.api.typed.validation import REVALIDATION, Validate, ValidatedClaim, ValidatedUpdate
-from velocity.py.api.usage import argument_checks
+from velocity.py.api.usage import argument_checks, checks_arguments
 from velocity.py.language.arguments import SortOrder
 from velocity.py.language.id_field import ID
 from velocity.py.language.projections import returned_part
@@ -248,6 +248,7 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         self._sampler.expire()
         return count
 
+    @checks_arguments
     def create_index(
         self,
         fields: IndexFields,
@@ -342,6 +343,7 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
             id, value = each if is_pair else (each, None)
             yield self._pair(id, value, overwrites)
 
+    @checks_arguments
     @forwarder
     def delete_many(
         self, ids: Iterable[Id], *, consistency: Level = None, timeout: Timeout = None
@@ -435,6 +437,7 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
 
     # --- queries ---
 
+    @checks_arguments
     def cursor(
         self,
         filter: Filter = None,
@@ -579,6 +582,7 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         new = new_document(seed, change, self._binding.new_id)
         return Document(new.id, self._completed(new))
 
+    @checks_arguments
     @forwarder
     def find_one_and_update(
         self,
@@ -605,8 +609,6 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         """
         matching, order = self._query(filter, sort, writes=True)
         changes = self._update(update, None, exclude_unset)
-        if type(update) is not dict or "$set" not in update:
-            check_update(update)
         is_simple = return_new and fields is None and not upsert and array_filters is None
         if is_simple and ttl is None and consistency is None and timeout is None:
             if self._is_harmless(changes):
@@ -633,6 +635,7 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         found = self._atomic("find_one_and_update", run, consistency, timeout)
         return None if found is None else convert(found)
 
+    @checks_arguments
     @forwarder
     def find_one_and_delete(
         self,

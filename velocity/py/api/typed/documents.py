@@ -217,6 +217,7 @@ class TypedDocuments(PymongoRemedies, Generic[T]):
         convert = self._optional if default is None else partial(self._optional, default=default)
         return self._call("get", convert, self._binding.key(id), consistency=consistency)
 
+    @checks_arguments
     def get_many(self, ids: Iterable[Id], *, consistency: Level = None) -> list[T | None]:
         """Return the instances with these ids, None for missing ones. See `Collection.get_many`."""
         return self._call(
