@@ -194,7 +194,7 @@ def test_redis_commands_are_atomic(example):
     assert sorted(counts) == sorted(popped) == list(range(1, TOTAL + 1))
     assert len(keys["hash"].fields) == TOTAL + 1 and keys["hash"].expires is None
     assert len(keys["set"]["set"]) == sum(won) == TOTAL // 2 + 1
-    assert example.race(example.step("mail.put", "with ")) == ["hello"] * TOTAL
+    assert example.race(example.step("mail.put", "if job")) == ["hello"] * TOTAL
 
 
 @pytest.mark.races("docs/getting-started/from-diskcache.md")

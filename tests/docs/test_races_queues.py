@@ -28,7 +28,7 @@ def test_worker_loops_send_each_email_once(example):
 def test_with_blocks_send_each_email_once(example):
     example.run()
     example["emails"].put_many({"to": each} for each in ADDRESSES)
-    assert sorted(example.race(example.step("with "))) == ADDRESSES
+    assert sorted(example.race(example.step("if job"))) == ADDRESSES
     assert not counted(example["emails"])
 
 

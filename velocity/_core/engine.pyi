@@ -1463,6 +1463,7 @@ class Request:
     def restrict(self, roles: Roles) -> None:
         """For a HELLO: set the connection's roles, which the server keeps until it is freed."""
 
+HANDLES_KEEP_OPEN: str
 NOTHING_CHANGED: str
 MARK_SIZE: int
 MARK_SLOTS: int

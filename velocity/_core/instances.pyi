@@ -117,8 +117,8 @@ class BindingBase(Generic[_T]):
         """Return the fields to store for an instance or a dict. Raises SchemaError.
 
         See py/schema/validated.py for the rule, and for `Declarations` and `ReadStored`. An
-        instance without computed fields needs no more if its values have the declared classes, or if it
-        reads back the same.
+        instance without computed fields needs no more if its values have the declared classes, or
+        if it reads back the same.
         """
     def _read_back(self, id: str, version: int, fields: Any) -> _T:
         """Return the instance for fields that are about to be written. Raises one of INVALID."""

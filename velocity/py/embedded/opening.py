@@ -8,7 +8,6 @@ separate engine, so they never hold the directory's lock.
 from __future__ import annotations
 
 import errno
-import gc
 import os
 import threading
 import time
@@ -124,6 +123,8 @@ def open_handle(config: Config) -> Engine:
         return Handle(of=_open_engine(config, _Directory()))
     with suppress(OtherSettingsError):
         return _directory_handle(config)
+    import gc
+
     gc.collect()  # the other handles may be in reference cycles that the program has dropped
     return _directory_handle(config)
 
