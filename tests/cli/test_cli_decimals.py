@@ -10,6 +10,7 @@ from decimal import Decimal
 import pytest
 
 import velocity
+from velocity._core.engine import work_count_start, work_examined
 from velocity.py.cli import main
 
 LONG = "12345678901234567890.1234567890"
@@ -158,3 +159,32 @@ def test_a_printed_document_is_put_back_unchanged(db, run):
     printed = run("get -c orders b --json").out
     run(f"put -c orders b {printed.replace(' ', '').strip()}")
     assert_same(db["orders"]["b"].to_dict(), fields)
+
+
+def test_a_filter_finds_the_type_of_a_rare_value(db, run):
+    db["orders"].put_many((f"n{n}", ORDER) for n in range(20_000))
+    db["orders"].put("rare", {"fee": Decimal("0.10"), "price": 7.1})
+    assert run('count -c orders {"fee":0.10}') == ("1\n", "")
+    assert run('count -c orders {"price":{"$in":[8.10,7.10]}}').out == "1\n"
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        'put -c orders new {"price":19.90,"new":0.1}',
+        'update -c orders a {"price":19.90,"new":0.1}',
+        'update -c orders a {"$set":{"lines.$[l].net":0.10}} --array-filters [{"l.net":2.20}]',
+        'update -c orders --filter {"_id":"a","price":5.10,"weight":0.1,"new":{"$ne":0.1}} {}',
+        'count -c orders {"price":19.90}',
+    ],
+)
+def test_a_command_on_few_documents_does_not_scan(tmp_path, line):
+    work_count_start()
+    with velocity.open(tmp_path) as db:
+        orders = db.create_collection("orders", native_types=True)
+        orders.put_many((id, ORDER) for id in ["a", *map(str, range(20_000))])
+        if line.startswith("count"):
+            orders.create_index("price")
+    before = work_examined()
+    assert main(["-d", str(tmp_path), *line.split()]) == 0
+    assert work_examined() - before < 15_000

@@ -13,6 +13,7 @@ from typing import Any
 from velocity._core.usage import advisory
 from velocity.py.api.collection import Collection
 from velocity.py.formats.json_text import dump_json
+from velocity.py.language.arguments import ANY_ORDER
 
 SAMPLE = 100  # documents
 ID_HINT = "no field 'id' was found. Use '_id' to filter or sort by the document id"
@@ -42,7 +43,8 @@ def hints(collection: Collection, filter: Mapping[str, Any], sort: Sequence[str]
     names = {"id", *(path.partition(".")[0] for path, _ in operands)}
     sample = []
     with advisory():
-        sample = [each.fields for each in collection.find(limit=SAMPLE, fields=list(names))]
+        found = collection.find(ANY_ORDER, limit=SAMPLE, fields=list(names))
+        sample = [each.fields for each in found]
     lacks_id = uses_id and sample and not any("id" in fields for fields in sample)
     return [*([ID_HINT] if lacks_id else []), *_mismatches(operands, sample)]
 

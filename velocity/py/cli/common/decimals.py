@@ -7,9 +7,10 @@ the rule, and the rest of this module finds the field that each number is meant 
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from decimal import Decimal
-from functools import cache
+from functools import cache, cached_property
 from typing import Any
 
 from velocity._core.errors import QueryError
@@ -19,12 +20,14 @@ from velocity.py.cli.common.console import print_notice
 from velocity.py.cli.common.literals import FloatLiteral
 from velocity.py.cli.common.values import unwrapped
 from velocity.py.formats.errors import InputError
-from velocity.py.formats.json_arguments import ALL_WRAPPERS, document_wrappers
+from velocity.py.formats.json_arguments import ALL_WRAPPERS, document_wrappers, query_wrappers
 from velocity.py.formats.json_text import from_plain
+from velocity.py.language.arguments import ANY_ORDER
 from velocity.py.schema.field_type import FieldType
 
 Filter = Mapping[str, Any]
 
+SAMPLE = 1000  # documents
 _INTEGER, _FLOAT = ("int", "long"), ("double",)  # for $type
 # Under other operators, an integer is a count or a position, or gives the same result as a decimal.
 _ASSIGNING = frozenset(
@@ -42,12 +45,12 @@ _NAMED_POSITION = re.compile(r"\.\$\[(\w+)\]")
 
 def filter_for(collection: Collection, filter: Any) -> Any:
     """Convert a filter, or None."""
-    return unwrapped(_Fields(collection).typed(filter), collection.native_types)
+    return unwrapped(_typed_filter(collection, filter), collection.native_types)
 
 
 def shared_filter_for(collections: Sequence[Collection], filter: Filter) -> Any:
     """Convert one filter for several collections. Its numbers stay floats if they disagree."""
-    readings = [_Fields(collection).typed(filter) for collection in collections]
+    readings = [_typed_filter(collection, filter) for collection in collections]
     distinct = {repr(reading) for reading in readings}
     if len(distinct) > 1:
         print_notice(
@@ -60,60 +63,78 @@ def shared_filter_for(collections: Sequence[Collection], filter: Filter) -> Any:
 
 def document_for(collection: Collection, id: str, fields: Mapping[str, Any]) -> Any:
     """Convert the fields that replace those of a document."""
-    typed = _Fields(collection, {"_id": id}).typed(fields)
+    typed = _Fields(collection, {"_id": id}, is_written=True).typed(fields)
     return unwrapped(typed, collection.native_types, document_wrappers)
 
 
 def update_for(collection: Collection, written: Filter, update: Any) -> Any:
     """Convert an update of the documents that match `written`."""
-    return unwrapped(_Fields(collection, written).typed(update), collection.native_types)
+    typed = _Fields(collection, written, is_written=True).typed(update)
+    return unwrapped(typed, collection.native_types)
 
 
-def array_filters_for(collection: Collection, update: Any, array_filters: Any) -> Any:
-    """Convert the array filters of an update, or None."""
+def array_filters_for(
+    collection: Collection, written: Filter, update: Any, array_filters: Any
+) -> Any:
+    """Convert the array filters, or None, of an update of the documents that match `written`."""
     arrays = {
         found[1]: path[: found.start()]
         for fields in (update.values() if isinstance(update, dict) else ())
         for path in (fields if isinstance(fields, dict) else ())
         for found in _NAMED_POSITION.finditer(path)
     }
-    typed = _Fields(collection, arrays=arrays).typed(array_filters)
+    typed = _Fields(collection, written, arrays=arrays).typed(array_filters)
     return unwrapped(typed, collection.native_types)
 
 
 def pipeline_for(collection: Collection, pipeline: Sequence[Any]) -> Any:
     """Convert a pipeline. After a stage that reshapes documents, the fields are unknown."""
-    fields, stages = _Fields(collection), list(pipeline)
+    stages = list(pipeline)
     for at, stage in enumerate(stages):
         if not isinstance(stage, dict) or not stage.keys() <= _KEEPING_FIELDS:
             break
-        stages[at] = fields.typed(stage)
+        if "$match" in stage:
+            stages[at] = {**stage, "$match": _typed_filter(collection, stage["$match"])}
     return unwrapped(stages, collection.native_types)
 
 
 class _Fields:
     """The types of a collection's fields, for one argument.
 
+    Apart from a sample, it reads only the documents of `selected`, so that the work for a command
+    on one document does not grow with the collection.
+
     Args:
         collection: The collection.
-        written: Selects the documents that the argument changes. None if it is only compared.
+        selected: Matches at least the documents that the argument applies to.
+        is_written: Whether the argument changes these documents, or is only compared with them.
         arrays: The path of the array that each name in an array filter stands for.
     """
 
     def __init__(
         self,
         collection: Collection,
-        written: Filter | None = None,
+        selected: Filter,
+        is_written: bool = False,
         arrays: Mapping[str, str] | None = None,
     ) -> None:
-        self._collection, self._written, self._arrays = collection, written, arrays or {}
+        self._collection, self._selected, self._is_written = collection, selected, is_written
+        self._arrays = arrays or {}
         self._is_decimal = cache(self._decide)
         self._checked: set[str] = set()  # the paths for `_warn_of_float`
+        self._floats: list[float] = []  # all those of the argument
+
+    @cached_property
+    def _sample(self) -> Filter:
+        """A filter for the documents that represent the collection."""
+        found = self._collection.find(ANY_ORDER, limit=SAMPLE, fields=["_id"])
+        return {"_id": {"$in": [document.id for document in found]}}
 
     def _decide(self, path: str, literal_type: tuple[str, ...]) -> bool:
         """Whether a number for this field is a decimal. `literal_type` is its `$type` otherwise.
 
-        The schema decides first, then the documents that are written, then all documents.
+        The schema decides first, then the documents that are written, then the sample. A filter
+        keeps a float that has a match, and also finds decimals that the sample lacks.
         """
         if not self._collection.native_types:
             return False
@@ -121,19 +142,25 @@ class _Fields:
             if field.name == path and field.type is not FieldType.ARRAY:
                 return field.type is FieldType.DECIMAL
         decimal, literal = {"$type": "decimal"}, {"$type": literal_type}
-        if self._written is not None:
-            if self._exists(self._written, {path: {**decimal, "$not": literal}}):
+        if self._is_written:
+            if self._exists(self._selected, {path: {**decimal, "$not": literal}}):
                 return True
-            if literal_type == _INTEGER or self._exists(self._written, {path: literal}):
+            if literal_type == _INTEGER or self._exists(self._selected, {path: literal}):
                 return False
-        return not self._exists({path: literal}) and self._exists({path: decimal})
+        if self._exists(self._sample, {path: literal}):
+            return False
+        is_sampled = self._exists(self._sample, {path: decimal})
+        if self._is_written:
+            return is_sampled
+        if not is_sampled and not self._exists(self._selected, {path: decimal}):
+            return False
+        return not self._exists(self._selected, {path: {"$in": self._floats}}, {path: literal})
 
     def typed(self, argument: Any) -> Any:
         """Return a parsed argument with decimals for decimal fields, and its wrappers intact."""
-        try:
-            return self._typed(argument, "", is_assigned=self._written is not None)
-        except RecursionError:
-            raise InputError("invalid JSON: nested too deeply") from None
+        with _rejecting_depth():
+            self._floats = list(_floats_in(argument))
+            return self._typed(argument, "", is_assigned=self._is_written)
 
     def _typed(self, value: Any, path: str, is_assigned: bool, has_fields: bool = True) -> Any:
         if isinstance(value, list):
@@ -180,13 +207,15 @@ class _Fields:
 
     def _warn_of_float(self, path: str, value: FloatLiteral) -> None:
         """Warn if a float replaces a decimal in a string, or misses an equal decimal."""
-        if self._written is not None:
-            if self._exists(self._written, {path: _DECIMAL_STRING}):
+        if self._is_written:
+            if self._exists(self._selected, {path: _DECIMAL_STRING}):
                 print_notice(
                     f"warning: {path!r:.80} holds a number in a string, but {value.text} is taken "
                     f'as a float. To keep a string with these digits, write "{value.text}"'
                 )
-        elif self._collection.native_types and self._exists({path: _differing(value)}):
+        elif self._collection.native_types and self._exists(
+            self._selected, {path: _differing(value)}
+        ):
             print_notice(
                 f"warning: {path!r:.80} holds both floats and decimals, so {value.text} is taken "
                 f'as a float. To match the decimals, write {{"$numberDecimal": "{value.text}"}}'
@@ -197,6 +226,32 @@ class _Fields:
             return self._collection.find_one({"$and": filters}) is not None
         except QueryError:  # the name of a stored field need not be a valid path
             return False
+
+
+@contextmanager
+def _rejecting_depth() -> Iterator[None]:
+    try:
+        yield
+    except RecursionError:
+        raise InputError("invalid JSON: nested too deeply") from None
+
+
+def _floats_in(value: Any) -> Iterator[float]:
+    """Yield the value of each `FloatLiteral` in a parsed argument."""
+    if isinstance(value, FloatLiteral):
+        yield float(value)
+    elif isinstance(value, (list, dict)):
+        for item in value.values() if isinstance(value, dict) else value:
+            yield from _floats_in(item)
+
+
+def _typed_filter(collection: Collection, filter: Any) -> Any:
+    """Type a filter by the documents that match its conditions without a `FloatLiteral`."""
+    conditions = filter.items() if isinstance(filter, dict) else ()
+    with _rejecting_depth():
+        others = {name: value for name, value in conditions if not list(_floats_in(value))}
+        selected = from_plain(others, query_wrappers(collection.native_types))
+    return _Fields(collection, selected).typed(filter)
 
 
 def _compared_field(operator: str, operands: Any) -> str | None:

@@ -84,8 +84,9 @@ def run_update(options: argparse.Namespace) -> int:
             else collection_of(db, name)
         )
         filter = filter_for(target, filter)
-        elements = array_filters_for(target, update, elements)
-        update = update_for(target, {"_id": options.id} if filter is None else filter, update)
+        written = {"_id": options.id} if filter is None else filter
+        elements = array_filters_for(target, written, update, elements)
+        update = update_for(target, written, update)
         shared = {"upsert": options.upsert, "array_filters": elements}
         if filter is None:
             version = target.update(options.id, update, ttl=options.ttl, **shared)
