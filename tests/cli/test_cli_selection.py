@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import subprocess
 import sys
+from contextlib import suppress
 
 import pytest
 
@@ -12,6 +13,7 @@ import velocity
 from support.cluster.clusters import free_ports
 from support.importing import run
 from support.waiting import DEADLINE
+from velocity.py.cli import main
 from velocity.py.cli.program import make_parser
 
 PROGRAM = make_parser()
@@ -121,3 +123,20 @@ def test_a_running_node_is_reached_through_its_directory(tmp_path):
     velocity.open(tmp_path / "plain").close()
     code, errors = run("cluster", "members", "-d", tmp_path / "plain")
     assert code == 2 and "is not a cluster node's directory" in errors
+
+
+def test_a_forgotten_collection_is_named(tmp_path, capfd):
+    with suppress(SystemExit):
+        main(["get", "-d", str(tmp_path), "ada"])
+    assert "Without -c NAME" in capfd.readouterr().err
+
+
+@pytest.mark.parametrize(
+    ("arguments", "warns"), [('{"n":1}', True), ('{"n":1} --sort _id', False), ("{}", False)]
+)
+def test_an_offset_without_a_stable_order_warns(tmp_path, capfd, arguments, warns):
+    with velocity.open(tmp_path) as db:
+        db.create_collection("c").put_many({"a": {"n": 1}, "b": {"n": 1}})
+    assert main(["find", "-d", str(tmp_path), "-c", "c", "--offset", "1", *arguments.split()]) == 0
+    out, err = capfd.readouterr()
+    assert out.count("\n") == 1 and ("no stable order" in err) == warns

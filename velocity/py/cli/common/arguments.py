@@ -92,6 +92,8 @@ class Parser(argparse.ArgumentParser):
 
     def error(self, message: str) -> NoReturn:
         message = redaction.redacted(message)
+        if "arguments are required" in message and self._gives_positional("-c"):
+            message += ". Without -c NAME, the first argument is the collection"
         self.exit(EXIT_INPUT, f"{self.prog}: {message} (see {self.prog} --help)\n")
 
     def parse_known_args(  # type: ignore[override]

@@ -20,6 +20,7 @@ from velocity.py.cli.common.options import (
     add_json,
     comma_separated,
 )
+from velocity.py.cli.common.settings import warn
 from velocity.py.cli.common.table import on_terminal
 from velocity.py.cli.common.values import print_json, print_result, print_rows
 from velocity.py.cli.common.writing import open_for_writing
@@ -33,6 +34,10 @@ from velocity.py.storage.backend import StorageBackend
 
 TABLE_LIMIT = 100  # the default of --limit for a table
 FILTER_HELP = "MongoDB-style filter as JSON (default: all documents)"
+_UNSTABLE_PAGES = (
+    "the matches of a filter have no stable order, so pages with --offset can repeat and skip "
+    "documents. Pass a sort, such as --sort _id"
+)
 
 
 def add_commands(commands: Any) -> None:
@@ -118,6 +123,8 @@ def run_find(options: argparse.Namespace) -> int:
         if options.explain:
             print_json(collection.explain(filter, sort, options.limit), indent=2)
             return 0
+        if options.offset and filter and not sort:
+            warn(options, _UNSTABLE_PAGES)
         if options.json or not on_terminal():
             read = collection.cursor if _streams(db) else collection.find
             for document in read(filter, sort, options.limit, options.offset, fields):
