@@ -114,7 +114,14 @@ def check_ids(method: str, ids: Any) -> None:
 
 
 def check_index_fields(fields: Any) -> None:
-    """Warn if the fields of `create_index` are a mapping with values that would be ignored."""
+    """Warn if the fields of `create_index` have a wildcard, or values that would be ignored."""
+    for field in fields if isinstance(fields, (list, tuple, Mapping)) else [fields]:
+        path = field[0] if isinstance(field, (list, tuple)) and field else field
+        if isinstance(path, str) and path.endswith("$**"):
+            _warn(
+                f"create_index has no wildcards, and takes {path!r:.80} as the path of one field. "
+                "Create an index for each field that queries use"
+            )
     if isinstance(fields, Mapping) and any(kind != 1 for kind in fields.values()):
         _warn(
             "create_index ignores the values of a mapping, and indexes its keys in ascending "

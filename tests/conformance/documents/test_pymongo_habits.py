@@ -13,6 +13,19 @@ import pytest
 from support.waiting import run_async
 from velocity import Query, UsageWarning, VelocityError
 
+
+@dataclass
+class Login:
+    user: int = 0
+    n: int = 0
+
+
+@dataclass
+class LoginWithId(Login):
+    id: str = ""
+
+
+MODELS = {"typed": {"type": Login}, "typed with id": {"type": LoginWithId, "id_field": "id"}}
 DOCUMENTS = {"a": {"user": 7, "n": 2}, "b": {"user": 7, "n": 1}, "user": {"user": 8, "n": 3}}
 SEVEN, INC, DESCENDING = {"user": 7}, {"$inc": {"n": 1}}, [("n", -1)]
 REJECTED = (VelocityError, TypeError, AttributeError)
@@ -21,14 +34,7 @@ IN_TRANSACTION = pytest.param(
 )
 
 pytestmark = pytest.mark.needs("synchronous_api")
-each_way = pytest.mark.parametrize("way", ["collection", "typed", "database", IN_TRANSACTION])
-
-
-@dataclass
-class Login:
-    user: int = 0
-    n: int = 0
-    id: str = ""
+each_way = pytest.mark.parametrize("way", ["collection", *MODELS, "database", IN_TRANSACTION])
 
 
 class Habit(NamedTuple):
@@ -69,6 +75,8 @@ HABITS = [
     warns(r"find\(filter", "get_many", SEVEN),
     warns("ascending", "create_index", {"n": -1}),
     warns("ascending", "create_index", {"n": "text"}),
+    warns("wildcard", "create_index", "$**"),
+    warns("wildcard", "create_index", [("user.$**", 1)]),
     raises("delete_many", filter=SEVEN),
     works("delete_many", {"nobody": 1}.keys()),
     works("get_many", ("a", "b")),
@@ -173,8 +181,8 @@ def test_each_habit(db, way, backend):
     with db.transaction() if way == "transaction" else nullcontext(db) as owner:
         if way == "collection":
             owner = db["logins"]
-        elif way == "typed":
-            owner = db.collection("logins", Login, id_field="id")
+        elif way in MODELS:
+            owner = db.collection("logins", **MODELS[way])
         for habit, start in calls(owner, way, backend):
             with expectation(habit):
                 start()
@@ -197,8 +205,8 @@ def test_each_habit_with_asyncio(scratch, way, backend):
             async with db.transaction() if way == "transaction" else nullcontext(db) as owner:
                 if way == "collection":
                     owner = logins
-                elif way == "typed":
-                    owner = await db.collection("logins", Login, id_field="id")
+                elif way in MODELS:
+                    owner = await db.collection("logins", **MODELS[way])
                 for habit, start in calls(owner, way, backend):
                     with expectation(habit):
                         await finish(start())
@@ -251,3 +259,14 @@ def test_a_call_that_warns_has_its_released_result(db):
         assert logins.delete_many({"a": DOCUMENTS["a"]}) == 1
     assert [each.filename for each in caught] == [__file__] * 5
     assert logins.delete_many(logins) == 2  # a collection is a mapping, but no filter
+
+
+@pytest.mark.parametrize("model", MODELS)
+def test_a_typed_handle_warns_once(db, model):
+    logins = db.collection("logins", **MODELS[model])
+    with pytest.warns(UsageWarning) as caught:
+        assert logins.get_many({"a": None})[0].n == 2
+        assert logins.find_one_and_update(SEVEN, INC, ["n"], None).n == 2
+        assert logins.delete_many({"a": None}) == 1
+    assert [each.filename for each in caught] == [__file__] * 4
+    assert logins.delete_many(logins) == 2

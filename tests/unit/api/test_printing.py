@@ -25,6 +25,8 @@ RESULTS = {
     "keys": lambda db: db["users"].keys(),
     "values": lambda db: db["users"].values(),
     "items": lambda db: db["users"].items(),
+    "typed keys": lambda db: db.collection("users", type=User).keys(),
+    "typed items": lambda db: db.collection("users", type=User).items(),
     "typed scan": lambda db: db.collection("users", type=User).scan(),
     "typed watch": lambda db: db.collection("users", type=User).watch(since=0),
     "watch": lambda db: db["users"].watch(since=0),

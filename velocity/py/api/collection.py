@@ -643,7 +643,7 @@ class Collection(QueryExecutor, MutableMapping[str, Any]):
 
     def keys(self) -> KeysView[str]:
         """Return a view of the ids, in id order."""
-        return _Keys(self)
+        return ScannedKeys(self)
 
     def values(self) -> ValuesView[Document]:
         """Return a view of the documents, in id order."""
@@ -1622,8 +1622,8 @@ class ScannedValues(ValuesView[T]):
         return values
 
 
-class _Keys(KeysView[str]):
-    """The ids of a collection."""
+class ScannedKeys(KeysView[str]):
+    """The ids of a plain or typed collection."""
 
     __slots__ = ()
     __repr__ = lazy_repr("KeysView")

@@ -29,6 +29,7 @@ from velocity._core.engine import (
 from velocity._core.errors import NOTHING_CHANGED, NotFoundError, SchemaError
 from velocity._core.foreign import TimeToLive
 from velocity._core.limits import within
+from velocity._core.reprs import lazy_repr
 from velocity._core.usage import check_update, forwarder, warn_application
 from velocity.py.api.backend import load
 from velocity.py.api.batched_writes import write_all
@@ -38,6 +39,7 @@ from velocity.py.api.collection import (
     Filter,
     Level,
     Objects,
+    ScannedKeys,
     ScannedValues,
 )
 from velocity.py.api.cursor import BATCH_SIZE, Cursor
@@ -379,7 +381,7 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
 
     def keys(self) -> KeysView[str]:
         """Return a view of the ids, in id order."""
-        return KeysView(self)
+        return ScannedKeys(self)
 
     def values(self) -> ValuesView[T]:
         """Return a view of the instances, in id order."""
@@ -848,6 +850,7 @@ class _Items(ItemsView[str, T]):
     """The ids and instances, as a scan yields them."""
 
     __slots__ = ()
+    __repr__ = lazy_repr("ItemsView")
     _mapping: TypedCollection[T]
 
     def __iter__(self) -> Iterator[tuple[str, T]]:

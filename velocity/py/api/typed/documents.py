@@ -126,8 +126,10 @@ class TypedDocuments(PymongoRemedies, Generic[T]):
         return default if document is None else self._convert(document)
 
     def _keys(self, ids: Iterable[Id]) -> Any:
-        if self._binding.id is None or isinstance(ids, str) or not isinstance(ids, Iterable):
+        if isinstance(ids, str) or not isinstance(ids, Iterable):
             return ids
+        if self._binding.id is None:
+            return list(ids) if isinstance(ids, Mapping) else ids  # which has had its warning
         return [self._binding.key(id) for id in ids]
 
     @forwarder
