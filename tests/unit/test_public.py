@@ -14,6 +14,7 @@ import pytest
 
 import velocity
 from support.waiting import DEADLINE
+from velocity._core.usage import Absent
 
 PACKAGE = Path(velocity.__file__).parent
 EXTENSIONS = ("codec", "document", "engine", "testing.memory", "testing.storage")
@@ -237,7 +238,8 @@ def test_stubs_list_exactly_the_runtime_names(name):
         if isinstance(node, ast.ClassDef) and class_name in have:
             cls = getattr(module, class_name)
             stubbed = stub_members(node.body)
-            own = {each for each in vars(cls) if not each.startswith("_")}
+            present = (each for each, value in vars(cls).items() if type(value) is not Absent)
+            own = {each for each in present if not each.startswith("_")}
             assert own == {each for each in stubbed if not each.startswith("_")}, class_name
             for each in stubbed:
                 assert hasattr(cls, each), f"{class_name}.{each}"

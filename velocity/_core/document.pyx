@@ -141,11 +141,11 @@ cdef dict with_id(Document d, object name):
     return fields
 
 
-TO_MODIFY = ("collection.update(document.id, changes) to change the stored document, or "
+_TO_MODIFY = ("collection.update(document.id, changes) to change the stored document, or "
              "document.to_dict() for a dict that you can modify")
 
 
-class MistakenName(str):
+class _MistakenName(str):
     """A name that is mistaken for a field. KeyError shows its repr, which has the remedy."""
 
     def __repr__(self):
@@ -159,11 +159,11 @@ class MistakenName(str):
 
 cdef object missing_field(object name):
     is_mistaken = type(name) is str and (name in ("_id", "id") or "." in name)
-    return KeyError(MistakenName(name) if is_mistaken else name)
+    return KeyError(_MistakenName(name) if is_mistaken else name)
 
 
 cdef object not_supported(str operation):
-    return TypeError(f"'Document' object does not support {operation}. Use {TO_MODIFY}")
+    return TypeError(f"'Document' object does not support {operation}. Use {_TO_MODIFY}")
 
 
 @cython.final
@@ -342,12 +342,12 @@ cdef class Document:
     def __ior__(self, other):
         raise not_supported("|=")
 
-    clear = Absent("clear", TO_MODIFY)
+    clear = Absent("clear", _TO_MODIFY)
     copy = Absent("copy", "document.to_dict()")
-    pop = Absent("pop", TO_MODIFY)
-    popitem = Absent("popitem", TO_MODIFY)
-    setdefault = Absent("setdefault", TO_MODIFY)
-    update = Absent("update", TO_MODIFY)
+    pop = Absent("pop", _TO_MODIFY)
+    popitem = Absent("popitem", _TO_MODIFY)
+    setdefault = Absent("setdefault", _TO_MODIFY)
+    update = Absent("update", _TO_MODIFY)
 
     def __dir__(self):
         return present_names(self)

@@ -208,7 +208,7 @@ cdef class Evaluator:
         self.check(pipeline_group(&self.p, len(key) if compound else self.key, compound, operators,
                                   len(operators)))
 
-    def join(self, Py_ssize_t number, documents, bint exact=False, uint64_t most=UINT64_MAX):
+    def join(self, Py_ssize_t number, documents, bint exact=False, uint64_t most=2**64 - 1):
         """Replace the foreign documents of a join. Return False, and keep none, if they need more
         than `most` bytes.
         """
