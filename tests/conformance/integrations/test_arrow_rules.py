@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import subprocess
 import sys
+from dataclasses import dataclass
 from datetime import date, datetime, timedelta, timezone
 from decimal import Decimal
 from uuid import UUID
@@ -304,3 +305,64 @@ def test_without_pyarrow_zoned_times_keep_their_instant():
     command = [sys.executable, "-c", WITHOUT_PYARROW]
     output = subprocess.check_output(command, text=True, timeout=DEADLINE)
     assert output.startswith("2026-06-30 22:30:00+00:00\n") and "requires pyarrow" in output
+
+
+@pytest.mark.parametrize("zone", ["UTC+09:00", "Nowhere/Town", "Europe/Oslo"])
+def test_times_that_their_zone_cannot_express_keep_their_instant(db, tmp_path, zone):
+    never = datetime.max.replace(tzinfo=timezone.utc)
+    times = pa.array([never, None]).cast(pa.timestamp("us", zone))
+    parquet.write_table(table := pa.table({"_id": ["a", "b"], "at": times}), tmp_path / "t.parquet")
+    put, imported = db.create_collection("put"), db.create_collection("imported")
+    put.put_arrow(table)
+    imported.import_file(tmp_path / "t.parquet", id_field="_id")
+    assert [each["at"] for each in (*put.scan(), *imported.scan())] == [never, None] * 2
+
+
+def test_zoned_times_have_the_offset_of_their_season(db):
+    hours = [1_792_886_400 + 3600 * n for n in range(3)]  # clocks are set back after the first
+    times = pa.array([*hours, 4_118_083_200], pa.timestamp("s", "Europe/Oslo"))
+    (c := db.create_collection("c")).put_arrow(pa.table({"_id": [*"abcd"], "at": times}))
+    assert [each["at"].isoformat() for each in c.scan()] == [
+        each.isoformat() for each in times.to_pylist()
+    ]
+
+
+def test_a_type_that_pyarrow_lacks_is_rejected(db):
+    polars = pytest.importorskip("polars")
+    frame = polars.DataFrame({"_id": ["a"], "n": polars.Series([1], dtype=polars.Int128)})
+    with pytest.raises(velocity.SchemaError):
+        db.create_collection("c").put_arrow(frame)
+
+
+def test_to_arrow_warns_when_it_rounds_integers(db):
+    (c := db.create_collection("c")).put_many({"a": {"n": 2**53 + 1}, "b": {"n": 0.5}})
+    with pytest.warns(velocity.UsageWarning, match="'n'"):
+        assert c.to_arrow()["n"].to_pylist() == [2.0**53, 0.5]
+
+
+@dataclass
+class Order:
+    code: str
+    count: int | None
+    price: Decimal
+    day: date
+    at: datetime
+
+
+def test_typed_collections_convert_columns_to_their_fields(db, tmp_path):
+    """These are the types that pandas gives such columns."""
+    noon = datetime(2026, 1, 2, 12)
+    table = pa.table({
+        "_id": ["a", "b"], "code": [7, 8], "count": [3.0, None], "at": [noon] * 2,
+        "price": [Decimal("19.90"), Decimal("12345678901234567.89")],
+        "day": [datetime(2026, 1, 2)] * 2,
+    })  # fmt: skip
+    parquet.write_table(table, path := tmp_path / "t.parquet")
+    put, imported = (db.create_collection(name, type=Order) for name in ("put", "imported"))
+    put.put_arrow(table, timezone="UTC")
+    imported.import_file(path, id_field="_id", timezone="UTC")
+    at = noon.replace(tzinfo=timezone.utc)
+    assert repr(put["a"]) == repr(Order("7", 3, Decimal("19.90"), noon.date(), at))
+    assert repr(list(put.values())) == repr(list(imported.values()))
+    with pytest.raises(velocity.SchemaError, match="document 'a'"):
+        put.put_arrow(table.set_column(2, "count", pa.array([3.5, 1])))

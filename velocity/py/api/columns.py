@@ -23,6 +23,7 @@ from velocity._core.usage import warn_application
 from velocity.py.api.arrow_types import array_of
 from velocity.py.api.backend import load
 from velocity.py.api.nested_arrays import bitmap, naive_times, nested_array
+from velocity.py.api.shapes import EXACT_MAX
 from velocity.py.language.expressions.time_zones import UTC, offset_of
 from velocity.py.language.id_field import ID
 from velocity.py.runtime.deferred import import_module
@@ -120,7 +121,7 @@ def put_arrow(
             "pyarrow.Table, or a DataFrame of pandas 2.2 or later"
         )
     ids = new_id if auto_id else id_field
-    zone = _zone(timezone)
+    zone = fixed_zone(timezone)
     east_us = None if zone is None else zone.utcoffset(None) // dt.timedelta(microseconds=1)
     put = partial(put_rows, target, ids, ids != ID, east_us, _warn_of_repeat)
     capsule = stream()
@@ -180,7 +181,7 @@ def _with_index(data: Any) -> Any:
     return data.reset_index(drop=index.name is None or index.name in data.columns)
 
 
-def _zone(timezone: str | None) -> dt.timezone | None:
+def fixed_zone(timezone: str | None) -> dt.timezone | None:
     """Return the fixed time zone that the argument of `put_arrow` names."""
     if timezone is None or timezone == UTC:
         return None if timezone is None else dt.timezone.utc
@@ -268,11 +269,28 @@ def arrow_array(numpy: Any, pyarrow: Any, data: ColumnData) -> Any:
         objects = data.objects()
         expect(pyarrow.py_buffer(data.text).size + 16 * data.count)  # pyarrow copies the values
         return array_of(pyarrow, data.name, objects)
+    if has_long_integers_among_floats(numpy, data):
+        warn_application(
+            f"field {data.name!r} mixes floats and integers beyond 2**53, which its Arrow column "
+            "rounds. To keep them, use to_pandas()"
+        )
     valid = None
     if data.met & NULL:
         valid = bitmap(numpy, pyarrow, numpy.frombuffer(data.types, numpy.uint8) != NULL)
     kind, *buffers = _arrow_layout(numpy, pyarrow, data, kinds)
     return pyarrow.Array.from_buffers(kind, data.count, [valid, *buffers])
+
+
+def has_long_integers_among_floats(numpy: Any, data: ColumnData) -> bool:
+    if not (data.met & INT and data.met & FLOAT):
+        return False
+    is_int = numpy.frombuffer(data.types, numpy.uint8) == INT
+    return has_long(raw_values(numpy, data)[is_int])
+
+
+def has_long(ints: Any) -> bool:
+    """Return whether an array has an integer that a float may round."""
+    return bool(ints.min() < -EXACT_MAX or ints.max() > EXACT_MAX)
 
 
 def _arrow_layout(numpy: Any, pyarrow: Any, data: ColumnData, kinds: int) -> list[Any]:

@@ -10,8 +10,7 @@ from velocity._core.engine import ColumnData
 from velocity._core.errors import MemoryLimitError, QueryError
 from velocity._core.limits import checked, expect
 from velocity.py.api import columns
-from velocity.py.api.columns import FLOAT, INT, NULL, ColumnSource, import_extra
-from velocity.py.api.shapes import EXACT_MAX
+from velocity.py.api.columns import INT, NULL, ColumnSource, import_extra
 from velocity.py.language.id_field import ID
 
 _EXPANSION_MAX = 64  # from Arrow to pandas: a number in an object becomes a dict
@@ -76,10 +75,8 @@ def _expect_frame(table: Any) -> None:
 
 def _lossless_array(numpy: Any, pyarrow: Any, data: ColumnData) -> Any:
     """Return an Arrow array, or None if there is none, or its conversion would change values."""
-    if data.met & INT and data.met & FLOAT:
-        is_int = numpy.frombuffer(data.types, numpy.uint8) == INT
-        if _has_long(columns.raw_values(numpy, data)[is_int]):
-            return None
+    if columns.has_long_integers_among_floats(numpy, data):
+        return None
     try:
         array = columns.arrow_array(numpy, pyarrow, data)
     except QueryError:
@@ -94,9 +91,5 @@ def _would_change(types: Any, array: Any, is_nested: bool = False) -> bool:
         children = array.flatten() if types.is_struct(kind) else [array.values]
         return any(_would_change(types, child, True) for child in children)
     if types.is_integer(kind) and array.null_count:
-        return _has_long(array.drop_null().to_numpy())
+        return columns.has_long(array.drop_null().to_numpy())
     return bool(types.is_decimal(kind) or (is_nested and types.is_date(kind)))
-
-
-def _has_long(ints: Any) -> bool:
-    return bool(ints.min() < -EXACT_MAX or ints.max() > EXACT_MAX)

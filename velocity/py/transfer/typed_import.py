@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
-from datetime import datetime, time, timedelta
+from collections.abc import Iterable, Iterator, Mapping
+from datetime import datetime, time, timedelta, tzinfo
 from decimal import Decimal
 from enum import Enum, EnumMeta
 from functools import partial
@@ -22,6 +22,9 @@ from velocity.py.api.bulk import put_in_chunks
 from velocity.py.api.collection import Collection
 from velocity.py.api.typed.collection import TypedCollection
 from velocity.py.formats.conversion import legacy_value
+from velocity.py.formats.errors import InputError
+from velocity.py.formats.options import ReadOptions, TargetType
+from velocity.py.formats.spelling import keyword_spelling
 from velocity.py.language.id_field import ID
 from velocity.py.records.importing import ImportReport, Paths
 from velocity.py.schema.coercion import stored_object
@@ -30,6 +33,7 @@ from velocity.py.schema.text_types import written
 from velocity.py.transfer import collection_import
 from velocity.py.transfer.null_cells import NullCells
 from velocity.py.transfer.plan import TYPE_NAMES
+from velocity.py.transfer.retyping import Retyping
 
 _SECONDS = re.compile(r"-?[0-9]+(?:\.[0-9]+)?")
 
@@ -52,16 +56,36 @@ def put_arrow(
     timezone: str | None,
 ) -> int:
     _check_auto_id(typed, auto_id)
-    rows = columns.in_memory(typed.name, (), typed._native_types)
-    count = columns.put_arrow(rows, data, id_field, auto_id, timezone)
-    model = _Model(typed, id_field)
-    documents = (
-        Document(row.id, model.stored(row.id, row.to_dict(), is_row=True))
-        for row in checked(Scan(rows, b"", None))
-    )
-    validated = columns.in_memory(typed.name, documents, typed._native_types)
+    zone = columns.fixed_zone(timezone)
+    rows = columns.in_memory(typed.name, (), native_types=True)  # the model converts such values
+    count = columns.put_arrow(rows, data, id_field, auto_id, None)
+    documents = _validated(_Model(typed, id_field), checked(Scan(rows, b"", None)), zone)
+    with keyword_spelling():
+        validated = columns.in_memory(typed.name, documents, typed._native_types)
     put_in_chunks(target, Scan(validated, b"", None))
     return count
+
+
+def _validated(model: _Model, rows: Iterable[Document], zone: tzinfo | None) -> Iterator[Document]:
+    """Convert rows as an import does: to the types of their fields, and then with the model."""
+    types = {name: TargetType(type, "model") for name, type in model.types.items()}
+    retyping = Retyping(ReadOptions(native_types=True, target_types=types), is_sheet=False)
+    for row in rows:
+        try:
+            fields = retyping.applied(row.to_dict())
+            fields = _in_zone(fields, zone) if zone else fields
+            yield Document(row.id, model.stored(row.id, fields, is_row=True))
+        except InputError as error:
+            raise SchemaError(f"document {row.id!r}: {error}") from None
+
+
+def _in_zone(value: Any, zone: tzinfo) -> Any:
+    """Give the naive datetimes in a value a time zone."""
+    if type(value) is list:
+        return [_in_zone(each, zone) for each in value]
+    if type(value) is dict:
+        return {name: _in_zone(each, zone) for name, each in value.items()}
+    return value.replace(tzinfo=zone) if type(value) is datetime and not value.tzinfo else value
 
 
 def _check_auto_id(typed: TypedCollection[Any], auto_id: bool) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from datetime import datetime, tzinfo
+from functools import partial
 from typing import Any, NamedTuple
 
 import pyarrow
@@ -12,7 +13,7 @@ from velocity._core.engine import CollectionBase, encode_field
 from velocity._core.errors import SchemaError
 from velocity._core.usage import warn_application
 from velocity.py.formats.arrow.reader import documents, slices
-from velocity.py.formats.arrow.values import Converters
+from velocity.py.formats.arrow.values import Convert, Converters
 from velocity.py.formats.conversion import legacy_value
 from velocity.py.formats.errors import InputError
 from velocity.py.formats.notes import Notes
@@ -39,7 +40,10 @@ class ConvertedStream:
         self._target = target
         self._zone = zone
         self._native_types = target._native_types
-        self._source = pyarrow.RecordBatchReader.from_stream(_Capsule(capsule))
+        try:
+            self._source = pyarrow.RecordBatchReader.from_stream(_Capsule(capsule))
+        except pyarrow.ArrowException as error:  # such as for the 128-bit integers of Polars
+            raise _unreadable(error) from None
         self._declined = declined
         self._error: BaseException | None = None
         converters = Converters(ReadOptions(), Notes([]))
@@ -85,17 +89,28 @@ class ConvertedStream:
 
     def _encoded_columns(self, batch: Any, before: int) -> list[list[bytes]]:
         """Return the declined columns of a batch that follows `before` rows."""
-        columns: list[list[bytes]] = [[] for _ in self._declined]
-        rows = documents(batch.select(self._declined), self._converts)
-        for number, row in enumerate(rows, before + 1):
+        declined = batch.select(self._declined)
+        try:
+            return list(map(self._encoded, self._converts.values(), declined.columns))
+        except (InputError, SchemaError):
+            self._reject_first_invalid(declined, before)
+            raise
+
+    def _encoded(self, convert: Convert, array: Any) -> list[bytes]:
+        values = convert(array)
+        is_final = pyarrow.types.is_timestamp(array.type) and array.type.tz
+        stored = values if is_final else map(self._stored, values)
+        return list(map(partial(encode_field, self._target), stored))
+
+    def _reject_first_invalid(self, declined: Any, before: int) -> None:
+        for number, row in enumerate(documents(declined, self._converts), before + 1):
             if isinstance(row, InputError):
-                raise self._rejection(number, str(row))
-            for column, (name, value) in zip(columns, row.items()):
+                raise self._rejection(number, str(row)) from None
+            for name, value in row.items():
                 try:
-                    column.append(encode_field(self._target, self._stored(value)))
+                    encode_field(self._target, self._stored(value))
                 except (InputError, SchemaError) as error:
                     raise self._rejection(number, f"column {name!r}: {error}") from None
-        return columns
 
     def _rejection(self, row: int, reason: str) -> SchemaError:
         return SchemaError(f"collection {self._target.name!r}: row {row}, {reason}")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Callable, Iterable, Iterator
+from datetime import datetime, timedelta, timezone
 from decimal import Decimal
 from itertools import islice
 from typing import Any
@@ -21,6 +22,7 @@ Convert = Callable[[Any], list[Any]]  # from an array
 _EXTENSION = b"ARROW:extension:name"  # names a type that pyarrow does not know
 _NATIVE_EXTENSIONS = ("arrow.uuid", "arrow.json", "arrow.bool8")
 _DAY = 86_400  # seconds
+_PER_SECOND = {"s": 1, "ms": 10**3, "us": 10**6}
 
 
 def nanoseconds_note(path: str) -> str:
@@ -93,6 +95,8 @@ class Converters:
         convert = self._each(path, None if any(each(kind) for each in plain) else to_field_value)
         if types.is_time(kind):
             convert = self._times(convert)
+        if types.is_timestamp(kind) and kind.tz:
+            convert = self._zoned(kind.tz, path)
         if getattr(kind, "unit", None) == "ns":
             return lambda array: convert(self._microseconds(array, path))
         return convert
@@ -101,9 +105,38 @@ class Converters:
         """Keep the end of the day, which pyarrow converts to its beginning."""
 
         def converted(array: Any) -> list[Any]:
-            end = _DAY * {"s": 1, "ms": 10**3, "us": 10**6}[array.type.unit]
+            end = _DAY * _PER_SECOND[array.type.unit]
             ticks = array.view(f"int{array.type.bit_width}").to_pylist()
             return ["24:00:00" if t == end else text for t, text in zip(ticks, convert(array))]
+
+        return converted
+
+    def _zoned(self, name: str, path: str) -> Convert:
+        """Convert timestamps to their zone, or to UTC if it is unknown or they do not fit it."""
+        pyarrow = self._pyarrow
+        try:
+            zone = pyarrow.scalar(0, pyarrow.timestamp("s", name)).as_py().tzinfo
+        except (pyarrow.ArrowException, ImportError, LookupError, OSError, ValueError):
+            zone = timezone.utc
+            self.notes.add(f"column {path!r} has the unknown time zone {name!r:.80}. UTC is used")
+        epoch, local = datetime(1970, 1, 1, tzinfo=zone), zone.fromutc
+
+        def local_or_utc(value: datetime) -> datetime:
+            try:
+                return value.astimezone(zone)
+            except OverflowError:  # such as the last second of 9999, which stands for "never"
+                return value
+
+        careful = self._each(path, local_or_utc)
+
+        def converted(array: Any) -> list[Any]:
+            """This is several times as fast as `to_pylist`."""
+            tick = timedelta(seconds=1) / _PER_SECOND[array.type.unit]
+            ticks = array.view("int64").to_pylist()
+            try:
+                return [each if each is None else local(epoch + tick * each) for each in ticks]
+            except OverflowError:
+                return careful(array.view(pyarrow.timestamp(array.type.unit, "UTC")))
 
         return converted
 
