@@ -82,6 +82,14 @@ def _open(options: argparse.Namespace) -> VelocityDB:
         return open_database(options, read_only=True)
 
 
+def _has_colonies(db: VelocityDB) -> bool:
+    if "colonies" not in db:
+        return False
+    from velocity.py.colonyos.storage.collections import LAYOUTS
+
+    return LAYOUTS["colonies"].schema("colonies")._has_rules_of(db["colonies"].schema)
+
+
 def run(options: argparse.Namespace) -> int:
     filter = parse_object(options.filter, "the filter")
     with (
@@ -99,6 +107,10 @@ def run(options: argparse.Namespace) -> int:
             schemas=options.schemas,
             progress=Progress,
         )
+        if not options.schemas and not options.collection and _has_colonies(db):
+            warnings.append(
+                "ColonyOS cannot use an import of this file. Export JSON with --schemas"
+            )
     for warning in warnings:
         print_notice(f"velocity export: {warning}")
     return 0

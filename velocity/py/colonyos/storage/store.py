@@ -21,6 +21,7 @@ from velocity._core.engine import QueryBase, before_commit_wait
 from velocity._core.errors import (
     ConfigError,
     ConflictError,
+    ConsistencyError,
     DatabaseClosedError,
     DuplicateKeyError,
     QueryError,
@@ -171,14 +172,23 @@ class Store:
         if name in SITE_LEVELS and name in self._db.list_collections():
             found = self._db[name].consistency
             level = found if found == SITE_LEVELS[name] else level  # as a server created it
-        collection = self._db.create_collection(
-            name,
-            layout.schema(name),
-            consistency=self._levels.get(name, level),
-            if_not_exists=True,
-            shard=layout.shard,
-            native_types=False,
-        )
+        try:
+            collection = self._db.create_collection(
+                name,
+                layout.schema(name),
+                consistency=self._levels.get(name, level),
+                if_not_exists=True,
+                shard=layout.shard,
+                native_types=False,
+            )
+        except (ConsistencyError, SchemaError) as error:
+            if name in self._db and self._db[name].schema is None:
+                error.amend(
+                    problem=f"collection {name!r} already exists without the schema of ColonyOS",
+                    remedy="If it was imported, export the source with --schemas and import "
+                    "that file into an empty database. Otherwise use a separate database",
+                )
+            raise
         add_indexes(collection, layout.indexes)
 
     def _atomically(self, step: Callable[[Step], T]) -> T:
