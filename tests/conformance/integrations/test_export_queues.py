@@ -240,3 +240,29 @@ def test_a_job_that_fills_most_of_a_row(source, tmp_path):
     with velocity.open() as db:
         transfer(source["q"], db.create_collection("q"), tmp_path / "q.csv")
         assert db.queue("q").claim().body == body
+
+
+@pytest.mark.parametrize("body", ['"' * 20_000, " " * 70_000, {"n": "1" * 70_000}], ids=range(3))
+def test_a_job_that_exceeds_an_excel_cell(source, db, tmp_path, body):
+    pytest.importorskip("openpyxl")
+    source.queue("q").put_many([body, "short"])
+    transfer(source["q"], db.create_collection("q"), tmp_path / "q.xlsx")
+    assert [job.body for job in db.queue("q").claim_many(9)] == [body, "short"]
+
+
+@pytest.mark.parametrize("bodies", [["01/02/2024", "03/04/2024"], ["1,234", "2,345"]], ids=str)
+def test_bodies_that_look_ambiguous_in_csv(source, db, tmp_path, bodies):
+    source.queue("q").put_many(bodies)
+    transfer(source["q"], db.create_collection("q"), tmp_path / "q.csv")
+    assert [job.body for job in db.queue("q").claim_many(9)] == bodies
+
+
+def test_an_empty_queue_with_native_types_keeps_its_level(tmp_path):
+    old, new, path = (str(tmp_path / name) for name in ("old", "new", "all.jsonl"))
+    with velocity.open(old, native_types=True) as db:
+        db.queue("q")
+        db.create_collection("other").put("a", {})
+    assert main(["export", "-d", old, "-o", path]) == 0
+    assert main(["import", "-d", new, path]) == 0
+    with velocity.open(new, native_types=True) as db:
+        assert db.queue("q").jobs.consistency is velocity.Consistency.STRONG

@@ -8,6 +8,8 @@ from collections.abc import Sequence
 from velocity.py.formats.notes import quoted
 from velocity.py.formats.spelling import option
 
+RECORD = "_record"  # the column in which the export of a queue has each document's export record
+
 
 def unique_names(names: Sequence[str]) -> list[str]:
     """Return the names, with a suffix such as _2 for each repetition.

@@ -23,7 +23,7 @@ from velocity.py.formats.writers import SINGLE_COLLECTION, write
 from velocity.py.language.id_field import ID
 from velocity.py.transfer.export_files import check_replaceable, replacing, write_sqlite
 from velocity.py.transfer.progress import NoProgress, Progress
-from velocity.py.transfer.queue_rows import QueueSelection
+from velocity.py.transfer.queue_rows import QueueSelection, QueueSheetSelection
 from velocity.py.transfer.records import record_of
 from velocity.py.transfer.schema_lines import flag_line, schema_line
 
@@ -108,8 +108,10 @@ def export(
 def _selection(
     collection: Collection, format: str, filter: Mapping[str, Any], id_field: str | None
 ) -> Selection:
-    needs_records = format not in _WITH_RECORDS and is_queue(collection.indexes)
-    return (QueueSelection if needs_records else Selection)(collection, filter, id_field or ID)
+    kind = Selection
+    if format not in _WITH_RECORDS and is_queue(collection.indexes):
+        kind = QueueSheetSelection if format == "xlsx" else QueueSelection
+    return kind(collection, filter, id_field or ID)
 
 
 def _write_documents(path: str, format: str, selections: list[Selection]) -> list[str]:
@@ -139,7 +141,7 @@ def _write_records(
             name = selection.collection.name
             if schemas:
                 file.write(pack(schema_line(name, Definition.of(selection.collection), binary)))
-            elif selection.native_types:
+            elif selection.native_types and not _is_queue_without_jobs(selection):
                 file.write(pack(flag_line(name)))
         for selection in selections:
             name, wrappers = selection.collection.name, wrappers_of(selection.native_types)
@@ -148,6 +150,11 @@ def _write_records(
                 count += 1
                 progress.show(count)
     progress.end(count)
+
+
+def _is_queue_without_jobs(selection: Selection) -> bool:
+    """An import would make an ordinary collection of it, whose level `db.queue` cannot change."""
+    return is_queue(selection.collection.indexes) and selection.is_empty()
 
 
 def _line(document: dict[str, Any]) -> bytes:

@@ -8,18 +8,21 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator
+from itertools import count, takewhile
 from typing import Any
 
 from velocity.py.api.queue.recognition import queue_fields
+from velocity.py.formats.column_names import RECORD
 from velocity.py.formats.conversion import legacy_value
 from velocity.py.formats.errors import InputError
+from velocity.py.formats.excel.workbooks import CELL_MAX
 from velocity.py.formats.json_text import NATIVE_WRAPPERS
 from velocity.py.formats.limits import DOCUMENT_MAX
 from velocity.py.formats.selection import Row, Selection
+from velocity.py.formats.tabular.cells import text_of
 from velocity.py.transfer.records import expiry_of, fields_of, record_of
 from velocity.py.transfer.summary import InputDocument
 
-RECORD = "_record"  # the name of that field
 _REPEATED_MAX = DOCUMENT_MAX // 3  # characters of a record. A larger one fits a row only once
 
 
@@ -41,6 +44,23 @@ class QueueSelection(Selection):
             super().warn(field, id, effect)
 
 
+class QueueSheetSelection(QueueSelection):
+    """In Excel, a long record continues in more cells. Other long values are omitted."""
+
+    def rows(self) -> Iterator[Row]:
+        for id, row in super().rows():
+            text = row.pop(RECORD)
+            if len(text) > CELL_MAX:
+                row = {name: each for name, each in row.items() if len(text_of(each)) <= CELL_MAX}
+            parts = (text[at : at + CELL_MAX] for at in range(0, len(text), CELL_MAX))
+            yield id, row | dict(zip(_record_columns(), parts))
+
+
+def _record_columns() -> Iterator[str]:
+    yield RECORD
+    yield from (f"{RECORD}_{number}" for number in count(2))
+
+
 def restored(row: InputDocument, native_types: bool) -> InputDocument:
     """Return the document of a queue that a plain document stands for, or else that itself."""
     document = _recorded(row) if isinstance(row.fields.get(RECORD), str) else None
@@ -53,7 +73,8 @@ def restored(row: InputDocument, native_types: bool) -> InputDocument:
 def _recorded(row: InputDocument) -> InputDocument | None:
     """Return the document in a row's record, or None if it is not that of a queue."""
     try:
-        record: dict[str, Any] = json.loads(row.fields[RECORD])
+        parts = takewhile(bool, (row.fields.get(name, "") for name in _record_columns()))
+        record: dict[str, Any] = json.loads("".join(parts))
         fields = fields_of(record["fields"], NATIVE_WRAPPERS)
         if queue_fields(record["id"], fields) is None:
             return None

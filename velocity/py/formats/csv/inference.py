@@ -10,6 +10,7 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import NamedTuple
 
+from velocity.py.formats.column_names import RECORD
 from velocity.py.formats.csv.blocks import Cells
 from velocity.py.formats.errors import InputError
 from velocity.py.formats.notes import Remedy, quoted, strings_note
@@ -474,10 +475,17 @@ def decide_all(
         any(column.has_comma_amounts for column in columns),
         is_export,
     )
-    return [
-        Decision("string") if is_string(column) else column.decide(options, usual)
-        for column in columns
-    ]
+    is_queue = is_export and {RECORD, "state"} <= {column.name for column in columns}
+
+    def decide(column: Column) -> Decision:
+        try:
+            return Decision("string") if is_string(column) else column.decide(options, usual)
+        except InputError:
+            if not is_queue:
+                raise
+            return Decision("string")  # the record has the value
+
+    return list(map(decide, columns))
 
 
 def padding_notes(
