@@ -266,3 +266,14 @@ def test_an_empty_queue_with_native_types_keeps_its_level(tmp_path):
     assert main(["import", "-d", new, path]) == 0
     with velocity.open(new, native_types=True) as db:
         assert db.queue("q").jobs.consistency is velocity.Consistency.STRONG
+
+
+@pytest.mark.parametrize("schemas", [False, True])
+def test_an_archive_of_jobs_keeps_its_fields(source, db, tmp_path, schemas):
+    source.queue("q").put("hello", id="a")
+    fields = {**source["q"]["a"].fields, "reviewer": None}
+    (archive := source.create_collection("archive")).put("a", fields)
+    archive.export_file(path := tmp_path / "archive.jsonl", schemas=schemas)
+    db.create_collection("archive", consistency=archive.consistency).import_file(path)
+    assert db["archive"]["a"].fields == fields
+    assert db.list_queues() == ([] if schemas else ["archive"])

@@ -30,6 +30,7 @@ class Destination(Store):
 
     Attributes:
         expected: The collections with native types that the input announces and the target lacks.
+        described: The collections whose indexes the input lists, which settles if they are queues.
     """
 
     def __init__(
@@ -45,6 +46,7 @@ class Destination(Store):
         self._size, self._ids = 0, ids
         self._native_types: dict[str, bool] = {}
         self.expected: list[str] = []
+        self.described: set[str] = set()
 
     def add(self, documents: list[InputDocument], size: int) -> None:
         """Add documents that have about `size` bytes each, and store every full batch."""
@@ -155,7 +157,7 @@ class _Writer(Destination):
         self.flush()
         for name in self.expected:
             self.collection(name)
-        self._queues.finish()
+        self._queues.finish(self.described)
 
 
 @contextmanager

@@ -139,6 +139,8 @@ class Documents:
         name, shard = self._collection_for(line["collection"]), self._target.shard
         if self._target.native_types:
             line["native_types"] = True
+        if "indexes" in line:
+            self._destination.described.add(name)
         if is_flag_line(line) and self._destination.is_new(name):
             self._destination.expect_native_types(name)
         else:

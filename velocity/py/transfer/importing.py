@@ -127,6 +127,7 @@ def _validate_and_store(
             with writing(settings, target, summary, ids, spool.documents) as writer:
                 for name, define in validation.definitions:
                     writer.define(name, define)
+                writer.described = validation.described
                 for name in validation.expected:
                     writer.expect_native_types(name)
                 for name, create_index in validation.indexes:

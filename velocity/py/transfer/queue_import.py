@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 from contextlib import suppress
 
 from velocity._core.errors import ConfigError, ConsistencyError
@@ -45,15 +45,15 @@ class ImportedQueues:
                 enable_rules(handles[name], has_keys)
                 self._with_new_rules.add(name)
 
-    def finish(self) -> None:
-        """Make a queue of each collection that holds only the documents of one."""
+    def finish(self, described: Container[str]) -> None:
+        """Make queues of the collections that hold only jobs, except the `described` ones."""
         for name in self._names:
             if name not in self._db:  # all of its documents have expired
                 continue
             jobs = self._db._handle(name)
             if name in self._with_new_rules:
                 follow_rules(jobs)
-            elif not is_queue(jobs.indexes) and holds_jobs(jobs):
+            elif name not in described and not is_queue(jobs.indexes) and holds_jobs(jobs):
                 # The documents are stored, and opening the queue reports the same obstacle.
                 with suppress(ConfigError, ConsistencyError):
                     adopt(self._db, jobs)

@@ -22,6 +22,7 @@ _INTEGERS = {
 _STRINGS = {"topic", "key", "worker", "error", "traceback", "job", "lease_id"}
 _OBJECTS = {"next", "schedule"}
 _PARTS = {"job", "timing"}  # the objects within a schedule
+_OWN = {*_INTEGERS, *_STRINGS, *_OBJECTS, "body", "result", "cancelled"}  # at the top level
 
 
 def queue_fields(id: str, fields: Mapping[str, Any]) -> dict[str, Any] | None:
@@ -32,13 +33,18 @@ def queue_fields(id: str, fields: Mapping[str, Any]) -> dict[str, Any] | None:
     """
     state = fields.get("state")
     if state in OTHER_STATES and id.startswith(RESERVED):
-        return _restored(fields)
+        return _restored(fields) | _foreign(fields)
     if state not in STATES or "due" not in fields:
         return None
     job = _restored(fields)
     has_numbers = all(type(job.get(name)) is int for name in ("priority", "attempts", "due"))
     is_job = has_numbers and job["due"] >= _DUE_MIN and type(job.get("topic")) is str
-    return job if is_job else None
+    return job | _foreign(fields) if is_job else None
+
+
+def _foreign(fields: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the fields that no queue writes. They keep their nulls."""
+    return {name: value for name, value in fields.items() if name not in _OWN}
 
 
 def _restored(fields: Mapping[str, Any]) -> dict[str, Any]:
