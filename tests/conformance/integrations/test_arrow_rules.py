@@ -366,3 +366,16 @@ def test_typed_collections_convert_columns_to_their_fields(db, tmp_path):
     assert repr(list(put.values())) == repr(list(imported.values()))
     with pytest.raises(velocity.SchemaError, match="document 'a'"):
         put.put_arrow(table.set_column(2, "count", pa.array([3.5, 1])))
+
+
+@pytest.mark.parametrize("values", [[1, 2], [[], [], [1]], [None, {"a": 1}]], ids=str)
+def test_a_single_column_is_not_a_table(db, values):
+    with pytest.raises(velocity.SchemaError):
+        (c := db.create_collection("c")).put_arrow(pa.chunked_array([values]), auto_id=True)
+    assert len(c) == 0
+
+
+def test_repeated_names_of_a_pandas_frame_are_numbered(db):
+    frame = pytest.importorskip("pandas").DataFrame([["x", 1, 2]], columns=["_id", "a", "a"])
+    (c := db.create_collection("c")).put_arrow(frame)
+    assert c["x"].fields == {"a": 1, "a_2": 2}

@@ -387,6 +387,10 @@ vel_status arrow_id(const arrow_plan *plan, const struct ArrowArray *array, int6
 
 vel_status arrow_body(const arrow_plan *plan, const struct ArrowArray *array, int64_t row,
                       vel_buffer *out, vel_error *error) {
+    if (is_null(array, row + array->offset)) {  /* its columns have arbitrary values */
+        snprintf(error->what, sizeof(error->what), "a row must not be null");
+        return error->status = VEL_E_INVALID;
+    }
     size_t begin = out->size;
     int64_t skipped = plan->keep_id ? -1 : (int64_t)plan->id_column;
     vel_status status =

@@ -177,6 +177,11 @@ static vel_status find_id_column(arrow_plan *plan, const char *id_field, vel_err
 
 vel_status arrow_plan_new(const struct ArrowSchema *schema, const arrow_options *options,
                           vel_names *names, arrow_plan **out, vel_error *error) {
+    if (strcmp(schema->format, "+s") != 0) {
+        snprintf(error->what, sizeof(error->what),
+                 "data must be a table, got a single column. Convert a Series with to_frame()");
+        return error->status = VEL_E_INVALID;
+    }
     arrow_plan *plan = calloc(1, sizeof(*plan));
     if (!plan) return VEL_E_NOMEM;
     plan->row.kind = COLUMN_OBJECT;

@@ -114,7 +114,7 @@ def put_arrow(
         raise SchemaError(f"id_field must be a string, got {type(id_field).__name__}")
     if auto_id and id_field != ID:
         raise SchemaError("id_field and auto_id cannot be combined. Pass one of them")
-    stream = getattr(_with_index(data), "__arrow_c_stream__", None)
+    stream = getattr(_with_index(_with_unique_names(data)), "__arrow_c_stream__", None)
     if stream is None:
         raise SchemaError(
             f"data must support the Arrow stream interface, got {type(data).__name__}. Pass a "
@@ -169,6 +169,15 @@ def _selected_columns(
         if "." in path:
             raise QueryError(f"fields can exclude only top-level fields, got {path!r:.80}")
     return None if excluded and not kept else [None, *kept], excluded
+
+
+def _with_unique_names(data: Any) -> Any:
+    """Number the repeated column names of a pandas frame, whose Arrow stream rejects them."""
+    is_frame = getattr(data, "ndim", 0) == 2  # the `columns` of other tables may be costly
+    if not is_frame or not getattr(getattr(data, "columns", None), "has_duplicates", False):
+        return data
+    unique_names = load("velocity.py.formats.column_names:unique_names")
+    return data.set_axis(unique_names(list(map(str, data.columns))), axis=1)
 
 
 def _with_index(data: Any) -> Any:
