@@ -14,6 +14,7 @@ import pytest
 
 import velocity
 import velocity.backend
+from velocity._core.usage import Absent
 
 COMPILED = ("velocity._core.document", "velocity._core.engine")
 PUBLIC = {
@@ -45,6 +46,7 @@ def test_the_stub_has_the_runtime_docstrings(name):
         if isinstance(node, ast.FunctionDef) and not node.name.startswith("_")
     }
     members = vars(public) if inspect.isclass(public) else {}
+    members = {key: each for key, each in members.items() if type(each) is not Absent}
     if public is velocity.QueryResult:
         raising = {*dir(list), "limit", "skip"} - {"copy"}
         members = {key: members[key] for key in members.keys() - raising}

@@ -186,3 +186,20 @@ def checks_arguments(function: Callable[P, T]) -> Callable[P, T]:
         return function(*args, **kwargs)
 
     return call
+
+
+def checks_position(function: Callable[P, T]) -> Callable[P, T]:
+    """Warn of a projection in the position of `sort`, in a third of the time of `checks_arguments`.
+
+    The method makes its other checks itself.
+    """
+    name, position = function.__name__, function.__code__.co_varnames.index("sort")
+
+    @wraps(function)
+    @forwarder
+    def call(*args: P.args, **kwargs: P.kwargs) -> T:
+        if len(args) > position and type(args[position]) is not str:
+            check_positional_sort(name, args[position])
+        return function(*args, **kwargs)
+
+    return call

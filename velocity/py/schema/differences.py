@@ -50,7 +50,8 @@ class Difference(NamedTuple):
     def warn(self) -> None:
         """Issue a UsageWarning. It has no values, because they may be secret."""
         names = {"written": self.written.__name__, "read": self.read.__name__}
-        warn_application(_WARNINGS[self.cause].format(field=f"{self.field!r:.80}", **names))
+        field = f"{self.field!r:.80}" if self.path else "the value"
+        warn_application(_WARNINGS[self.cause].format(field=field, **names))
 
 
 _WARNINGS = {

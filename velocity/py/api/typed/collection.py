@@ -30,7 +30,7 @@ from velocity._core.errors import NOTHING_CHANGED, NotFoundError, SchemaError
 from velocity._core.foreign import TimeToLive
 from velocity._core.limits import within
 from velocity._core.reprs import lazy_repr
-from velocity._core.usage import check_update, forwarder, warn_application
+from velocity._core.usage import check_update, check_upsert, forwarder, warn_application
 from velocity.py.api.backend import load
 from velocity.py.api.batched_writes import write_all
 from velocity.py.api.collection import (
@@ -56,7 +56,7 @@ from velocity.py.api.typed.results import TypedChangeEvent, TypedSearchHit, Type
 from velocity.py.api.typed.unique import may_be_rounded, unique_index_problem
 from velocity.py.api.typed.updates import stored_array_filters
 from velocity.py.api.typed.validation import REVALIDATION, Validate, ValidatedClaim, ValidatedUpdate
-from velocity.py.api.usage import argument_checks, checks_arguments
+from velocity.py.api.usage import argument_checks, checks_arguments, checks_position
 from velocity.py.language.arguments import SortOrder
 from velocity.py.language.id_field import ID
 from velocity.py.language.projections import returned_part
@@ -584,7 +584,7 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
         new = new_document(seed, change, self._binding.new_id)
         return Document(new.id, self._completed(new))
 
-    @checks_arguments
+    @checks_position
     @forwarder
     def find_one_and_update(
         self,
@@ -609,6 +609,9 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
             SchemaError: The new document, or the one to return, is not valid for the type. Nothing
                 was changed.
         """
+        check_update(update)
+        if upsert is not False:
+            check_upsert(upsert)
         matching, order = self._query(filter, sort, writes=True)
         changes = self._update(update, None, exclude_unset)
         is_simple = return_new and fields is None and not upsert and array_filters is None
