@@ -160,7 +160,7 @@ def put_rows(CollectionBase c, ids, bint keep_id, east_us, on_repeat, object str
         rows.open(stream)
         if on_decline is not None:
             declined = bytearray(rows.schema.n_children)
-            options.declined = <char *>declined
+            options.declined = <void *><char *>declined
         error.path[0] = error.what[0] = 0
         status = arrow_plan_new(&rows.schema, &options, c.c.names, &rows.plan, &error)
         if status == VEL_NOT_FOUND:
