@@ -261,6 +261,7 @@ def test_a_call_that_warns_has_its_released_result(db):
     assert logins.delete_many(logins) == 2  # a collection is a mapping, but no filter
 
 
+@pytest.mark.needs("atomic")
 @pytest.mark.parametrize("model", MODELS)
 def test_a_typed_handle_warns_once(db, model):
     logins = db.collection("logins", **MODELS[model])

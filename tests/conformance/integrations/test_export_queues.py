@@ -16,6 +16,8 @@ import velocity
 from support.waiting import DEADLINE
 from velocity.py.cli import main
 
+pytestmark = pytest.mark.needs("atomic")
+
 LIBRARIES = {
     "jsonl": "json", "csv": "csv", "tsv": "csv", "sqlite": "sqlite3", "msgpack": "msgpack",
     "parquet": "pyarrow", "arrow": "pyarrow", "xlsx": "openpyxl", "bson": "bson",
@@ -268,6 +270,7 @@ def test_an_empty_queue_with_native_types_keeps_its_level(tmp_path):
         assert db.queue("q").jobs.consistency is velocity.Consistency.STRONG
 
 
+@pytest.mark.needs("single_node")  # a cluster has no queue of the archive's level
 @pytest.mark.parametrize("schemas", [False, True])
 def test_an_archive_of_jobs_keeps_its_fields(source, db, tmp_path, schemas):
     source.queue("q").put("hello", id="a")
