@@ -105,7 +105,7 @@ class _Model:
         self._nulls = NullCells(self._root)
         self._has_durations = any(timedelta in place.native for place in self._root.reachable)
         self._id_columns = [ID]  # of an export, which do not become fields
-        if isinstance(id_field, str) and _forbids_extras(typed.type):
+        if isinstance(id_field, str) and typed._rule.forbids_extras:
             self._id_columns.append(id_field)
 
     def stored(self, id: str, fields: dict[str, Any], is_row: bool) -> dict[str, Any]:
@@ -151,13 +151,6 @@ def _with_seconds(place: Place, value: Any) -> Any:
     if type(value) is str and place.classes == [timedelta] and _SECONDS.fullmatch(value):
         return Decimal(value)
     return value
-
-
-def _forbids_extras(model: Any) -> bool:
-    if hasattr(model, "__struct_config__"):
-        return bool(model.__struct_config__.forbid_unknown_fields)
-    config = getattr(model, "model_config", None) or getattr(model, "__pydantic_config__", {})
-    return bool(config.get("extra") == "forbid")
 
 
 def _type_of(place: Place) -> str:
