@@ -614,19 +614,19 @@ class TypedCollection(TypedDocuments[T], MutableMapping[str, T]):  # type: ignor
             check_upsert(upsert)
         matching, order = self._query(filter, sort, writes=True)
         changes = self._update(update, None, exclude_unset)
+        is_harmless = self._is_harmless(changes)
         is_simple = return_new and fields is None and not upsert and array_filters is None
-        if is_simple and ttl is None and consistency is None and timeout is None:
-            if self._is_harmless(changes):
-                claimed = self._binding.try_claim(
-                    self.untyped, matching, changes, order, CompiledUpdate
-                )
-                if claimed is not NotImplemented:
-                    return claimed  # type: ignore[no-any-return]
+        if is_harmless and is_simple and ttl is None and consistency is None and timeout is None:
+            claimed = self._binding.try_claim(
+                self.untyped, matching, changes, order, CompiledUpdate
+            )
+            if claimed is not NotImplemented:
+                return claimed  # type: ignore[no-any-return]
         filters = stored_array_filters(self._scope, update, array_filters)
         convert = self._returned(fields)
         claim = partial(
             ValidatedClaim,
-            _unchecked if self._is_harmless(changes) else self._validator(update),
+            _unchecked if is_harmless else self._validator(update),
             create=partial(self._new_document, filter),
             convert=convert,
             return_new=return_new,
