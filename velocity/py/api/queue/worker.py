@@ -84,7 +84,7 @@ class Worker(ABC):
         self._outage = Outage(f"claim jobs of {queue.name!r}")
         self._batch = min(self._concurrency, BATCH_MAX) if _gains_from_batches(queue) else 1
         self._slots, self._memory_waits = Slots(self._concurrency, self._batch), MemoryWaits()
-        self._signals = 0
+        self._is_stop_repeated = False
         self._has_ended = False
         self._is_graceful = True
         self._failure: BaseException | None = None
@@ -180,8 +180,8 @@ class Worker(ABC):
         self._slots.is_stopping, self._failure = True, self._failure or failure
         self._wake()
 
-    def _on_signal(self) -> None:
-        self._signals += 1
+    def _on_signal(self, is_repeated: bool) -> None:
+        self._is_stop_repeated = is_repeated
         self._request_stop()
 
     def _watch_stop(self) -> None:
@@ -214,7 +214,7 @@ class Worker(ABC):
         held = self._slots.held
         logger.info("stopping work on %r. Running jobs: %d", self._queue.name, len(held))
         end = time.monotonic() + self._grace
-        while held and self._signals < 2 and (left := end - time.monotonic()) > 0:
+        while held and not self._is_stop_repeated and (left := end - time.monotonic()) > 0:
             yield min(left, SLEEP_MAX)
             self._abandon(self._slots.abandon_lost())
 
