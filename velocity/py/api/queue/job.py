@@ -11,13 +11,7 @@ from typing import TYPE_CHECKING, Any, Generic, NoReturn
 
 from velocity._core.document import Document
 from velocity._core.engine import JobBase, WouldBlock, check_write, make_jobs
-from velocity._core.errors import (
-    MemoryLimitError,
-    QueryError,
-    QueryTimeoutError,
-    StorageError,
-    UnavailableError,
-)
+from velocity._core.errors import QueryError, UnavailableError
 from velocity._core.usage import forwarder
 from velocity._core.waiting import steady_clock
 from velocity.py.api.queue import defaults
@@ -27,6 +21,7 @@ from velocity.py.api.queue.documents import is_held
 from velocity.py.api.queue.events import DONE, EXTEND, FAIL, RELEASE, RETRY, RETURN
 from velocity.py.api.queue.info import lease_end
 from velocity.py.api.queue.late_claims import is_late
+from velocity.py.api.queue.outages import is_transient
 from velocity.py.api.queue.settings import stored_settings
 from velocity.py.config.values import QUEUE_LEASE
 
@@ -197,7 +192,7 @@ class Job(JobBase, Generic[Body]):
 
     def _settlement_failed(self, error: BaseException | None) -> None:
         """After an outage, a worker may keep this object without settling it again."""
-        if isinstance(error, (UnavailableError, StorageError, MemoryLimitError, QueryTimeoutError)):
+        if error is not None and is_transient(error):
             self._stop_renewal()
 
 

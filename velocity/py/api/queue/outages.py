@@ -1,6 +1,9 @@
-"""Outage: paces and logs the retries of a loop that outlasts the failures of its database."""
+"""The failure policy of all workers: which errors pass, and how a failed call is repeated."""
 
 from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any, TypeVar
 
 from velocity._core.engine import new_token
 from velocity._core.errors import (
@@ -11,7 +14,11 @@ from velocity._core.errors import (
     UnavailableError,
 )
 from velocity._core.loggers import logger
+from velocity.py.api.outcomes import add_attempt
 
+T = TypeVar("T")
+
+RESENDS = 3  # of a call whose outcome is unknown
 DELAY_MIN, DELAY_MAX = 0.05, 2.0  # seconds
 _TRANSIENT = ConflictError, MemoryLimitError, QueryTimeoutError, StorageError, UnavailableError
 
@@ -20,8 +27,31 @@ def is_transient(error: BaseException) -> bool:
     return isinstance(error, _TRANSIENT) or hasattr(error, "outcome")  # a node may resume
 
 
+def with_resends(call: Callable[..., T], *args: Any, **kwargs: Any) -> T:
+    """Make an idempotent call, and repeat it while its outcome is unknown."""
+    try:
+        return call(*args, **kwargs)
+    except UnavailableError as error:
+        return resend_after(error, call, *args, **kwargs)
+
+
+def resend_after(error: UnavailableError, call: Callable[..., T], *args: Any, **kwargs: Any) -> T:
+    """Repeat a call that has failed with this error, while its outcome is unknown."""
+    for _ in range(RESENDS if error.outcome == "unknown" else 0):
+        try:
+            return call(*args, **kwargs)
+        except UnavailableError as next_error:
+            if next_error.outcome != "unknown":
+                break
+            add_attempt(error, next_error)
+    raise error
+
+
 class Outage:
-    """`action` completes the words "cannot ..."."""
+    """Paces and logs the retries of a loop that outlasts the failures of its database.
+
+    `action` completes the words "cannot ...".
+    """
 
     def __init__(self, action: str) -> None:
         self._action, self._delay = action, 0.0

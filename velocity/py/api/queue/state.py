@@ -24,9 +24,9 @@ from velocity._core.errors import (
     database_closed,
 )
 from velocity._core.limits import Limits
-from velocity.py.api.outcomes import add_attempt
 from velocity.py.api.queue import events
 from velocity.py.api.queue.arguments import SECOND
+from velocity.py.api.queue.outages import resend_after
 from velocity.py.api.queue.renewal import Renewal
 from velocity.py.api.queue.schedules import enqueue_due
 from velocity.py.api.queue.store import DUE, READY, JobStore, Taken
@@ -39,7 +39,6 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-RESENDS = 3  # of a call whose outcome is unknown
 _STATES_AFTER = {
     events.DONE: ["done"],
     events.RETRY: ["delayed", "ready", "dead"],
@@ -173,7 +172,7 @@ class QueueState(QueueStateBase):
             try:
                 taken = store.take(*terms, False, worker, checks)
             except UnavailableError as error:
-                taken = _resend(error, store.take, *terms, True, worker, checks)
+                taken = resend_after(error, store.take, *terms, True, worker, checks)
             if taken is not None:
                 break
             before_commit_wait()
@@ -200,7 +199,7 @@ class QueueState(QueueStateBase):
         try:
             return store.apply(event, jobs, duration, backoff)
         except UnavailableError as error:
-            applied = _resend(error, store.apply, event, jobs, duration, backoff)
+            applied = resend_after(error, store.apply, event, jobs, duration, backoff)
         doubtful = [job[0] for is_applied, job in zip(applied, jobs) if not is_applied]
         if not doubtful:
             return applied
@@ -252,15 +251,3 @@ def _was_applied(event: int, job: Document | None, token: int, duration: int) ->
     if "token" not in job:  # its replacement
         return event in _STATES_AFTER
     return job.get("token") == token and job.get("state") in _STATES_AFTER.get(event, ())
-
-
-def _resend(error: UnavailableError, call: Callable[..., T], *args: Any) -> T:
-    """Repeat a call that has failed with this error, while its outcome is unknown."""
-    for _ in range(RESENDS if error.outcome == "unknown" else 0):
-        try:
-            return call(*args)
-        except UnavailableError as next_error:
-            if next_error.outcome != "unknown":
-                break
-            add_attempt(error, next_error)
-    raise error

@@ -132,7 +132,8 @@ def report_failure(jobs: dict[Job, Any], error: BaseException | None) -> None:
     """Update the jobs of a transaction that has ended with this error."""
     is_lost = isinstance(error, ConflictError) and error.code == "lease_lost"
     for job in jobs:
-        job._settlement_failed(error)
+        if not isinstance(error, ConflictError):  # the transaction may run again, for any time
+            job._settlement_failed(error)
         with contextlib.suppress(VelocityError):  # must not replace the error
             if is_lost and (len(jobs) == 1 or not is_still_held(job)):
                 job._ended(False)
