@@ -13,6 +13,7 @@ from velocity import CorruptionError
 from velocity._core.engine import JobWaiter
 from velocity.py.api.queue import events
 from velocity.py.api.queue.documents import BLOCKED, DUE_INDEX, INDEXES, KEY_INDEX, SETTINGS
+from velocity.py.cluster.raft.entries import NEWEST_VERSION
 from velocity.py.cluster.raft.members import APPLIED, REPLICA_META
 from velocity.py.cluster.state.replica import Failure
 
@@ -75,20 +76,20 @@ def draw_call(draw, seconds, documents):
 def record(reference, draw, has_due_index):
     """Return a log, and the checksum after each entry."""
     log = [first_entry(has_due_index)]
-    checksums = reference.apply(log, 3)
+    checksums = reference.apply(log, NEWEST_VERSION)
     for _ in range(ENTRIES):
         seconds = log[-1][0] + draw.choice([0, 0, 1])
         documents = list(reference.replica.db["jobs"].scan())
         calls = [draw_call(draw, seconds, documents) for _ in range(draw.randint(1, 4))]
         log.append((seconds, calls))
-        checksums |= reference.apply(log, 3)
+        checksums |= reference.apply(log, NEWEST_VERSION)
     return log, checksums
 
 
 def crashed(follower, log, draw, path):
     """Apply the last entry, and return a replica that has only a random part of it."""
     before = used_size(segment := segments(follower.path)[-1])
-    follower.apply(log, 3)
+    follower.apply(log, NEWEST_VERSION)
     if (copied := segments(image(follower.path, path))[-1]).name != segment.name:
         return follower
     cut(copied, draw.randint(before, used_size(copied)))
@@ -106,10 +107,10 @@ def test_replicas_with_other_caches_and_names_agree(tmp_path, seed):
     cold = {"storage_mode": "persistent", "cache_size": "1MB"}
     with closing(Follower(tmp_path / "a")) as one, closing(Follower(tmp_path / "b", **cold)) as two:
         log, checksums = record(one, random.Random(seed), seed % 2)
-        two.apply(log[:1], 3)
+        two.apply(log[:1], NEWEST_VERSION)
         jobs = two.replica.db["jobs"]
         jobs._backend.validate(("put", jobs, "a", {f"n{n}": 0 for n in range(300)}, None, None))
-        assert two.apply(log, 3).items() <= checksums.items()
+        assert two.apply(log, NEWEST_VERSION).items() <= checksums.items()
         assert repr(two.replies) == repr(one.replies)
         assert sum(type(each) is Failure for each in one.replies) < 10
         assert described(two.events()) == described(one.events())
@@ -122,14 +123,14 @@ def test_a_call_resumes_after_a_crash_or_from_a_snapshot(tmp_path, seed):
     with closing(Follower(tmp_path / "a")) as one, closing(Follower(tmp_path / "b")) as copy:
         log, checksums = record(one, draw, seed % 2)
         crashing = Follower(tmp_path / "crashing", flush_interval=600)
-        crashing.apply(log[:1], 3)
+        crashing.apply(log[:1], NEWEST_VERSION)
         for end in range(2, len(log) + 1):
             crashing = crashed(crashing, log[:end], draw, tmp_path / f"crash{end}")
             resumed += "progress" in crashing.replica.db[REPLICA_META][APPLIED]
             if end % 5 == 0:
                 copy.install_from(crashing)
             for each in (crashing, copy):
-                each.apply(log[:end], 3)
+                each.apply(log[:end], NEWEST_VERSION)
                 assert each.replica.checksum() == checksums[end + 1], (each.path, end)
         with closing(crashing):
             assert described(crashing.events()) == described(one.events())
@@ -153,7 +154,7 @@ def take(count=1):
 def test_a_put_follows_the_jobs_of_a_commit_in_the_same_entry(follower):
     ops = [["enqueue", list(JOBS), f"{n}", keyed_job("k"), [0, 0], None] for n in range(9)]
     put = queue_call("_queue_put", [["9", keyed_job("k")]], 0, 0, 0)
-    follower.apply([first_entry(True), (1, [call("_apply", ops, on=None), put])], 3)
+    follower.apply([first_entry(True), (1, [call("_apply", ops, on=None), put])], NEWEST_VERSION)
     assert (
         "".join(job.id for job in follower.replica.db["jobs"].find({}, "sequence")) == "0123456789"
     )
@@ -164,16 +165,18 @@ def test_a_reader_at_a_later_time_does_not_change_the_rules(follower):
     settings = queue_call("put", SETTINGS, {"state": "settings", "lease": 5}, ttl=100)
     seconds, calls = first_entry(False)
     log = [(seconds, [*calls[:-1], settings]), (1, [take()])]
-    follower.apply(log[:1], 3)
+    follower.apply(log[:1], NEWEST_VERSION)
     JobWaiter(follower.replica.db["jobs"]).poll([])
-    follower.apply(log, 3)
+    follower.apply(log, NEWEST_VERSION)
     assert follower.replies[-1] == [5, 0, 0]
 
 
 def test_a_job_that_cannot_be_unblocked_dies_alone(follower):
     unique = queue_call("create_index", "body", unique=True, where={"state": "ready"})
     jobs = [[key, keyed_job(key, body)] for key, body in zip("abc", "xxy")]
-    follower.apply([first_entry(True), (1, [unique, queue_call("_queue_put", jobs, 0, 0, 0)])], 3)
+    follower.apply(
+        [first_entry(True), (1, [unique, queue_call("_queue_put", jobs, 0, 0, 0)])], NEWEST_VERSION
+    )
     assert [job["state"] for job in follower.replica.db["jobs"].scan()] == [
         "ready",
         "dead",
@@ -183,12 +186,12 @@ def test_a_job_that_cannot_be_unblocked_dies_alone(follower):
 
 def test_long_calls_are_left_to_the_applying_thread(follower):
     def is_quick(call, is_by_id=False):
-        return follower.replica.queues.is_quick(call, [] if is_by_id else [call])
+        return follower.replica.queues.is_quick(call, NEWEST_VERSION, [] if is_by_id else [call])
 
     put = queue_call("_queue_put", [["a", keyed_job("k", "x" * 20_000)]], 0, 0, 0)
     log = [first_entry(True), (1, [put, take()])]
-    follower.apply(log[:1], 3)
+    follower.apply(log[:1], NEWEST_VERSION)
     assert is_quick(take()) and not is_quick(take(5000))
     assert not is_quick(queue_call("update", SETTINGS, {"key_limit": 2}), is_by_id=True)
-    follower.apply(log, 3)
+    follower.apply(log, NEWEST_VERSION)
     assert not is_quick(take())

@@ -17,11 +17,11 @@ from velocity.py.api.methods import METHODS
 from velocity.py.cluster.raft.members import CONFIGURATION, unpack_members
 from velocity.py.wire.values import encoded
 
-NEWER = 1, 4
+NEWER = 1, 5
 
 
 def log_of(nodes, name):
-    """Return the entries of a node's Raft log, and whether each has version 4."""
+    """Return the entries of a node's Raft log, and whether each has version 5."""
     with velocity.open(nodes.directory / name / "data" / "journal", read_only=True) as log:
         entries = [each["data"] for each in log["log"].scan(start="e")]
     return entries, [entry[1:].startswith(MARK) for entry in entries]
@@ -91,7 +91,7 @@ def test_a_cluster_is_upgraded_node_by_node(tmp_path, monkeypatch):
             lists = [
                 at
                 for at, entry in enumerate(entries)
-                if entry[:1] == CONFIGURATION and unpack_members(entry).version == 4
+                if entry[:1] == CONFIGURATION and unpack_members(entry).version == 5
             ]
             assert newer.index(True) > lists[0]
         check_old_release_is_rejected(nodes, monkeypatch)
@@ -109,19 +109,19 @@ def check_old_release_is_rejected(nodes, monkeypatch):
     nodes.links.add("n4")
     with pytest.raises(
         velocity.ConfigError,
-        match="'n4' supports cluster protocol versions 1 to 3, .* version 4. Upgrade node 'n4'",
+        match="'n4' supports cluster protocol versions 1 to 4, .* version 5. Upgrade node 'n4'",
     ):
         start("n4")
     nodes.stop("n3")
     with pytest.raises(
         velocity.ConfigError,
-        match="uses protocol version 4, but this release supports only versions 1 to 3",
+        match="uses protocol version 5, but this release supports only versions 1 to 4",
     ):
         start("n3")
     # A node that was down during the upgrade finds out when it connects to the others.
     message = (
-        "node 'n3' supports cluster protocol versions 1 to 3, but the cluster of node 'n1' "
-        "requires version 4. Upgrade"
+        "node 'n3' supports cluster protocol versions 1 to 4, but the cluster of node 'n1' "
+        "requires version 5. Upgrade"
     )
     with start("n3", nodes.directory / "before") as late, nodes.connect() as db:
         eventually(lambda: message in late.health().checks["cluster"])

@@ -1612,6 +1612,9 @@ class ReplicaQueue(QueueCalls):
     def unblock(self) -> None:
         """Unblock each job whose turn has come, at the fixed time and with the current marker."""
 
+def use_old_queue_rules(engine: Engine, old: bool) -> None:
+    """Set whether the queues of a replica follow the rules of cluster protocol version 3."""
+
 def queue_call_jobs(payload: bytes) -> int:
     """Return the most jobs of a CALL that a log may carry to a queue, or -1 for any other."""
 

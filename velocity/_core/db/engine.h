@@ -143,6 +143,7 @@ struct vel_engine {
     uint32_t released;        /* atomic: close has finished */
     uint32_t closed;          /* atomic; set under commit_lock */
     bool leased;              /* it has taken a lease on its directory (log/lease.h) */
+    bool has_old_queue_rules; /* atomic: see queue_has_old_rules */
     bool superseded;          /* atomic: see engine_is_superseded */
     const struct vel_overlay *overlays[LANES];  /* atomic; NULL between batches */
     char pad[64];             /* separates read-mostly fields from those that writes modify */

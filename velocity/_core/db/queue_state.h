@@ -34,6 +34,7 @@ typedef struct {
     job_names names;
     queue_rules rules;
     bool has_rules;          /* `rules` is current */
+    bool has_old_rules;      /* queue_has_old_rules, as of the last queue_open */
     bool has_notes;          /* also read without the lock (relaxed) */
     bool reads_ahead;        /* a thread is in read_ahead; cleared without the lock (relaxed) */
     uint8_t sweeps;          /* passes over all keys that remain, including the current one */

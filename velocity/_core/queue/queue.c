@@ -79,7 +79,10 @@ vel_status queue_open(vel_queue *q) {
     queue_state *state = q->c->queue;
     if (!state) return VEL_E_NOMEM;
     vel_status status = state->has_rules ? VEL_OK : load_rules(q, state);
-    if (state->key_index != q->keys) queue_request_sweep(state);
+    bool has_old_rules = queue_has_old_rules(q->e);
+    if (state->key_index != q->keys || state->has_old_rules != has_old_rules)
+        queue_request_sweep(state);
+    state->has_old_rules = has_old_rules;
     state->key_index = q->keys;
     if (!q->keys || !q->keys->tree.count) state->swept.size = state->sweeps = 0;
     return status;

@@ -39,6 +39,13 @@ typedef struct {
     uint8_t *mark;     /* the place of the progress in the engine's marker, or NULL */
 } vel_queue;
 
+/* Whether a replica is applying an entry of cluster protocol version 3, whose writes must be those
+ * of 0.3.0. This covers all of the entry: queue calls, commits, and the unblocking at its end.
+ * Whenever the answer changes, queue_open requests a sweep. It is false for any other engine. */
+VEL_INLINE bool queue_has_old_rules(const vel_engine *e) {
+    return vel_unlikely(atomic_get_relaxed(&e->has_old_queue_rules));
+}
+
 /* Have the next batch store this progress. */
 VEL_INLINE void queue_mark(const vel_queue *q, const queue_progress *p) {
     if (vel_unlikely(q->mark)) memcpy(q->mark, p, sizeof *p);

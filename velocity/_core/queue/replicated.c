@@ -36,7 +36,8 @@ vel_status replica_begin_step(vel_queue *q) {
 bool replica_may_unblock(vel_engine *e, const vel_collection *c) {
     if (!commit_lock_try(&e->commit_lock)) return true;
     const queue_state *s = c->queue;
-    bool may = !s || !s->has_rules || !s->key_index || s->has_notes || s->sweeps;
+    bool may = !s || !s->has_rules || !s->key_index || s->has_notes || s->sweeps ||
+               s->has_old_rules != queue_has_old_rules(e);
     commit_lock_release(&e->commit_lock);
     return may;
 }

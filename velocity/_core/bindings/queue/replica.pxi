@@ -3,6 +3,11 @@
 cdef extern from "queue/replicated.h" nogil:
     bint replica_may_unblock(vel_engine *e, const vel_collection *c)
     bint replica_may_have_leases(vel_engine *e, const vel_collection *c)
+    void replica_use_old_rules(vel_engine *e, bint old)
+
+
+def use_old_queue_rules(Engine engine not None, bint old):
+    replica_use_old_rules(engine.e, old)
 
 
 def queue_call_jobs(bytes payload not None):

@@ -17,7 +17,7 @@ from typing import NamedTuple
 from velocity._core.codec import sized_join, sized_split
 from velocity._core.errors import CorruptionError
 
-NEWEST_VERSION = 3
+NEWEST_VERSION = 4
 NO_DEADLINE = (1 << 63) - 1
 KEY_SIZE = 16  # the first bytes, which are the same in all copies of a batch
 

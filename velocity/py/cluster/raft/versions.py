@@ -25,7 +25,7 @@ class Codec(NamedTuple):
     pack_batch: Callable[[entries.CallBatch], bytes]
 
 
-CODECS = dict.fromkeys((1, 2, 3), Codec(messages.pack, messages.unpack, entries.pack))
+CODECS = dict.fromkeys((1, 2, 3, 4), Codec(messages.pack, messages.unpack, entries.pack))
 
 
 def supported_versions() -> list[int]:

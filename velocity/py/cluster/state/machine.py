@@ -246,7 +246,9 @@ class DocumentStateMachine:
         if len(data) > QUICK_BYTES:
             return False
         self._unpacked = data, (batch := unpack(data))
-        return self.replica.queues.is_quick(data, filterfalse(_BY_ID.match, batch.calls))
+        return self.replica.queues.is_quick(
+            data, batch.version, filterfalse(_BY_ID.match, batch.calls)
+        )
 
     def checksum_at(self, index: int) -> int | None:
         # After a crash or a snapshot, the replica may be ahead, or in the middle of an entry.

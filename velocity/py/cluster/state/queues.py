@@ -9,7 +9,13 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any
 
-from velocity._core.engine import Marker, ReplicaQueue, catalog_version, queue_call_jobs
+from velocity._core.engine import (
+    Marker,
+    ReplicaQueue,
+    catalog_version,
+    queue_call_jobs,
+    use_old_queue_rules,
+)
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import METHODS
 from velocity.py.api.queue.documents import KEY_INDEX, SETTINGS
@@ -22,6 +28,7 @@ from velocity.py.embedded.queue import mark_rules
 from velocity.py.rpc.session import handle_of
 
 QUEUE_VERSION = 3  # of the protocol
+CURRENT_RULES_VERSION = 4  # earlier entries are applied with the rules of 0.3.0
 QUICK_JOBS = 1024  # limit on an entry that is applied within a tick
 PART_WRITES = 1 << 19  # a part of EFFECTS has fewer
 _SETTINGS = SETTINGS.encode()
@@ -60,12 +67,21 @@ class Queues:
         self._keyed: list[ReplicaQueue] = []
         self._used: set[ReplicaQueue] = set()  # since they were last found without large jobs
         self._meta = db[REPLICA_META]
+        self._version: int | None = None  # of the latest entry
 
-    def is_quick(self, entry: bytes, calls: Iterable[bytes]) -> bool:
+    def follow_version(self, version: int) -> None:
+        """Select the rules for an entry of this protocol version."""
+        if version != self._version:
+            use_old_queue_rules(self._engine, version < CURRENT_RULES_VERSION)
+            self._version = version
+
+    def is_quick(self, entry: bytes, version: int, calls: Iterable[bytes]) -> bool:
         """Whether the calls of an entry, other than its writes by id, take little time.
 
-        All keys are examined after an open, and may be after a change of the settings.
+        All keys are examined after an open, and may be after a change of the settings or version.
         """
+        if version != self._version:
+            return False
         if self._catalog_version != catalog_version(self._engine) or _SETTINGS in entry:
             return False
         jobs = [*map(queue_call_jobs, calls)]

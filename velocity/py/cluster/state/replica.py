@@ -337,6 +337,7 @@ class Replica:
         if not replies and batch.version >= 2 and batch.time < self._clock - STEP_BACK:
             self._step_back(batch.time)
         self._clock = max(batch.time, self._clock)
+        self.queues.follow_version(batch.version)
         try:
             while len(replies) < len(batch.calls):
                 if supervisor is None and not is_of_queue(batch.calls[len(replies)]):

@@ -28,7 +28,7 @@ from velocity.py.wire.values import EncodeCall, call_encoder, encoded
 
 PART_SIZE = 512 << 10  # bytes of writes per entry; small enough not to delay other calls for long
 UPGRADE_WAIT, UPGRADE_POLL = 3.0, 0.02  # seconds; a new cluster also begins with version 1
-RELEASES = {2: "0.2.0", 3: "0.3.0"}  # the first with each protocol version
+RELEASES = {2: "0.2.0", 3: "0.3.0", 4: "0.4.0"}  # the first with each protocol version
 
 
 def named(collection: Collection) -> Named:
