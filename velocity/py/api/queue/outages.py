@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import math
+import time
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from velocity._core.engine import new_token
 from velocity._core.errors import (
@@ -15,16 +17,23 @@ from velocity._core.errors import (
 )
 from velocity._core.loggers import logger
 from velocity.py.api.outcomes import add_attempt
+from velocity.py.api.queue.arguments import SECOND
+
+if TYPE_CHECKING:
+    from logging import Logger
+
+    from velocity.py.api.queue.job import Job
 
 T = TypeVar("T")
 
 RESENDS = 3  # of a call whose outcome is unknown
 DELAY_MIN, DELAY_MAX = 0.05, 2.0  # seconds
-_TRANSIENT = ConflictError, MemoryLimitError, QueryTimeoutError, StorageError, UnavailableError
+FULL = MemoryLimitError, StorageError  # the database has no space for a write
+TRANSIENT = (*FULL, ConflictError, QueryTimeoutError, UnavailableError)
 
 
 def is_transient(error: BaseException) -> bool:
-    return isinstance(error, _TRANSIENT) or hasattr(error, "outcome")  # a node may resume
+    return isinstance(error, TRANSIENT) or hasattr(error, "outcome")  # a node may resume
 
 
 def with_resends(call: Callable[..., T], *args: Any, **kwargs: Any) -> T:
@@ -53,8 +62,10 @@ class Outage:
     `action` completes the words "cannot ...".
     """
 
-    def __init__(self, action: str) -> None:
-        self._action, self._delay = action, 0.0
+    def __init__(self, action: str, log: Logger = logger) -> None:
+        self._action = action
+        self._log = log
+        self._delay = 0.0
 
     @property
     def is_ongoing(self) -> bool:
@@ -67,10 +78,30 @@ class Outage:
             raise error
         is_first, self._delay = not self._delay, min(2 * self._delay or DELAY_MIN, DELAY_MAX)
         if is_first:
-            logger.warning("cannot %s, retrying: %s", self._action, error)
+            self._log.warning("cannot %s, retrying: %s", self._action, error)
         return self._delay * (1 - new_token() % 256 / 512)
 
     def end(self) -> None:
         if self._delay:
             self._delay = 0.0
-            logger.info("can %s again", self._action)
+            self._log.info("can %s again", self._action)
+
+
+class LeaseRetries:
+    """Paces the attempts at a write for a held job, and ends them with its lease.
+
+    They last at most one lease, even if renewals still succeed.
+    """
+
+    def __init__(self, job: Job, action: str, log: Logger = logger) -> None:
+        self._job = job
+        self._outage = Outage(action, log)
+        self._end = math.inf
+
+    def delay_after(self, error: Exception) -> float:
+        """Return the seconds until the next attempt, or 0 if there is none."""
+        now = time.monotonic()
+        self._end = min(self._end, now + self._job._length / SECOND)
+        if not is_transient(error) or self._job.lost or now >= self._end:
+            return 0
+        return self._outage.delay_after(error)

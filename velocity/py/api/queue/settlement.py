@@ -9,12 +9,12 @@ from contextlib import suppress
 from typing import Any, NoReturn
 
 from velocity._core.codec import message_decode, message_encode
-from velocity._core.errors import MemoryLimitError, UnavailableError, VelocityError
+from velocity._core.errors import UnavailableError, VelocityError
 from velocity._core.loggers import logger
 from velocity.py.api.queue.arguments import SECOND
 from velocity.py.api.queue.events import DONE, EXTEND, RETURN
 from velocity.py.api.queue.job import Job, complete_all
-from velocity.py.api.queue.outages import Outage, is_transient
+from velocity.py.api.queue.outages import FULL, LeaseRetries, is_transient
 
 Results = dict[Job, Any]
 
@@ -32,9 +32,10 @@ class MemoryWaits:
     def __init__(self) -> None:
         self._paused_until = 0.0
 
-    def may_continue(self, job: Job, began: float) -> bool:
+    def may_continue(self, job: Job | None, began: float) -> bool:
         """The lease is no longer renewed, and must outlast the wait and the last delay."""
-        now, longest = time.monotonic(), min(MEMORY_WAIT, job._length / SECOND / 8)
+        now = time.monotonic()
+        longest = MEMORY_WAIT if job is None else min(MEMORY_WAIT, job._length / SECOND / 8)
         if now >= max(self._paused_until, began + longest):
             self._paused_until = now + MEMORY_WAIT_PAUSE
         return now >= self._paused_until
@@ -45,7 +46,7 @@ class Settlement:
 
     def __init__(self, job: Job, result: Any = None, error: BaseException | None = None) -> None:
         self.job, self._result, self._error = job, result, error
-        self._outage: Outage | None = None
+        self._retries: LeaseRetries | None = None
         self._full_since = math.inf
         if error is not None:
             logger.warning("%s failed in attempt %d", named(job), job.attempts, exc_info=error)
@@ -60,9 +61,9 @@ class Settlement:
                 job._retry_with_backoff(self._error, BACKOFF)
         except VelocityError as error:
             job._stop_renewal()  # so that the lease bounds the attempts
-            if is_transient(error) and not job.lost:
-                self._outage = self._outage or Outage(f"settle {named(job)}")
-                return self._outage.delay_after(error)
+            self._retries = self._retries or LeaseRetries(job, f"settle {named(job)}")
+            if delay := self._retries.delay_after(error):
+                return delay
             logger.error("cannot settle %s, so it may run again: %s", named(job), error)
         else:
             if job.lost:
@@ -73,7 +74,7 @@ class Settlement:
         """An invalid result makes the job dead: a retry would repeat its effects."""
         try:
             self.job.done(self._result)
-        except MemoryLimitError as error:
+        except FULL as error:
             self._full_since = min(self._full_since, time.monotonic())
             if self._result is None or waits.may_continue(self.job, self._full_since):
                 raise
