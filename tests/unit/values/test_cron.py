@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import calendar
 import random
 from datetime import datetime, timedelta, timezone
 from zoneinfo import ZoneInfo
@@ -83,10 +84,52 @@ def test_runs_are_those_of_a_daemon(name, change, seed, count):
             assert (found if found and found <= moments[-1] else None) == expected, (text, now)
 
 
+@pytest.mark.parametrize("name", ["UTC", "Europe/Berlin", "America/Havana", "Pacific/Kiritimati"])
+@pytest.mark.parametrize("year", [1994, 2004, 2021, 2024, 2100])
+@pytest.mark.parametrize("seed", [0], indirect=True)
+def test_the_last_day_is_that_of_the_calendar(name, year, seed):
+    """Berlin's clock changes on the last days of October 2021 and March 2024, and Havana's
+    changes at midnight. Kiritimati had no 31 December 1994.
+    """
+    rng, zone = random.Random(f"{seed}{name}{year}"), ZoneInfo(name)
+    moments = [datetime(year, 1, 3, tzinfo=UTC) + n * 60 * MINUTE for n in range(368 * 24)]
+    walls = [each.astimezone(zone).replace(tzinfo=None) for each in moments]
+    for hour in 0, 2, 23:
+        day, weekday = rng.choice([None, 1, 15, 29, 31]), rng.choice([None, None, 0, 3])
+        days = rng.sample([rng.choice("Ll"), str(day or "L")], 2)
+        text = f"0 {hour} {','.join(days)} * {'*' if weekday is None else weekday}"
+        now, latest = moments[0], walls[0]
+        for moment, wall in zip(moments, walls):
+            passed = [wall - n * 60 * MINUTE for n in range((wall - latest) // (60 * MINUTE))]
+            latest = max(latest, wall)
+            if any(
+                each.day in (day, calendar.monthrange(each.year, each.month)[1])
+                or each.isoweekday() % 7 == weekday
+                for each in passed
+                if each.hour == hour
+            ):
+                now = parse(text).next_run(now, zone)
+                assert now == moment, text
+        assert now.month in (12, 1) and now > moments[0]
+
+
+@pytest.mark.parametrize("days", ["L-1", "1-L", "L/2", "*/L", "LW", "5L", "32"])
+def test_the_last_day_is_not_a_number(days):
+    with pytest.raises(QueryError, match="day of month"):
+        parse(f"0 0 {days} * *")
+
+
+@pytest.mark.parametrize("text", ["L * * * *", "* L * * *", "* * * L *", "* * * * L"])
+def test_only_the_day_of_the_month_has_a_last_value(text):
+    with pytest.raises(QueryError, match="expected a number"):
+        parse(text)
+
+
 @pytest.mark.parametrize(
     "text, now, runs",
     [
         ("30 2 * * *", "2026-03-29T00:00", ["03-29 03:00 CEST", "03-30 02:30 CEST"]),
+        ("0 0 L feb *", "2027-01-01T00:00", ["02-28 00:00 CET", "02-29 00:00 CET"]),
         ("0,30 2,3 * * *", "2026-03-29T00:00", ["03-29 03:00 CEST", "03-29 03:30 CEST"]),
         ("30 2 * * *", "2026-10-25T00:00", ["10-25 02:30 CEST", "10-26 02:30 CET"]),
         ("30 * * * *", "2026-03-29T01:00", ["03-29 01:30 CET", "03-29 03:30 CEST"]),

@@ -14,6 +14,7 @@ from velocity._core.errors import QueryError
 from velocity._core.suggestions import unknown_name_error
 
 LEAP_YEARS_APART = 8  # at most, so an expression that ever matches does so within this many years
+LAST_DAY = 32  # the value of `L` among the days of the month
 
 _SECOND, _HOUR, _DAY = timedelta(seconds=1), timedelta(hours=1), timedelta(days=1)
 
@@ -27,6 +28,7 @@ class Field(NamedTuple):
     highest: int
     names: tuple[str, ...] = ()  # of the values, from the lowest
     wraps: bool = False  # highest + 1 stands for the lowest value, which may also end a range
+    has_last: bool = False  # `L` stands for LAST_DAY
 
 
 FIELDS = (
@@ -37,7 +39,12 @@ FIELDS = (
     Field("month", 1, 12, _MONTHS),
     Field("day of week", 0, 6, _DAYS),
 )
-_CRONTAB_FIELDS = (*FIELDS[1:-1], FIELDS[-1]._replace(wraps=True))
+_CRONTAB_FIELDS = (
+    *FIELDS[1:3],
+    FIELDS[3]._replace(has_last=True),
+    FIELDS[4],
+    FIELDS[5]._replace(wraps=True),
+)
 _DESCRIPTORS = {
     "@yearly": "0 0 0 1 1 *",
     "@annually": "0 0 0 1 1 *",
@@ -95,7 +102,8 @@ class Expression:
             if day.month not in self.months:
                 day = (day.replace(day=28) + timedelta(days=4)).replace(day=1)
                 continue
-            in_month, in_week = day.day in self.days, day.isoweekday() % 7 in self.weekdays
+            in_month = day.day in self.days or (LAST_DAY in self.days and (day + _DAY).day == 1)
+            in_week = day.isoweekday() % 7 in self.weekdays
             if (in_month or in_week) if self.either_day else (in_month and in_week):
                 yield day
             day += _DAY
@@ -159,6 +167,9 @@ def _field(text: str, field: Field) -> tuple[set[int], bool]:
     values: set[int] = set()
     star = False
     for part in text.split(","):
+        if field.has_last and part in ("L", "l"):
+            values.add(LAST_DAY)
+            continue
         try:
             first, last, step, every = _range(part, field)
         except ValueError as error:
