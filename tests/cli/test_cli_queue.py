@@ -185,7 +185,9 @@ def test_pause_and_resume(emails, records, run):
 
 def test_schedules_and_settings(emails, records, run):
     emails.configure(max_attempts=7)
-    emails.schedule("digest", 1, cron="0 7 29 2 *", timezone="Europe/Oslo")
+    emails.schedule("digest", 1, cron="0 7 29 2 *", timezone="Europe/Oslo", overlap=False)
+    assert records("schedules", "emails")[0]["overlap"] is False
+    assert run("schedules", "emails")[1].endswith("\toverlap=false\n")
     assert records("settings", "emails") == [{"max_attempts": 7}]
     assert run("settings", "emails")[1] == "max_attempts\tvalue=7\n"
     assert re.match(r"digest\t.*Oslo\tdue=\d+-02-29T06:00:00Z", run("schedules", "emails")[1])

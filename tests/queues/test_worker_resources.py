@@ -24,7 +24,7 @@ def test_a_full_database_is_drained_and_its_schedules_resume(caplog):
         with pytest.raises(velocity.MemoryLimitError):
             for _ in range(10**5):
                 ids.add(queue.put(bytes(5000)))
-        eventually(lambda: "cannot enqueue" in caplog.text)
+        eventually(lambda: queue.claim("ticks") is None and "cannot enqueue" in caplog.text)
         queue.schedule("tick", bytes(5000), every=BRIEF, topic="ticks")  # as at a restart
         stalled = queue.schedules()[0].due
         with running(lambda: queue.work(lambda job: seen.add(job.id), stop=stop)):
@@ -78,7 +78,7 @@ def test_the_threads_end_with_the_handle(tmp_path, closes):
         db.queue("jobs").schedule(name, 0, every=BRIEF)
     names = [thread.name for thread in set(threading.enumerate()) - before]
     assert names.count("velocity-schedules") == 1
-    eventually(lambda: db.queue("jobs").counts()["ready"] > 3)
+    eventually(lambda: db.queue("jobs").counts()["ready"] == 3)
     db.queue("jobs").work(lambda job: stop.set(), stop=stop, concurrency=3)
     if closes:
         db.close()
@@ -91,8 +91,8 @@ def test_a_queue_whose_handle_has_no_variable_keeps_its_timer():
     queue = velocity.open().queue("jobs")
     queue.schedule("tick", 0, every=BRIEF)
     gc.collect()
-    queue.purge()
-    eventually(lambda: queue.counts()["ready"] > 2)
+    for _ in range(3):
+        eventually(queue.purge)
 
 
 def test_a_fork_starts_its_own_timer(tmp_path):

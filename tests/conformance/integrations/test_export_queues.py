@@ -48,7 +48,7 @@ def fill(queue):
     queue.put("later", id="delayed", delay=HOUR)
     queue.put("paused", id="paused", topic="p")
     queue.pause("p")
-    queue.schedule("hourly", {"n": 1}, every=HOUR)
+    queue.schedule("hourly", {"n": 1}, every=HOUR, overlap=False)
     queue.schedule("yearly", None, cron="0 0 1 1 *")
     queue.put("first", id="first", topic="keyed", key="7")
     queue.put("second", id="second", topic="keyed", key="7")

@@ -12,6 +12,7 @@ import velocity
 from support.queues import BRIEF, HOUR, counted
 from support.threads import run_threads
 from support.waiting import DEADLINE, eventually
+from velocity.py.api.queue import timer
 from velocity.py.api.queue.documents import SCHEDULE
 from velocity.py.api.queue.schedules import STEP
 
@@ -25,9 +26,16 @@ def queue(scratch):
     return scratch.open().queue("jobs", lease=HOUR)
 
 
-def rewind(queue, name, hours):
-    ns = -hours * HOUR * 10**9
+def rewind(queue, name, hours, microseconds=0):
+    ns = -hours * HOUR * 10**9 - microseconds * 1000
     queue._jobs.update(SCHEDULE + name, {"$inc": {"due": ns, "schedule.next": ns}})
+
+
+def occur(queue):
+    """Let an occurrence of the hourly schedule pass, at a time that no earlier one had."""
+    rewind(queue, "a", 1, microseconds=1)
+    soon = datetime.now(timezone.utc) + timedelta(minutes=1)
+    eventually(lambda: queue.claim("unused") is None and due(queue) > soon)
 
 
 def due(queue):
@@ -91,6 +99,119 @@ def test_missed_occurrences_become_one_job_whoever_starts(durable, timing):
     assert times == [first - timedelta(hours=20 * YEAR)] and due(queue) == first
 
 
+@pytest.mark.parametrize("key", [None, "k"])
+@pytest.mark.parametrize("is_paused", [False, True])
+def test_a_waiting_job_stands_for_later_occurrences(durable, key, is_paused):
+    queue = durable.open().queue("jobs")
+    queue.put("ahead", key=key)
+    if is_paused:
+        queue.pause()
+    queue.schedule("a", 0, every=HOUR, key=key)
+    first = due(queue) - timedelta(hours=1, microseconds=1)
+    occur(queue)
+    queue = durable.reopen().queue("jobs", lease=HOUR)
+    occur(queue)
+    queue.schedule("a", 0, every=HOUR, key=key)
+    occur(queue)
+    queue.resume()
+    assert len(queue.list()) == 2 and queue.claim(wait=DEADLINE).done()
+    assert time_of(queue.claim(wait=DEADLINE)) == first
+
+
+ENDS = {  # of the first attempt, and whether the job is then still in progress
+    "held": (lambda queue, job: True, True),
+    "retry later": (lambda queue, job: job.retry(delay=HOUR), True),
+    "retry now": (lambda queue, job: job.retry(delay=0), True),
+    "cancelled, but held": (lambda queue, job: queue.cancel(job.id, running=True), True),
+    "done": (lambda queue, job: job.done(), False),
+    "dead": (lambda queue, job: job.fail("no"), False),
+    "removed": (lambda queue, job: job.release() and queue.cancel(job.id), False),
+}
+
+
+@pytest.mark.parametrize("overlap", [True, False])
+@pytest.mark.parametrize("end", ENDS)
+def test_a_job_in_progress_skips_occurrences_only_without_overlap(scratch, end, overlap):
+    queue, (settle, is_in_progress) = scratch.open().queue("jobs", lease=HOUR, keep=HOUR), ENDS[end]
+    queue.schedule("a", 0, every=HOUR, overlap=overlap)
+    occur(queue)
+    job = queue.claim(wait=DEADLINE)
+    assert settle(queue, job) and queue.schedules()[0].overlap is overlap
+    for _ in range(2):
+        occur(queue)
+    later = [each for each in queue.list() if each.id != job.id]
+    assert len(later) == (overlap or not is_in_progress)
+
+
+def test_a_last_attempt_whose_lease_has_ended_is_not_in_progress(scratch):
+    queue = scratch.open().queue("jobs", max_attempts=1)
+    queue.schedule("a", 0, every=HOUR, overlap=False)
+    occur(queue)
+    assert queue.claim(wait=DEADLINE, lease=0.5, renew=False)
+    eventually(lambda: counted(queue) == {"dead": 1})
+    occur(queue)
+    assert counted(queue) == {"dead": 1, "ready": 1}
+
+
+def test_a_job_of_an_earlier_definition_only_prevents_an_overlap(queue):
+    queue.schedule("a", 0, every=HOUR, topic="abandoned")
+    occur(queue)
+    queue.schedule("a", 0, every=HOUR)
+    occur(queue)
+    job, following = queue.claim("default", wait=DEADLINE), due(queue)
+    queue.schedule("a", "new", every=HOUR, overlap=False)
+    assert due(queue) == following
+    occur(queue)
+    assert queue.claim("default") is None and job.done()
+    occur(queue)
+    assert queue.claim("default", wait=DEADLINE).body == "new"
+
+
+def test_racing_workers_never_overlap(queue):
+    queue.schedule("a", 0, every=0.002, overlap=False)
+    running, ids = threading.Lock(), []
+
+    def work(_):
+        for _ in range(5):
+            with queue.claim(wait=DEADLINE) as job:
+                assert running.acquire(blocking=False)
+                ids.append(job.id)
+                before = due(queue)
+                eventually(lambda: due(queue) > before)  # noqa: B023
+                assert counted(queue) == {"held": 1}
+                running.release()
+
+    run_threads(work, 3)
+    assert queue.unschedule("a") and len(set(ids)) == 15
+
+
+@pytest.mark.parametrize("timing", [{"every": HOUR}, {"cron": "7 7 29 2 *"}])
+@pytest.mark.parametrize("finder", ["schedule", "restart", "timer"])
+def test_a_schedule_from_a_clock_that_was_ahead_is_brought_forward(
+    durable, monkeypatch, timing, finder
+):
+    if finder == "timer":
+        monkeypatch.setattr(timer, "REVIEW_INTERVAL", BRIEF)
+        monkeypatch.setattr(timer, "REVIEW_INTERVAL_MAX", BRIEF)
+    queue = durable.open().queue("jobs")
+    queue.schedule("a", 0, **timing)
+    first = due(queue)
+    rewind(queue, "a", -20 * YEAR)
+    if finder == "schedule":
+        queue.schedule("a", 0, **timing)
+    elif finder == "restart":
+        queue = durable.reopen().queue("jobs")
+    else:
+        eventually(lambda: due(queue).year < first.year + 10)
+    assert timedelta() <= due(queue) - first < timedelta(seconds=DEADLINE) and not queue.list()
+
+
+def test_the_last_day_of_the_month(queue):
+    queue.schedule("a", 0, cron="0 23 L * *", timezone="Asia/Tokyo")
+    following = due(queue).astimezone(ZoneInfo("Asia/Tokyo")) + timedelta(hours=1)
+    assert f"{following:%d %T}" == "01 00:00:00"
+
+
 def test_an_existing_job_with_the_id_stands_for_the_occurrence(queue):
     queue.schedule("a", "scheduled", every=HOUR)
     first = due(queue)
@@ -111,8 +232,7 @@ def test_a_key_keeps_runs_from_overlapping(queue):
 def test_a_busy_worker_enqueues_occurrences(persistent):
     def handler(job):
         stop.set()
-        ready = queue.counts()["ready"]
-        return eventually(lambda: queue.counts()["ready"] >= ready + 2)
+        return [eventually(queue.purge) for _ in range(2)]
 
     persistent.open().queue("jobs").schedule("a", 0, every=BRIEF)
     queue, stop = persistent.reopen().queue("jobs", lease=HOUR, keep=HOUR), threading.Event()
@@ -166,6 +286,7 @@ def test_an_invalid_definition_leaves_the_stored_one(queue):
         "name must be": {"every": 1, "name": ""},
         "name must not": {"every": 1, "name": SCHEDULE},
         "topic must": {"every": 1, "topic": ""},
+        "overlap must": {"every": 1, "overlap": "no"},
         "key must": {"every": 1, "key": 5},
         "object": {"every": 1, "body": object()},
         "at most": {"every": 1, "body": bytes(15 << 20)},

@@ -14,6 +14,7 @@ from velocity._core.errors import (
     PermissionDeniedError,
     ReadOnlyError,
     SchemaError,
+    VelocityError,
 )
 from velocity.py.api.definition import is_queue
 from velocity.py.api.queue.adoption import (
@@ -25,6 +26,7 @@ from velocity.py.api.queue.adoption import (
 )
 from velocity.py.api.queue.documents import INDEXES, SETTINGS
 from velocity.py.api.queue.queue import DirectQueue, Queue
+from velocity.py.api.queue.schedules import STEP, follow_clock
 from velocity.py.api.queue.settings import checked_setting
 from velocity.py.api.queue.state import QueueState
 from velocity.py.config.settings import consistency_setting, flag_setting
@@ -106,6 +108,9 @@ def _state(
             state.store.prepare()
         if create and name != LOCKS:
             _adopt_rules(state)
+        if name != LOCKS:
+            with contextlib.suppress(VelocityError):  # for example, the handle is read-only
+                follow_clock(state.store, STEP)
         db._entries.add_queue(entry, state)
     state = entry.queues[0]
     if create:  # already now, because a handshake needs the server's GIL

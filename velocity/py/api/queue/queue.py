@@ -200,12 +200,13 @@ class Queue(Generic[Body]):
         topic: str = "default",
         priority: int = 0,
         key: str | None = None,
+        overlap: bool = True,
     ) -> None:
         """Store a recurring job, or replace the one of this name.
 
         Every process may call this at startup: the next occurrence moves only if the timing
-        changes. Each occurrence is enqueued once, with the id `NAME@TIME`. Missed occurrences are
-        combined into one job.
+        changes. Each occurrence is enqueued once, with the id `NAME@TIME`. It is skipped while the
+        previous job still waits for its first attempt, so missed occurrences become one job.
 
         Args:
             name: The schedule's name, of up to 255 bytes.
@@ -216,11 +217,14 @@ class Queue(Generic[Body]):
             topic: The topic of each job.
             priority: Its priority.
             key: Its key, which keeps a run from starting before the previous one has ended.
+            overlap: False also skips an occurrence while the previous job is held or waits for a
+                retry.
 
         Raises:
             ConfigError: The database does not support schedules.
         """
-        name, times = schedules.checked_name(name), schedules.checked_timing(every, cron, timezone)
+        name = schedules.checked_name(name)
+        times = schedules.checked_timing(every, cron, timezone, overlap)
         fields = job_fields(self._stored_body(body), topic, priority, key)
         self._state.require_rules("schedule", keys=key is not None)
         schedules.define(self._state.store, name, fields, times)
@@ -355,6 +359,8 @@ class Queue(Generic[Body]):
         for _ in range(LATE_CLAIMS_MAX):
             granted = steady_clock()
             token, taken = state.claim(topics, count, length, self._max_attempts)
+            if state.store.has_schedules:
+                keep_timer(state)  # a claim cannot notice that the clock has been set back
             if not (claimed := taken[3:]) or isinstance(state.store, QueueCalls):
                 return make_jobs(self, taken, token, granted, renewer)
             lease, time_limit, keep = taken[:3]

@@ -1,7 +1,9 @@
 """Recurring jobs: stores schedules, and enqueues their occurrences.
 
-A schedule's document has `schedule: {job, timing, next, error}`. `next` is the time of the next
-occurrence. It equals the document's `due`, except while that occurrence is postponed by an error.
+A schedule's document has `schedule: {job, timing, next, last, error}`. `next` is the time of the
+next occurrence. It equals the document's `due`, except while that occurrence is postponed by an
+error. `last` is the time in the id of the latest job. Release 0.3.0 keeps only `job` and `timing`
+when it enqueues, so `overlap` is in `timing`, and `last` may be missing.
 """
 
 from __future__ import annotations
@@ -25,6 +27,7 @@ from velocity._core.errors import (
 from velocity._core.loggers import logger
 from velocity.py.api.queue.arguments import EPOCH, SECOND, SECONDS_MIN, checked_topic, duration
 from velocity.py.api.queue.documents import RESERVED, SCHEDULE
+from velocity.py.api.queue.info import info_of
 from velocity.py.wire.values import encoded_plain
 
 if TYPE_CHECKING:
@@ -35,6 +38,10 @@ if TYPE_CHECKING:
 STEP = 64  # schedules in one call of enqueue_due
 CRON_MAX = 1000  # characters
 POSTPONEMENT_MIN, POSTPONEMENT_MAX = SECOND, 60 * SECOND
+CLOCK_SKEW = 2 * SECOND  # by which the nodes of a cluster or the clients of MongoDB may disagree
+SMALL_STEP = 15 * 60 * SECOND  # of the clock, backward: a cron expression repeats no occurrence
+CLOCK_MIN = 1_767_225_600 * SECOND  # 2026: a clock that shows an earlier time has been reset
+_TIME_FIELDS = ["due", "schedule.timing", "schedule.next"]
 _SCHEDULES = {"state": "schedule", "topic": None, "priority": None}  # a prefix of queue_topics
 # The errors of a schedule that is invalid or does not fit. Any other would also fail the claim.
 _FAILURES = (
@@ -58,6 +65,7 @@ class ScheduleInfo:
         timezone: The name of the cron expression's time zone, or None.
         due: When the next job is enqueued.
         error: The reason why the latest occurrence has not been enqueued yet, or None.
+        overlap: Whether a job may be enqueued while the previous one is in progress.
     """
 
     name: str
@@ -70,6 +78,7 @@ class ScheduleInfo:
     timezone: str | None
     due: datetime
     error: str | None
+    overlap: bool = True
 
 
 def checked_name(name: Any) -> str:
@@ -78,8 +87,14 @@ def checked_name(name: Any) -> str:
     return checked
 
 
-def checked_timing(every: Any, cron: Any, timezone: Any) -> dict[str, Any]:
+def checked_timing(every: Any, cron: Any, timezone: Any, overlap: Any) -> dict[str, Any]:
     """Return the `timing` of a schedule."""
+    if not isinstance(overlap, bool):
+        raise QueryError(f"overlap must be True or False, got {overlap!r:.80}")
+    return _checked_times(every, cron, timezone) | ({} if overlap else {"overlap": False})
+
+
+def _checked_times(every: Any, cron: Any, timezone: Any) -> dict[str, Any]:
     if (every is None) == (cron is None):
         raise QueryError("pass either every or cron")
     if cron is None:
@@ -112,7 +127,7 @@ def next_occurrence(timing: Mapping[str, Any], previous: int, now: int) -> int:
 
 
 def define(store: JobStore, name: str, job: dict[str, Any], timing: dict[str, Any]) -> None:
-    """Store a schedule. The next occurrence is kept if it is due, or if the timing is the same.
+    """Store a schedule. The next occurrence is kept if it is due, or if the times are the same.
 
     Writes nothing if nothing changes, so that a process can also start on a full database.
     """
@@ -123,14 +138,18 @@ def define(store: JobStore, name: str, job: dict[str, Any], timing: dict[str, An
             stored, now = store.jobs.get(id), store.time()
             previous = _part(stored, "schedule")
             due = previous.get("next")
-            if not isinstance(due, int) or (due > now and previous.get("timing") != timing):
+            has_same_times = _times(_part(previous, "timing")) == _times(timing)
+            if isinstance(due, int) and (due <= now or has_same_times):
+                due = _corrected(timing, due, now)
+            else:
                 due = next_occurrence(timing, now, now)
-            elif encoded_plain(previous) == encoded_plain(
-                {**previous, "job": job, "timing": timing}
-            ):
-                return  # encoded, because True == 1
+            if _is_same(previous, {**previous, "job": job, "timing": timing, "next": due}):
+                return
+            # A job of another definition cannot stand for an occurrence, but it can overlap one.
+            keeps_last = _is_same(_part(previous, "job"), job) or not _may_overlap(timing)
+            document = _document(job, timing, due, previous.get("last") if keeps_last else None)
             stamp = 0 if stored is None else stored._stamp
-            if store._apply(("put", store.jobs, id, _document(job, timing, due), None, stamp)):
+            if store._apply(("put", store.jobs, id, document, None, stamp)):
                 return
 
 
@@ -143,34 +162,106 @@ def listed(store: JobStore) -> list[ScheduleInfo]:
 
 
 def enqueue_due(store: JobStore) -> bool:
-    """Enqueue one job for each of the next STEP schedules that are due. Return False for no job.
+    """Enqueue or skip an occurrence of the next STEP schedules that are due. Return False for none.
 
     A schedule that fails is postponed. It stays due only if not even that can be written.
     """
-    now, has_enqueued = store.time(), False
+    now, has_advanced = store.time(), False
     for found in store.jobs.find({**_SCHEDULES, "due": {"$lte": now}}, "due", STEP, fields=["due"]):
+        store.has_schedules = True
         stored = store.jobs.get(found.id)  # one at a time, because bodies may be large
         if stored is not None and stored["due"] <= now:
             try:
                 _enqueue(store, stored, now)
-                has_enqueued = True
+                has_advanced = True
             except _FAILURES as error:
                 _postpone(store, stored, now, f"{type(error).__name__}: {error}")
-    return has_enqueued
+    return has_advanced
+
+
+def follow_clock(store: JobStore, limit: int | None = None) -> None:
+    """Bring forward the schedules that are due too late, because the clock has been set back.
+
+    With a `limit`, examine only that many, beginning with the one that is due last.
+    """
+    found = store.jobs.find(_SCHEDULES, "-due", limit, fields=_TIME_FIELDS).documents
+    if not found:
+        return
+    store.has_schedules, now = True, store.time()
+    for times in found:
+        with contextlib.suppress(*_FAILURES):  # which the schedule reports when it is due
+            if _corrected_due(times, now) is not None:
+                _bring_forward(store, times.id)
+
+
+def _bring_forward(store: JobStore, id: str) -> None:
+    stored = store.jobs.get(id)
+    if stored is None or (due := _corrected_due(stored, store.time())) is None:
+        return
+    changes = {"due": due, "schedule": {**stored["schedule"], "next": due}}
+    if store._apply(("update", store.jobs, id, changes, None, stored._stamp)):
+        logger.warning(
+            "the clock has gone back, so schedule %r in %r is due at %s instead of %s",
+            _name(stored), store.jobs.name, _datetime(due), _datetime(stored["due"]),
+        )  # fmt: skip
+
+
+def _corrected_due(stored: Document, now: int) -> int | None:
+    """Return when a schedule should be due, or None if the clock explains its stored time."""
+    schedule = stored["schedule"]
+    due = _corrected(schedule["timing"], schedule["next"], now)
+    postponed_max = max(due, now + POSTPONEMENT_MAX + CLOCK_SKEW)
+    is_late = due != schedule["next"] or stored["due"] > postponed_max
+    return due if is_late and now >= CLOCK_MIN else None
+
+
+def _corrected(timing: Mapping[str, Any], occurrence: int, now: int) -> int:
+    """Return the first occurrence from now if this one is too far ahead, and otherwise this one.
+
+    An interval begins anew, so that its jobs do not get the ids of earlier ones.
+    """
+    ahead = now + (CLOCK_SKEW if "every" in timing else SMALL_STEP)
+    if now < CLOCK_MIN or occurrence <= ahead:
+        return occurrence
+    is_plausible = occurrence <= next_occurrence(timing, ahead, ahead)
+    return occurrence if is_plausible else next_occurrence(timing, now, now)
 
 
 def _enqueue(store: JobStore, stored: Document, now: int) -> None:
     """Of the processes that have read this version of the schedule, one succeeds."""
     schedule = stored["schedule"]
     job, timing, occurrence = schedule["job"], schedule["timing"], schedule["next"]
-    advanced = _document(job, timing, next_occurrence(timing, occurrence, now))
-    advance: Op = "replace", store.jobs, stored.id, advanced, None, stored._stamp
-    id = f"{_name(stored)}@{_datetime(occurrence).isoformat()}"
+    following = next_occurrence(timing, occurrence, now)
+
+    def advance(last: int) -> Op:
+        advanced = _document(job, timing, following, last)
+        return "replace", store.jobs, stored.id, advanced, None, stored._stamp
+
+    writes = [advance(occurrence)]
+    # A job from a clock that was far ahead may be delayed or held until that time.
+    if isinstance(last := schedule.get("last"), int) and last <= now + SMALL_STEP:
+        last_id = _job_id(stored, last)
+        previous = store.jobs.get(last_id)
+        if previous is not None and _is_in_the_way(store, previous, timing, now):
+            store._apply(advance(last))
+            return
+        if previous is not None and not _may_overlap(timing):  # it may be revived or renewed
+            writes.append(("check", store.jobs, last_id, None, None, previous._stamp))
+    id, new = _job_id(stored, occurrence), store.new_job(job, now, 0, 0)
     try:
-        store._apply(advance, ("insert", store.jobs, id, store.new_job(job, now, 0, 0), None, None))
+        store._apply(*writes, ("insert", store.jobs, id, new, None, None))
     except DuplicateKeyError:
-        store._apply(advance)
+        store._apply(advance(occurrence))
     store.after_writes([job])
+
+
+def _is_in_the_way(store: JobStore, job: Document, timing: Mapping[str, Any], now: int) -> bool:
+    """Return whether an occurrence is skipped because of this job, the schedule's latest."""
+    info = info_of(store.jobs, job, now)
+    if info is None or info.state in ("done", "dead"):
+        return False
+    awaits_worker = not info.attempts and (info.state == "ready" or info.blocked)
+    return awaits_worker or not _may_overlap(timing)
 
 
 def _postpone(store: JobStore, stored: Document, now: int, error: str) -> None:
@@ -189,15 +280,31 @@ def _warn_once(queue: str, name: str, occurrence: int, error: str) -> None:
     logger.warning("cannot enqueue a job of schedule %r in %r, retrying: %s", name, queue, error)
 
 
-def _document(job: dict[str, Any], timing: dict[str, Any], due: int) -> dict[str, Any]:
-    schedule = {"job": job, "timing": timing, "next": due}
+def _document(
+    job: dict[str, Any], timing: dict[str, Any], due: int, last: int | None
+) -> dict[str, Any]:
+    schedule: dict[str, Any] = {"job": job, "timing": timing, "next": due}
+    if last is not None:
+        schedule["last"] = last
     return {"state": "schedule", "due": due, "schedule": schedule}
+
+
+def _may_overlap(timing: Mapping[str, Any]) -> bool:
+    return timing.get("overlap") is not False
+
+
+def _times(timing: Mapping[str, Any]) -> dict[str, Any]:
+    return {name: value for name, value in timing.items() if name != "overlap"}
+
+
+def _is_same(first: dict[str, Any], second: dict[str, Any]) -> bool:
+    return encoded_plain(first) == encoded_plain(second)  # encoded, because True == 1
 
 
 def _info(stored: Document) -> ScheduleInfo:
     schedule = _part(stored, "schedule")
     fields = {**schedule, **_part(schedule, "job"), **_part(schedule, "timing")}
-    fields.update(name=_name(stored), due=_datetime(stored["due"]))
+    fields.update(name=_name(stored), due=_datetime(stored["due"]), overlap=_may_overlap(fields))
     named: dict[str, Any] = {name: fields.get(name) for name in ScheduleInfo.__dataclass_fields__}
     return ScheduleInfo(**named)
 
@@ -210,6 +317,10 @@ def _part(fields: Document | dict[str, Any] | None, name: str) -> dict[str, Any]
 
 def _name(stored: Document) -> str:
     return stored.id.removeprefix(SCHEDULE)
+
+
+def _job_id(stored: Document, occurrence: int) -> str:
+    return f"{_name(stored)}@{_datetime(occurrence).isoformat()}"
 
 
 def _datetime(ns: int) -> datetime:

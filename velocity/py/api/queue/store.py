@@ -68,6 +68,7 @@ class JobStore:
     wait_slice = 30.0  # the longest single wait, in seconds
     has_rules = False  # a client learns only from each call whether its server has them
     commits_in_client = False  # whether it has rules, but its backend does not know them
+    has_schedules = False  # whether this process has seen one
 
     def __init__(self, jobs: Collection) -> None:
         self.jobs = jobs

@@ -1,4 +1,7 @@
-"""The thread that enqueues the occurrences of schedules while no claim does."""
+"""The thread that enqueues the occurrences of schedules while no claim does.
+
+It also brings schedules forward after the clock has been set back.
+"""
 
 from __future__ import annotations
 
@@ -15,9 +18,13 @@ from velocity._core.loggers import logger
 from velocity.py.api.queue.arguments import SECOND
 from velocity.py.api.queue.documents import RESERVED
 from velocity.py.api.queue.outages import Outage
-from velocity.py.api.queue.schedules import enqueue_due
+from velocity.py.api.queue.schedules import enqueue_due, follow_clock
 from velocity.py.api.queue.state import Backoff, QueueState
 from velocity.py.runtime.threads import released_on_fork
+
+REVIEW_INTERVAL = 10.0  # seconds between two comparisons of all schedules with the clock
+REVIEW_SHARE = 0.01  # of the time: many schedules lengthen the interval
+REVIEW_INTERVAL_MAX = 60.0
 
 _kept: weakref.WeakKeyDictionary[QueueState, Timer] = weakref.WeakKeyDictionary()
 _lock = released_on_fork(threading.Lock())
@@ -47,11 +54,18 @@ def keep_timer(state: QueueState) -> None:
 def _run(state: QueueState, limits: Limits) -> None:
     action = f"run the schedules of {state.jobs.name!r}"
     outage, backoff, unused = Outage(action), Backoff(), [RESERVED + new_job_id()]
+    review_at = 0.0  # on the monotonic clock
     try:
         while not limits.cancelled:
             try:
                 store = state.store
-                if state.interruptibly(limits, store.wait, unused, int(store.wait_slice * SECOND)):
+                if (now := time.monotonic()) >= review_at:
+                    review_at = now + REVIEW_INTERVAL  # also if it fails
+                    follow_clock(store)
+                    took = time.monotonic() - now
+                    review_at = max(review_at, now + min(took / REVIEW_SHARE, REVIEW_INTERVAL_MAX))
+                seconds = min(store.wait_slice, review_at - now)
+                if state.interruptibly(limits, store.wait, unused, int(seconds * SECOND)):
                     state.promote()
                     if store.wait(unused, 0) and not enqueue_due(store):
                         backoff.pause(math.inf)

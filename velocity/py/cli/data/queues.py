@@ -175,7 +175,7 @@ def run_job(options: argparse.Namespace) -> int:
 def run_schedules(options: argparse.Namespace) -> int:
     with open_database(options, read_only=True) as db:
         found = [vars(each) for each in queue_of(db, options.queue).schedules()]
-    names = ["name", "topic", "every", "cron", "timezone", "due", "error"]
+    names = ["name", "topic", "every", "cron", "timezone", "due", "error", "overlap"]
     rows = [[_cell(each[name]) for name in names] for each in found]
     _print(options, found, names, rows, "no schedules")
     return 0

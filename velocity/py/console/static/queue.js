@@ -122,8 +122,10 @@ function topicList(parameters, {topics, next, queue_paused: isWhole, read_only: 
 function schedules({schedules: shown, count: total}) {
   const rows = shown.map((each) => [
     label(each.name), label(each.topic),
-    each.cron ? [el("code", {}, each.cron), ` ${each.timezone}`]
-      : known(each.every, (seconds) => `every ${duration(seconds)}`),
+    el("span", {},
+      each.cron ? [el("code", {}, each.cron), ` ${each.timezone}`]
+        : known(each.every, (seconds) => `every ${duration(seconds)}`),
+      !each.overlap && ", without overlap"),
     [relativeTime(each.due), el("p", {class: "error"}, each.error)],
     el("code", {class: "wrapped"}, each.body)]);
   const part = total > rows.length && `the first ${rows.length} of ${count(total)}`;
