@@ -185,7 +185,7 @@ struct vel_engine {
     uint64_t undo_count, undo_capacity;
     struct index_batch *index_batch;  /* owned: index changes of the batch being planned */
     vel_keyspaces keyspaces;  /* the trees' runs and write buffers */
-    uint64_t expired_count, write_count;  /* since open */
+    uint64_t expired_count, write_count;  /* since open; the first is atomic */
     uint64_t locked_commits, lock_free_commits;  /* likewise */
 
     vel_hot_set hot_set;

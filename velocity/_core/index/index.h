@@ -404,6 +404,10 @@ typedef struct {
  * holds commit_lock. Also returns VEL_NOT_FOUND if the collection was dropped, and VEL_E_*. */
 vel_status engine_read_hashes(vel_engine *e, vel_collection *c, index_read *reads, size_t count,
                               call_mode mode, bool locked, vel_buffer *arena, vel_error *error);
+/* Like engine_read_hashes for one request, under commit_lock. It leaves out the documents that have
+ * expired at `time`, which may be READ_PRESENT. */
+vel_status engine_read_hash_at(vel_engine *e, vel_collection *c, index_read *read, int64_t time,
+                               call_mode mode, vel_buffer *arena, vel_error *error);
 /* Like engine_read_hashes, but stops once the arena has `bytes`, and sets *count to the number of
  * requests that are complete. `view` may be NULL. Requires: the arena has fewer bytes. */
 vel_status engine_read_hashes_within(vel_engine *e, vel_collection *c, struct vel_view *view,

@@ -244,11 +244,13 @@ static vel_status correct_reads(hash_reader *r, vel_view *view, index_read *read
     return status;
 }
 
-vel_status engine_read_hashes_within(vel_engine *e, vel_collection *c, struct vel_view *view,
-                                     index_read *reads, size_t *count, size_t bytes, call_mode mode,
-                                     bool locked, vel_buffer *arena, vel_error *error) {
+/* engine_read_hashes_within, for the documents that have not expired at `time`. */
+static VEL_ONE_COPY vel_status read_hashes(vel_engine *e, vel_collection *c, struct vel_view *view,
+                                           int64_t time, index_read *reads, size_t *count,
+                                           size_t bytes, call_mode mode, bool locked,
+                                           vel_buffer *arena, vel_error *error) {
     bool attached = mode == MODE_ATTACHED;
-    hash_reader r = {.e = e, .c = c, .time = view_time(view), .in_memory = true, .arena = arena,
+    hash_reader r = {.e = e, .c = c, .time = time, .in_memory = true, .arena = arena,
                      .error = error};
     vel_status status = VEL_OK;
     size_t i = 0;
@@ -275,6 +277,19 @@ vel_status engine_read_hashes_within(vel_engine *e, vel_collection *c, struct ve
     }
     *count = i;
     return view && !status ? correct_reads(&r, view, reads, count, bytes, mode) : status;
+}
+
+vel_status engine_read_hashes_within(vel_engine *e, vel_collection *c, struct vel_view *view,
+                                     index_read *reads, size_t *count, size_t bytes, call_mode mode,
+                                     bool locked, vel_buffer *arena, vel_error *error) {
+    return read_hashes(e, c, view, view_time(view), reads, count, bytes, mode, locked, arena,
+                       error);
+}
+
+vel_status engine_read_hash_at(vel_engine *e, vel_collection *c, index_read *read, int64_t time,
+                               call_mode mode, vel_buffer *arena, vel_error *error) {
+    size_t count = 1;
+    return read_hashes(e, c, NULL, time, read, &count, SIZE_MAX, mode, true, arena, error);
 }
 
 vel_status engine_read_hashes(vel_engine *e, vel_collection *c, index_read *reads, size_t count,

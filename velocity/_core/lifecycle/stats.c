@@ -65,7 +65,7 @@ void engine_stats(vel_engine *e, vel_stats *out) {
     out->writes = e->write_count;
     out->locked_commits = e->locked_commits;
     out->lock_free_commits = e->lock_free_commits;
-    out->expired = e->expired_count;
+    out->expired = atomic_get_relaxed(&e->expired_count);
     out->compactions = e->compaction_count;
     out->compacted_bytes = e->compaction_reclaimed;
     commit_lock_release(&e->commit_lock);

@@ -18,6 +18,7 @@ typedef struct {
     const claim_options *o;
     job_claim claim;
     int64_t time_limit, keep;
+    int64_t free_removals;  /* of expired jobs, which must not hide the jobs behind them */
     bool is_begun, schedule_is_due;
     bool holds;           /* the current step claims a job */
     queue_progress next;  /* after the current step */
@@ -88,6 +89,7 @@ static vel_status check_turn(queue_step *s) {
         return VEL_OK;
     vel_status status = queue_find_turn(s->q, key.key, &s->other);
     if (status) return status;
+    if (queue_job_has_expired(s->q, &s->other)) return expiry_plan(s, &s->other);
     job_bytes next = found_id(&s->other);
     return bytes_order(next.at, next.size, s->id.at, s->id.size) ? VEL_NOT_FOUND : VEL_OK;
 }
@@ -101,9 +103,11 @@ static job_bytes lease_id_for(claiming *x) {
 
 static vel_status hold_plan(claiming *x) {
     queue_step *s = &x->s;
+    if (queue_job_has_expired(s->q, &s->job)) return expiry_plan(s, &s->job);
     s->id = found_id(&s->job);
     x->job_size = size_of_job(s);
     vel_status status = check_turn(s);
+    if (s->expired) return status;
     if (status == VEL_NOT_FOUND) {
         job_block(&s->change, &s->job.view);
         return VEL_OK;
@@ -129,7 +133,9 @@ static vel_status own_topics_plan(claiming *x) {
     vel_status status = VEL_NOT_FOUND;
     while (status == VEL_NOT_FOUND && x->next.states < 2)
         status = queue_find_due_in(x->s.q, states[x->next.states++], x->o->topics, &x->s.job);
-    return status ? status : promotion_plan(&x->s);
+    if (!status) status = promotion_plan(&x->s);
+    if (x->s.expired) x->next.states--;  /* the state may have a live job, too */
+    return status;
 }
 
 static vel_status begin(claiming *x) {
@@ -138,6 +144,7 @@ static vel_status begin(claiming *x) {
     x->is_begun = true;
     x->time_limit = rules->time_limit;
     x->keep = rules->keep;
+    x->free_removals = (int64_t)collection_count(q->c);
     if (!claim_complete(&x->claim, rules) && x->o->count)
         return vel_fail(q->error, VEL_E_INVALID, 0, NULL, 0,
                         "a worker of VelocityDB 0.2.0 cannot follow the keep or max_attempts that "
@@ -173,7 +180,8 @@ static vel_status claim_plan(queue_step *s) {
     *next = s->q->progress;
     vel_status status = next_plan(x);
     next->clock = s->q->now;
-    next->cost += 1 + (int64_t)(x->job_size / STEP_BYTES);
+    bool is_free = s->expired && x->free_removals > 0 && next->cost;  /* `begin` tests for 0 */
+    if (!is_free) next->cost += 1 + (int64_t)(x->job_size / STEP_BYTES);
     if (x->holds) {
         next->jobs++;
         next->size += (int64_t)x->job_size;
@@ -200,13 +208,14 @@ vel_status jobs_claim(vel_queue *q, const claim_options *options, vel_buffer *ou
     step_open(&x.s, q, claim_plan);
     x.o = options;
     x.claim = options->claim;
-    x.time_limit = x.keep = 0;
+    x.time_limit = x.keep = x.free_removals = 0;
     x.is_begun = x.schedule_is_due = false;
     x.out = out;
     x.size = at + HEAD_MAX;
     while (!is_complete(&q->progress, options->count)) {
         if ((q->is_replica && (status = replica_begin_step(q))) || (status = step_run(&x.s))) break;
         q->progress = x.next;
+        if (x.s.expired) x.free_removals--;
         if (!x.holds) continue;
         if (x.s.job.was_cold && x.job_size < LARGE_JOB)
             read_ahead(q, options->topics, &x.s.job.view);

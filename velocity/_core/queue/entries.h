@@ -39,7 +39,7 @@ vel_status entries_next(entries *s, vel_queue *q);
  * each node, so a replica reads the one with the lowest id, sets s->hash, and skips the others. */
 vel_status entries_read_current(entries *s, vel_queue *q, job_test test, const void *context,
                                 found_job *out);
-/* Read the next document that passes a test. Entries of expired documents are skipped. */
+/* Read the next document that passes a test. */
 vel_status entries_read(entries *s, vel_queue *q, job_test test, const void *context,
                         found_job *out);
 /* Continue after all entries that begin with this prefix. */

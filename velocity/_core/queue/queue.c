@@ -90,16 +90,15 @@ vel_status queue_open(vel_queue *q) {
 
 /* --- documents -------------------------------------------------------------------------------- */
 
-vel_status queue_read(vel_queue *q, uint64_t hash, job_test test, const void *context,
-                      found_job *out) {
+static vel_status read_at(vel_queue *q, uint64_t hash, int64_t time, job_test test,
+                          const void *context, found_job *out) {
     index_read read = {.hash = hash};
     const vel_record *r = &out->record;
     out->bytes.size = 0;
     call_mode cached = q->mode == MODE_BLOCKING ? MODE_NONBLOCK : q->mode;
-    vel_status status =
-        engine_read_hashes(q->e, q->c, &read, 1, cached, true, &out->bytes, q->error);
+    vel_status status = engine_read_hash_at(q->e, q->c, &read, time, cached, &out->bytes, q->error);
     if ((out->was_cold = status == VEL_BUSY && q->mode == MODE_BLOCKING))
-        status = engine_read_hashes(q->e, q->c, &read, 1, q->mode, true, &out->bytes, q->error);
+        status = engine_read_hash_at(q->e, q->c, &read, time, q->mode, &out->bytes, q->error);
     for (size_t at = read.at; !status && read.count--; at += vel_align8(r->size)) {
         record_read(out->bytes.data + at, &out->record);
         job_view_open(&out->view, &q->c->queue->names, q->c->names, r->body, r->body_size);
@@ -108,13 +107,23 @@ vel_status queue_read(vel_queue *q, uint64_t hash, job_test test, const void *co
     return status ? status : VEL_NOT_FOUND;
 }
 
+vel_status queue_read(vel_queue *q, uint64_t hash, job_test test, const void *context,
+                      found_job *out) {
+    int64_t time = queue_has_old_rules(q->e) ? READ_PRESENT : BEFORE_ANY_EXPIRY;
+    return read_at(q, hash, time, test, context, out);
+}
+
+bool queue_job_has_expired(const vel_queue *q, const found_job *job) {
+    return engine_is_expired(q->e, job->record.expiry);
+}
+
 static bool has_id(const found_job *job, const void *context) {
     const job_bytes *id = context;
     return job->record.id_size == id->size && !memcmp(job->record.id, id->at, id->size);
 }
 
 vel_status queue_read_id(vel_queue *q, job_bytes id, found_job *out) {
-    return queue_read(q, engine_hash(q->e, id.at, id.size), has_id, &id, out);
+    return read_at(q, engine_hash(q->e, id.at, id.size), READ_PRESENT, has_id, &id, out);
 }
 
 vel_status queue_read_link(vel_queue *q, const job_view *from, job_field link, found_job *out) {

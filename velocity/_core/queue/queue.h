@@ -51,12 +51,14 @@ VEL_INLINE void queue_mark(const vel_queue *q, const queue_progress *p) {
     if (vel_unlikely(q->mark)) memcpy(q->mark, p, sizeof *p);
 }
 
+#define BEFORE_ANY_EXPIRY 1  /* a time */
+
 /* No note follows the passing of time. So between these two calls, a replica reads the documents
  * that have expired but are not removed yet. */
 VEL_INLINE int64_t queue_ignore_expiry(const vel_queue *q) {
     if (!q->e->options.deterministic) return 0;
     int64_t fixed = clock_is_fixed() ? clock_wall_ns() : 0;
-    clock_set_fixed(1);
+    clock_set_fixed(BEFORE_ANY_EXPIRY);
     return fixed;
 }
 VEL_INLINE void queue_heed_expiry(const vel_queue *q, int64_t fixed) {
@@ -88,9 +90,12 @@ VEL_INLINE job_bytes found_id(const found_job *j) {
 vel_status queue_open(vel_queue *q);
 
 typedef bool (*job_test)(const found_job *job, const void *context);
-/* Read the document that has this hash and passes a test. */
+/* Read the document of an index entry, if it passes a test. Except with queue_has_old_rules it may
+ * have expired: the caller then removes it, so that no later search has to pass it. */
 vel_status queue_read(vel_queue *q, uint64_t hash, job_test test, const void *context,
                       found_job *out);
+bool queue_job_has_expired(const vel_queue *q, const found_job *job);
+/* Read a document that has not expired. */
 vel_status queue_read_id(vel_queue *q, job_bytes id, found_job *out);
 /* Follow the link between a job and its lease document, which must have the same token. */
 vel_status queue_read_link(vel_queue *q, const job_view *from, job_field link, found_job *out);

@@ -47,7 +47,7 @@ static vel_status improve(search *x, entries *s) {
             x->hash = s->hash;
             break;
         }
-        if (status == VEL_NOT_FOUND) status = VEL_OK;  /* it has expired */
+        if (status == VEL_NOT_FOUND) status = VEL_OK;
     }
     return status == VEL_NOT_FOUND ? VEL_OK : status;
 }
@@ -192,5 +192,5 @@ vel_status queue_find_turn(vel_queue *q, job_bytes key, found_job *out) {
     int64_t fixed = queue_ignore_expiry(q);
     status = entries_read(&s, q, awaits_turn, &key, out);
     queue_heed_expiry(q, fixed);
-    return !status && out->record.expiry && out->record.expiry <= q->now ? VEL_NOT_FOUND : status;
+    return !status && q->is_replica && queue_job_has_expired(q, out) ? VEL_NOT_FOUND : status;
 }

@@ -1,4 +1,5 @@
-/* search.h: finds the next jobs of a queue in its indexes. Threads and results: as in queue.h. */
+/* search.h: finds the next jobs of a queue in its indexes. A job that it finds may have expired
+ * (queue_read). Threads and results: as in queue.h. */
 #ifndef VEL_QUEUE_SEARCH_H
 #define VEL_QUEUE_SEARCH_H
 

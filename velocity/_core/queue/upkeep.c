@@ -7,6 +7,7 @@ void step_open(queue_step *s, vel_queue *q, step_plan plan) {
     s->q = q;
     s->plan = plan;
     s->is_optional = s->is_rejected = false;
+    s->expired = NULL;
     s->cost = 0;
     found_open(&s->job);
     found_open(&s->other);
@@ -25,8 +26,13 @@ static vel_status choose(void *context, vel_write *w, vel_error *error) {
     if (status) return status;
     queue_change_open(s->q, &s->change, 0);
     s->bytes.size = s->job.bytes.size = 0;
+    s->expired = NULL;
     status = s->plan(s);
-    return status ? status : queue_write(s->q, s->id, &s->change, &s->bytes, w);
+    if (!status) status = queue_write(s->q, s->id, &s->change, &s->bytes, w);
+    if (status || !s->expired) return status;
+    w->flags = WRITE_IF_EXPIRY | WRITE_AUTOMATIC;  /* as in write/reap.c */
+    w->expected_stamp = s->expired->record.expiry;
+    return VEL_OK;
 }
 
 vel_status step_run(queue_step *s) {
@@ -44,13 +50,25 @@ vel_status step_run(queue_step *s) {
         s->is_rejected = false;
     }
     if (!status) q->seq = outcome.seq;
+    if (!status && s->expired) atomic_add_relaxed(&q->e->expired_count, 1);
+    /* Many removals take time, which must not shorten the lease of a job that is claimed next. */
+    if (s->expired && !q->is_replica) q->now = engine_now(q->e);
     s->cost += 1 + (int64_t)(s->job.bytes.size / STEP_BYTES);
     return status == VEL_END ? VEL_OK : status;
 }
 
 /* --- plans ------------------------------------------------------------------------------------ */
 
+vel_status expiry_plan(queue_step *s, const found_job *job) {
+    s->expired = job;
+    if (job->record.expiry > s->q->now) return VEL_END;  /* the next step has a later time */
+    s->id = found_id(job);
+    s->change.kind = CHANGE_DELETE;
+    return VEL_OK;
+}
+
 static vel_status promote_at(queue_step *s, int64_t due) {
+    if (queue_job_has_expired(s->q, &s->job)) return expiry_plan(s, &s->job);
     s->id = found_id(&s->job);
     if (s->is_rejected && job_has(&s->job.view, JOB_NEXT)) job_reject_next(&s->change, due);
     else job_promote(&s->change, &s->job.view, due);
@@ -67,6 +85,7 @@ static vel_status read_leased_job(queue_step *s) {
 
 /* Examine the lease document s->other. */
 static vel_status lease_plan(queue_step *s) {
+    if (queue_job_has_expired(s->q, &s->other)) return expiry_plan(s, &s->other);
     int64_t due = job_int(&s->other.view, JOB_DUE);
     vel_status status = read_leased_job(s);
     if (!status) return due > s->q->now ? VEL_NOT_FOUND : promote_at(s, due);
@@ -78,6 +97,7 @@ static vel_status lease_plan(queue_step *s) {
 static vel_status key_plan(queue_step *s, job_bytes key) {
     vel_status status = s->q->keys ? queue_find_turn(s->q, key, &s->job) : VEL_NOT_FOUND;
     if (status) return status;
+    if (queue_job_has_expired(s->q, &s->job)) return expiry_plan(s, &s->job);
     if (job_int(&s->job.view, JOB_DUE) != DUE_BLOCKED) return VEL_NOT_FOUND;
     s->id = found_id(&s->job);
     if (s->is_rejected && s->q->is_replica) job_reject_turn(&s->change);

@@ -1,5 +1,5 @@
 /* upkeep.h: the writes of a queue that no call requests: it promotes due jobs, unblocks the next
- * job of a key, and removes unused lease documents.
+ * job of a key, and removes expired jobs and unused lease documents.
  *
  * It works in steps. Each takes commit_lock once, writes at most one document, and leaves a state
  * from which any later call can continue.
@@ -29,6 +29,7 @@ struct queue_step {
     int duties;       /* for upkeep_plan */
     bool is_optional; /* the queue can be drained without it (write/headroom.h) */
     bool is_rejected; /* the write of the current step has violated an index or a schema */
+    const found_job *expired;  /* the job that the current step removes, or NULL */
     int64_t cost;     /* of all steps so far */
     found_job job, other;
     job_bytes id;
@@ -45,6 +46,8 @@ vel_status step_run(queue_step *s);
 /* Plans: for s->duties, and for the promotion of s->job, which is due. */
 vel_status upkeep_plan(queue_step *s);
 vel_status promotion_plan(queue_step *s);
+/* The plan that removes s->job or s->other, which has expired. */
+vel_status expiry_plan(queue_step *s, const found_job *job);
 /* Remove the lease document of this id, if its job is no longer held. */
 vel_status upkeep_lease(vel_queue *q, job_bytes id);
 /* Take a limited number of steps. Returns VEL_END if more may remain. */

@@ -131,7 +131,7 @@ static vel_status reap_batch(vel_engine *e, vel_collection *c, int64_t now, vel_
     interleave_collection(e, c);
     give_back(&r, status ? r.count : left);
     atomic_set_relaxed(&c->reaping_behind, c->next_expiry <= now);
-    if (!status) e->expired_count += count;
+    if (!status) atomic_add_relaxed(&e->expired_count, count);
     if (!status) status = found ? found : loaded;
     snprintf(e->expiry_text, sizeof e->expiry_text, "%.250s", status ? error->what : "");
     commit_lock_release(&e->commit_lock);
@@ -249,7 +249,7 @@ vel_status engine_reap_ordered(vel_engine *e, int64_t now, vel_error *error) {
         status = engine_apply(e, writes + i, some, now, 0, &outcome, error);
     }
     commit_lock_take(&e->commit_lock);
-    if (!status) e->expired_count += count;
+    if (!status) atomic_add_relaxed(&e->expired_count, count);
     for (size_t i = 0; i < due; i++) give_back(&reapers[i], status ? reapers[i].count : 0);
     commit_lock_release(&e->commit_lock);
     for (size_t i = 0; i < due; i++) reaper_free(&reapers[i]);
