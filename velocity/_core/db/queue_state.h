@@ -34,13 +34,13 @@ typedef struct {
     job_names names;
     queue_rules rules;
     bool has_rules;          /* `rules` is current */
-    bool has_old_rules;      /* queue_has_old_rules, as of the last queue_open */
     bool has_notes;          /* also read without the lock (relaxed) */
     bool reads_ahead;        /* a thread is in read_ahead; cleared without the lock (relaxed) */
     uint8_t sweeps;          /* passes over all keys that remain, including the current one */
     uint32_t cold_claims;    /* widens the read-ahead */
     uint32_t claims;         /* paces the sweep */
     const void *key_index;   /* whose changes are noted, or NULL */
+    const void *slot_index;  /* likewise */
     vel_buffer notes;        /* a stack: the bytes, then a u32 of twice their size plus the kind */
     vel_buffer swept;        /* the last key of the current pass */
 } queue_state;

@@ -122,7 +122,8 @@ static void close_tree(vel_engine *e, vel_index *ix) {
     for (uint64_t i = 0; i < e->undo_count; i++)
         if (e->undo[i].indexes) index_undo_forget(e->undo[i].indexes, ix);
     queue_state *queue = ix->collection->queue;
-    if (queue && queue->key_index == ix) queue->key_index = NULL;
+    if (queue && (queue->key_index == ix || queue->slot_index == ix))
+        queue->key_index = queue->slot_index = NULL;  /* so the next queue_open requests a sweep */
     latch_close(&ix->latch);
     atomic_set_release(&ix->state, INDEX_DROPPED);
     btree_close(&ix->tree);

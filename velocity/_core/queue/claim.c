@@ -84,12 +84,13 @@ static size_t size_of_job(const queue_step *s) {
 /* Returns VEL_NOT_FOUND unless the ready job s->job may start. Any write may have made it ready. */
 static vel_status check_turn(queue_step *s) {
     text_part key;
-    if (!s->q->keys || job_int(&s->job.view, JOB_ATTEMPTS) ||
+    if (!s->q->keys || !job_needs_turn(s->q, &s->job.view) ||
         !text_part_open(&key, job_value(&s->job.view, JOB_KEY)))
         return VEL_OK;
     vel_status status = queue_find_turn(s->q, key.key, &s->other);
     if (status) return status;
-    if (queue_job_has_expired(s->q, &s->other)) return expiry_plan(s, &s->other);
+    if (queue_job_has_expired(s->q, &s->other))
+        return queue_has_old_rules(s->q->e) ? VEL_NOT_FOUND : expiry_plan(s, &s->other);
     job_bytes next = found_id(&s->other);
     return bytes_order(next.at, next.size, s->id.at, s->id.size) ? VEL_NOT_FOUND : VEL_OK;
 }

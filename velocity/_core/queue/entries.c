@@ -39,11 +39,16 @@ void entries_open_range(entries *s, vel_index *ix, job_bytes prefix, int64_t low
     open_bounds(s, ix, write_bound(s->from, prefix, low), write_bound(s->to, prefix, high));
 }
 
+size_t state_part_write(uint8_t *to, const char *state) {
+    size_t size = strlen(state) + 2;
+    to[0] = KEY_STRING;
+    memcpy(to + 1, state, size - 1);  /* a key ends with a 0, too */
+    return size;
+}
+
 void entries_open_state(entries *s, vel_queue *q, const char *state, job_bytes topic) {
     uint8_t prefix[INDEX_KEY_MAX];
-    size_t size = strlen(state) + 2;
-    prefix[0] = KEY_STRING;
-    memcpy(prefix + 1, state, size - 1);  /* a key ends with a 0, too */
+    size_t size = state_part_write(prefix, state);
     memcpy(prefix + size, topic.at, topic.size);
     entries_open(s, q->topics, (job_bytes){prefix, size + topic.size});
 }

@@ -27,10 +27,12 @@ typedef struct {
 } text_part;
 /* Returns false if the value is no string, or too long. */
 bool text_part_open(text_part *part, value_parts text);
+/* Write a state as a part of an entry, and return its size. */
+size_t state_part_write(uint8_t *to, const char *state);
 
 /* Scan the entries that begin with a prefix. */
 void entries_open(entries *s, vel_index *ix, job_bytes prefix);
-/* Likewise, if an int from `low` to `high` follows a prefix of at most PART_SIZE_MAX bytes. */
+/* Likewise, if an int from `low` to `high` follows a prefix of at most a key and a state. */
 void entries_open_range(entries *s, vel_index *ix, job_bytes prefix, int64_t low, int64_t high);
 /* Scan the documents in a state, and in a topic unless that is NO_PREFIX. */
 void entries_open_state(entries *s, vel_queue *q, const char *state, job_bytes topic);

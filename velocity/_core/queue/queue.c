@@ -7,9 +7,9 @@
 #include "queue/entries.h"
 #include "write/headroom.h"
 
-static vel_status find_indexes(vel_queue *q) {
+vel_status queue_find_indexes(vel_queue *q) {
     const index_list *all = q->c->indexes;
-    q->ready = q->topics = q->timers = q->keys = NULL;
+    q->ready = q->topics = q->timers = q->keys = q->slots = NULL;
     for (uint32_t i = 0; all && i < all->count; i++) {
         vel_index *ix = all->at[i];
         if (index_state_of(ix) != INDEX_READY) continue;
@@ -17,8 +17,10 @@ static vel_status find_indexes(vel_queue *q) {
         else if (!q->topics && !strcmp(ix->name, "queue_topics")) q->topics = ix;
         else if (!q->timers && !strcmp(ix->name, "queue_timers")) q->timers = ix;
         else if (!strcmp(ix->name, "queue_keys")) q->keys = ix;
+        else if (!strcmp(ix->name, "queue_slots")) q->slots = ix;
         else if (!strcmp(ix->name, "queue_due")) q->timers = ix;  /* it has fewer ties */
     }
+    if (!q->keys || queue_has_old_rules(q->e)) q->slots = NULL;
     return q->ready && q->topics && q->timers ? VEL_OK : VEL_MISMATCH;
 }
 
@@ -66,7 +68,7 @@ static vel_status load_rules(vel_queue *q, queue_state *state) {
     if (!status) status = load_due(q, "lease", &rules.lease_due);
     if (!status) status = load_due(q, "schedule", &rules.schedule_due);
     if (status) return status;
-    if (rules.key_limit > state->rules.key_limit) queue_request_sweep(state);
+    if (rules.key_limit != state->rules.key_limit) queue_request_sweep(state);
     state->rules = rules;
     state->has_rules = !q->e->options.read_only;  /* whose documents change without notes */
     return VEL_OK;
@@ -74,16 +76,14 @@ static vel_status load_rules(vel_queue *q, queue_state *state) {
 
 vel_status queue_open(vel_queue *q) {
     engine_requires_lock(q->e);
-    if (collection_gone(q->c, q->name) || find_indexes(q)) return VEL_MISMATCH;
+    if (collection_gone(q->c, q->name) || queue_find_indexes(q)) return VEL_MISMATCH;
     if (!q->c->queue) q->c->queue = calloc(1, sizeof *q->c->queue);
     queue_state *state = q->c->queue;
     if (!state) return VEL_E_NOMEM;
     vel_status status = state->has_rules ? VEL_OK : load_rules(q, state);
-    bool has_old_rules = queue_has_old_rules(q->e);
-    if (state->key_index != q->keys || state->has_old_rules != has_old_rules)
-        queue_request_sweep(state);
-    state->has_old_rules = has_old_rules;
+    if (queue_has_other_turns(q, state)) queue_request_sweep(state);
     state->key_index = q->keys;
+    state->slot_index = q->slots;
     if (!q->keys || !q->keys->tree.count) state->swept.size = state->sweeps = 0;
     return status;
 }

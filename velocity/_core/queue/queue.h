@@ -33,7 +33,8 @@ typedef struct {
     call_mode mode;
     vel_error *error;
     uint64_t seq;      /* of its last write, for engine_wait_synced; 0: none */
-    vel_index *ready, *topics, *timers, *keys;  /* `keys` may be NULL */
+    vel_index *ready, *topics, *timers;
+    vel_index *keys, *slots;  /* each may be NULL */
     bool is_replica;   /* it is applied from a replicated log (replicated.h) */
     queue_progress progress;
     uint8_t *mark;     /* the place of the progress in the engine's marker, or NULL */
@@ -41,7 +42,7 @@ typedef struct {
 
 /* Whether a replica is applying an entry of cluster protocol version 3, whose writes must be those
  * of 0.3.0. This covers all of the entry: queue calls, commits, and the unblocking at its end.
- * Whenever the answer changes, queue_open requests a sweep. It is false for any other engine. */
+ * It is false for any other engine. */
 VEL_INLINE bool queue_has_old_rules(const vel_engine *e) {
     return vel_unlikely(atomic_get_relaxed(&e->has_old_queue_rules));
 }
@@ -86,6 +87,13 @@ VEL_INLINE job_bytes found_id(const found_job *j) {
     return (job_bytes){j->record.id, j->record.id_size};
 }
 
+/* Returns VEL_OK or VEL_MISMATCH. It does not require queue_open. */
+vel_status queue_find_indexes(vel_queue *q);
+/* Whether the turns of keys may have changed without a note, since the last queue_open. Requires:
+ * queue_find_indexes. */
+VEL_INLINE bool queue_has_other_turns(const vel_queue *q, const queue_state *state) {
+    return state->key_index != q->keys || state->slot_index != q->slots;
+}
 /* Look up the indexes, and bring q->c->queue up to date. */
 vel_status queue_open(vel_queue *q);
 

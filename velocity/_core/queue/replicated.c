@@ -33,11 +33,12 @@ vel_status replica_begin_step(vel_queue *q) {
     return status;
 }
 
-bool replica_may_unblock(vel_engine *e, const vel_collection *c) {
+bool replica_may_unblock(vel_engine *e, vel_collection *c) {
     if (!commit_lock_try(&e->commit_lock)) return true;
     const queue_state *s = c->queue;
-    bool may = !s || !s->has_rules || !s->key_index || s->has_notes || s->sweeps ||
-               s->has_old_rules != queue_has_old_rules(e);
+    vel_queue q = {.e = e, .c = c};
+    bool may = !s || !s->has_rules || s->has_notes || s->sweeps || queue_find_indexes(&q) ||
+               queue_has_other_turns(&q, s);
     commit_lock_release(&e->commit_lock);
     return may;
 }

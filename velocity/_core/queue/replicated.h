@@ -21,7 +21,7 @@ vel_status replica_unblock(vel_queue *q);
 vel_status replica_begin_step(vel_queue *q);
 
 /* These two never wait, and return true if they cannot tell. */
-bool replica_may_unblock(vel_engine *e, const vel_collection *c);
+bool replica_may_unblock(vel_engine *e, vel_collection *c);
 bool replica_may_have_leases(vel_engine *e, const vel_collection *c);
 
 /* The size of a body. That depends on the name dictionary, so a replica computes an upper bound

@@ -13,12 +13,9 @@ vel_status queue_find_due_in(vel_queue *q, const char *state, job_topics topics,
 /* The delayed or held job that has been due for the longest time. */
 vel_status queue_find_due(vel_queue *q, found_job *out);
 vel_status queue_find_due_lease(vel_queue *q, found_job *out);
-/* The first job of a key that has not started, if fewer than key_limit have. Requires: q->keys. */
-vel_status queue_find_turn(vel_queue *q, job_bytes key, found_job *out);
 
 /* These read no documents, so they count expired jobs until those are reaped. */
 vel_status queue_has_ready(vel_queue *q, job_topics topics);
-vel_status queue_has_key(vel_queue *q, job_bytes key);
 /* The next time at which a job or a lease document is due, or INT64_MAX. */
 vel_status queue_next_due(vel_queue *q, int64_t *due);
 

@@ -94,14 +94,33 @@ static vel_status lease_plan(queue_step *s) {
     return status == VEL_NOT_FOUND ? VEL_OK : status;
 }
 
+static bool is_blocked(const found_job *job) { return job_int(&job->view, JOB_DUE) == DUE_BLOCKED; }
+
+/* Read the job of a key that must be unblocked or blocked, or that has expired, into s->job. */
+static vel_status find_misplaced(queue_step *s, job_bytes key) {
+    vel_queue *q = s->q;
+    uint8_t id[ID_SIZE_MAX];
+    job_bytes turn = {id, 0};
+    vel_status status = q->keys ? queue_find_turn(q, key, &s->job) : VEL_NOT_FOUND;
+    if (!status) {
+        if (is_blocked(&s->job) || queue_job_has_expired(q, &s->job)) return VEL_OK;
+        memcpy(id, s->job.record.id, turn.size = s->job.record.id_size);
+    } else if (status != VEL_NOT_FOUND) {
+        return status;
+    }
+    return q->slots ? queue_find_out_of_turn(q, key, turn, &s->job) : VEL_NOT_FOUND;
+}
+
 static vel_status key_plan(queue_step *s, job_bytes key) {
-    vel_status status = s->q->keys ? queue_find_turn(s->q, key, &s->job) : VEL_NOT_FOUND;
+    vel_status status = find_misplaced(s, key);
     if (status) return status;
-    if (queue_job_has_expired(s->q, &s->job)) return expiry_plan(s, &s->job);
-    if (job_int(&s->job.view, JOB_DUE) != DUE_BLOCKED) return VEL_NOT_FOUND;
+    /* Replicas examine a key at different times, so they leave this to a claim or the entry. */
+    if (queue_job_has_expired(s->q, &s->job))
+        return s->q->is_replica ? VEL_NOT_FOUND : expiry_plan(s, &s->job);
     s->id = found_id(&s->job);
     if (s->is_rejected && s->q->is_replica) job_reject_turn(&s->change);
-    else job_unblock(&s->change, &s->job.view);
+    else if (is_blocked(&s->job)) job_unblock(&s->change, &s->job.view);
+    else job_block(&s->change, &s->job.view);
     return VEL_OK;
 }
 

@@ -1,5 +1,5 @@
-/* upkeep.h: the writes of a queue that no call requests: it promotes due jobs, unblocks the next
- * job of a key, and removes expired jobs and unused lease documents.
+/* upkeep.h: the writes of a queue that no call requests: it promotes due jobs, gives the jobs of
+ * a key their turns, and removes expired jobs and unused lease documents.
  *
  * It works in steps. Each takes commit_lock once, writes at most one document, and leaves a state
  * from which any later call can continue.
@@ -10,6 +10,7 @@
 #define VEL_QUEUE_UPKEEP_H
 
 #include "queue/search.h"
+#include "queue/turns.h"
 
 #define UPKEEP_STEPS 256  /* of one call; a large document counts as several */
 #define SHORT_STEPS 16    /* of a call that must not block */

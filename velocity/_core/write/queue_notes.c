@@ -54,7 +54,8 @@ void queues_note_batch(vel_engine *e, const vel_write *writes, const write_plan 
     for (size_t i = b->count; i--;) {  /* so that the first key is on top */
         const index_change *x = &b->changes[i];
         vel_collection *c = x->index->collection;
-        if (!c->queue || c->queue->key_index != x->index) continue;
+        if (!c->queue) continue;
+        if (c->queue->key_index != x->index && c->queue->slot_index != x->index) continue;
         const uint8_t *key = b->bytes.data + x->at;
         queue_note_push(c->queue, (queue_note){NOTE_KEY, key, value_key_size(key, x->size)});
         /* A queue's own call follows up sooner, and then the timer wakes once for many. */

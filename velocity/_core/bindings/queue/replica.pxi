@@ -1,7 +1,7 @@
 # The calls of a job queue in a replicated log (queue/replicated.h). Included by engine.pyx.
 
 cdef extern from "queue/replicated.h" nogil:
-    bint replica_may_unblock(vel_engine *e, const vel_collection *c)
+    bint replica_may_unblock(vel_engine *e, vel_collection *c)
     bint replica_may_have_leases(vel_engine *e, const vel_collection *c)
     void replica_use_old_rules(vel_engine *e, bint old)
 
