@@ -12,7 +12,14 @@ from support.crash.files import cut, image, segments, used_size
 from velocity import CorruptionError
 from velocity._core.engine import JobWaiter
 from velocity.py.api.queue import events
-from velocity.py.api.queue.documents import BLOCKED, DUE_INDEX, INDEXES, KEY_INDEX, SETTINGS
+from velocity.py.api.queue.documents import (
+    BLOCKED,
+    DUE_INDEX,
+    INDEXES,
+    KEY_INDEX,
+    SETTINGS,
+    SLOT_INDEX,
+)
 from velocity.py.cluster.raft.entries import NEWEST_VERSION
 from velocity.py.cluster.raft.members import APPLIED, REPLICA_META
 from velocity.py.cluster.state.replica import Failure

@@ -4,6 +4,7 @@ bounded amount of work."""
 from __future__ import annotations
 
 import random
+import time
 
 import pytest
 
@@ -174,3 +175,37 @@ def test_clearing_the_collection_removes_its_rules(queue):
     assert queue.claim() is None
     queue._jobs.clear()
     assert queue.put(1) and bodies(queue) == [1]
+
+
+@pytest.mark.parametrize("state", ["ready", "delayed", "blocked"])
+@pytest.mark.parametrize("topics", [None, "mail"])
+@pytest.mark.parametrize("key_limit", [1, 2])
+def test_a_claim_removes_the_expired_jobs_that_it_passes(state, topics, key_limit):
+    """The clock of this thread is ahead, so no background thread removes them."""
+    with velocity.open() as db:
+        queue = db.queue("jobs", lease=HOUR)
+        queue.configure(key_limit=key_limit)
+        options = {"delayed": {"delay": 60}, "blocked": {"key": "k"}}.get(state, {})
+        queue.put_many(range(BACKLOG), topic="mail", ttl=HOUR, **options)
+        queue.put("live", topic="mail", **options)
+        with queue._jobs.watch() as changes:
+            set_fixed_time(time.time_ns() + 2 * HOUR * SECOND)
+            try:
+                assert queue.claim(topics, renew=False).body == "live"
+            finally:
+                set_fixed_time(0)
+            assert changes.next(DEADLINE).kind == "expire"
+        assert db.stats().expired == BACKLOG and counted(queue) == {"held": 1}
+
+
+def test_the_delayed_jobs_of_a_key_cost_its_other_jobs_nothing(tmp_path):
+    with velocity.open(tmp_path, storage_mode="persistent") as db:
+        queue = db.queue("jobs", lease=HOUR)
+        queue.configure(key_limit=2)
+        queue.put_many(range(BACKLOG), key="k", delay=HOUR)
+        before, writes = db.stats(), queue._jobs.change_count
+        queue.put("now", key="k")
+        assert queue.claim().done() and queue._jobs.change_count - writes < 10
+        after = db.stats()
+        assert 0 < after.cache_hits - before.cache_hits < 100
+        assert after.cache_misses == before.cache_misses

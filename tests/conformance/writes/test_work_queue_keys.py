@@ -81,6 +81,59 @@ def test_the_limit_applies_to_the_jobs_that_are_waiting(queue):
     assert jobs[2].done() and bodies(queue) == [3]
 
 
+def test_a_delayed_job_blocks_its_key_only_with_a_limit_of_one(queue):
+    queue.put_many(range(10), key="k", topic="reminders", delay=HOUR)
+    queue.put_many("abcd", key="k")
+    assert queue.claim() is None
+    queue.configure(key_limit=2)
+    jobs = queue.claim_many(10)
+    assert [job.body for job in jobs] == ["a", "b"]
+    queue.configure(key_limit=1)
+    assert all(queue.done_many(jobs)) and queue.claim() is None
+    assert queue.purge("reminders") == 10 and bodies(queue) == ["c"]
+
+
+def test_a_delayed_job_takes_its_place_in_its_key_when_it_is_due(queue):
+    queue.configure(key_limit=2)
+    queue.put("tomorrow", key="k", delay=HOUR)
+    queue.put("soon", key="k", delay=BRIEF)
+    job = queue.claim(wait=DEADLINE)
+    queue.put_many("ab", key="k")
+    assert [job.body, *bodies(queue)] == ["soon", "a"]
+
+
+def test_jobs_that_wait_for_a_retry_occupy_no_slots(queue):
+    queue.configure(key_limit=2)
+    queue.put_many(range(9), key="k")
+    for body in range(6):
+        job = queue.claim()
+        assert job.body == body and job.retry(HOUR)
+    assert bodies(queue) == [6, 7] and counted(queue) == {"held": 2, "delayed": 7}
+
+
+@pytest.mark.parametrize("limit", [1, 2])
+def test_retries_that_are_due_together_keep_the_limit(queue, limit):
+    queue.configure(key_limit=6)
+    queue.put_many(range(6), key="k")
+    assert all(job.retry(BRIEF) for job in queue.claim_many(6))
+    queue.configure(key_limit=limit)
+    done = []
+    while len(done) < 6:
+        jobs = [queue.claim(wait=DEADLINE) for _ in range(limit)]
+        assert queue.claim(wait=2 * BRIEF) is None and all(queue.done_many(jobs))
+        done += [(job.body, job.attempts) for job in jobs]
+    assert done == [(body, 2) for body in range(6)]
+
+
+@pytest.mark.needs("space")
+def test_a_queue_of_an_earlier_release_follows_the_limit_once_it_is_opened(durable):
+    queue = durable.open().queue("jobs")
+    queue.put("tomorrow", key="k", delay=HOUR)
+    queue.put_many("abc", key="k")
+    queue._jobs.update("_velocity/settings", {"key_limit": 2})  # as its `configure` did
+    assert bodies(durable.reopen().queue("jobs")) == ["a", "b"]
+
+
 @pytest.mark.needs("space")
 def test_a_job_that_a_purge_admits_keeps_its_priority_after_a_restart(durable):
     queue = durable.open().queue("jobs")

@@ -83,11 +83,16 @@ class Run:
     def may_start(self, job):
         if job.state != "ready" or self.paused & {None, job.topic}:
             return False
-        if job.key is None or job.attempts:
-            return True
-        same = [each for each in self.jobs.values() if each.key == job.key and each.state != "dead"]
-        line = [each.sequence for each in same if not each.attempts]
-        return len(same) - len(line) < self.key_limit and job.sequence == min(line)
+        return job.key is None or job is self.turn_of(job.key)
+
+    def turn_of(self, key):
+        same = [job for job in self.jobs.values() if job.key == key]
+        line = [job for job in same if job.state in WAITING]
+        if sum(job.state == "held" for job in same) >= self.key_limit:
+            return None
+        if self.key_limit > 1:
+            return min(line, key=lambda job: (job.state == "delayed", job.position))
+        return min(line, key=lambda job: (not job.attempts, job.attempts, job.sequence))
 
     def next_job(self, topics):
         ready = [
@@ -120,6 +125,7 @@ class Run:
         job._lost = None  # so that the database decides
         ends = {
             **{verb: getattr(job, verb) for verb in ("done", "retry", "fail", "release")},
+            "retry later": lambda: job.retry(HOUR),
             "shut down": lambda: job.release(keep_position=True),
             "die": lambda: job.extend(INSTANT),
         }
@@ -138,6 +144,8 @@ class Run:
             self.jobs[id] = job
             job.attempts -= verb in ("release", "shut down")
             job.state = "dead" if verb == "fail" or job.attempts >= ATTEMPTS else "ready"
+            if job.state == "ready" and verb.endswith("later"):
+                job.state = "delayed"
             if verb in ("retry", "release"):
                 job.position = next(self.ticks)
 
@@ -192,6 +200,9 @@ class Run:
 def test_random_calls_agree_with_the_model(store, seed, rules):
     run = Run(store, seed, rules)
     restart_at = run.random.randrange(STEPS // 4, STEPS)
+    if rules and seed % 2:
+        run.key_limit = 2
+        run.queue.configure(key_limit=2)
     steps = [run.put, run.claim, run.settle, run.administer, run.check_counts, run.change_rules]
     for number, step in enumerate(run.random.choices(steps, [5, 4, 5, 2, 1, rules], k=STEPS)):
         if number == restart_at and store.durable:

@@ -14,10 +14,10 @@ from velocity._core.waiting import steady_clock
 from velocity.py.api.dry_run import validate_ops
 from velocity.py.api.methods import METHODS
 from velocity.py.api.queue import events
-from velocity.py.api.queue.documents import DUE_INDEX, KEY_INDEX, ORDER
+from velocity.py.api.queue.documents import DUE_INDEX, KEY_INDEX, ORDER, SLOT_INDEX
 from velocity.py.api.queue.late_claims import confirmed
 from velocity.py.api.queue.ruled import RuledJobStore
-from velocity.py.api.queue.settings import store_settings, stored_settings
+from velocity.py.api.queue.settings import lacks_slot_index, store_settings, stored_settings
 from velocity.py.api.queue.store import NO_KEYWORDS, VERBS, JobStore, Taken
 from velocity.py.cluster.node.admission import admit, headroom, result_size
 from velocity.py.cluster.state.queues import QUEUE_VERSION
@@ -106,6 +106,8 @@ class ReplicatedJobStore(RuledJobStore):
         store_settings(self.jobs, {})
         if keys:
             self._require_index(KEY_INDEX)
+        if lacks_slot_index(self.jobs):
+            self._require_index(SLOT_INDEX)
 
     def put(self, jobs: Sequence[Sequence[Any]], *terms: Any) -> Any:
         if not self._proposer.reaches(QUEUE_VERSION):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from velocity._core.engine import (
@@ -14,12 +15,13 @@ from velocity._core.engine import (
     collection_time,
     without_commit_wait,
 )
+from velocity._core.errors import MemoryLimitError, StorageError
 from velocity._core.limits import check, on_cancel
 from velocity.py.api.queue import events
 from velocity.py.api.queue.arguments import SECOND
-from velocity.py.api.queue.documents import KEY_INDEX
+from velocity.py.api.queue.documents import KEY_INDEX, SLOT_INDEX
 from velocity.py.api.queue.ruled import RuledJobStore
-from velocity.py.api.queue.settings import store_settings
+from velocity.py.api.queue.settings import lacks_slot_index, store_settings
 from velocity.py.api.queue.store import NO_KEYWORDS, JobStore, call_fields
 from velocity.py.embedded.metadata import QUEUE_RULES, change_metadata, read_metadata
 from velocity.py.runtime.threads import BackgroundThread, wait_cooperatively
@@ -78,6 +80,9 @@ class DirectJobStore(QueueCalls, RuledJobStore, EngineJobStore):
         store_settings(self.jobs, {})
         if keys:
             self.jobs.create_index(**KEY_INDEX)
+        if lacks_slot_index(self.jobs):
+            with suppress(MemoryLimitError, StorageError):  # a full queue can be drained without it
+                self.jobs.create_index(**SLOT_INDEX)
 
     def run_renewer(self, renewer: Renewer) -> events.Targets | None:
         return renewer.run(self.jobs)

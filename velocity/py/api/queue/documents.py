@@ -29,6 +29,11 @@ KEY_INDEX: dict[str, Any] = {  # the arguments of create_index, at the first use
     "where": {"key": {"$gte": ""}, "state": {"$in": ["delayed", "ready", "held"]}},
     "name": "queue_keys",
 }
+SLOT_INDEX: dict[str, Any] = {  # likewise, once a key_limit is stored
+    "fields": ["key", "state", "due", "position", "sequence"],
+    "where": KEY_INDEX["where"],
+    "name": "queue_slots",
+}
 # A replica reads all jobs with equal entries to order them, and those of queue_timers are many.
 DUE_INDEX: dict[str, Any] = {"fields": ["due", "sequence"], "where": TIMED, "name": "queue_due"}
 DUE_FIELDS = [

@@ -464,6 +464,7 @@ class Queue(Generic[Body]):
         if changed := settings.store_settings(self._state.jobs, changes):
             self._state.store.publish_rules()
         if "key_limit" in changed:
+            self._state.store.enable("configure()", False)  # the limit needs an index
             self._state.review_keys()
 
     def settings(self) -> dict[str, float | None]:

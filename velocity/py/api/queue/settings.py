@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from velocity._core.errors import ConfigError
 from velocity.py.api.queue.arguments import FOREVER, SECOND, SECONDS_MIN, UNSET, duration, integer
-from velocity.py.api.queue.documents import PAUSED, SETTINGS
+from velocity.py.api.queue.documents import PAUSED, SETTINGS, SLOT_INDEX
 from velocity.py.config.values import Default
 
 if TYPE_CHECKING:
@@ -62,6 +62,12 @@ def store_settings(jobs: Collection, settings: Mapping[str, int]) -> set[str]:
     if stored is None or changed:
         jobs.update(SETTINGS, {"$set": {"state": "settings", **settings}}, upsert=True)
     return changed
+
+
+def lacks_slot_index(jobs: Collection) -> bool:
+    """A limit of 1 needs it too, for the jobs that have started under a higher one."""
+    has_limit = "key_limit" in stored_settings(jobs)
+    return has_limit and all(index.name != SLOT_INDEX["name"] for index in jobs.indexes)
 
 
 def pause(jobs: Collection, topic: str | None) -> None:

@@ -13,11 +13,12 @@ from pymongo import ReturnDocument
 
 from velocity._core.document import Document
 from velocity._core.engine import make_documents
-from velocity.py.api.queue.documents import DUE_INDEX, INDEXES, KEY_INDEX
+from velocity.py.api.queue.arguments import FOREVER
+from velocity.py.api.queue.documents import DUE_INDEX, INDEXES, KEY_INDEX, SLOT_INDEX
 from velocity.py.api.queue.store import JobStore
 from velocity.py.mongodb.layout import Stored, decode_record
 from velocity.py.mongodb.queue.survey import Survey
-from velocity.py.mongodb.queue.table import ORDER, UNFINISHED, JobTable, document, has_rules, live
+from velocity.py.mongodb.queue.table import ORDER, UNFINISHED, JobTable, document, has_rules
 from velocity.py.mongodb.reads.source import Source
 from velocity.py.mongodb.writes import edits
 from velocity.py.mongodb.writes.edits import Edit, Unsuitable
@@ -26,7 +27,7 @@ from velocity.py.mongodb.writes.rules import Rules
 from velocity.py.mongodb.writes.single import SingleWrites
 
 TOPICS_MAX = 64  # in one query. Each has three index ranges, and MongoDB merges up to 200
-_OWN_INDEXES = {*INDEXES, KEY_INDEX["name"], DUE_INDEX["name"]}
+_OWN_INDEXES = {*INDEXES, KEY_INDEX["name"], SLOT_INDEX["name"], DUE_INDEX["name"]}
 _COUNTERS = "attempts", "claims"
 
 
@@ -94,7 +95,10 @@ class Search:
         return min(found, key=_place, default=None)
 
     def claim(self, terms: Terms) -> Document | None:
-        """Raises LeaseEnded or RulesAdded. Across shards, it writes the first job by id."""
+        """Raises LeaseEnded or RulesAdded.
+
+        Across shards, or if the first job has expired, it reads a job and writes it by id.
+        """
         if len(self._groups) == 1 and not self._table.source.definition.sharded:
             with suppress(Unsuitable):
                 query = self._query(self._groups[0])
@@ -132,7 +136,7 @@ class Search:
             pipeline, mark = _holding(writes.rules, terms, self._store.time()).pipeline()
             with writes.source.connection.call(writes=True):
                 stored = writes.source.documents.find_one_and_update(
-                    live(query),
+                    query,
                     pipeline,
                     hint=self._table.hint(index),
                     return_document=ReturnDocument.AFTER,
@@ -157,7 +161,8 @@ def _holding(rules: Rules, terms: Terms, now: int) -> Edit:
     edit = edits.merge(rules, "-", terms.fields(now) | dict.fromkeys(computed, now), None)
     if all(index.name in _OWN_INDEXES for index in rules.definition.indexes):
         edit = edit._replace(guards=[])  # any job fits those, and each conflict parses the guards
-    edit = edit.guarded([{"$in": ["$state", ["delayed", "ready"]]}])
+    is_live = {"$gt": [{"$ifNull": ["$_v.e", FOREVER]}, edit.now]}
+    edit = edit.guarded([{"$in": ["$state", ["delayed", "ready"]]}, is_live])
     if rules.definition.unique_indexes:  # whose keys have the same expiry
         edit = edit.guarded([{"$not": ["$_v.e"]}])
     return edit._replace(

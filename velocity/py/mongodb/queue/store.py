@@ -52,7 +52,7 @@ class MongoJobStore(JobStates):
     def __init__(self, jobs: QueryingCollection) -> None:
         super().__init__(jobs)
         self._clock = ServerClock(jobs._backend.connection)
-        self.table = JobTable(jobs)
+        self.table = JobTable(jobs, self.time)
         self.keys, self.upkeep, self._waiting = Keys(self, self.table), Upkeep(self), Waiting(self)
 
     def time(self) -> int:
@@ -85,6 +85,7 @@ class MongoJobStore(JobStates):
 
     def review_keys(self) -> None:
         self.table.refresh()
+        self.keys.prepare(self.upkeep.rules())
         if self.table.has_keys:
             self.keys.sweep_all(self.upkeep.rules().key_limit)
 

@@ -5,17 +5,20 @@ from __future__ import annotations
 import math
 import time
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from datetime import datetime, timezone
 from typing import Any, TypeVar
 
 from pymongo import UpdateOne
 from pymongo.client_session import ClientSession
 
 from velocity._core.document import Document
-from velocity._core.engine import make_documents
-from velocity._core.errors import ConfigError, NotFoundError, SchemaError
+from velocity._core.engine import check_write, make_documents
+from velocity._core.errors import ConfigError, NotFoundError, SchemaError, VelocityError
 from velocity.py.api.attempts import Attempts
 from velocity.py.api.backend import Op
-from velocity.py.api.queue.documents import KEY_INDEX
+from velocity.py.api.queue.arguments import SECOND
+from velocity.py.api.queue.documents import KEY_INDEX, SLOT_INDEX
 from velocity.py.embedded.metadata import QUEUE_RULES
 from velocity.py.mongodb.client.errors import BAD_VALUE, VALIDATION_FAILED, RejectedError
 from velocity.py.mongodb.definitions.indexes import stored_index
@@ -48,8 +51,8 @@ INDEXES: dict[str, Stored] = {
 class JobTable:
     """Its definition may be of any age, because the server rejects writes under an outdated one."""
 
-    def __init__(self, jobs: QueryingCollection) -> None:
-        self.jobs, self.source = jobs, jobs._source
+    def __init__(self, jobs: QueryingCollection, server_time: Callable[[], int]) -> None:
+        self.jobs, self.source, self._time = jobs, jobs._source, server_time
 
     def refresh(self) -> None:
         """Raises NotFoundError if the queue is gone, which a query alone does not reveal."""
@@ -61,7 +64,14 @@ class JobTable:
 
     @property
     def has_keys(self) -> bool:
-        return any(index.name == KEY_INDEX["name"] for index in self.source.definition.indexes)
+        return self._has_index(KEY_INDEX["name"])
+
+    @property
+    def has_slots(self) -> bool:
+        return self._has_index(SLOT_INDEX["name"])
+
+    def _has_index(self, name: str) -> bool:
+        return any(index.name == name for index in self.source.definition.indexes)
 
     def create_indexes(self) -> None:
         self.refresh()
@@ -117,10 +127,10 @@ class JobTable:
     ) -> list[Stored]:
         """Return these fields of the first live matches."""
 
-        def find(source: Source) -> list[Stored]:
+        def find(source: Source, query: Stored) -> list[Stored]:
             with source.connection.call():
                 found = source.documents.find(
-                    live(query),
+                    query,
                     [*fields, "_v"],
                     sort=list(order.items()) or None,
                     hint=self.hint(index),
@@ -130,7 +140,25 @@ class JobTable:
                 )
                 return list(found)
 
-        return self.run(find) if session is None else find(self.source)
+        if session is not None:
+            return find(self.source, live(query))
+        if order:  # a search, which must not pass the same expired jobs each time
+            found = self.run(lambda source: find(source, query))
+            if not any(map(_has_expired, found)):
+                return found
+            self._remove_expired()
+        return self.run(lambda source: find(source, live(query)))
+
+    def _remove_expired(self) -> None:
+        """Do the work of the TTL index now, which MongoDB does only once a minute.
+
+        It may leave some: it has a time limit, and the dates of that index are rounded up.
+        """
+        now = datetime.fromtimestamp(self._time() // SECOND, timezone.utc)
+        source = self.source
+        with suppress(VelocityError), source.call(self.patience, writes=True):
+            check_write(self.jobs)
+            source.documents.delete_many({"_v.x": {"$lte": now}})
 
     def write(self, direct: Callable[[SingleWrites], T]) -> T:
         """Like `run`. Raises Unsuitable if the write must take the general path."""
@@ -179,6 +207,10 @@ def live(query: Stored) -> Stored:
     if "$or" in query:
         return {"$or": list(map(live, query["$or"]))}
     return {**query, **unexpired(time.time_ns())}
+
+
+def _has_expired(stored: Stored) -> bool:
+    return bool(stored["_v"].get("e", math.inf) <= time.time_ns())
 
 
 def document(stored: Mapping[str, Any]) -> Document:

@@ -66,6 +66,7 @@ class Upkeep:
             self._dissolve(lease)
         self.recover(found.ended)
         found.lease_due = min([found.lease_due, *self._blocked.copy().values()])
+        self._store.keys.prepare(found)
         swept = self._table.has_keys and self._store.keys.sweep_step(found.swept, found.key_limit)
         self.survey = found
         return bool(found.ended or found.leases or swept)
