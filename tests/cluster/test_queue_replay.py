@@ -25,7 +25,7 @@ from velocity.py.cluster.raft.members import APPLIED, REPLICA_META
 from velocity.py.cluster.state.replica import Failure
 
 JOBS = "jobs", 2
-ENTRIES = 60
+ENTRIES, UPGRADE = 60, 15
 
 
 def queue_call(method, *args, **kwargs):
@@ -80,23 +80,30 @@ def draw_call(draw, seconds, documents):
     ])  # fmt: skip
 
 
+def replay(follower, log):
+    """The cluster is upgraded in the course of the log. Return the checksum after each entry."""
+    return follower.apply(log[:UPGRADE], 3) | follower.apply(log, NEWEST_VERSION)
+
+
 def record(reference, draw, has_due_index):
     """Return a log, and the checksum after each entry."""
-    log = [first_entry(has_due_index)]
-    checksums = reference.apply(log, NEWEST_VERSION)
+    log, slots_at = [first_entry(has_due_index)], draw.randrange(1, 2 * UPGRADE)
+    checksums = replay(reference, log)
     for _ in range(ENTRIES):
         seconds = log[-1][0] + draw.choice([0, 0, 1])
         documents = list(reference.replica.db["jobs"].scan())
         calls = [draw_call(draw, seconds, documents) for _ in range(draw.randint(1, 4))]
+        if len(log) == slots_at:
+            calls.append(queue_call("create_index", **SLOT_INDEX))
         log.append((seconds, calls))
-        checksums |= reference.apply(log, NEWEST_VERSION)
+        checksums |= replay(reference, log)
     return log, checksums
 
 
 def crashed(follower, log, draw, path):
     """Apply the last entry, and return a replica that has only a random part of it."""
     before = used_size(segment := segments(follower.path)[-1])
-    follower.apply(log, NEWEST_VERSION)
+    replay(follower, log)
     if (copied := segments(image(follower.path, path))[-1]).name != segment.name:
         return follower
     cut(copied, draw.randint(before, used_size(copied)))
@@ -114,10 +121,10 @@ def test_replicas_with_other_caches_and_names_agree(tmp_path, seed):
     cold = {"storage_mode": "persistent", "cache_size": "1MB"}
     with closing(Follower(tmp_path / "a")) as one, closing(Follower(tmp_path / "b", **cold)) as two:
         log, checksums = record(one, random.Random(seed), seed % 2)
-        two.apply(log[:1], NEWEST_VERSION)
+        replay(two, log[:1])
         jobs = two.replica.db["jobs"]
         jobs._backend.validate(("put", jobs, "a", {f"n{n}": 0 for n in range(300)}, None, None))
-        assert two.apply(log, NEWEST_VERSION).items() <= checksums.items()
+        assert replay(two, log).items() <= checksums.items()
         assert repr(two.replies) == repr(one.replies)
         assert sum(type(each) is Failure for each in one.replies) < 10
         assert described(two.events()) == described(one.events())
@@ -130,14 +137,14 @@ def test_a_call_resumes_after_a_crash_or_from_a_snapshot(tmp_path, seed):
     with closing(Follower(tmp_path / "a")) as one, closing(Follower(tmp_path / "b")) as copy:
         log, checksums = record(one, draw, seed % 2)
         crashing = Follower(tmp_path / "crashing", flush_interval=600)
-        crashing.apply(log[:1], NEWEST_VERSION)
+        replay(crashing, log[:1])
         for end in range(2, len(log) + 1):
             crashing = crashed(crashing, log[:end], draw, tmp_path / f"crash{end}")
             resumed += "progress" in crashing.replica.db[REPLICA_META][APPLIED]
             if end % 5 == 0:
                 copy.install_from(crashing)
             for each in (crashing, copy):
-                each.apply(log[:end], NEWEST_VERSION)
+                replay(each, log[:end])
                 assert each.replica.checksum() == checksums[end + 1], (each.path, end)
         with closing(crashing):
             assert described(crashing.events()) == described(one.events())
@@ -189,6 +196,30 @@ def test_a_job_that_cannot_be_unblocked_dies_alone(follower):
         "dead",
         "ready",
     ]
+
+
+def test_a_delayed_job_blocks_its_key_until_all_nodes_are_upgraded(follower):
+    calls = [
+        queue_call("create_index", **SLOT_INDEX),
+        queue_call("put", SETTINGS, {"state": "settings", "key_limit": 2}),
+        queue_call("_queue_put", [["later", keyed_job("k")]], 100 * SECOND, 0, 0),
+        queue_call("_queue_put", [["now", keyed_job("k")]], 0, 0, 0),
+    ]
+    log = [first_entry(True), (1, calls), (2, [call("_expire", on=None)])]
+    follower.apply(log[:2], 3)
+    assert follower.replica.db["jobs"]["now"]["due"] == BLOCKED
+    follower.apply(log, NEWEST_VERSION)
+    assert follower.replica.db["jobs"]["now"]["state"] == "ready"
+
+
+@pytest.mark.parametrize("version", [3, NEWEST_VERSION])
+def test_a_claim_removes_the_expired_jobs_that_it_passes_once_upgraded(follower, version):
+    job = {"topic": "t", "priority": 0, "attempts": 0, "body": None}
+    expiring = queue_call("_queue_put", [["a", job], ["b", job]], 0, 0, SECOND)
+    live = queue_call("_queue_put", [["c", job]], 0, 0, 0)
+    follower.apply([first_entry(True), (1, [expiring, live]), (5, [take()])], version)
+    order = "".join(event.id for event in follower.events()[3:])
+    assert order == ("cab" if version == 3 else "abc")
 
 
 def test_long_calls_are_left_to_the_applying_thread(follower):

@@ -13,7 +13,7 @@ from support.mongodb import TIMEOUT, new_database
 from support.mongodb_traffic import exchanged
 from support.queues import BRIEF, HOUR, LARGE
 from support.threads import run_threads
-from support.waiting import eventually
+from support.waiting import DEADLINE, eventually
 from velocity.py.api.queue import events
 from velocity.py.mongodb.queue.survey import TIMERS_MAX
 
@@ -92,6 +92,32 @@ def test_a_claim_examines_no_backlog(db, url):
         assert claim(["due", "ready", *map(str, range(100))], 280) == ("due", 1)
         queue.pause("due")
         assert claim(None) == ("ready", 1)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("options", [{}, {"delay": BRIEF}, {"key": "k"}], ids=str)
+def test_claims_pass_each_expired_job_once(db, url, request, options):
+    queue = db.queue(f"expired{request.node.callspec.indices['options']}", lease=HOUR)
+    queue.put_many(range(300), ttl=1, **options)
+    removable = time.time() + 2  # the dates of the TTL index are rounded up
+    queue.put_many(["first", "second"], **options)
+    eventually(lambda: time.time() > removable)
+    assert queue.claim(wait=DEADLINE).done()
+    with closing(Profile(url.rpartition("/")[2])) as profile:
+        before = profile.examined()
+        assert queue.claim(renew=False).body == "second"
+        assert 0 < profile.examined() - before < 60
+
+
+def test_a_turn_examines_none_of_the_delayed_jobs_of_its_key(db, url):
+    queue = db.queue("tenants", lease=HOUR)
+    queue.configure(key_limit=2)
+    queue.put_many(range(1000), key="k", delay=HOUR)
+    with closing(Profile(url.rpartition("/")[2])) as profile:
+        before = profile.examined()
+        queue.put("now", key="k")
+        assert queue.claim(renew=False).done()
+        assert 0 < profile.examined() - before < 600  # with up to two steps of the sweep
 
 
 def test_a_claim_recovers_a_bounded_number_of_leases(db, other):

@@ -83,7 +83,7 @@ def test_the_limit_applies_to_the_jobs_that_are_waiting(queue):
 
 def test_a_delayed_job_blocks_its_key_only_with_a_limit_of_one(queue):
     queue.put_many(range(10), key="k", topic="reminders", delay=HOUR)
-    queue.put_many("abcd", key="k")
+    queue.put_many(list("abcd"), key="k")
     assert queue.claim() is None
     queue.configure(key_limit=2)
     jobs = queue.claim_many(10)
@@ -98,7 +98,7 @@ def test_a_delayed_job_takes_its_place_in_its_key_when_it_is_due(queue):
     queue.put("tomorrow", key="k", delay=HOUR)
     queue.put("soon", key="k", delay=BRIEF)
     job = queue.claim(wait=DEADLINE)
-    queue.put_many("ab", key="k")
+    queue.put_many(list("ab"), key="k")
     assert [job.body, *bodies(queue)] == ["soon", "a"]
 
 
@@ -129,7 +129,7 @@ def test_retries_that_are_due_together_keep_the_limit(queue, limit):
 def test_a_queue_of_an_earlier_release_follows_the_limit_once_it_is_opened(durable):
     queue = durable.open().queue("jobs")
     queue.put("tomorrow", key="k", delay=HOUR)
-    queue.put_many("abc", key="k")
+    queue.put_many(list("abc"), key="k")
     queue._jobs.update("_velocity/settings", {"key_limit": 2})  # as its `configure` did
     assert bodies(durable.reopen().queue("jobs")) == ["a", "b"]
 

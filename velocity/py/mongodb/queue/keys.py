@@ -15,7 +15,12 @@ from typing import Any
 
 from pymongo.client_session import ClientSession
 
-from velocity._core.errors import PermissionDeniedError, ReadOnlyError, UnavailableError, VelocityError
+from velocity._core.errors import (
+    PermissionDeniedError,
+    ReadOnlyError,
+    UnavailableError,
+    VelocityError,
+)
 from velocity._core.loggers import logger
 from velocity.py.api.backend import Op
 from velocity.py.api.queue.documents import BLOCKED, KEY_INDEX, RESERVED, SETTINGS, SLOT_INDEX
