@@ -94,30 +94,38 @@ def test_a_claim_examines_no_backlog(db, url):
         assert claim(None) == ("ready", 1)
 
 
+@pytest.fixture
+def profiled():
+    """A queue in a new database, and a function that counts the work done there."""
+    with new_database() as url, velocity.connect(url, timeout=TIMEOUT) as db:
+        queue = db.queue("jobs", lease=HOUR)
+        with closing(Profile(url.rpartition("/")[2])) as profile:
+            yield queue, profile.examined
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("options", [{}, {"delay": BRIEF}, {"key": "k"}], ids=str)
-def test_claims_pass_each_expired_job_once(db, url, request, options):
-    queue = db.queue(f"expired{request.node.callspec.indices['options']}", lease=HOUR)
+def test_claims_pass_each_expired_job_once(profiled, options):
+    queue, examined = profiled
     queue.put_many(range(300), ttl=1, **options)
     removable = time.time() + 2  # the dates of the TTL index are rounded up
     queue.put_many(["first", "second"], **options)
     eventually(lambda: time.time() > removable)
     assert queue.claim(wait=DEADLINE).done()
-    with closing(Profile(url.rpartition("/")[2])) as profile:
-        before = profile.examined()
-        assert queue.claim(renew=False).body == "second"
-        assert 0 < profile.examined() - before < 60
+    before = examined()
+    assert queue.claim(renew=False).body == "second"
+    assert 0 < examined() - before < 60
 
 
-def test_a_turn_examines_none_of_the_delayed_jobs_of_its_key(db, url):
-    queue = db.queue("tenants", lease=HOUR)
+@pytest.mark.slow
+def test_a_turn_examines_none_of_the_delayed_jobs_of_its_key(profiled):
+    queue, examined = profiled
     queue.configure(key_limit=2)
     queue.put_many(range(1000), key="k", delay=HOUR)
-    with closing(Profile(url.rpartition("/")[2])) as profile:
-        before = profile.examined()
-        queue.put("now", key="k")
-        assert queue.claim(renew=False).done()
-        assert 0 < profile.examined() - before < 600  # with up to two steps of the sweep
+    before = examined()
+    queue.put("now", key="k")
+    assert queue.claim(renew=False).done()
+    assert 0 < examined() - before < 600  # with up to two steps of the sweep
 
 
 def test_a_claim_recovers_a_bounded_number_of_leases(db, other):
