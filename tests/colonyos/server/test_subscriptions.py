@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import socket
+from contextlib import ExitStack
+from functools import partial
 
 import pytest
-from websocket import WebSocketBadStatusException
+from websocket import ABNF, WebSocketBadStatusException
 
 from support.colonyos.sites import COLONY, TYPE, spec
-from support.colonyos.waits import error_of, held_once, lost_history, waiting_site
+from support.colonyos.waits import Socket, error_of, held_once, lost_history, waiting_site
 from support.waiting import eventually, repeat_until, wait_until_set
 from velocity.colonyos import RUNNING, SUCCESS, WAITING, FunctionSpec, Process
-from velocity.py.colonyos.server import access, websocket
+from velocity.py.colonyos.server import access, websocket, websocket_stream
 from velocity.py.colonyos.server.messages import subscriptions as handlers
 from velocity.py.colonyos.server.waiting import subscriptions
 
@@ -138,6 +140,39 @@ def test_a_client_that_does_not_read_is_disconnected(site):
 def queues(site):
     topics = site.context.subscriptions._by_topic
     return site.on_loop(lambda: [each for group in topics.values() for each in group])
+
+
+def test_a_waiting_client_is_pinged_until_its_process_ends(site, monkeypatch):
+    monkeypatch.setattr(websocket_stream, "PING_INTERVAL", 0.01)
+    client = site.subscribe(site.user, "subscribeprocess", processid=site.submit(), state=SUCCESS)
+    for _ in range(3):
+        eventually(lambda: client.raw.recv_data(control_frame=True)[0] == ABNF.OPCODE_PING)
+    finish(site)
+    assert client.receive()["state"] == SUCCESS
+
+
+def test_a_client_that_never_answers_gets_one_ping_and_stays_subscribed(site, monkeypatch):
+    monkeypatch.setattr(websocket_stream, "PING_INTERVAL", 0.01)
+    client = site.subscribe(site.user, "subscribeprocess", processid=site.submit(), state=SUCCESS)
+    opcodes = [client.raw.recv_frame().opcode for _ in range(10)]
+    assert opcodes == [ABNF.OPCODE_PING] + [ABNF.OPCODE_PONG] * 9
+    finish(site)
+    assert client.receive()["state"] == SUCCESS
+
+
+def test_a_client_that_reads_only_after_the_close_gets_its_process(adapter, monkeypatch):
+    monkeypatch.setattr(websocket_stream, "PING_INTERVAL", 0.01)
+    with ExitStack() as cleanup:
+        with waiting_site(adapter) as site:
+            client = Socket(site.port)
+            cleanup.callback(client.raw.shutdown)
+            wanted = {"processid": site.submit(), "state": SUCCESS}
+            site.subscribe(site.user, "subscribeprocess", client, **wanted)
+            unread = partial(client.raw.sock.recv, 1 << 20, socket.MSG_PEEK)
+            eventually(lambda: len(unread()) >= 20)
+            finish(site)
+            eventually(lambda: b"payload" in unread())
+        assert client.receive()["state"] == SUCCESS
 
 
 def test_large_frames_are_limited_in_total(adapter):

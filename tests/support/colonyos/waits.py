@@ -11,7 +11,7 @@ import websocket
 
 from bench.colonyos.client import Client, ErrorReply, result_of
 from support.colonyos.sites import COLONY, Site, open_site, spec
-from support.waiting import DEADLINE, eventually, wait_until_set
+from support.waiting import DEADLINE, attempts, eventually, wait_until_set
 from velocity import HistoryLostError
 from velocity._core.engine import before_commit_wait
 from velocity.py.colonyos.server import application
@@ -32,8 +32,10 @@ class Socket:
 
     def receive(self):
         """Return the next payload, or None once the socket is closed."""
-        kind, data = self.raw.recv_data()
-        return None if kind == websocket.ABNF.OPCODE_CLOSE else result_of(data)
+        for _ in attempts(lambda: "the server sends only pings"):
+            kind, data = self.raw.recv_data(control_frame=True)
+            if kind not in (websocket.ABNF.OPCODE_PING, websocket.ABNF.OPCODE_PONG):
+                return None if kind == websocket.ABNF.OPCODE_CLOSE else result_of(data)
 
 
 class WaitingSite:

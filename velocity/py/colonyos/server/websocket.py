@@ -48,7 +48,7 @@ class WebSockets:
 
 
 class _Session:
-    """One socket, with a task that reads it and a task for each subscription."""
+    """One socket, with tasks that read it and ping it, and a task for each subscription."""
 
     def __init__(self, owner: WebSockets, connection: Connection) -> None:
         self.socket = WebSocketStream(connection, FRAME_MAX, owner.context.settings)
@@ -60,6 +60,7 @@ class _Session:
 
     def start(self, first_frame: Wait) -> None:
         self._spawn(self._read(first_frame))
+        self._spawn(self.socket.keep_alive())
 
     async def finish(self, has_request: bool) -> None:
         if has_request:

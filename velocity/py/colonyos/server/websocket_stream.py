@@ -6,10 +6,11 @@ import asyncio
 from collections.abc import AsyncIterator
 from contextlib import suppress
 from http import HTTPStatus
+from math import ceil
 
 from websockets.datastructures import Headers
 from websockets.exceptions import InvalidHandshake
-from websockets.frames import DATA_OPCODES, CloseCode, Frame
+from websockets.frames import DATA_OPCODES, CloseCode, Frame, Opcode
 from websockets.http11 import Request
 from websockets.protocol import State
 from websockets.server import ServerProtocol
@@ -18,9 +19,11 @@ from velocity.py.colonyos.server.http_connection import Connection
 from velocity.py.colonyos.server.protocol.errors import bad_request
 from velocity.py.colonyos.server.request_reader import HTTPRequest
 from velocity.py.colonyos.server.settings import ServerSettings
+from velocity.py.platform.sockets import set_send_timeout
 
 SLICE = 2048  # bytes that are parsed per iteration of the event loop
 CLOSE_TIMEOUT = 1.0  # seconds to wait for the client's close frame
+PING_INTERVAL = 20.0  # seconds; proxies commonly close a connection after 30 or 60 idle seconds
 HANDSHAKE_HEADERS = (b"connection", b"upgrade", b"sec-websocket-key")
 VERSIONS = (b"7", b"8", b"13")  # they have the same frames, but websockets accepts only the last
 
@@ -49,8 +52,11 @@ class WebSocketStream(asyncio.Protocol):
         self._input.set_transport(self._transport)
         self._writable = asyncio.Event()
         self._writable.set()
+        self._awaits_pong = False
 
     def open(self, response: bytes) -> None:
+        # TCP keepalive does not detect a vanished client while a ping is unacknowledged.
+        set_send_timeout(self._connection.socket, ceil(self._settings.idle_timeout))
         self._connection.upgrade(self)
         self._transport.write(response)
 
@@ -61,7 +67,10 @@ class WebSocketStream(asyncio.Protocol):
             self._frames.receive_data(await self._input.read(SLICE))
             await self._flush()
             for frame in self._frames.events_received():
-                if isinstance(frame, Frame) and frame.opcode in DATA_OPCODES:
+                assert isinstance(frame, Frame)  # the handshake is over
+                if frame.opcode is Opcode.PONG:
+                    self._awaits_pong = False
+                elif frame.opcode in DATA_OPCODES:
                     message += frame.data
                     if frame.fin:
                         yield message
@@ -75,6 +84,22 @@ class WebSocketStream(asyncio.Protocol):
         self._frames.send_text(text)
         await self._flush()
         return True
+
+    async def keep_alive(self) -> None:
+        """Ping the client until the socket closes, so that no proxy considers it idle.
+
+        A busy client may answer late or never. It then gets pongs, which require no answer:
+        answering a backlog of pings on a closed socket would fail before it read its last frames.
+        """
+        await asyncio.sleep(PING_INTERVAL)
+        while self._frames.state is State.OPEN:
+            if self._awaits_pong:
+                self._frames.send_pong(b"")
+            else:
+                self._frames.send_ping(b"")
+            self._awaits_pong = True
+            await self._flush()
+            await asyncio.sleep(PING_INTERVAL)
 
     async def close(self) -> None:
         """Exchange close frames, then end the connection. No other task may use the socket."""
