@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+from datetime import date, datetime, timezone
+from decimal import Decimal
 from urllib.parse import urlencode
 
 import pytest
@@ -11,7 +13,7 @@ import velocity
 from support.browser import CHROMIUM
 from support.console import console
 from support.queues import HOUR, counted
-from velocity.py.console.queues import actions, recorder
+from velocity.py.console.queues import actions, recorder, views
 
 pytestmark = [pytest.mark.skipif(CHROMIUM is None, reason="needs Chromium"), pytest.mark.slow]
 
@@ -20,7 +22,7 @@ MARKUP = '<img src=x onerror="caught()">&a=#'
 
 @pytest.fixture
 def db():
-    with velocity.open() as db:
+    with velocity.open(native_types=True) as db:
         yield db
 
 
@@ -71,6 +73,64 @@ def test_the_text_of_a_job_stays_text(browser, queue, url):
             browser.until_text(selector, text)
         assert browser.ask("document.querySelectorAll('main img').length") == 0
     assert counted(queue) == {"ready": 1}
+
+
+@pytest.mark.parametrize("width", [320, 390, 800, 1280])
+def test_an_error_is_visible_next_to_long_names(browser, queue, url, width):
+    queue.put("b" * 500, id="i" * 200, topic="t" * 200, key="k" * 200, priority=1)
+    queue.claim().fail("e" * 150)
+    browser.show(width, 900)
+    browser.open(view(url))
+    browser.until_text("#jobs td .error", "e" * 150)
+    right = "document.querySelector('#jobs {}').getBoundingClientRect().right".format
+    assert browser.ask(right("td .error")) <= browser.ask(right(".scrolling")) <= width
+    if width == 1280:
+        assert browser.ask(right("table")) <= browser.ask(right(".scrolling"))
+    assert browser.ask(f"document.querySelectorAll('#jobs [title={'k' * 200}]').length") == 1
+
+
+@pytest.mark.parametrize(
+    ("value", "shown"),
+    [
+        (Decimal("19.90"), "19.90"),
+        (date(2026, 1, 2), "2026-01-02"),
+        (datetime(2026, 1, 2, 3, 4, 5), "2026-01-02T03:04:05"),
+        (datetime(2026, 1, 2, 3, 4, 5, tzinfo=timezone.utc), "2026-01-02T03:04:05+00:00"),
+        (b"\0\xff", "base64:AP8="),
+        (2**63 - 1, "9223372036854775807"),
+        (float("-inf"), "-Infinity"),
+        ('{"$time": "1"}', r'"{\"$time\": \"1\"}"'),
+    ],
+)
+def test_values_appear_without_their_json_wrappers(browser, db, url, value, shown):
+    queue = db.queue("jobs", keep=HOUR)
+    queue.put({"v": value}, id="a")
+    queue.claim().done([value])
+    queue.schedule("hourly", value, every=HOUR)
+    browser.open(view(url))
+    browser.until_text("[aria-label=Schedules] td", "hourly")
+    assert browser.texts("td code") == [f"{{v: {shown}}}", shown]
+    browser.open(view(url, job="a"))
+    browser.until_text("#job", "Done")
+    assert browser.texts("pre") == [f"[\n  {shown}\n]", f'{{\n  "v": {shown}\n}}']
+
+
+def test_an_object_that_resembles_a_wrapper_stays_an_object(browser, queue, url):
+    queue.put([{"$numberDecimal": "1"}, {"$time": 1}])
+    browser.open(view(url))
+    browser.until_text("#jobs code", '[{$numberDecimal: "1"}, {$time: 1}]')
+
+
+def test_truncated_values_and_errors_have_no_wrappers(browser, queue, url, monkeypatch):
+    monkeypatch.setattr(views, "TEXT_MAX", 2000)
+    queue.put([Decimal("19.90")] * 1000, id="a")
+    queue.claim().fail({"owed": Decimal("0.10")})
+    browser.open(view(url))
+    browser.until_text("#jobs td .error", "{owed: 0.10}")
+    assert browser.texts("#jobs code")[0].endswith("19.90, 19.90, …]")
+    browser.open(view(url, job="a"))
+    browser.until_text("pre", '"owed": 0.10')
+    assert set(browser.texts("pre")[-1].split()) == {"[", "19.90,", '"…"', "]"}
 
 
 def test_a_selection_follows_its_job_when_the_rows_move(browser, queue, url):

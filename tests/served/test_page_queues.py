@@ -94,6 +94,25 @@ def test_large_bodies_are_not_all_read(queue, url):
     assert len(fetch(url, "queue/job", queue="jobs", id=ids[2])["body"]) == views.TEXT_MAX + 1
 
 
+@pytest.mark.parametrize(
+    "body",
+    [
+        "x" * 10**5,
+        bytes(10**5),
+        [[]] * 10**5,
+        {"k" * 5000: 1},
+        dict.fromkeys(map(str, range(9999))),
+    ],
+    ids=["string", "bytes", "array", "key", "object"],
+)
+def test_the_preview_of_a_large_body_is_short_and_valid(queue, url, body):
+    queue.put(body)
+    (job,) = pages(url, "queue/jobs", "jobs")
+    preview = job["previews"]["body"]
+    assert len(preview) <= 3 * views.LINE_JSON
+    assert "…" in str(json.loads(preview))
+
+
 def test_a_body_that_only_resembles_a_task_has_no_name(queue, url):
     envelopes = ["{", "[" * 100_000, "9" * 5000, "[]", '{"headers": {"task": 1}}', b"\x80\x04."]
     queue.put_many([each, ""] for each in [*envelopes, json.dumps({"headers": {"task": "\ud800"}})])

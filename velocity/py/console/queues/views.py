@@ -15,11 +15,13 @@ from velocity.py.console.http import Request, Response, json_response
 from velocity.py.console.queries import BYTES_MAX, DOCUMENTS_MAX
 from velocity.py.console.queues.actions import refusal
 from velocity.py.console.queues.jobs import as_text, describe_job, existing, outlines
+from velocity.py.console.queues.previews import previews, shortened
 from velocity.py.formats.json_text import dump_json
 from velocity.py.monitoring.queues import queue_figures
 
 TOPICS_MAX = 20  # per response
 PREVIEW_MAX, TEXT_MAX = 200, 200_000  # characters of a value in a list, and in a job's details
+LINE_JSON = 1000  # characters of JSON that fill one line of a list, also with wrappers
 
 
 def _queue(request: Request) -> Queue:
@@ -69,7 +71,11 @@ def schedules(request: Request) -> Response:
     queue, topic = _queue(request), _topic(request)
     found = [each for each in queue.schedules() if topic in (None, each.topic)]
     shown = [
-        vars(each) | {"body": _shortened(as_text(each.body), PREVIEW_MAX)}
+        {
+            **vars(each),
+            "body": shortened(as_text(each.body), PREVIEW_MAX),
+            "previews": previews(LINE_JSON, each.body),
+        }
         for each in found[:DOCUMENTS_MAX]
     ]
     return json_response({"schedules": shown, "count": len(found)})
@@ -87,8 +93,9 @@ def jobs(request: Request) -> Response:
         values = {name: stored.get(name) for name in ("body", "result")} if stored else {}
         row = describe_job(replace(each, **values))
         del row["result"], row["traceback"]
+        row["previews"] = previews(LINE_JSON, row["body"], error=row["error"])
         for name in ("body", "task", "arguments", "error"):
-            row[name] = _shortened(as_text(row[name]), PREVIEW_MAX)
+            row[name] = shortened(as_text(row[name]), PREVIEW_MAX)
         rows.append(row)
     return json_response({"jobs": rows, "next": rows[-1]["cursor"] if found[limit:] else None})
 
@@ -96,12 +103,9 @@ def jobs(request: Request) -> Response:
 def job(request: Request) -> Response:
     """Describe a job. Its `body` and `result` are JSON text, which may be truncated."""
     found = describe_job(existing(_queue(request), request.parameters.get("id", "")))
+    found["previews"] = previews(TEXT_MAX, found["body"], found["result"], found["error"])
     for name in ("body", "result", "task", "arguments", "error", "traceback"):
         if (value := found[name]) is not None:
             text = dump_json(value) if name in ("body", "result") else as_text(value)
-            found[name] = _shortened(text, TEXT_MAX)
+            found[name] = shortened(text, TEXT_MAX)
     return json_response(found)
-
-
-def _shortened(text: str, length: int) -> str:
-    return text if len(text) <= length else f"{text[:length]}…"

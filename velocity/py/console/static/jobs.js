@@ -4,10 +4,9 @@ import {Actions, button} from "./actions.js";
 import {link} from "./address.js";
 import {el} from "./dom.js";
 import {count, duration, known, moment, uptime} from "./format.js";
-import {parse, stringify} from "./json.js";
 import {badge, card, choices, empty, facts, pages, table} from "./parts.js";
 import {STATES} from "./queues.js";
-import {label} from "./values.js";
+import {clipped, indented, label, oneLine} from "./values.js";
 
 // The time that matters most in each state.
 const TIMES = {
@@ -45,15 +44,16 @@ export function jobList(parameters, summary, {jobs, next}) {
     ["Job", (job) => el("div", {class: "job"},
       actions.length > 0 && Actions.checkbox("ids", job.id),
       el("div", {}, el("a", {href: to({job: job.id})}, label(job.task || job.id)), " ", marks(job),
-        el("code", {class: "muted"}, job.task ? job.arguments : job.body)))],
-    ["Topic", (job) => !summary.topic && known(job.topic, label)],
-    ["Key", (job) => known(job.key, label)],
+        el("code", {class: "muted"},
+          job.task ? job.arguments : known(job.previews.body, oneLine)),
+        job.error && el("p", {class: "error"}, known(job.previews.error, oneLine, job.error))))],
+    ["Topic", (job) => !summary.topic && known(job.topic, clipped)],
+    ["Key", (job) => known(job.key, clipped)],
     ["#Priority", (job) => jobs.some((each) => each.priority) && known(job.priority, count)],
     ["#Attempts", attempts],
     [title, (job) => known(job[time], relativeTime)],
     ["#Run time", runTime],
-    ["Worker", (job) => job.worker],
-    ["Error", (job) => job.error && el("span", {class: "error wrapped"}, job.error)],
+    ["Worker", (job) => known(job.worker, clipped)],
   ].filter(([, cell]) => jobs.some(cell));
   const tabs = STATES.map(([each, text]) => [
     [text, " ", badge(count(summary[each]), each === "dead" && summary.dead ? "error" : "")],
@@ -74,14 +74,13 @@ export function jobList(parameters, summary, {jobs, next}) {
         state === "done" && !after && "Done jobs are removed at once unless keep is set."));
 }
 
-/** The server ends a text that it has truncated with an ellipsis. */
-const indented = (json) => json.endsWith("…") ? json : stringify(parse(json));
-
 export function jobDetails(job, canChange) {
-  const {state} = job, due = {delayed: "Due", ready: "Ready", held: "Lease ends"}[state];
+  const {state, previews} = job;
+  const due = {delayed: "Due", ready: "Ready", held: "Lease ends"}[state];
   const texts = [
-    ["Error", job.error], ["Traceback", job.traceback], ["Arguments", job.arguments],
-    ["Result", known(job.result, indented)], ["Body", indented(job.body ?? "null")]];
+    ["Error", known(previews.error, indented, job.error)], ["Traceback", job.traceback],
+    ["Arguments", job.arguments], ["Result", known(previews.result, indented)],
+    ["Body", indented(previews.body ?? "null")]];
   return [
     el("section", {class: "card", id: "job"},
       el("div", {class: "toolbar"},

@@ -11,7 +11,7 @@ import {badge, card, facts, failure, heading, loading, notice, pages, table} fro
 import {COLUMNS, STATES, figures} from "./queues.js";
 import {rangeChoices, rangeOf} from "./ranges.js";
 import * as scales from "./scales.js";
-import {label} from "./values.js";
+import {clipped, label, oneLine} from "./values.js";
 
 // Each series is [a key of the history's points, its label, its color].
 const CHARTS = [
@@ -103,9 +103,9 @@ function remark({points}) {
 function topicList(parameters, {topics, next, queue_paused: isWhole, read_only: readOnly}) {
   const {queue, range} = parameters, canChange = !readOnly && !isWhole;
   const rows = topics.map((each) => [
-    [canChange && Actions.checkbox("topics", each.topic),
-      el("a", {href: link("queue", {queue, topic: each.topic, range})}, label(each.topic)), " ",
-      each.paused && badge("Paused", "warning")],
+    el("div", {class: "topic"}, canChange && Actions.checkbox("topics", each.topic),
+      el("a", {href: link("queue", {queue, topic: each.topic, range})}, clipped(each.topic)),
+      each.paused && badge("Paused", "warning")),
     ...figures(each),
     ...[each.completed, each.failed].map((value) =>
       (each.estimated ? "≈ " : "") + known(value, rate, "–"))]);
@@ -121,13 +121,13 @@ function topicList(parameters, {topics, next, queue_paused: isWhole, read_only: 
 
 function schedules({schedules: shown, count: total}) {
   const rows = shown.map((each) => [
-    label(each.name), label(each.topic),
-    el("span", {},
-      each.cron ? [el("code", {}, each.cron), ` ${each.timezone}`]
-        : known(each.every, (seconds) => `every ${duration(seconds)}`),
-      !each.overlap && ", without overlap"),
-    [relativeTime(each.due), el("p", {class: "error"}, each.error)],
-    el("code", {class: "wrapped"}, each.body)]);
+    [clipped(each.name), each.error && el("p", {class: "error wrapped"}, each.error)],
+    clipped(each.topic),
+    [el("span", {class: "period"}, each.cron ? [el("code", {}, each.cron), ` ${each.timezone}`]
+      : known(each.every, (seconds) => `every ${duration(seconds)}`)),
+    !each.overlap && ", without overlap"],
+    relativeTime(each.due),
+    el("code", {class: "wrapped"}, known(each.previews.body, oneLine))]);
   const part = total > rows.length && `the first ${rows.length} of ${count(total)}`;
   return total > 0 && card(["Schedules ", el("span", {class: "muted"}, part)],
     table("Schedules", ["Name", "Topic", "Repeats", "Next job", "Body"], rows));

@@ -1,7 +1,7 @@
 // Shows the values of documents. The server wraps the types that JSON lacks, as in {"$time": ...}.
 
 import {el} from "./dom.js";
-import {Numeral, quote} from "./json.js";
+import {Numeral, parse, quote} from "./json.js";
 
 const PREVIEW = 160;  // characters
 const DECIMAL = /^-?[\d.]{1,50}(E[+-]\d{1,3})?$/;
@@ -47,7 +47,7 @@ export const shortened = (text, length) =>
   text.length > length ? `${text.slice(0, length).replace(/[\ud800-\udbff]$/, "")}…` : text;
 
 /** Returns a value as one line of about `room` characters. Numbers are never cut. */
-function line({type, text, entries}, room) {
+function line({type, text, entries}, room, nestedDecimal = (digits) => digits) {
   if (!entries) return ["string", "bytes"].includes(type) ? shortened(text, room) : text;
   let items = "";
   for (const [key, each] of entries) {
@@ -57,13 +57,31 @@ function line({type, text, entries}, room) {
       break;
     }
     if (type === "object") items += `${shortened(keyText(key), PREVIEW)}: `;
-    const item = inspect(each), shown = line(item, Math.max(room - items.length, 0));
-    items += item.type === "decimal" ? `Decimal(${shown})` : shown;
+    const item = inspect(each), shown = line(item, Math.max(room - items.length, 0), nestedDecimal);
+    items += item.type === "decimal" ? nestedDecimal(shown) : shown;
   }
   return type === "object" ? `{${items}}` : `[${items}]`;
 }
 
+function lines({type, text, entries}, indent) {
+  if (!entries) return text;
+  const inner = `${indent}  `, [open, close] = type === "object" ? "{}" : "[]";
+  const items = entries.map(([key, each]) =>
+    (type === "object" ? `${quote(key)}: ` : "") + lines(inspect(each), inner));
+  return items.length ? open + inner + items.join(`,${inner}`) + indent + close : open + close;
+}
+
+/** Returns the start of a job's value, which is given as JSON text. */
+export const oneLine = (json) => line(inspect(parse(json)), PREVIEW);
+
+/** Returns a job's value, which is given as JSON text, with a line for each item. */
+export const indented = (json) => lines(inspect(parse(json)), "\n");
+
+/** Returns an element with at most two lines of a name. Its tooltip has the rest. */
+export const clipped = (name) => el("span", {class: "clipped", title: label(name)}, label(name));
+
 export const typed = (type, text) => el("span", {class: `value ${type}`}, text);
 
-/** Returns an element with the start of an inspected value. */
-export const preview = (inspected) => typed(inspected.type, line(inspected, PREVIEW));
+/** Returns an element with the start of an inspected value, in the notation of filters. */
+export const preview = (inspected) =>
+  typed(inspected.type, line(inspected, PREVIEW, (digits) => `Decimal(${digits})`));
