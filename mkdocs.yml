@@ -134,6 +134,8 @@ nav:
       - operations/troubleshooting.md
       - operations/web-console.md
       - operations/server.md
+      - operations/systemd.md
+      - operations/reverse-proxy.md
       - Clusters:
           - operations/clustering.md
           - operations/cluster-deployment.md

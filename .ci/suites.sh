@@ -11,7 +11,7 @@ stages=(
     replicated mongodb mongodb_shared asan tsan oldest freethreaded
 )
 
-programs=(tools/with-chromium.sh tools/with-postgres.sh)
+programs=(tools/with-{chromium,nginx,postgres,systemd}.sh)
 sharded=(env PYTHONPATH=tests tools/with-mongodb.sh .venv/bin/python -m support.mongodb)
 mongodb_tests=(tests/mongodb --ignore=tests/mongodb/test_old_clients.py)  # `make upgrade` runs that
 no_differential=--ignore=tests/conformance/test_differential.py  # in .ci/run and the search
