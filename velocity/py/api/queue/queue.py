@@ -130,8 +130,8 @@ class Queue(Generic[Body]):
             at: The time at which it becomes ready, as a datetime or in seconds since 1970.
             id: The job's id, for deduplication. None generates one.
             ttl: Seconds from now after which the job is discarded, unless it has been claimed.
-            key: A string of up to 255 bytes. Jobs of one key start in the order of their puts, and
-                at most `key_limit` of them are in progress.
+            key: A string of up to 255 bytes. Jobs of one key run one at a time, in the order of
+                their puts. With a higher `key_limit`, they start as they become due.
             replace: Replace the job with this `id`, if there is one. If that is held, the new job
                 takes its place when the attempt ends.
 
@@ -441,7 +441,8 @@ class Queue(Generic[Body]):
             time_limit: Seconds after which an attempt loses its lease. None means no limit.
             keep: Seconds for which a done job stays, with its result. None keeps it forever.
             keep_dead: Seconds for which a dead job stays. None keeps it forever.
-            key_limit: The number of jobs of one key that may be in progress.
+            key_limit: The number of jobs of one key that may run at once. Above 1, a job that is
+                delayed or waits for a retry does not block its key.
 
         Raises:
             ConfigError: A value is invalid, or the backend does not store settings.
