@@ -205,7 +205,7 @@ def test_the_delayed_jobs_of_a_key_cost_its_other_jobs_nothing(tmp_path):
         queue.put_many(range(BACKLOG), key="k", delay=HOUR)
         before, writes = db.stats(), queue._jobs.change_count
         queue.put("now", key="k")
-        assert queue.claim().done() and queue._jobs.change_count - writes < 10
+        assert queue.claim().done() and queue._jobs.change_count - writes == 4
         after = db.stats()
         assert 0 < after.cache_hits - before.cache_hits < 100
         assert after.cache_misses == before.cache_misses

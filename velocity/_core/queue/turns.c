@@ -111,14 +111,15 @@ static vel_status find_earliest(vel_queue *q, job_bytes key, found_job *out) {
 
 vel_status queue_find_out_of_turn(vel_queue *q, job_bytes key, job_bytes turn, found_job *out) {
     entries s;
-    vel_status status = VEL_NOT_FOUND;
-    if (key.size > PART_SIZE_MAX) return status;
-    for (slot_range range = RANGE_READY; range < RANGE_BLOCKED; range++) {
-        open_slots(&s, q, key, range);
-        status = entries_read(&s, q, is_wanted, &(wanted_job){key, turn, false}, out);
-        if (status != VEL_NOT_FOUND) break;
-    }
-    return status;
+    wanted_job wanted = {key, turn, false};
+    if (key.size > PART_SIZE_MAX) return VEL_NOT_FOUND;
+    open_slots(&s, q, key, RANGE_READY);
+    vel_status status = entries_read(&s, q, is_wanted, &wanted, out);
+    if (status != VEL_NOT_FOUND) return status;
+    open_slots(&s, q, key, RANGE_DELAYED);
+    if ((status = entries_next(&s, q))) return status;
+    entries_skip(&s, s.key);
+    return entries_read(&s, q, is_wanted, &wanted, out);
 }
 
 /* --- the rule --------------------------------------------------------------------------------- */

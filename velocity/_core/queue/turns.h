@@ -18,7 +18,8 @@ VEL_INLINE bool job_needs_turn(const vel_queue *q, const job_view *job) {
 }
 /* The job whose turn it is, if the key has a free slot. */
 vel_status queue_find_turn(vel_queue *q, job_bytes key, found_job *out);
-/* A job that is neither held nor blocked, and whose id is not `turn`, which may be empty.
+/* A job that is neither held nor blocked, and whose id is not `turn`, which may be empty. It leaves
+ * out the first delayed job, which would otherwise be rewritten for each job that precedes it.
  * Requires: q->slots. */
 vel_status queue_find_out_of_turn(vel_queue *q, job_bytes key, job_bytes turn, found_job *out);
 
