@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 
 from support.threads import run_threads
-from support.waiting import attempts
+from support.waiting import attempts, eventually
 from velocity.backend import Change, Record
 
 pytestmark = pytest.mark.needs("storage_primitives")
@@ -80,6 +80,14 @@ def test_concurrent_commits_lose_no_update(db, storage):
 
     run_threads(work, 4)
     assert db["first"]["a"]["n"] == 100
+
+
+@pytest.mark.slow
+def test_a_worker_that_finds_no_job_purges_the_expired_ones(db, storage):
+    queue = db.queue("jobs")
+    id, number = queue.put(1, ttl=0.01), storage.catalog_entry("jobs").number
+    eventually(lambda: queue.get(id) is None)
+    eventually(lambda: queue.claim() is None and not list(storage.read_records(number, [id])), 0.1)
 
 
 def test_a_record_is_kept_and_counted_until_it_expires(storage):

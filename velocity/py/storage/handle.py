@@ -21,6 +21,7 @@ from velocity.py.storage.primitives import CatalogEntry
 from velocity.py.storage.streams import stream
 
 if TYPE_CHECKING:
+    from velocity.py.api.queue.store import JobStore
     from velocity.py.storage.backend import StorageBackend
 
 
@@ -91,6 +92,11 @@ class StorageCollection(CollectionHandle):
         detect_fork()
         with self._claiming:
             return super()._claim(*args, **kwargs)
+
+    def _job_store(self) -> JobStore:
+        from velocity.py.storage.queue import StorageJobStore
+
+        return StorageJobStore(self)
 
     def _candidate_ids(self, filter: Mapping[str, Any]) -> Iterator[str]:
         with closing(self._stream("find", filter, names=frozenset())) as found:
