@@ -222,6 +222,23 @@ def test_a_claim_removes_the_expired_jobs_that_it_passes_once_upgraded(follower,
     assert order == ("cab" if version == 3 else "abc")
 
 
+@pytest.mark.parametrize(("version", "state"), [(3, "ready"), (4, "delayed")])
+def test_the_version_of_an_entry_selects_its_rules(follower, version, state):
+    settings = {"state": "settings", "time_limit": SECOND, "backoff": 100 * SECOND}
+    jobs = [[id, keyed_job(id)] for id in ("postponed", "timed out")]
+    claim = [
+        queue_call("put", SETTINGS, settings),
+        queue_call("_queue_put", jobs, 0, 0, 0),
+        take(2),
+    ]
+    release = queue_call("_queue_apply", events.RELEASE, [["postponed", 7, None]], 100 * SECOND, 0)
+    log = [first_entry(True), (1, claim), (1, [release]), (3, [take(0)])]
+    follower.apply(log[:2], 7 - version)
+    follower.apply(log, version)
+    found = follower.replica.db["jobs"].find({"topic": "t"}, "_id")
+    assert [(job["state"], job["attempts"]) for job in found] == [(state, 0), (state, 1)]
+
+
 def test_long_calls_are_left_to_the_applying_thread(follower):
     def is_quick(call, is_by_id=False):
         return follower.replica.queues.is_quick(call, NEWEST_VERSION, [] if is_by_id else [call])

@@ -17,6 +17,7 @@ from velocity._core.engine import (
     is_queue_call,
     is_transaction_call,
 )
+from velocity.py.api.queue.records import ClaimRequest
 from velocity.py.cluster.raft.entries import CallBatch
 from velocity.py.cluster.raft.members import Members
 from velocity.py.cluster.state.replica import Replica
@@ -110,7 +111,7 @@ def queue(data):
         jobs = db.queue("jobs")
         jobs.put_many(range(3))
         jobs._state.store.put([["a", {"topic": "t", "priority": 0, "body": 0}]], 0, 0, 0)
-        assert jobs._state.store.claim(["t"], 1, 10**12, 0, 7, False)
+        assert jobs._state.store.claim(ClaimRequest(["t"], 1, 10**12, 0, 7))
         with velocity.serve(db, "127.0.0.1:0") as server, Raw(server.addresses[0]) as raw:
             raw.greet()
             raw.send(3, CALL, data)

@@ -110,9 +110,12 @@ def test_a_new_client_of_an_old_owner_has_all_but_the_rules(url):
                 tx.done(a)
             assert queue.done_many([b]) == [True] and c.extend() and c.retry(HOUR) and d.fail()
             assert queue.revive(d.id) and queue.cancel(c.id)
+            first, second = queue.claim_many(2)
+            assert second.release() and first.release(keep_position=True)
+            assert queue.claim().release(delay=HOUR) and queue.get(first.id).state == "delayed"
             for rule in (queue.pause, queue.configure, lambda: queue.put(1, key="k")):
                 with pytest.raises(velocity.ConfigError, match="after 0.2.0"):
                     rule()
         with velocity.from_url(url, timeout=DEADLINE) as db:
-            assert counted(db.queue("jobs")) == {"done": 2, "ready": 2}
+            assert counted(db.queue("jobs")) == {"delayed": 1, "done": 2, "ready": 1}
         owner.communicate()

@@ -15,6 +15,7 @@ from support.waiting import DEADLINE
 from velocity._core.engine import set_fixed_time
 from velocity.py.api.queue import events
 from velocity.py.api.queue.arguments import SECOND, UNSET, job_fields
+from velocity.py.api.queue.records import ClaimRequest
 
 BACKLOG = 5000
 
@@ -45,8 +46,8 @@ def history(db, seed):
                 job = [str(rng.randrange(40)), fields]
                 results.append(store.put([job], rng.randrange(2) * SECOND, 0, 0, choice < 0.1))
             elif choice < 0.6 or len(claims) < 4:
-                results.append(store.take([], 2, UNSET, UNSET, token, False, "worker", True))
-                claims += [[job[0], token] for job in results[-1][3:]]
+                results.append(store.take(ClaimRequest([], 2, UNSET, UNSET, token, worker="w")))
+                claims += [[job.id, token] for job in results[-1].jobs]
             else:
                 event, job = rng.randint(0, events.REVIVE), [*rng.choice(claims[-3:]), None]
                 duration = {events.RETRY: UNSET, events.DONE: 0}.get(event, 4 * SECOND)

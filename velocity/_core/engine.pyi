@@ -1581,17 +1581,8 @@ class QueueCalls:
     def change(
         self, id: str, token: int, fields: Mapping[str, Any] | None, delay: int, ttl: int
     ) -> bool: ...
-    def take(
-        self,
-        topics: Sequence[str],
-        count: int,
-        lease: int,
-        max_attempts: int,
-        token: int,
-        resent: bool,
-        worker: str,
-        checks_schedules: bool,
-    ) -> list[Any] | None: ...
+    def claim_jobs(self, request: Sequence[Any]) -> list[Any] | None:
+        """Execute a ClaimRequest as one that is not resent. Return the wire form of a Taken."""
 
 @final
 class ReplicaQueue(QueueCalls):
@@ -1698,9 +1689,9 @@ class JobBase:
         """Return the fields that its completion stores."""
 
 def make_jobs(
-    queue: Any, taken: list[Any], token: int, granted: float, renewer: Renewer | None
+    queue: Any, taken: Sequence[Any], token: int, granted: float, renewer: Renewer | None
 ) -> list[Any]:
-    """Return the jobs in the result of `JobStore.take`. They have no lease if `granted` is 0."""
+    """Return the jobs of a Taken. They have no lease if `granted` is 0."""
 
 def new_token() -> int:
     """Return a random number of 63 bits, which the program's seed does not affect."""

@@ -168,6 +168,30 @@ def test_retry_release_and_fail(queue):
     assert counted(queue) == {"dead": 2, "delayed": 1}
 
 
+def test_a_release_with_a_delay_uses_no_attempt(queue):
+    id = queue.put("a")
+    for _ in range(3):  # more than max_attempts
+        job = queue.claim(wait=DEADLINE)
+        assert job.attempts == 1 and job.release(delay=BRIEF) and not job.release(delay=BRIEF)
+    assert queue.claim(wait=DEADLINE).release(delay=timedelta(hours=1)) and queue.claim() is None
+    job = queue.get(id)
+    assert (job.state, job.attempts, job.error) == ("delayed", 0, None)
+    assert HOUR <= (job.due - job.started).total_seconds() < HOUR + DEADLINE
+    queue.put("b")
+    assert not abandon(queue).release(delay=HOUR) and counted(queue) == {"delayed": 1, "ready": 1}
+
+
+def test_an_invalid_release_leaves_the_job_held(queue):
+    queue.put("a")
+    job = queue.claim()
+    for delay in (-1, "1", float("nan")):
+        with pytest.raises(velocity.QueryError, match="delay"):
+            job.release(delay=delay)
+    with pytest.raises(velocity.QueryError, match="keep_position"):
+        job.release(delay=1, keep_position=True)
+    assert job.release(delay=0) and counted(queue) == {"ready": 1}
+
+
 def test_a_with_block_in_an_abandoned_generator_counts_the_attempt(queue):
     def claimed():
         with queue.claim() as job:

@@ -34,6 +34,18 @@ def test_waiting_tasks_get_each_job_once_and_leave_the_executor_free(scratch):
     run_async(main())
 
 
+def test_a_release_postpones_a_job(scratch):
+    async def main():
+        async with scratch.open_async() as db:
+            queue = await db.queue("jobs", lease=HOUR)
+            id = await queue.put(1)
+            assert await (await queue.claim()).release(delay=HOUR)
+            job = await queue.get(id)
+            assert (job.state, job.attempts) == ("delayed", 0) and await queue.claim() is None
+
+    run_async(main())
+
+
 def test_a_cancelled_claim_keeps_no_job(scratch):
     async def main():
         async with scratch.open_async() as db:

@@ -11,6 +11,7 @@ import velocity
 from support.queues import BRIEF, HOUR, LARGE, abandon, bodies, counted, is_readable
 from support.threads import run_threads
 from support.waiting import DEADLINE, eventually
+from velocity.py.api.queue.events import UNCLAIM
 
 pytestmark = pytest.mark.needs("queue_rules")
 
@@ -94,6 +95,84 @@ def test_a_job_past_its_time_limit_is_not_renewed(queue, body):
     queue.configure(time_limit=None)
     assert queue.revive(id) and queue.claim().extend()
     assert seconds_from_start(queue.get(id)) >= HOUR
+
+
+def timed_out(queue):
+    """Claim a job, and return it once its time limit has ended. Nothing has promoted it yet."""
+    queue.configure(time_limit=BRIEF)
+    job = queue.claim(renew=False)
+    eventually(lambda: queue.get(job.id).state != "held")
+    return job
+
+
+def unclaim(queue, job):
+    return queue._state.settle(UNCLAIM, [[job.id, job._token, None]], 0, 0)[0]
+
+
+@pytest.mark.parametrize("body", ["small", LARGE], ids=["small", "large"])
+def test_a_timed_out_job_waits_for_the_backoff_and_keeps_its_key(queue, body):
+    queue.configure(backoff=1000)
+    first, second = queue.put_many([body, "next"], key="k")
+    timed_out(queue)
+    expected = queue.get(first)
+    assert (expected.state, expected.attempts, expected.blocked) == ("delayed", 1, False)
+    assert expected.error == "the time limit was exceeded"
+    assert 1000 < seconds_from_start(expected) <= 1250 + BRIEF
+    for _ in ("before its promotion", "after it"):
+        assert queue.get(first) == expected and counted(queue) == {"delayed": 2}
+        assert [job.id for job in queue.list("delayed")] == [first, second]
+        assert not queue.list("ready") and queue.oldest_age() == 0 and queue.claim() is None
+    assert queue.jobs[first]["state"] == "delayed"
+
+
+@pytest.mark.parametrize(("backoff", "order"), [(None, [1, 2]), (0, [2, 1]), (BRIEF, [2, 1])])
+def test_a_timed_out_job_keeps_its_position_only_without_a_backoff(queue, backoff, order):
+    queue.configure(backoff=backoff)
+    queue.put_many([1, 2])
+    timed_out(queue)
+    queue.configure(time_limit=None)
+    eventually(lambda: counted(queue) == {"ready": 2})
+    assert [job.body for job in queue.list()] == order == bodies(queue)
+
+
+def test_a_lease_that_ends_before_the_time_limit_has_no_backoff(queue):
+    queue.configure(backoff=1000, time_limit=HOUR)
+    queue.put(1)
+    assert queue.get(abandon(queue).id).state == "ready" and queue.claim().attempts == 2
+
+
+@pytest.mark.parametrize("key", [None, "k"])
+@pytest.mark.parametrize("promoted", ["no", "delayed", "ready", "dead"])
+def test_a_timed_out_claim_is_undone_once(queue, promoted, key):
+    backoff = None if promoted == "ready" else 1000
+    queue.configure(backoff=backoff, max_attempts=1 if promoted == "dead" else 5)
+    queue.put_many([1, 2], key=key)
+    job = timed_out(queue)
+    if promoted != "no":
+        eventually(lambda: not queue.claim("other") and queue.jobs[job.id]["state"] == promoted)
+    assert unclaim(queue, job) and not unclaim(queue, job)
+    queue.configure(time_limit=None)
+    again = queue.claim()
+    assert (again.id, again.attempts) == (job.id, 1)
+
+
+@pytest.mark.parametrize("options", [{}, {"keep_position": True}, {"delay": HOUR}], ids=str)
+def test_a_released_claim_is_not_undone_because_of_an_earlier_error(queue, options):
+    id = queue.put(1)
+    abandon(queue)
+    job = queue.claim()
+    assert job.release(**options) and not unclaim(queue, job)
+    assert (queue.get(id).attempts, queue.get(id).error) == (1, "the lease expired")
+
+
+def test_a_postponed_job_keeps_its_key_and_yields_to_a_replacement(queue):
+    first, _ = queue.put_many([1, 2], key="k")
+    assert queue.claim().release(delay=HOUR) and queue.claim() is None
+    assert counted(queue) == {"delayed": 2} and not queue.get(first).blocked
+    queue.put("old", id="a")
+    job = queue.claim()
+    queue.put("new", id="a", replace=True)
+    assert job.release(delay=HOUR) and bodies(queue) == ["new"]
 
 
 @pytest.mark.parametrize("keep_dead", [0, BRIEF])

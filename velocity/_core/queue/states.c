@@ -274,6 +274,11 @@ static void strip_if_tight(job_change *x, const job_view *job) {
     set_int(x, JOB_SEQUENCE, max_of(job_int(job, JOB_SEQUENCE) - position_of(job), 0));
 }
 
+static int64_t backoff_of(const job_view *job, int64_t first) {
+    return backoff_delay(first, job_int(job, JOB_ATTEMPTS),
+                         (uint64_t)(job_int(job, JOB_TOKEN) ^ job_int(job, JOB_SEQUENCE)));
+}
+
 void job_promote(job_change *x, const job_view *job, int64_t due) {
     if (!job_state_is(job, "held")) {
         set_word(x, JOB_STATE, "ready");
@@ -281,13 +286,16 @@ void job_promote(job_change *x, const job_view *job, int64_t due) {
         return;
     }
     if (supersede(x, job, false)) return;
-    bool is_late = due >= job_int_or(job, JOB_DEADLINE, INT64_MAX);
+    int64_t deadline = job_int_or(job, JOB_DEADLINE, INT64_MAX), backoff = x->state->rules.backoff;
+    bool is_late = due >= deadline;
+    bool backs_off = is_late && backoff != UNSET && !x->state->has_old_rules;
     strip_if_tight(x, job);
     if (!x->is_tight) {
         set_word(x, JOB_ERROR, is_late ? TIME_ENDED : LEASE_ENDED);
         unset(x, job, JOB_TRACEBACK);
     }
     if (is_exhausted(job)) finish(x, "dead", due, x->state->rules.keep_dead);
+    else if (backs_off) wait_until(x, plus(deadline, backoff_of(job, backoff)));
     else return_to_position(x, job);
 }
 
@@ -304,8 +312,20 @@ void job_reject_next(job_change *x, int64_t due) {
 static int64_t retry_delay(const job_change *x, const job_view *job, const job_event *retry) {
     int64_t stored = x->state->rules.backoff;
     if (retry->duration >= 0) return retry->duration;
-    return backoff_delay(stored == UNSET ? retry->backoff : stored, job_int(job, JOB_ATTEMPTS),
-                         (uint64_t)(job_int(job, JOB_TOKEN) ^ job_int(job, JOB_SEQUENCE)));
+    return backoff_of(job, stored == UNSET ? retry->backoff : stored);
+}
+
+static bool has_lease_error(const job_view *job) {
+    value_parts error = job_value(job, JOB_ERROR);
+    return text_is(error, LEASE_ENDED, strlen(LEASE_ENDED)) ||
+           text_is(error, TIME_ENDED, strlen(TIME_ENDED));
+}
+
+/* The error of an earlier attempt stays, so job_unclaim must be told that it is not this one's. */
+static void uncount(job_change *x, const job_view *job) {
+    set_int(x, JOB_ATTEMPTS, job_int(job, JOB_ATTEMPTS) - 1);
+    if (has_lease_error(job) && !x->is_tight && !x->state->has_old_rules)
+        set_int(x, JOB_RELEASED, job_int(job, JOB_TOKEN));
 }
 
 void job_settle(job_change *x, const job_view *job, const job_event *event, job_bytes fields) {
@@ -320,9 +340,9 @@ void job_settle(job_change *x, const job_view *job, const job_event *event, job_
     if (event->kind == EVENT_DONE) {
         finish(x, "done", x->now, event->duration);
     } else if (event->kind == EVENT_RELEASE || event->kind == EVENT_RETURN) {
-        set_int(x, JOB_ATTEMPTS, job_int(job, JOB_ATTEMPTS) - 1);
+        uncount(x, job);
         if (event->kind == EVENT_RETURN) return_to_position(x, job);
-        else go_last(x, job, 0);
+        else go_last(x, job, x->state->has_old_rules ? 0 : event->duration);
     } else if (event->kind == EVENT_FAIL || is_exhausted(job)) {
         finish(x, "dead", x->now, x->state->rules.keep_dead);
     } else {
@@ -331,15 +351,16 @@ void job_settle(job_change *x, const job_view *job, const job_event *event, job_
 }
 
 void job_unclaim(job_change *x, const job_view *job) {
-    value_parts error = job_value(job, JOB_ERROR);
-    bool has_ended = text_is(error, LEASE_ENDED, strlen(LEASE_ENDED)) ||
-                     text_is(error, TIME_ENDED, strlen(TIME_ENDED));
+    bool has_old_rules = x->state->has_old_rules;
+    bool is_released = job_int_or(job, JOB_RELEASED, UNSET) == job_int(job, JOB_TOKEN);
+    bool is_promoted = has_lease_error(job) && (has_old_rules || !is_released);
+    bool waits = job_state_is(job, "ready") || (job_state_is(job, "delayed") && !has_old_rules);
     int64_t attempts = job_int(job, JOB_ATTEMPTS);
     /* A dead job has given up its key, and only one without attempts waits for it again. */
     bool revives = job_state_is(job, "dead") && (attempts == 1 || !job_has(job, JOB_KEY));
     if (job_state_is(job, "held")) {
         job_settle(x, job, &(job_event){.kind = EVENT_RETURN}, (job_bytes){0});
-    } else if (has_ended && attempts && (revives || job_state_is(job, "ready"))) {
+    } else if (is_promoted && attempts && (revives || waits)) {
         set_int(x, JOB_ATTEMPTS, attempts - 1);
         unset(x, job, JOB_ERROR);
         return_to_position(x, job);

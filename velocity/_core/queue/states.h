@@ -2,6 +2,7 @@
  *
  * Each function computes the next document from the current one, the queue's rules and a time. None
  * reads a clock, a random number or another document. Times and durations are in ns.
+ * py/api/queue/transitions.py has the same rules.
  *
  * Threads: commit_lock, for the names.
  */
@@ -74,7 +75,8 @@ void job_reject_turn(job_change *x);
 /* Claim a ready job, and return the fence. `lease_id` is empty unless it has a lease document. */
 int64_t job_hold(job_change *x, const job_view *job, const job_claim *claim, job_bytes lease_id);
 void lease_create(job_change *x, job_bytes job_id, const job_claim *claim);
-/* A delayed job has fallen due, or a held job's lease has ended, at `due`. */
+/* A delayed job has fallen due, or a held job's lease has ended, at `due`. After its time limit, a
+ * job waits for the stored backoff. It keeps its position, for job_unclaim. */
 void job_promote(job_change *x, const job_view *job, int64_t due);
 /* In place of that, if the replacement of the job cannot be stored. It stays in the dead job. */
 void job_reject_next(job_change *x, int64_t due);

@@ -68,6 +68,7 @@ if TYPE_CHECKING:
     from velocity.py.api.queue import transactional
     from velocity.py.api.queue.job import Job
     from velocity.py.api.queue.queue import Queue
+    from velocity.py.api.queue.records import Enqueued
     from velocity.py.api.searches import Searches
     from velocity.py.records.results import CASRequest
 else:
@@ -112,7 +113,7 @@ class Transaction:
     _scope: str | None = None  # of the collections used so far
     _checked: Collection | None = None  # the last one whose scope was checked
     _completed: dict[Job, Any] | None = None  # the jobs that the commit completes, with results
-    _enqueued: dict[tuple[str, str], Any] = {}  # by queue and id; the first job replaces this dict
+    _enqueued: dict[tuple[str, str], Enqueued] = {}  # by queue and id; the first job replaces it
     _new_id = staticmethod(new_id)  # for TransactionBase
 
     def __init__(self, db: VelocityDB) -> None:

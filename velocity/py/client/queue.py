@@ -7,12 +7,16 @@ from typing import TYPE_CHECKING, Any
 
 from velocity._core.engine import Renewer
 from velocity._core.errors import DatabaseClosedError
-from velocity.py.api.queue.events import RENEW, Targets
+from velocity.py.api.queue import events
+from velocity.py.api.queue.arguments import FOREVER
+from velocity.py.api.queue.events import RENEW, Event, Targets, events_of, is_postponement
+from velocity.py.api.queue.records import Claimed, ClaimRequest, Taken
 from velocity.py.api.queue.store import NO_KEYWORDS, VERBS, JobStore, call_fields
+from velocity.py.api.queue.transitions import NO_RULES, transition
 from velocity.py.client.connection import SILENCE
 from velocity.py.client.fast_path import result_of
 from velocity.py.client.pool import Pool, silence_for
-from velocity.py.wire.features import QUEUE_EVENTS, Features
+from velocity.py.wire.features import QUEUE_DELAYS, QUEUE_EVENTS, Features
 from velocity.py.wire.frames import CALL, MESSAGE_MAX
 from velocity.py.wire.values import call_encoder, encode_value
 
@@ -21,14 +25,15 @@ if TYPE_CHECKING:
     from velocity.py.client.remote import RemoteBackend
 
 SLICE_SHARE = 0.8  # of the time after which the client would probe a silent server
+_TIMES = "due", "position", "sequence"
 
 
-class _NoEventsError(Exception):
+class _OlderServerError(Exception):
     """The server has an earlier release. Nothing was sent."""
 
 
 class RemoteJobStore(JobStore):
-    """For a server of 0.2.0, JobStore translates the calls that it lacks."""
+    """It translates the calls that a server of an earlier release lacks."""
 
     has_rules = True
 
@@ -53,38 +58,71 @@ class RemoteJobStore(JobStore):
         finally:
             self._backend.writes.count += 1
 
-    def _write_or_translate(self, pool: Pool, verb: str, args: tuple[Any, ...]) -> Any:
+    def _write_with(
+        self,
+        feature: str,
+        pool: Pool,
+        verb: str,
+        args: tuple[Any, ...],
+        is_idempotent: bool = False,
+    ) -> Any:
+        """Raises _OlderServerError if the server lacks the feature."""
+
         def payload(features: Features) -> bytes:
-            if QUEUE_EVENTS not in features:
-                raise _NoEventsError
+            if feature not in features:
+                raise _OlderServerError
             return self._encode[verb](args, NO_KEYWORDS)
 
-        is_idempotent = verb == "enable" or (verb == "apply" and args[0] == RENEW)
         try:
             return result_of(pool.exchange(CALL, payload, is_idempotent))
-        except _NoEventsError:
-            pass
         finally:
             self._backend.writes.count += 1
-        return getattr(JobStore, verb)(self, *args)
 
-    def enable(self, *args: Any) -> None:
-        self._write_or_translate(self._pool, "enable", args)
-
-    def take(self, *args: Any) -> Any:
-        return self._write_or_translate(self._pool, "take", args)
-
-    def apply(self, *args: Any) -> Any:
-        return self._write_or_translate(self._pool, "apply", args)
-
-    def change_leases(self, event: int, jobs: Targets, duration: int) -> Any:
-        return self._write_or_translate(self._renewals, "apply", (event, jobs, duration, 0))
+    def enable(self, feature: str, keys: bool) -> None:
+        try:
+            self._write_with(QUEUE_EVENTS, self._pool, "enable", (feature, keys), True)
+            return
+        except _OlderServerError:
+            pass
+        super().enable(feature, keys)
 
     def put(self, *args: Any) -> Any:
         return self._write("put", args)
 
-    def claim(self, *args: Any) -> Any:
-        return self._write("claim", args[:6])  # without the worker
+    def take(self, request: ClaimRequest) -> Taken | None:
+        try:
+            result = self._write_with(QUEUE_EVENTS, self._pool, "take", (*request,))
+            return Taken.from_wire(result, request)
+        except _OlderServerError:
+            pass
+        return super().take(request)
+
+    def apply(self, event: int, jobs: Targets, duration: int, backoff: int) -> list[bool]:
+        return self._apply_over(self._pool, event, jobs, duration, backoff)
+
+    def change_leases(self, event: int, jobs: Targets, duration: int) -> list[bool]:
+        return self._apply_over(self._renewals, event, jobs, duration, 0)
+
+    def _apply_over(
+        self, pool: Pool, event: int, jobs: Targets, duration: int, backoff: int
+    ) -> list[bool]:
+        args = event, jobs, duration, backoff
+        feature = QUEUE_DELAYS if is_postponement(event, duration) else QUEUE_EVENTS
+        try:
+            applied: list[bool] = self._write_with(feature, pool, "apply", args, event == RENEW)
+            return applied
+        except _OlderServerError:
+            pass
+        if feature == QUEUE_DELAYS or event >= events.UNCLAIM:
+            return super().apply(*args)  # with conditional writes
+        return [self._apply_as_change(*each) for each in events_of(*args)]
+
+    # --- the calls of 0.2.0 ---
+
+    def claim(self, request: ClaimRequest) -> list[Claimed]:
+        terms = request.lease, request.max_attempts, request.token, request.resent
+        jobs = self._write("claim", (request.topics, request.limit, *terms))
+        return [Claimed(*job) for job in jobs]
 
     def change(self, *args: Any) -> Any:
         return self._write("change", args)
@@ -92,6 +130,27 @@ class RemoteJobStore(JobStore):
     def renew(self, *args: Any) -> Any:
         payload = self._encode["renew"](args, NO_KEYWORDS)
         return result_of(self._renewals.exchange(CALL, payload, True))  # it may be sent twice
+
+    def _apply_as_change(self, id: str, event: Event) -> Any:
+        if event.kind == RENEW:
+            return self.renew(id, event.token, event.duration)
+        if event.kind == events.EXTEND:
+            return self.change(id, event.token, {}, event.duration, 0)
+        if event.kind == events.DONE:
+            keep = event.duration
+            done = {**(event.fields or {}), "state": "done"} if keep else None
+            return self.change(id, event.token, done, 0, 0 if keep == FOREVER else keep)
+        if (job := self.jobs.get(id)) is None:
+            return False
+        now = job["due"] - 1  # the server checks the lease, and counts a delay from its own time
+        if (change := transition(job.to_dict(), event, NO_RULES, now)) is None:
+            return False
+        fields = {name: value for name, value in change.fields.items() if name not in _TIMES}
+        if event.kind == events.RETURN:
+            fields["position"] = change.fields["due"]
+        return self.change(id, event.token, fields, max(0, change.fields["due"] - now), 0)
+
+    # --- reads and renewals ---
 
     def _read(self, verb: str, *args: Any) -> int:
         payload = self._encode[verb](args, NO_KEYWORDS)

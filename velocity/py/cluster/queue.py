@@ -16,11 +16,12 @@ from velocity.py.api.methods import METHODS
 from velocity.py.api.queue import events
 from velocity.py.api.queue.documents import DUE_INDEX, KEY_INDEX, ORDER, SLOT_INDEX
 from velocity.py.api.queue.late_claims import confirmed
+from velocity.py.api.queue.records import NOTHING_TAKEN, Claimed, ClaimRequest, Taken
 from velocity.py.api.queue.ruled import RuledJobStore
 from velocity.py.api.queue.settings import lacks_slot_index, store_settings, stored_settings
-from velocity.py.api.queue.store import NO_KEYWORDS, VERBS, JobStore, Taken
+from velocity.py.api.queue.store import NO_KEYWORDS, VERBS, JobStore
 from velocity.py.cluster.node.admission import admit, headroom, result_size
-from velocity.py.cluster.state.queues import QUEUE_VERSION
+from velocity.py.cluster.state.queues import CURRENT_RULES_VERSION, QUEUE_VERSION
 from velocity.py.embedded.collection import EmbeddedCollection
 from velocity.py.embedded.queue import EngineJobStore
 
@@ -34,13 +35,12 @@ CLAIMS_WHEN_FULL = 64  # a claim of this many jobs needs no free memory
 
 
 class LegacyJobStore(JobStore):
-    """Until all nodes have protocol version 3, a call consists of ordinary reads and writes."""
+    """Until all nodes can execute a call, it consists of ordinary reads and writes."""
 
     jobs: ReplicatedCollection
 
     claim = headroom()(JobStore.claim)
-    change = headroom()(JobStore.change)
-    renew = headroom()(JobStore.renew)
+    apply = headroom()(JobStore.apply)
 
     def time(self) -> int:
         return self.jobs._node.now()
@@ -116,35 +116,35 @@ class ReplicatedJobStore(RuledJobStore):
         admit(self._node, len(message))
         return self._propose(message)
 
-    def take(self, *args: Any) -> Taken | None:
+    def take(self, request: ClaimRequest) -> Taken | None:
         if not self._proposer.reaches(QUEUE_VERSION):
-            return self._legacy.take(*args)
-        topics, count, lease, max_attempts, token, resent, worker, checks_schedules = args
-        while count > CLAIMS_WHEN_FULL and not self._fits(count * CLAIM_GROWTH):
-            count //= 2
-        terms = lease, max_attempts, token, False, worker, checks_schedules
-        message = self._message("take", list(topics), count, *terms)
-        if resent and (taken := self._taken_with(token, lease, worker)):
+            return self._legacy.take(request)
+        topics, limit = list(request.topics), request.limit
+        while limit > CLAIMS_WHEN_FULL and not self._fits(limit * CLAIM_GROWTH):
+            limit //= 2
+        message = self._message("take", *request._replace(topics=topics, limit=limit, resent=False))
+        if request.resent and (taken := self._taken_before(request)):
             return taken
         if not self._read(lambda local: _has_work(local, topics)):
             self._catch_up()  # only this result must be current, because it is not in the log
             if not self._read(lambda local: _has_work(local, topics)):
-                return []
+                return NOTHING_TAKEN
         if not self._has_due_index:
             self._require_index(DUE_INDEX)
             self._has_due_index = True
-        result: Taken | None = self._propose(message)
-        return result
+        return Taken.from_wire(self._propose(message), request)
 
-    def claim(self, *args: Any) -> Any:
+    def claim(self, request: ClaimRequest) -> Sequence[Claimed]:
         """A client of 0.2.0 does not notice that its claim has committed late."""
-        began, (_, _, lease, _, token, _) = steady_clock(), args
+        began = steady_clock()
         claim = super().claim if self._proposer.reaches(QUEUE_VERSION) else self._legacy.claim
         time_limit = self._read(stored_settings).get("time_limit", 0)
-        return confirmed(self, claim(*args), token, lease, time_limit, began)[0]
+        taken = Taken(request.lease, time_limit, 0, claim(request))
+        held, _ = confirmed(self, taken, request.token, began)
+        return held.jobs
 
     def apply(self, event: int, jobs: events.Targets, duration: int, backoff: int) -> Any:
-        if not self._proposer.reaches(QUEUE_VERSION):
+        if not self._proposer.reaches(_version_for(event, duration)):
             return self._legacy.apply(event, jobs, duration, backoff)
         targets = jobs if event == events.RENEW else self._storable(jobs)
         message = self._message("apply", event, targets, duration, backoff)
@@ -166,9 +166,6 @@ class ReplicatedJobStore(RuledJobStore):
         self._admit_results(targets)
         return self._propose(self._message("change", *targets[0], delay, ttl))
 
-    def renew(self, id: str, token: int, lease: int) -> Any:
-        return self.apply(events.RENEW, [[id, token, lease]], 0, 0)[0]
-
     def is_ready(self, verb: str | None, args: list[Any], size: int) -> bool:
         """Whether a client's call may be proposed as it is. This does not wait.
 
@@ -176,13 +173,22 @@ class ReplicatedJobStore(RuledJobStore):
         """
         if not self._proposer.supports(QUEUE_VERSION):
             return False
-        if verb == "take":
-            fits = self._has_due_index and self._fits(args[1] * CLAIM_GROWTH)
-            return fits and _has_work(self.jobs._in_replica(), args[0])
-        if verb == "renew" or (verb == "apply" and args[0] == events.RENEW):
-            return True
+        match verb, args:
+            case "take", _:
+                request = ClaimRequest(*args)
+                fits = self._has_due_index and self._fits(request.limit * CLAIM_GROWTH)
+                return fits and _has_work(self.jobs._in_replica(), request.topics)
+            case ("renew", _) | ("apply", [events.RENEW, *_]):
+                return True
+            case "apply", [event, jobs, duration, _]:
+                if not self._proposer.supports(_version_for(event, duration)):
+                    return False
+            case "change", [id, token, fields, _, _]:
+                jobs = [[id, token, fields]]
+            case _:
+                jobs, *_ = args
         admit(self._node, size)
-        return self._are_valid([args[:3]] if verb == "change" else args[verb == "apply"])
+        return self._are_valid(jobs)
 
     # --- proposing ---
 
@@ -231,6 +237,11 @@ class ReplicatedJobStore(RuledJobStore):
             return self._proposer.propose(message, [self.jobs.name], None, meanwhile)
         finally:
             self.jobs._backend.writes.count += 1
+
+
+def _version_for(event: int, duration: int) -> int:
+    """Return the first protocol version whose entries can carry this event."""
+    return CURRENT_RULES_VERSION if events.is_postponement(event, duration) else QUEUE_VERSION
 
 
 def _has_work(local: EmbeddedCollection, topics: Sequence[str]) -> bool:

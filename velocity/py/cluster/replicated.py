@@ -19,6 +19,7 @@ from velocity._core.waiting import PendingRequest, TaskWait, steady_clock
 from velocity.py.api.backend import Admin, Capabilities, Op
 from velocity.py.api.collection import Collection, Level
 from velocity.py.api.methods import METHODS, WIRE_METHODS, Access, Method
+from velocity.py.api.queue.served import serve_call
 from velocity.py.api.watch import Watch
 from velocity.py.cluster.conversation import NodeConversation
 from velocity.py.cluster.node.admission import admit
@@ -234,7 +235,7 @@ class ReplicatedBackend(RpcBackend):
         is only checked when the call runs."""
         handle = None if call.collection is None else self._served(*call.collection)
         if handle is not None and (verb := call.method.queue_verb):
-            return getattr(handle._job_store(), verb)(*call.args)
+            return serve_call(handle._job_store(), verb, call.args)
         if call.method.name == "backfill":  # enters the log as an update, which all releases have
             return HANDLERS["backfill"](handle, session, *call.args)
         if call.method.writes_documents and "batch_size" in call.kwargs:  # one entry for each batch

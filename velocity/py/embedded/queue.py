@@ -20,6 +20,7 @@ from velocity._core.limits import check, on_cancel
 from velocity.py.api.queue import events
 from velocity.py.api.queue.arguments import SECOND
 from velocity.py.api.queue.documents import KEY_INDEX, SLOT_INDEX
+from velocity.py.api.queue.records import ClaimRequest, Taken
 from velocity.py.api.queue.ruled import RuledJobStore
 from velocity.py.api.queue.settings import lacks_slot_index, store_settings
 from velocity.py.api.queue.store import NO_KEYWORDS, JobStore, call_fields
@@ -83,6 +84,11 @@ class DirectJobStore(QueueCalls, RuledJobStore, EngineJobStore):
         if lacks_slot_index(self.jobs):
             with suppress(MemoryLimitError, StorageError):  # a full queue can be drained without it
                 self.jobs.create_index(**SLOT_INDEX)
+
+    def take(self, request: ClaimRequest) -> Taken | None:
+        if request.resent and (taken := self._taken_before(request)):
+            return taken
+        return Taken.from_wire(self.claim_jobs(request), request)
 
     def run_renewer(self, renewer: Renewer) -> events.Targets | None:
         return renewer.run(self.jobs)

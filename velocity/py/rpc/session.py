@@ -24,6 +24,7 @@ from velocity.py.api.backend import SEARCH_CONDITIONS, Op
 from velocity.py.api.collection import Collection
 from velocity.py.api.database import VelocityDB
 from velocity.py.api.methods import METHODS
+from velocity.py.api.queue.served import serve_call
 from velocity.py.api.transaction import common_scope
 from velocity.py.config.cluster import ClusterConfig
 from velocity.py.embedded.backend import embedded_backend, engine_of
@@ -284,7 +285,7 @@ def _queue_call(verb: str, collection: Collection, session: Session, *args: Any)
     if verb == "wait" and isinstance(collection, EmbeddedCollection):
         if collection._engine is session.idle_engine:
             raise QueueIsIdle
-    return getattr(collection._job_store(), verb)(*args)
+    return serve_call(collection._job_store(), verb, args)
 
 
 def _backup(db: VelocityDB, session: Session, before: dict[str, Any] | None) -> None:

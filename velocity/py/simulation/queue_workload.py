@@ -58,7 +58,7 @@ OF_A_JOB = {
     "done": (2, "", "result"),
     "retry": (4, "", "delay error"),
     "fail": (2, "", "error"),
-    "release": (2, "", "keep_position"),
+    "release": (2, "", "keep_position delay"),
     "extend": (2, "", "lease"),
 }
 CALLS = {
@@ -92,7 +92,7 @@ class QueueWorkload:
         kwargs = {each: a.one_of(*_VALUES[each]) for each in chosen}
         if name == "schedule" and a.flag():
             kwargs.update(every=None, cron="* * * * *", timezone=a.one_of(None, "Asia/Kolkata"))
-        elif "delay" in kwargs and name != "retry" and a.flag():  # these times tie
+        elif "delay" in kwargs and name not in OF_A_JOB and a.flag():  # these times tie
             kwargs.update(delay=None, at=round(now().timestamp(), -1))
         try:
             if self._held or name not in OF_A_JOB:

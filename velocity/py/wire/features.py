@@ -20,6 +20,7 @@ LIMITS = "limits"  # the argument `timeout`, and the settings for the limits of 
 MAILBOX_CALLS = "mailbox_calls"  # a mailbox accepts the CALL of a query
 PAGE_LEVELS = "page_levels"  # the argument `consistency` of `_page`
 PLACEMENT = "placement"  # the call `shard`, and that argument of `_create_collection`
+QUEUE_DELAYS = "queue_delays"  # the event of a release may have a delay
 QUEUE_EVENTS = "queue_events"  # the calls `_queue_take`, `_queue_apply` and `_queue_enable`
 QUEUE_RULES = "queue_rules"  # the rules of queues, and the operation "done" in a commit
 RENAMES = "renames"  # a READ or an APPLY may have the tag of the collection's name
@@ -43,6 +44,7 @@ OFFERED: tuple[str, ...] = (
     LIMITS,
     PAGE_LEVELS,
     PLACEMENT,
+    QUEUE_DELAYS,
     QUEUE_EVENTS,
     RENAMES,
     REVALIDATION,

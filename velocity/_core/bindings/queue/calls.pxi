@@ -234,10 +234,8 @@ cdef class QueueCalls:
     def change(self, id, token, fields, int64_t delay, int64_t ttl):
         return self.apply_event(job_event(EVENT_CHANGE, delay, 0, 0, ttl), [(id, token, fields)])[0]
 
-    def take(self, topics, int64_t count, int64_t lease, int64_t max_attempts, int64_t token,
-             bint resent, str worker not None, bint checks_schedules):
-        if resent and (taken := self._taken_with(token, lease, worker)):
-            return taken
+    def claim_jobs(self, request):
+        topics, count, lease, max_attempts, token, _, worker, checks_schedules = request
         return self.take_new(topics, count, lease, max_attempts, token, worker, checks_schedules)
 
     @cython.final

@@ -76,9 +76,10 @@ cdef class JobBase:
         return {"result": result} if self._keep else NO_JOB_FIELDS
 
 
-def make_jobs(queue, list taken not None, token, double granted, Renewer renewer):
-    return new_jobs(queue._job_class, queue, queue._state, queue._keep, taken, token, granted,
-                    renewer)
+def make_jobs(queue, taken, token, double granted, Renewer renewer):
+    lease, time_limit, keep, jobs = taken
+    return new_jobs(queue._job_class, queue, queue._state, queue._keep,
+                    [lease, time_limit, keep, *jobs], token, granted, renewer)
 
 
 cdef list new_jobs(type kind, queue, QueueStateBase state, keep, list taken, token, double granted,

@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any
-
-from velocity._core.document import Document
 
 # The core has these in db/job_fields.h.
 RESERVED = "_velocity/"  # begins the id of each document that is not a job
@@ -14,7 +12,6 @@ PAUSED = f"{RESERVED}paused/"
 SCHEDULE = f"{RESERVED}schedule/"
 OTHER_STATES = ["settings", "paused", "schedule", "lease"]  # of those documents
 BLOCKED = 9 * 10**18  # the `due` of a job that waits for its key
-LEASE_ERRORS = "the lease expired", "the time limit was exceeded"
 
 TIMED = {"state": {"$in": ["delayed", "held"]}}
 ORDER = ["-priority", "due", "sequence"]
@@ -36,9 +33,9 @@ SLOT_INDEX: dict[str, Any] = {  # likewise, once a key_limit is stored
 }
 # A replica reads all jobs with equal entries to order them, and those of queue_timers are many.
 DUE_INDEX: dict[str, Any] = {"fields": ["due", "sequence"], "where": TIMED, "name": "queue_due"}
-DUE_FIELDS = [
+DUE_FIELDS = [  # those that a promotion depends on
     "state", "due", "sequence", "position", "attempts", "max_attempts", "deadline", "cancelled",
-    "next.state", "next.due",
+    "token", "next.state", "next.due",
 ]  # fmt: skip
 
 
@@ -49,28 +46,10 @@ def ready_in(topics: Sequence[str]) -> dict[str, Any]:
     return {"state": "ready", "topic": topics[0] if len(topics) == 1 else {"$in": list(topics)}}
 
 
-def is_held(job: Document, token: int, now: int) -> bool:
+def is_held(job: Mapping[str, Any], token: int, now: int) -> bool:
     return bool(job.get("state") == "held" and job.get("token") == token and job["due"] > now)
 
 
-def position_of(job: Document) -> int:
+def position_of(job: Mapping[str, Any]) -> int:
     """Return the `due` with which a held job returns to its place."""
     return int(job.get("position") or job.get("sequence") or job["due"])
-
-
-def when_due(job: Document) -> dict[str, Any] | None:
-    """Return the changes of a delayed or held job that has fallen due, or None if it is removed.
-
-    The document needs only DUE_FIELDS.
-    """
-    if job["state"] != "held":
-        return {"state": "ready"}
-    if replacement := job.get("next"):
-        return dict(replacement)
-    if job.get("cancelled"):
-        return None
-    is_late = 0 < (job.get("deadline") or 0) <= job["due"]
-    error = LEASE_ERRORS[is_late]
-    if 0 < job.get("max_attempts", 0) <= job.get("attempts", 0):
-        return {"state": "dead", "error": error, "traceback": None}
-    return {"state": "ready", "due": position_of(job), "error": error, "traceback": None}

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import base64
 import json
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, Generic, Literal, NamedTuple
@@ -13,7 +13,9 @@ from velocity._core.document import Document
 from velocity._core.errors import QueryError
 from velocity.py.api.queue.arguments import EPOCH
 from velocity.py.api.queue.defaults import Body
-from velocity.py.api.queue.documents import BLOCKED, when_due
+from velocity.py.api.queue.documents import BLOCKED
+from velocity.py.api.queue.settings import stored_settings
+from velocity.py.api.queue.transitions import NO_RULES, PROMOTION, Rules, transition
 
 if TYPE_CHECKING:
     from velocity.py.api.collection import Collection
@@ -110,17 +112,27 @@ def lease_end(jobs: Collection, job: Document) -> int:
     return end
 
 
-def promoted(job: Document, due: int, now: int) -> dict[str, Any] | None:
+def rules_for(jobs: Collection, ended: Iterable[Document]) -> Rules:
+    """Return the rules for `promoted`, which are read only for a job that has a time limit.
+
+    They omit `keep_dead`, so a job is reported as dead for as long as it occupies its id.
+    """
+    if not any(job.get("deadline") for job in ended):
+        return NO_RULES
+    return Rules(backoff=Rules.of(stored_settings(jobs)).backoff)
+
+
+def promoted(job: Document, due: int, rules: Rules, now: int) -> dict[str, Any] | None:
     """Return a job's fields as a promotion would leave them, or None if it would remove the job.
 
     For a held job, `due` is the end of its lease.
     """
     fields: Any = job.to_dict()
-    if fields["state"] == "held" and due <= now:
-        fields["due"] = due
-        if (changes := when_due(fields)) is None:
+    if fields["state"] == "held" and (
+        change := transition(fields | {"due": due}, PROMOTION, rules, now)
+    ):
+        if (fields := change.applied_to(fields)) is None:
             return None
-        fields = changes if fields.get("next") else fields | changes
     if fields["state"] == "delayed" and fields["due"] <= now:
         fields["state"] = "ready"
     return dict(fields)
@@ -131,7 +143,8 @@ def info_of(jobs: Collection, job: Document, now: int) -> JobInfo | None:
     if job["state"] not in STATES:
         return None
     end = lease_end(jobs, job) if job["state"] == "held" else job["due"]
-    if (fields := promoted(job, end, now)) is None:
+    rules = rules_for(jobs, [job]) if job["state"] == "held" and end <= now else NO_RULES
+    if (fields := promoted(job, end, rules, now)) is None:
         return None
     state, due = fields["state"], fields["due"]
     if blocked := due == BLOCKED:

@@ -1,4 +1,4 @@
-"""Reads the state of a queue. A job that is due counts as ready or dead, and nothing is written."""
+"""Reads the state of a queue. A job that is due counts as promoted, but nothing is written."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 from velocity._core.document import Document
 from velocity.py.api.queue.arguments import SECOND
 from velocity.py.api.queue.documents import DUE_FIELDS, ORDER, TIMED
-from velocity.py.api.queue.info import STATES, JobInfo, info_of, promoted
+from velocity.py.api.queue.info import STATES, JobInfo, info_of, promoted, rules_for
 from velocity.py.api.queue.store import JobStore
 
 if TYPE_CHECKING:
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 PRIORITIES_MAX = 32  # with more of them, a search by due time reads the jobs of the rest
 LEASES = {"state": "lease", "topic": None, "priority": None}  # an index has them by due time
 EXPIRED_FIELDS = [
-    *DUE_FIELDS, "token", "topic", "priority", "next.topic", "next.priority", "next.sequence",
+    *DUE_FIELDS, "topic", "priority", "next.topic", "next.priority", "next.sequence",
 ]  # fmt: skip
 
 
@@ -47,7 +47,8 @@ def expired(
         for job in jobs.find({**held, "_id": {"$in": list(leases)}}, fields=EXPIRED_FIELDS):
             if job.get("token") == leases[job.id]["token"]:
                 ended[job.id] = job, leases[job.id]["due"]
-    return [(job, promoted(job, end, now)) for job, end in ended.values()]
+    rules = rules_for(jobs, (job for job, _ in ended.values()))
+    return [(job, promoted(job, end, rules, now)) for job, end in ended.values()]
 
 
 def by_priority(jobs: Collection, filter: Mapping[str, Any]) -> Iterator[dict[str, Any]]:

@@ -22,6 +22,7 @@ from velocity.py.api.queue.events import DONE, EXTEND, FAIL, RELEASE, RETRY, RET
 from velocity.py.api.queue.info import lease_end
 from velocity.py.api.queue.late_claims import is_late
 from velocity.py.api.queue.outages import is_transient
+from velocity.py.api.queue.records import Claimed, Taken
 from velocity.py.api.queue.settings import stored_settings
 from velocity.py.config.values import QUEUE_LEASE
 
@@ -163,14 +164,22 @@ class Job(JobBase, Generic[Body]):
         """
         return self._settle(FAIL, _error_fields(error), 0, 0)
 
-    def release(self, *, keep_position: bool = False) -> bool:
+    def release(self, *, keep_position: bool = False, delay: Seconds | None = None) -> bool:
         """Make the job ready again, without counting this attempt.
 
         Args:
             keep_position: Return it to its place in the queue, as a worker that shuts down should.
                 Otherwise it follows the other ready jobs of its priority.
+            delay: Seconds until it is ready. It cannot be combined with `keep_position`.
         """
-        return self._settle(RETURN if keep_position else RELEASE, None, 0, 0)
+        if delay is None:
+            return self._settle(RETURN if keep_position else RELEASE, None, 0, 0)
+        if keep_position:
+            raise QueryError(
+                "delay cannot be combined with keep_position=True, because a delayed job loses "
+                "its position. Pass only one of them"
+            )
+        return self._settle(RELEASE, None, duration("delay", delay), 0)
 
     def extend(self, lease: Seconds | None = None) -> bool:
         """Begin a new lease from now. Return False if the current one was lost.
@@ -249,9 +258,10 @@ def job_of_receipt(queue: Queue, receipt: str) -> Job:
     document, stored = jobs.get(id), stored_settings(jobs)
     lease = stored.get("lease", QUEUE_LEASE * SECOND) if queue._lease == UNSET else queue._lease
     fields = {} if document is None else document.to_dict()
-    known = [fields.get(name) for name in ("topic", "body", "priority")]
-    claimed = [id, *known, fields.get("attempts", 0), fence, fields.get("key")]
-    job: Job = make_jobs(queue, [lease, 0, stored.get("keep", 0), claimed], token, 0, None)[0]
+    topic, body, priority, key = map(fields.get, ("topic", "body", "priority", "key"))
+    claimed = Claimed(id, topic, body, priority, fields.get("attempts", 0), fence, key)
+    taken = Taken(lease, 0, stored.get("keep", 0), [claimed])
+    job: Job = make_jobs(queue, taken, token, 0, None)[0]
     job._lost = None if _holds(queue._state, document, token) else True
     return job
 

@@ -17,7 +17,6 @@ from velocity._core.usage import forwarder
 from velocity._core.waiting import steady_clock
 from velocity.py.api.queue import events, inspection, listing, schedules, settings
 from velocity.py.api.queue.arguments import (
-    SECOND,
     SECONDS_MIN,
     Seconds,
     Topics,
@@ -361,15 +360,12 @@ class Queue(Generic[Body]):
             token, taken = state.claim(topics, count, length, self._max_attempts)
             if state.store.has_schedules:
                 keep_timer(state)  # a claim cannot notice that the clock has been set back
-            if not (claimed := taken[3:]) or isinstance(state.store, QueueCalls):
+            if not taken.jobs or isinstance(state.store, QueueCalls):
                 return make_jobs(self, taken, token, granted, renewer)
-            lease, time_limit, keep = taken[:3]
-            held, began = confirmed(state.store, claimed, token, lease, time_limit, granted)
-            if held:
-                if time_limit:  # which no renewal moves
-                    time_limit = max(1, time_limit - int((began - granted) * SECOND))
-                return make_jobs(self, [lease, time_limit, keep, *held], token, began, renewer)
-            count = max(1, len(claimed) // 8)
+            held, began = confirmed(state.store, taken, token, granted)
+            if held.jobs:
+                return make_jobs(self, held, token, began, renewer)
+            count = max(1, len(taken.jobs) // 8)
         raise UnavailableError(
             f"{LATE_CLAIMS_MAX} claims in {self.name!r} took longer than their lease or time "
             "limit. Retry the call, or allow more time",

@@ -2,40 +2,38 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import Any
+from collections.abc import Sequence
 
 from velocity.py.api.queue.arguments import SECOND, UNSET
 from velocity.py.api.queue.events import RENEW
+from velocity.py.api.queue.records import Claimed, ClaimRequest, Taken
 from velocity.py.api.queue.schedules import enqueue_due
 from velocity.py.api.queue.settings import stored_settings
-from velocity.py.api.queue.store import JobStore, Taken, claimed_of
+from velocity.py.api.queue.store import JobStore
 from velocity.py.config.values import QUEUE_LEASE
 
 
 class RuledJobStore(JobStore):
-    """A subclass implements `enable`, `put`, `take`, `apply`, `change` and `renew`."""
+    """A subclass implements `enable`, `put`, `take` and `apply`."""
 
     has_rules = True
 
-    def claim(self, *args: Any) -> Any:
+    def claim(self, request: ClaimRequest) -> Sequence[Claimed]:
         """Only a client of 0.2.0 makes this call, and it knows no schedules."""
-        take: Callable[..., Taken | None] = self.take
-        if (claimed := take(*args, "", True)) is None:
+        if (taken := self.take(request)) is None:
             enqueue_due(self)
-            return take(*args, "", False)
-        return claimed
+            taken = self.take(request._replace(checks_schedules=False))
+        return taken.jobs if taken else []
 
-    def _taken_with(self, token: int, lease: int, worker: str) -> Taken:
-        """Return the result of `take` for the jobs that are held with a token, or an empty list."""
-        order = ["-priority", "position", "sequence"]
+    def _taken_before(self, request: ClaimRequest) -> Taken | None:
+        """Return the jobs that are held with the token of a resent claim, or None."""
+        token, order = request.token, ["-priority", "position", "sequence"]
         if not (found := self.jobs.find({"state": "held", "token": token}, order).documents):
-            return []
+            return None
         stored = stored_settings(self.jobs)
-        lease = stored.get("lease", QUEUE_LEASE * SECOND) if lease == UNSET else lease
+        if (lease := request.lease) == UNSET:
+            lease = stored.get("lease", QUEUE_LEASE * SECOND)
         renewed = self.apply(RENEW, [[job.id, token, lease] for job in found], 0, 0)
-        held = [job for job, is_held in zip(found, renewed) if is_held]
-        if not (worker and held):
-            return list(map(claimed_of, held))
-        terms = lease, stored.get("time_limit", 0), stored.get("keep", 0)
-        return [*terms, *([*claimed_of(job), job.get("key")] for job in held)]
+        if not (held := [Claimed.of(job) for job, is_held in zip(found, renewed) if is_held]):
+            return None
+        return Taken(lease, stored.get("time_limit", 0), stored.get("keep", 0), held)

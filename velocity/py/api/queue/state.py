@@ -27,9 +27,10 @@ from velocity._core.limits import Limits
 from velocity.py.api.queue import events
 from velocity.py.api.queue.arguments import SECOND
 from velocity.py.api.queue.outages import resend_after
+from velocity.py.api.queue.records import ClaimRequest, Taken
 from velocity.py.api.queue.renewal import Renewal
 from velocity.py.api.queue.schedules import enqueue_due
-from velocity.py.api.queue.store import DUE, READY, JobStore, Taken
+from velocity.py.api.queue.store import DUE, READY, JobStore
 from velocity.py.runtime.forks import reset_on_fork
 from velocity.py.runtime.shutdown import check_main_thread, release_at_exit
 from velocity.py.runtime.threads import native_lock
@@ -43,7 +44,7 @@ _STATES_AFTER = {
     events.DONE: ["done"],
     events.RETRY: ["delayed", "ready", "dead"],
     events.FAIL: ["dead"],
-    events.RELEASE: ["ready"],
+    events.RELEASE: ["delayed", "ready"],
     events.RETURN: ["ready"],
 }
 
@@ -166,21 +167,21 @@ class QueueState(QueueStateBase):
         self, topics: Sequence[str], count: int, lease: int, max_attempts: int
     ) -> tuple[int, Taken]:
         """Return the token and the jobs."""
-        store, worker, checks = self.store, self._worker, True
-        terms = topics, count, lease, max_attempts, (token := new_token())
+        store, token = self.store, new_token()
+        request = ClaimRequest(topics, count, lease, max_attempts, token, False, self._worker)
         while True:
             try:
-                taken = store.take(*terms, False, worker, checks)
+                taken = store.take(request)
             except UnavailableError as error:
-                taken = resend_after(error, store.take, *terms, True, worker, checks)
+                taken = resend_after(error, store.take, request._replace(resent=True))
             if taken is not None:
                 break
             before_commit_wait()
             enqueue_due(store)
-            checks = False
+            request = request._replace(checks_schedules=False)
         if self.listeners and count:
             for listener in self.listeners.copy():
-                listener(topics, len(taken[3:]) < count)
+                listener(topics, len(taken.jobs) < count)
         return token, taken
 
     def promote(self) -> None:
@@ -190,8 +191,11 @@ class QueueState(QueueStateBase):
     def review_keys(self) -> None:
         """Give the next turns now. The core's gradual sweep would let lower priorities go first."""
         self.store.review_keys()
+        request = ClaimRequest(
+            [], 0, 0, 0, new_token(), worker=self._worker, checks_schedules=False
+        )
         with suppress(VelocityError):  # the caller's write has succeeded, and later claims do this
-            self.store.take([], 0, 0, 0, new_token(), False, self._worker, False)
+            self.store.take(request)
 
     def settle(self, event: int, jobs: events.Targets, duration: int, backoff: int) -> list[bool]:
         """Apply an event to jobs that this process holds."""
@@ -200,7 +204,7 @@ class QueueState(QueueStateBase):
             return store.apply(event, jobs, duration, backoff)
         except UnavailableError as error:
             applied = resend_after(error, store.apply, event, jobs, duration, backoff)
-        doubtful = [job[0] for is_applied, job in zip(applied, jobs) if not is_applied]
+        doubtful = [id for is_applied, (id, _, _) in zip(applied, jobs) if not is_applied]
         if not doubtful:
             return applied
         found = self.jobs._unpinned().find({"_id": {"$in": doubtful}}, fields=["state", "token"])

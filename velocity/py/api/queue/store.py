@@ -1,8 +1,9 @@
 """JobStore: the atomic operations of a queue, on the methods of any collection.
 
 Subclasses run them in the core, on a server or in MongoDB, with the same arguments: these are the
-calls of the wire protocol. Only they have the rules: stored settings, keys, replacements, pauses
-and schedules. Times and durations are in ns, and an empty list of topics stands for all.
+calls of the wire protocol (served.py). Only they have the rules: stored settings, keys,
+replacements, pauses and schedules. Times and durations are in ns, and an empty list of topics
+stands for all.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ from contextlib import AbstractContextManager, nullcontext
 from typing import TYPE_CHECKING, Any
 
 from velocity._core.document import Document
-from velocity._core.engine import Renewer, retry_delay
+from velocity._core.engine import Renewer
 from velocity._core.errors import (
     ConfigError,
     ConflictError,
@@ -29,16 +30,18 @@ from velocity._core.limits import check, checked, on_cancel
 from velocity.py.api.attempts import ATTEMPTS_MAX, Attempts
 from velocity.py.api.methods import METHODS
 from velocity.py.api.queue import events
-from velocity.py.api.queue.arguments import FOREVER, SECOND, UNSET
-from velocity.py.api.queue.documents import (
-    BLOCKED,
-    DUE_FIELDS,
-    ORDER,
-    TIMED,
-    is_held,
-    position_of,
-    ready_in,
-    when_due,
+from velocity.py.api.queue.arguments import SECOND, UNSET
+from velocity.py.api.queue.documents import BLOCKED, DUE_FIELDS, ORDER, TIMED, ready_in
+from velocity.py.api.queue.events import Event, events_of, meaning_of_change
+from velocity.py.api.queue.info import lease_end
+from velocity.py.api.queue.records import Claimed, ClaimRequest, Taken, Write
+from velocity.py.api.queue.transitions import (
+    NO_RULES,
+    PROMOTION,
+    RULED_EVENTS,
+    Change,
+    Rules,
+    transition,
 )
 from velocity.py.config.values import QUEUE_ATTEMPTS, QUEUE_LEASE
 from velocity.py.wire.values import encoded
@@ -47,11 +50,6 @@ if TYPE_CHECKING:
     from velocity.py.api.backend import Op
     from velocity.py.api.collection import Collection
     from velocity.py.api.watch import Watch
-
-Claimed = list[Any]  # id, topic, body, priority, attempts, fence
-# The lease, the time limit and `keep`; then a Claimed with the key for each job. May be empty.
-Taken = list[Any]
-Change = tuple[Mapping[str, Any] | None, int, int]  # the last arguments of JobStore.change
 
 NOTHING, READY, DUE = range(3)  # the outcomes of a wait, as in db/waiters.h
 JOB_SIZE_MAX = 15 << 20  # bytes: its document must have space for a claim and an error
@@ -136,50 +134,32 @@ class JobStore:
         times = {"due": due, "sequence": now + offset, "position": position}
         return {**fields, "state": "delayed" if due > now else "ready", **times}
 
-    def take(
-        self,
-        topics: Sequence[str],
-        count: int,
-        lease: int,
-        max_attempts: int,
-        token: int,
-        resent: bool,
-        worker: str,
-        checks_schedules: bool,
-    ) -> Taken | None:
-        """Like `claim`, but `lease` and `max_attempts` may be UNSET.
+    def take(self, request: ClaimRequest) -> Taken | None:
+        """Make the due jobs ready, and claim some. Return None if a schedule is due instead."""
+        if request.lease == UNSET:
+            request = request._replace(lease=QUEUE_LEASE * SECOND)
+        if request.max_attempts == UNSET:
+            request = request._replace(max_attempts=int(QUEUE_ATTEMPTS))
+        return Taken(request.lease, 0, 0, self.claim(request))
 
-        With `checks_schedules`, it claims nothing and returns None if a schedule is due.
-        """
-        lease = QUEUE_LEASE * SECOND if lease == UNSET else lease
-        most = int(QUEUE_ATTEMPTS) if max_attempts == UNSET else max_attempts
-        claimed = self.claim(topics, count, lease, most, token, resent, worker)
-        return [lease, 0, 0, *([*each, None] for each in claimed)]
-
-    def claim(
-        self,
-        topics: Sequence[str],
-        count: int,
-        lease: int,
-        max_attempts: int,
-        token: int,
-        resent: bool,
-        worker: str | None = None,
-    ) -> list[Claimed]:
-        """Make the due jobs ready, and claim up to `count`. `max_attempts` is 0 for no limit.
-
-        A claim that is `resent` returns the jobs that it has claimed before, if there are any.
-        """
-        if resent and (claimed := self._claimed_with(token, lease)):
-            return claimed
+    def claim(self, request: ClaimRequest) -> Sequence[Claimed]:
+        """The form of `take` in 0.2.0, whose request has nothing that is UNSET."""
+        if request.resent and (before := self._claimed_with(request.token, request.lease)):
+            return before
         self._promote()
-        held = {"state": "held", "max_attempts": max_attempts, "token": token, "worker": worker}
-        claimed, size = [], 0
+        held = {
+            "state": "held",
+            "max_attempts": request.max_attempts,
+            "token": request.token,
+            "worker": request.worker or None,
+        }
+        claimed: list[Claimed] = []
+        size = 0
         try:
-            while len(claimed) < count and size <= CLAIM_BYTES:
-                if (job := self._claim_one(topics, lease, held)) is None:
+            while len(claimed) < request.limit and size <= CLAIM_BYTES:
+                if (job := self._claim_one(request.topics, request.lease, held)) is None:
                     break
-                claimed.append(claimed_of(job))
+                claimed.append(Claimed.of(job))
                 size += sys.getsizeof(job)
         except VelocityError:
             if not claimed:  # otherwise the caller gets those, and the error on its next claim
@@ -204,14 +184,14 @@ class JobStore:
     def _update_first(self, filter: dict[str, Any], update: dict[str, Any]) -> Document | None:
         return self.jobs.find_one_and_update(filter, update, ORDER)
 
-    def _without_expiry(self, job: Document, **changes: Any) -> Op:
-        return "replace", self.jobs, job.id, {**job.to_dict(), **changes}, None, job._stamp
+    def _without_expiry(self, job: Document, **changes: Any) -> Write:
+        return Write("replace", self.jobs, job.id, {**job.to_dict(), **changes}, None, job._stamp)
 
     def _claimed_with(self, token: int, lease: int) -> list[Claimed]:
         now = self.time()
         found = self.jobs.find({"state": "held", "token": token, "due": {"$gt": now}}, "claimed")
         return [
-            claimed_of(job)
+            Claimed.of(job)
             for job in found
             if self._apply(self._without_expiry(job, due=now + lease))
         ]
@@ -220,103 +200,80 @@ class JobStore:
         """After a conflict another claim is promoting the same jobs, or a lease was renewed."""
         now, conflicts = self.time(), 0
         while conflicts < ATTEMPTS_MAX and (found := self._due(now)):
-            is_promoted = self._apply(*map(self._promotion, found))
+            is_promoted = self._apply(*self._promotions(found, now))
             conflicts = 0 if is_promoted else conflicts + 1
 
-    def _promotion(self, job: Document) -> Op:
-        changes = when_due(job)
-        return self._removal(job) if changes is None else self._update(job, changes)
+    def _promotions(self, jobs: Iterable[Document], now: int) -> list[Write]:
+        return [write for job in jobs if (write := self.write_for(job, PROMOTION, now))]
 
     def _due(self, now: int) -> list[Document]:
-        """Return the next jobs that are due, with the fields of `when_due`."""
+        """Return the next jobs that are due, without their bodies."""
         due = {**TIMED, "due": {"$lte": now}}
         return self.jobs.find(due, "due", PROMOTIONS, fields=DUE_FIELDS).documents
 
+    # --- events ---
+
     def apply(self, event: int, jobs: events.Targets, duration: int, backoff: int) -> list[bool]:
-        """Return for each job whether the event has applied to it.
-
-        `duration` is the time to keep a done job, the length of an extension, or a retry's delay.
-        If that is UNSET, `backoff` is the first delay, unless the queue has its own. With RETURN,
-        clients of 0.3.0 may send a number of uncounted claims, after which the lease ends instead.
-        """
-        return [self._apply_event(event, duration, backoff, *job) for job in jobs]
-
-    def _apply_event(
-        self, event: int, duration: int, backoff: int, id: str, token: int, fields: Any
-    ) -> bool:
-        if event >= events.CANCEL:
-            return self._control(event, id)
-        if event == events.RENEW:
-            return self.renew(id, token, fields)
-        if event == events.EXTEND:
-            return self.change(id, token, {}, duration, 0)
-        if event == events.DONE:
-            return self.change(id, token, *completion(fields, duration))
-        job = self.jobs.get(id)
-        return job is not None and self.change(
-            id, token, *return_of(job, event, fields or {}, duration, backoff)
-        )
-
-    def _control(self, event: int, id: str) -> bool:
-        self.claim([], 0, 0, 0, 0, False)
-        if event != events.REVIVE:
-            removable = {"_id": id, "state": {"$in": ["delayed", "ready", "dead"]}}
-            return self.jobs.find_one_and_delete(removable) is not None
-        now = self.time()
-        ready = {"state": "ready", "attempts": 0, "due": now, "sequence": now, "position": now}
-        return self.jobs.find_one_and_update({"_id": id, "state": "dead"}, ready) is not None
+        """Return for each job whether the event has applied to it. `Event` has the arguments."""
+        return [self._apply_event(*each) for each in events_of(event, jobs, duration, backoff)]
 
     def change(
         self, id: str, token: int, fields: Mapping[str, Any] | None, delay: int, ttl: int
     ) -> bool:
-        """If the job is held with this token, merge `fields` and make it due after `delay`, or
-        delete it if `fields` is None. Return whether it was held.
-        """
-        with self.jobs._attempts("the change of a job") as attempts:
-            while attempts.begin():
-                op = self.change_op(self.jobs.get(id), self.time(), token, fields, delay, ttl)
-                if op is None or self._apply(op):
-                    return op is not None
-
-    def change_op(
-        self,
-        job: Document | None,
-        now: int,
-        token: int,
-        fields: Mapping[str, Any] | None,
-        delay: int,
-        ttl: int,
-    ) -> Op | None:
-        """Return `change` as a conditional write, or None if the job is not held."""
-        if job is None or not is_held(job, token, now):
-            return None
-        if fields is None:
-            return self._removal(job)
-        due = fields.get("position", now + delay)
-        moves = fields.get("state") in ("delayed", "ready") and "position" not in fields
-        place = {"position": due, "sequence": now} if moves else {}
-        return self._update(job, {**fields, "due": due, **place}, ttl)
+        """The form of `apply` in 0.2.0, whose fields imply the event."""
+        event, duration = meaning_of_change(fields, delay, ttl)
+        return self.apply(event, [[id, token, fields]], duration, 0)[0]
 
     def renew(self, id: str, token: int, lease: int) -> bool:
-        """Like `change`, but only make the lease last at least `lease` from now."""
-        with self.jobs._attempts("the renewal of a lease") as attempts:
+        """The form of the event RENEW in 0.2.0."""
+        return self.apply(events.RENEW, [[id, token, lease]], 0, 0)[0]
+
+    def _apply_event(self, id: str, event: Event) -> bool:
+        with self.jobs._attempts("the change of a job") as attempts:
             while attempts.begin():
                 job, now = self.jobs.get(id), self.time()
-                if job is None or not is_held(job, token, now):
+                if job is None or (write := self.write_for(job, event, now)) is None:
                     return False
-                if self._apply(self._update(job, {"due": max(job["due"], now + lease)})):
+                if event.kind == events.RELEASE and lease_end(self.jobs, job) <= now:
+                    return False  # only a postponement gets here with a job that a core holds
+                if self._apply(write):
                     return True
 
-    def _update(self, job: Document, fields: dict[str, Any], ttl: int = 0) -> Op:
-        return "update", self.jobs, job.id, fields, ttl / SECOND or None, job._stamp
+    def write_for(self, job: Document, event: Event, now: int) -> Write | None:
+        """Return the write of an event, or None if that does not apply.
 
-    def _removal(self, job: Document) -> Op:
-        return "delete", self.jobs, job.id, None, None, job._stamp
+        It is conditional on the job that was passed, which may lack its body.
+        """
+        rules = self._rules() if event.kind in RULED_EVENTS else NO_RULES
+        change = transition(job.to_dict(), event, rules, now)
+        if change is not None and change.kind in ("replace", "put"):
+            change = transition(self._whole(job).to_dict(), event, rules, now)
+        return None if change is None else self._write_of(job, change, now)
+
+    def _rules(self) -> Rules:
+        return NO_RULES
+
+    def _whole(self, job: Document) -> Document:
+        """Read all fields. If the job has changed, any will do, because its write fails."""
+        whole = job if "body" in job else self.jobs.get(job.id)
+        return whole if whole is not None and whole._stamp == job._stamp else job
+
+    def _write_of(self, job: Document, change: Change, now: int) -> Write:
+        if change.kind == "delete" or 0 < change.expiry <= now:
+            return self._removal(job)
+        ttl = (change.expiry - now) / SECOND if change.expiry else None
+        return Write(change.kind, self.jobs, job.id, change.fields, ttl, job._stamp)
+
+    def _update(self, job: Document, fields: dict[str, Any]) -> Write:
+        return Write("update", self.jobs, job.id, fields, None, job._stamp)
+
+    def _removal(self, job: Document) -> Write:
+        return Write("delete", self.jobs, job.id, None, None, job._stamp)
 
     def _apply(self, *ops: Op) -> bool:
         """Return False if a job has changed since it was read."""
         try:
-            self.jobs._backend.apply(ops)
+            self.jobs._backend.apply(plain_ops(ops))
         except (ConflictError, NotFoundError):  # the next read reports a dropped collection
             return False
         return True
@@ -390,31 +347,9 @@ def check_size(job: Mapping[str, Any]) -> None:
         )
 
 
-def completion(fields: Mapping[str, Any] | None, keep: int) -> Change:
-    done = {**(fields or {}), "state": "done"} if keep else None
-    return done, 0, 0 if keep == FOREVER else keep
-
-
-def return_of(
-    job: Document, event: int, fields: Mapping[str, Any], delay: int, backoff: int
-) -> Change:
-    """Return the change that ends an attempt without completing the job."""
-    attempts = job.get("attempts", 0)
-    if event == events.RETURN and 0 < delay <= job.get("claims", 0) - attempts:
-        return {}, 0, 0
-    if event in (events.RELEASE, events.RETURN, events.UNCLAIM):
-        place = {} if event == events.RELEASE else {"position": position_of(job)}
-        return {"state": "ready", "attempts": attempts - 1, **place}, 0, 0
-    if event == events.FAIL or 0 < job.get("max_attempts", 0) <= attempts:
-        return {**fields, "state": "dead"}, 0, 0
-    if delay == UNSET:
-        delay = retry_delay(backoff, attempts, job._stamp)
-    return {**fields, "state": "delayed" if delay else "ready"}, delay, 0
-
-
-def claimed_of(job: Document) -> Claimed:
-    fields = job.get("topic"), job.get("body"), job.get("priority"), job["attempts"]
-    return [job.id, *fields, job["claimed"] + job["claims"]]
+def plain_ops(ops: Iterable[Op]) -> list[Op]:
+    """The core accepts no subclass of tuple."""
+    return [(*op,) for op in ops]
 
 
 def call_fields(verb: str, jobs: Collection) -> dict[str, Any]:

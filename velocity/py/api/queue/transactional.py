@@ -17,10 +17,12 @@ from velocity._core.errors import (
 from velocity.py.api.attempts import Attempts
 from velocity.py.api.backend import UNSUPPORTED
 from velocity.py.api.queue.arguments import SECOND, job_fields, own_id, timing
+from velocity.py.api.queue.events import DONE, Event
 from velocity.py.api.queue.job import Job, is_still_held
 from velocity.py.api.queue.purging import awaits_removal
 from velocity.py.api.queue.queue import Queue
-from velocity.py.api.queue.store import JobStore, completion
+from velocity.py.api.queue.records import Enqueued, Write
+from velocity.py.api.queue.store import JobStore, plain_ops
 
 if TYPE_CHECKING:
     from velocity.py.api.backend import Op
@@ -69,19 +71,19 @@ def enqueue(
     if key is not None:
         queue._state.require_rules("key", keys=True)
     if key is not None or succeeds:
-        _defer(tx, queue.name, job_id, document, [document["position"] if delay or at else 0, ttl])
+        _defer(tx, queue.name, job_id, document, document["position"] if delay or at else 0, ttl)
     else:
         tx.insert(queue.name, job_id, document, ttl=ttl / SECOND or None)
     return job_id
 
 
-def _defer(tx: Transaction, queue: str, id: str, fields: Any, terms: list[int]) -> None:
+def _defer(tx: Transaction, queue: str, id: str, fields: Any, at: int, ttl: int) -> None:
     """Add a job that gets its place at the commit, and that the transaction does not see."""
     handle = tx._handle(queue)
     stored = handle._backend.validate(("put", handle, id, fields, None, None))
     tx._ops.extend(())  # after any use of the tables, the core leaves the commit to Python
     tx._enqueued = tx._enqueued or {}
-    tx._enqueued[queue, id] = "enqueue", handle, id, stored, terms, None
+    tx._enqueued[queue, id] = Enqueued(handle, id, stored, at, ttl)
 
 
 def complete(tx: Transaction, job: Job, result: Any) -> None:
@@ -112,12 +114,13 @@ def commit(tx: Transaction, ops: list[Op], results: dict[Job, Any]) -> list[int]
     """Apply the operations together with the completions and the deferred jobs."""
     versions = None
     stores = [job._state.store for job in results] or [
-        _store_of(tx, op[1]) for op in tx._enqueued.values()
+        _store_of(tx, new.jobs) for new in tx._enqueued.values()
     ]
     if all(store.has_rules and not store.commits_in_client for store in stores):
         done = [_done_op(tx, job, result) for job, result in results.items()]
+        enqueued = map(Enqueued.to_op, tx._enqueued.values())
         try:
-            versions = tx._apply_validated([*ops, *done, *tx._enqueued.values()])
+            versions = tx._apply_validated([*ops, *done, *enqueued])
         except QueryError as error:
             if error.code != UNSUPPORTED:
                 raise
@@ -148,21 +151,23 @@ def _done_op(tx: Transaction, job: Job, result: Any) -> Any:
 def _commit_conditionally(tx: Transaction, ops: list[Op], results: dict[Job, Any]) -> list[int]:
     """The jobs are read only now, and again after a conflict, because each renewal changes them."""
     completions, written = _completions(tx, results)
-    with Attempts("the commit", lambda: [op[1] for op in ops + completions]) as attempts:
+    with Attempts("the commit", lambda: [jobs for _, jobs, *_ in [*ops, *completions]]) as attempts:
         while attempts.begin():
             began = time.monotonic()
             try:
-                versions = tx._apply_validated(ops + completions + _puts(tx, completions))
+                versions = tx._apply_validated(
+                    ops + plain_ops(completions + _puts(tx, completions))
+                )
                 break
             except ConflictError:
                 before, (completions, written) = completions, _completions(tx, results)
-                if [op[-1] for op in before] == [op[-1] for op in completions]:
+                if [each.stamp for each in before] == [each.stamp for each in completions]:
                     raise
             for store, documents in written.items():
                 store.defer_renewals(documents, time.monotonic() - began)
             completions, written = _completions(tx, results)
-    for _, jobs, _, fields, *_ in tx._enqueued.values():
-        written.setdefault(_store_of(tx, jobs), []).append(fields)
+    for new in tx._enqueued.values():
+        written.setdefault(_store_of(tx, new.jobs), []).append(new.fields)
     for store, documents in written.items():
         store.after_writes(documents)
     return versions
@@ -175,21 +180,21 @@ def _store_of(tx: Transaction, jobs: Collection) -> JobStore:
     return states[0].store
 
 
-def _puts(tx: Transaction, completions: list[Op]) -> list[Op]:
+def _puts(tx: Transaction, completions: list[Write]) -> list[Write]:
     """Give the deferred jobs their places. A replacement wins over a job's own successor."""
-    replaced = {(jobs.name, id) for kind, jobs, id, *_ in completions if kind == "put"}
-    puts: list[Op] = []
-    for _, jobs, id, fields, (at, ttl), _ in tx._enqueued.values():
-        if (jobs.name, id) not in replaced:
-            store = _store_of(tx, jobs)
-            job = store.new_job(fields, store.time(), 0, at, len(puts))
-            puts.append(("put", jobs, id, job, ttl / SECOND or None, None))
+    replaced = {(each.jobs.name, each.id) for each in completions if each.kind == "put"}
+    puts: list[Write] = []
+    for new in tx._enqueued.values():
+        if (new.jobs.name, new.id) not in replaced:
+            store = _store_of(tx, new.jobs)
+            job = store.new_job(new.fields, store.time(), 0, new.at, len(puts))
+            puts.append(Write("put", new.jobs, new.id, job, new.ttl / SECOND or None, None))
     return puts
 
 
 def _completions(
     tx: Transaction, results: dict[Job, Any]
-) -> tuple[list[Op], dict[JobStore, list[Any]]]:
+) -> tuple[list[Write], dict[JobStore, list[Any]]]:
     """Return the writes, and the jobs as they are now.
 
     The jobs of a queue are read in one call, so that the commit can fit between two renewals.
@@ -198,14 +203,14 @@ def _completions(
     by_queue: dict[Queue, list[Job]] = {}
     for job in results:
         by_queue.setdefault(job._queue, []).append(job)
-    ops = []
+    writes = []
     for queue, jobs in by_queue.items():
         store = queue._state.store
         documents, now = store.jobs._unpinned().get_many([job.id for job in jobs]), store.time()
         read.setdefault(store, []).extend(documents)
         for job, document in zip(jobs, documents):
-            change = completion(job._result_fields(results[job]), job._keep)
-            if (op := store.change_op(document, now, job._token, *change)) is None:
+            done = Event(DONE, job._token, job._keep, fields=job._result_fields(results[job]))
+            if document is None or (write := store.write_for(document, done, now)) is None:
                 raise lease_lost(queue.name, job.id)
-            ops.append((op[0], tx._handle(queue.name), *op[2:]))
-    return ops, read
+            writes.append(write._replace(jobs=tx._handle(queue.name)))
+    return writes, read

@@ -8,13 +8,16 @@ import time
 from collections.abc import Collection, Iterator
 from itertools import chain
 
+from velocity._core.document import Document
 from velocity._core.errors import HistoryLostError, MemoryLimitError
 from velocity._core.limits import Limits, check, on_cancel
 from velocity.py.api.queue.arguments import EPOCH, SECOND
-from velocity.py.api.queue.documents import DUE_FIELDS, when_due
+from velocity.py.api.queue.documents import DUE_FIELDS
+from velocity.py.api.queue.info import promoted
 from velocity.py.api.queue.inspection import current_info
 from velocity.py.api.queue.state import QueueState
 from velocity.py.api.queue.store import POLL, READY, JobStore
+from velocity.py.api.queue.transitions import NO_RULES
 
 ANY_TOPIC = ""
 FINAL = "done", "dead"
@@ -84,12 +87,18 @@ def _await_finished(store: JobStore, ids: list[str], end: float) -> list[str]:
     return finished
 
 
+def _ends_with_lease(job: Document) -> bool:
+    """Whether a held job is dead or removed if its lease ends."""
+    fields = promoted(job, job["due"], NO_RULES, job["due"])
+    return fields is None or fields["state"] == "dead"
+
+
 def _finished(store: JobStore, ids: Collection[str], last_leases: dict[str, float]) -> list[str]:
     """Return the ids of the finished jobs, and update `last_leases` for the others."""
     unfinished = set()
     for job in store.jobs._unpinned().find({"_id": {"$in": list(ids)}}, fields=DUE_FIELDS):
         last_leases.pop(job.id, None)
-        if job["state"] == "held" and (when_due(job) or {}).get("state") in (None, "dead"):
+        if job["state"] == "held" and _ends_with_lease(job):
             if (info := current_info(store, job.id)) is None or info.state in FINAL:
                 continue
             left = (info.due - EPOCH).total_seconds() - store.time() / SECOND

@@ -34,9 +34,10 @@ PART_WRITES = 1 << 19  # a part of EFFECTS has fewer
 _SETTINGS = SETTINGS.encode()
 QUEUE_CALLS = {
     VERBS["enable"].wire: lambda queue: mark_rules(queue.jobs),
+    VERBS["take"].wire: lambda queue, *request: queue.claim_jobs(request),
     **{
         VERBS[verb].wire: getattr(ReplicaQueue, verb)
-        for verb in ("put", "take", "apply", "change", "renew")
+        for verb in ("put", "apply", "change", "renew")
     },
 }
 

@@ -6,7 +6,7 @@ import sys
 import time
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
-from typing import Any
+from typing import Any, cast
 
 from velocity._core.document import Document
 from velocity._core.errors import PermissionDeniedError, VelocityError
@@ -18,21 +18,19 @@ from velocity.py.api.queue.documents import (
     KEY_INDEX,
     SETTINGS,
 )
+from velocity.py.api.queue.events import events_of
+from velocity.py.api.queue.records import Claimed, ClaimRequest, Taken, Write
+from velocity.py.api.queue.ruled import RuledJobStore
 from velocity.py.api.queue.schedules import enqueue_due
 from velocity.py.api.queue.settings import store_settings
-from velocity.py.api.queue.store import (
-    CLAIM_BYTES,
-    Taken,
-    check_size,
-    claimed_of,
-)
+from velocity.py.api.queue.store import CLAIM_BYTES, check_size
+from velocity.py.api.queue.transitions import Rules
 from velocity.py.config.values import QUEUE_ATTEMPTS, QUEUE_LEASE
 from velocity.py.embedded.queue import mark_rules
 from velocity.py.mongodb.querying import QueryingCollection
 from velocity.py.mongodb.queue.claims import LeaseEnded, RulesAdded, Search, Terms
 from velocity.py.mongodb.queue.clock import ServerClock
 from velocity.py.mongodb.queue.keys import Keys
-from velocity.py.mongodb.queue.states import JobStates
 from velocity.py.mongodb.queue.survey import JOB_FIELDS, LIFETIME
 from velocity.py.mongodb.queue.table import JobTable, document
 from velocity.py.mongodb.queue.upkeep import Upkeep
@@ -43,9 +41,10 @@ from velocity.py.storage import definitions
 BATCH = 256  # jobs that are settled or renewed together
 DEFERRAL = 4  # times the duration of a write that a renewal has defeated
 RECOVERIES_MAX = 3  # ended leases that one claim stops for
+_UNCOUNTED = events.RELEASE, events.RETURN, events.UNCLAIM
 
 
-class MongoJobStore(JobStates):
+class MongoJobStore(RuledJobStore):
     jobs: QueryingCollection
     commits_in_client = True
 
@@ -76,8 +75,8 @@ class MongoJobStore(JobStates):
             self.jobs.create_index(**KEY_INDEX)
         self.table.refresh()
 
-    def _settings(self) -> Mapping[str, int]:
-        return self.upkeep.rules().settings
+    def _rules(self) -> Rules:
+        return Rules.of(self.upkeep.rules().settings)
 
     def publish_rules(self) -> None:
         self.jobs.update(SETTINGS, {"$set": {"state": "settings"}}, upsert=True)  # ends waits
@@ -117,7 +116,7 @@ class MongoJobStore(JobStates):
         while attempts.begin():
             old, now = self.jobs.get(id), self.time()
             new = self.new_job(fields, now, delay, at)
-            op: Op = "put", self.jobs, id, new, ttl / SECOND or None, old._stamp if old else 0
+            op = Write("put", self.jobs, id, new, ttl / SECOND or None, old._stamp if old else 0)
             if old and old["state"] == "held" and old["due"] > now:
                 check_size({**old.to_dict(), "next": new})
                 op = self._update(old, {"next": new, "next_expiry": ttl and now + ttl})
@@ -126,33 +125,16 @@ class MongoJobStore(JobStates):
 
     # --- claims ---
 
-    def take(
-        self,
-        topics: Sequence[str],
-        count: int,
-        lease: int,
-        max_attempts: int,
-        token: int,
-        resent: bool,
-        worker: str,
-        checks_schedules: bool,
-    ) -> Taken | None:
-        if resent and (taken := self._taken_with(token, lease, worker)):
+    def take(self, request: ClaimRequest) -> Taken | None:
+        if request.resent and (taken := self._taken_before(request)):
             return taken
         attempts = Attempts("claim", cause="changes of the definition")
         while attempts.begin():
             with suppress(RulesAdded):
-                return self._take(topics, count, lease, max_attempts, token, worker)
+                return self._take(request)
 
-    def _take(
-        self,
-        topics: Sequence[str],
-        count: int,
-        lease: int,
-        max_attempts: int,
-        token: int,
-        worker: str,
-    ) -> Taken:
+    def _take(self, request: ClaimRequest) -> Taken:
+        topics, lease, max_attempts = request.topics, request.lease, request.max_attempts
         began, stored = time.monotonic(), self.upkeep.run_if_due(lease).settings
         if self._is_schedule_due():
             enqueue_due(self)
@@ -160,13 +142,14 @@ class MongoJobStore(JobStates):
             lease = stored.get("lease", QUEUE_LEASE * SECOND)
         if max_attempts == UNSET:
             max_attempts = stored.get("max_attempts", int(QUEUE_ATTEMPTS))
-        terms = Terms(lease, stored.get("time_limit", 0), max_attempts, token, worker)
-        claimed: list[list[Any]] = []
+        time_limit = stored.get("time_limit", 0)
+        terms = Terms(lease, time_limit, max_attempts, request.token, request.worker or None)
+        claimed: list[Claimed] = []
         size = 0
         try:
-            while len(claimed) < count and size <= CLAIM_BYTES:
+            while len(claimed) < request.limit and size <= CLAIM_BYTES:
                 if (job := self._claim_first(topics, terms)) is not None:
-                    claimed.append([*claimed_of(job), job.get("key")])
+                    claimed.append(Claimed.of(job))
                     size += sys.getsizeof(job)
                 elif not self._catch_up(began):
                     break
@@ -174,7 +157,7 @@ class MongoJobStore(JobStates):
             if not claimed:  # otherwise the caller gets those, and the error on its next claim
                 raise
         self._waiting.after_claim(topics, bool(claimed))
-        return [lease, terms.time_limit, stored.get("keep", 0), *claimed]
+        return Taken(lease, time_limit, stored.get("keep", 0), claimed)
 
     def _is_schedule_due(self) -> bool:
         return self.upkeep.survey.schedule_due <= self.time()
@@ -219,7 +202,8 @@ class MongoJobStore(JobStates):
 
     def apply(self, event: int, jobs: events.Targets, duration: int, backoff: int) -> list[bool]:
         if event >= events.CANCEL:
-            Document(jobs[0][0], {})  # raises SchemaError for an invalid id
+            for id, _, _ in jobs:
+                Document(id, {})  # raises SchemaError for an invalid id
         batches = (jobs[at : at + BATCH] for at in range(0, len(jobs), BATCH))
         return [each for some in batches for each in self._apply_to(event, some, duration, backoff)]
 
@@ -228,17 +212,17 @@ class MongoJobStore(JobStates):
     ) -> list[bool]:
         """After a conflict each job is written alone, so that renewals cannot starve a batch."""
         attempts, began = Attempts("the change of a job"), self.time()
+        targets = events_of(event, jobs, duration, backoff)
+        fields = ("error", "released") if event in _UNCOUNTED else ()
         while attempts.begin():
-            stored = self.heads([job[0] for job in jobs], *["error"] * (event == events.UNCLAIM))
+            stored, now = self.heads([id for id, _ in targets], *fields), self.time()
             ops = [
-                self._event_op(event, stored[id], token, fields, duration, backoff)
-                if id in stored
-                else None
-                for id, token, fields in jobs
+                self.write_for(stored[id], each, now) if id in stored else None
+                for id, each in targets
             ]
             writes = list(filter(None, ops))
             if event == events.RENEW:
-                writes = [op for op in writes if op[3] != {"due": stored[str(op[2])]["due"]}]
+                writes = [op for op in writes if op.fields != {"due": stored[op.id]["due"]}]
             if not writes or (self._renew if event == events.RENEW else self._apply)(*writes):
                 if event == events.EXTEND:
                     self.upkeep.expect(began + duration)
@@ -264,11 +248,10 @@ class MongoJobStore(JobStates):
         return super()._apply(*ops)
 
     def _apply(self, *ops: Op) -> bool:
-        kind, _, id, *_ = ops[0]
-        stamp: Any = ops[0][-1]
+        kind, _, id, _, _, stamp = cast("Write", ops[0])
         with suppress(Unsuitable):
             if len(ops) == 1 and kind == "update":
                 return bool(self.table.update_each(ops))
             if len(ops) == 1 and kind == "delete":
-                return bool(self.table.write(lambda writes: writes.delete(str(id), stamp)))
+                return bool(self.table.write(lambda writes: writes.delete(id, stamp)))
         return super()._apply(*ops)

@@ -15,7 +15,7 @@ from velocity.py.mongodb.queue.table import SURVEYED, JobTable, document
 
 LIFETIME = 1.0  # seconds for which a client relies on the rules, so a change of them waits
 TIMERS_MAX = 64  # leases and schedules in one survey
-JOB_FIELDS = [*DUE_FIELDS, "token", "claims", "key", "next.key"]  # for any change of a held job
+JOB_FIELDS = [*DUE_FIELDS, "claims", "key", "next.key"]  # for any change of a held job
 
 
 @dataclass

@@ -13,6 +13,7 @@ import pymongo
 from velocity._core.document import Document
 from velocity._core.errors import SchemaError, UnavailableError, UniqueError
 from velocity.py.api.queue.arguments import SECOND, UNSET
+from velocity.py.api.queue.transitions import reject_replacement
 from velocity.py.config.values import QUEUE_LEASE
 from velocity.py.mongodb.queue import survey
 from velocity.py.mongodb.queue.survey import LIFETIME, Survey
@@ -22,7 +23,6 @@ if TYPE_CHECKING:
     from velocity.py.mongodb.queue.store import MongoJobStore
 
 BLOCKED_PAUSE = 5 * SECOND
-_REJECTED = "its replacement violates an index or the schema of the queue"
 
 
 class Upkeep:
@@ -76,28 +76,30 @@ class Upkeep:
         store, now = self._store, self._store.time()
         ended = [job for job in jobs if job["state"] == "held" and job["due"] <= now]
         left = {job.id: job for job in ended if job.id not in self._blocked}
-        ops = [store._promotion(job) for job in left.values() if not job.get("next")]
-        random.SystemRandom().shuffle(updates := [op for op in ops if op[0] == "update"])
+        ops = store._promotions((job for job in left.values() if not job.get("next")), now)
+        random.SystemRandom().shuffle(updates := [op for op in ops if op.kind == "update"])
         with suppress(Unsuitable, UnavailableError), pymongo.timeout(self._table.patience):
             self._table.update_each(updates)
             for op in updates:
-                del left[str(op[2])]
+                del left[op.id]
         for job in left.values():
             try:
                 with pymongo.timeout(self._table.patience):
-                    self._recover_one(job)
+                    self._recover_one(job, now)
             except UnavailableError:
                 self._blocked[job.id] = store.time() + BLOCKED_PAUSE
         store.after_writes(ended)
 
-    def _recover_one(self, job: Document) -> None:
+    def _recover_one(self, job: Document, now: int) -> None:
         store = self._store
         try:
-            store._apply(store._promotion(job))
+            store._apply(*store._promotions([job], now))
         except (SchemaError, UniqueError):
             if not job.get("next"):
                 raise
-            store._apply(store._update(job, {"state": "dead", "error": _REJECTED}))
+            store._apply(
+                store._write_of(job, reject_replacement(job.to_dict(), store._rules()), now)
+            )
 
     def _dissolve(self, lease: Document) -> None:
         """The core keeps the lease of a large job in a separate document."""
