@@ -123,6 +123,9 @@ static vel_status hold_plan(claiming *x) {
         return VEL_OK;
     }
     if (status) return status;
+    /* The time limit begins with the lease document, so that the two can end together. */
+    if (lease_id.size && !queue_has_old_rules(s->q->e))
+        s->change.now = job_int(&s->other.view, JOB_SEQUENCE);
     x->holds = true;
     if (reply_job(x, job_hold(&s->change, &s->job.view, &x->claim, lease_id))) return VEL_OK;
     return x->o->for_message ? VEL_MISMATCH : VEL_E_NOMEM;
