@@ -156,6 +156,16 @@ def test_a_timed_out_claim_is_undone_once(queue, promoted, key):
     assert (again.id, again.attempts) == (job.id, 1)
 
 
+def test_an_undone_claim_waits_for_a_free_slot_of_its_key(queue):
+    queue.configure(backoff=1000, key_limit=2)
+    queue.put_many([1, 2, 3], key="k")
+    job = timed_out(queue)
+    queue.configure(time_limit=None)
+    held = queue.claim_many(3)
+    assert [each.body for each in held] == [2, 3] and unclaim(queue, job) and queue.claim() is None
+    assert held[0].done() and queue.claim().attempts == 1
+
+
 @pytest.mark.parametrize("options", [{}, {"keep_position": True}, {"delay": HOUR}], ids=str)
 def test_a_released_claim_is_not_undone_because_of_an_earlier_error(queue, options):
     id = queue.put(1)

@@ -124,7 +124,7 @@ static vel_status hold_plan(claiming *x) {
     }
     if (status) return status;
     /* The time limit begins with the lease document, so that the two can end together. */
-    if (lease_id.size && !queue_has_old_rules(s->q->e))
+    if (lease_id.size && !s->change.has_old_rules)
         s->change.now = job_int(&s->other.view, JOB_SEQUENCE);
     x->holds = true;
     if (reply_job(x, job_hold(&s->change, &s->job.view, &x->claim, lease_id))) return VEL_OK;

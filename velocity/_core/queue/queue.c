@@ -144,6 +144,7 @@ job_bytes lease_id_of(job_bytes job_id, int64_t token, char bytes[LEASE_ID_SIZE]
 void queue_change_open(const vel_queue *q, job_change *x, size_t added) {
     const vel_engine *e = q->e;
     change_open(x, q->c->queue, q->c->names, q->now);
+    x->has_old_rules = queue_has_old_rules(e);
     x->is_tight =
         e->slab.budget && !e->options.soft_limit && !headroom_allows(e, NULL, (int64_t)added + 1);
 }

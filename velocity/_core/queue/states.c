@@ -21,7 +21,7 @@ void change_open(job_change *x, queue_state *state, vel_names *names, int64_t no
     x->now = now;
     x->kind = CHANGE_NONE;
     x->stripped = NULL;
-    x->is_tight = x->keeps_expiry = x->failed = false;
+    x->is_tight = x->has_old_rules = x->keeps_expiry = x->failed = false;
     x->expiry = 0;
     x->base.size = 0;
     x->size = 1;
@@ -288,7 +288,7 @@ void job_promote(job_change *x, const job_view *job, int64_t due) {
     if (supersede(x, job, false)) return;
     int64_t deadline = job_int_or(job, JOB_DEADLINE, INT64_MAX), backoff = x->state->rules.backoff;
     bool is_late = due >= deadline;
-    bool backs_off = is_late && backoff != UNSET && !x->state->has_old_rules;
+    bool backs_off = is_late && backoff != UNSET && !x->has_old_rules;
     strip_if_tight(x, job);
     if (!x->is_tight) {
         set_word(x, JOB_ERROR, is_late ? TIME_ENDED : LEASE_ENDED);
@@ -324,7 +324,7 @@ static bool has_lease_error(const job_view *job) {
 /* The error of an earlier attempt stays, so job_unclaim must be told that it is not this one's. */
 static void uncount(job_change *x, const job_view *job) {
     set_int(x, JOB_ATTEMPTS, job_int(job, JOB_ATTEMPTS) - 1);
-    if (has_lease_error(job) && !x->is_tight && !x->state->has_old_rules)
+    if (has_lease_error(job) && !x->is_tight && !x->has_old_rules)
         set_int(x, JOB_RELEASED, job_int(job, JOB_TOKEN));
 }
 
@@ -342,7 +342,7 @@ void job_settle(job_change *x, const job_view *job, const job_event *event, job_
     } else if (event->kind == EVENT_RELEASE || event->kind == EVENT_RETURN) {
         uncount(x, job);
         if (event->kind == EVENT_RETURN) return_to_position(x, job);
-        else go_last(x, job, x->state->has_old_rules ? 0 : event->duration);
+        else go_last(x, job, x->has_old_rules ? 0 : event->duration);
     } else if (event->kind == EVENT_FAIL || is_exhausted(job)) {
         finish(x, "dead", x->now, x->state->rules.keep_dead);
     } else {
@@ -351,10 +351,9 @@ void job_settle(job_change *x, const job_view *job, const job_event *event, job_
 }
 
 void job_unclaim(job_change *x, const job_view *job) {
-    bool has_old_rules = x->state->has_old_rules;
     bool is_released = job_int_or(job, JOB_RELEASED, UNSET) == job_int(job, JOB_TOKEN);
-    bool is_promoted = has_lease_error(job) && (has_old_rules || !is_released);
-    bool waits = job_state_is(job, "ready") || (job_state_is(job, "delayed") && !has_old_rules);
+    bool is_promoted = has_lease_error(job) && (x->has_old_rules || !is_released);
+    bool waits = job_state_is(job, "ready") || (job_state_is(job, "delayed") && !x->has_old_rules);
     int64_t attempts = job_int(job, JOB_ATTEMPTS);
     /* A dead job has given up its key, and only one without attempts waits for it again. */
     bool revives = job_state_is(job, "dead") && (attempts == 1 || !job_has(job, JOB_KEY));
@@ -363,7 +362,8 @@ void job_unclaim(job_change *x, const job_view *job) {
     } else if (is_promoted && attempts && (revives || waits)) {
         set_int(x, JOB_ATTEMPTS, attempts - 1);
         unset(x, job, JOB_ERROR);
-        return_to_position(x, job);
+        if (job_int(job, JOB_DUE) != DUE_BLOCKED || x->has_old_rules) return_to_position(x, job);
+        else wait_for_key(x, min_of(position_of(job), x->now));
     }
 }
 

@@ -45,6 +45,7 @@ typedef struct {
     int64_t now;
     enum { CHANGE_NONE, CHANGE_MERGE, CHANGE_PUT, CHANGE_DELETE } kind;
     bool is_tight;   /* memory is full: the end of an attempt must not leave the job larger */
+    bool has_old_rules;  /* queue_has_old_rules */
     const job_view *stripped;  /* replace this job, and keep only the fields of its put; or NULL */
     bool keeps_expiry, failed;
     int64_t expiry;

@@ -138,6 +138,8 @@ def _unclaim(job: Fields, now: int) -> Change | None:
     if state == "done" or not (attempts and is_promoted):
         return None
     undone = {"attempts": attempts - 1, "error": None}
+    if job["due"] == BLOCKED:
+        return Change("update", undone | {"position": min(position_of(job), now)})
     if state != "dead":
         return Change("update", undone | _return_to_position(job, now))
     if not job.get("key"):
