@@ -9,7 +9,7 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from types import FrameType
-from typing import Any
+from typing import Any, NamedTuple
 
 COPY_INTERVAL = 1.0  # seconds after a signal in which the same signal is a copy of it
 
@@ -26,50 +26,76 @@ class StopRequests:
         self._number = 0
         self._time = 0.0
 
+    def is_copy(self, number: int) -> bool:
+        """Return whether this signal would be a copy if it arrived now."""
+        return number == self._number and time.monotonic() - self._time < COPY_INTERVAL
+
     def add(self, number: int) -> bool:
         """Count a signal that has just arrived. Return False if it is a copy."""
-        now = time.monotonic()
-        if number == self._number and now - self._time < COPY_INTERVAL:
+        if self.is_copy(number):
             return False
-        self.count += 1
+        self._time = time.monotonic()
         self._number = number
-        self._time = now
+        self.count += 1
         return True
 
 
-_listeners: dict[StopRequests, Callable[[bool], object]] = {}
+class _Listener(NamedTuple):
+    call: Callable[[bool], object]
+    is_exclusive: bool
+
+
+class _CopyFilter:
+    """The handler after the last listener has left, because a copy may still be on its way."""
+
+    def __init__(self, requests: StopRequests, handler: Any) -> None:
+        self._requests = requests
+        self.handler = handler
+
+    def __call__(self, number: int, frame: FrameType | None) -> None:
+        if not self._requests.is_copy(number):
+            signal.signal(number, self.handler)
+            signal.raise_signal(number)
+
+
+_listeners: dict[StopRequests, _Listener] = {}
 _previous: dict[int, Any] = {}
 
 
 @contextmanager
-def on_stop_signals(listener: Callable[[bool], object]) -> Iterator[None]:
+def on_stop_signals(
+    listener: Callable[[bool], object], is_exclusive: bool = False
+) -> Iterator[None]:
     """Call `listener(is_repeated)` for each request to stop, if this is the main thread.
 
-    The signals then neither terminate nor interrupt the program. Its own handlers still run.
+    The signals then neither terminate nor interrupt the program. Its own handlers still run, unless
+    the listener `is_exclusive`.
     """
     if threading.current_thread() is not threading.main_thread():
         yield
         return
     requests = StopRequests()
-    _listeners[requests] = listener
+    _listeners[requests] = _Listener(listener, is_exclusive)
     try:
         for number in (signal.SIGTERM, signal.SIGINT):
             # None is a handler that was installed from C, and could not be restored.
             if number not in _previous and (handler := signal.getsignal(number)) is not None:
-                _previous[number] = handler
+                _previous[number] = handler.handler if isinstance(handler, _CopyFilter) else handler
                 signal.signal(number, _handle)
         yield
     finally:
         del _listeners[requests]
         if not _listeners:
-            _restore()
+            _restore(requests)
 
 
 def _handle(number: int, frame: FrameType | None) -> None:
-    for requests, listener in list(_listeners.items()):
+    listeners = _listeners.copy()
+    for requests, listener in listeners.items():
         if requests.add(number):
-            listener(requests.count > 1)
-    if callable(handler := _previous.get(number)) and not _interrupts(handler):
+            listener.call(requests.count > 1)
+    is_withheld = any(listener.is_exclusive for listener in listeners.values())
+    if callable(handler := _previous.get(number)) and not (is_withheld or _interrupts(handler)):
         handler(number, frame)
 
 
@@ -79,9 +105,12 @@ def _interrupts(handler: Any) -> bool:
     return handler is signal.default_int_handler or module == "asyncio.runners"
 
 
-def _restore() -> None:
+def _restore(requests: StopRequests | None = None) -> None:
     while _previous:
         number, handler = _previous.popitem()
+        ends_program = handler is signal.SIG_DFL or _interrupts(handler)
+        if ends_program and requests is not None and requests.is_copy(number):
+            handler = _CopyFilter(requests, handler)
         if signal.getsignal(number) is _handle:
             signal.signal(number, handler)
 

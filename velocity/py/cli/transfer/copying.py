@@ -35,6 +35,7 @@ from velocity.py.copying.copy import copy
 from velocity.py.copying.options import PARALLEL
 from velocity.py.records.copying import CopyProgress, CopyReport
 from velocity.py.records.enums import Consistency
+from velocity.py.runtime.stop_signals import StopRequests
 
 _TLS = "tls_ca", "tls_cert", "tls_key"
 _PLACES = "data directory, HOST:PORT, unix:PATH or URL"
@@ -194,11 +195,14 @@ def _open(role: str, place: str, options: argparse.Namespace) -> Any:
 def _stop_on_signals() -> Iterator[threading.Event]:
     """The first SIGINT or SIGTERM sets the event, and a second one aborts the command."""
     stop = threading.Event()
+    requests = StopRequests()
     is_main = threading.current_thread() is threading.main_thread()
     signals = (signal.SIGINT, signal.SIGTERM) if is_main else ()
 
     def handle(number: int, frame: object) -> None:
-        if stop.is_set():
+        if not requests.add(number):
+            return
+        if requests.count > 1:
             raise SystemExit(128 + number)
         stop.set()
         os.write(2, b"\nfinishing the copy. A second Ctrl-C or SIGTERM leaves it unfinished\n")
